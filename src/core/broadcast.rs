@@ -17,6 +17,8 @@ use crate::wire::{self, Report};
 pub const MAX_ACCUSERS: usize = 4;
 /// How many broadcasts of kinds that only a later release knows are remembered, so that each is passed on once.
 const MAX_LATER: usize = 256;
+/// Only the newest of them wait to be passed on. If more waited than others remember, they would circle for ever.
+const LATER_WAITING: usize = 16;
 
 /// The failed probe of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,8 +84,8 @@ pub enum BroadcastKey {
         /// The accuser.
         accuser: NodeName,
     },
-    /// Something that only a later release can read.
-    Later,
+    /// Something that only a later release can read, with its place among those that wait.
+    Later(usize),
 }
 
 impl foca::Invalidates for BroadcastKey {
@@ -99,6 +101,7 @@ impl foca::Invalidates for BroadcastKey {
                 Self::Accusation { suspect, charge, accuser },
                 Self::Accusation { suspect: other, charge: older, accuser: earlier },
             ) => suspect == other && (charge > older || (charge == older && accuser == earlier)),
+            (Self::Later(place), Self::Later(other)) => place == other,
             _ => false,
         }
     }
@@ -120,6 +123,8 @@ pub struct Broadcasts {
     accused: BTreeMap<NodeName, Accusers>,
     /// The hashes of the last broadcasts that only a later release can read.
     later: VecDeque<u64>,
+    /// The place of the newest one.
+    later_place: usize,
     news: mpsc::Sender<News>,
 }
 
@@ -128,7 +133,7 @@ impl Broadcasts {
     pub fn new(own: NodeName) -> (Self, mpsc::Receiver<News>) {
         let (news, receiver) = mpsc::channel();
         let (versions, receipts, accused, later) = Default::default();
-        (Self { own, versions, receipts, accused, later, news }, receiver)
+        (Self { own, versions, receipts, accused, later, later_place: 0, news }, receiver)
     }
 
     fn receive_record(&mut self, report: Report, is_own_doing: bool) -> Option<BroadcastKey> {
@@ -196,7 +201,8 @@ impl Broadcasts {
         }
         self.later.truncate(MAX_LATER - 1);
         self.later.push_front(hash);
-        Some(BroadcastKey::Later)
+        self.later_place = (self.later_place + 1) % LATER_WAITING;
+        Some(BroadcastKey::Later(self.later_place))
     }
 }
 
@@ -323,6 +329,18 @@ mod tests {
             (0..MAX_LATER).for_each(|other| assert!(takes(format!("\x7f{other}").as_bytes())));
         }
         assert_eq!(news.try_iter().count(), 0);
+    }
+
+    #[test]
+    fn few_broadcasts_of_a_later_release_wait() {
+        let (mut broadcasts, _news) = Broadcasts::new(name("me"));
+        let mut waiting = Vec::new();
+        for number in 0..MAX_LATER * 2 {
+            let key = broadcasts.receive_item(format!("\x7f{number}").as_bytes(), None).unwrap().unwrap();
+            waiting.retain(|older| !key.invalidates(older));
+            waiting.push(key);
+        }
+        assert_eq!(waiting.len(), LATER_WAITING);
     }
 
     #[test]
