@@ -295,12 +295,10 @@ impl Sealer {
         let mut out = Vec::with_capacity(self.header.len() + payload.len() + TAG);
         out.extend(&self.header);
         out[17..25].copy_from_slice(&self.counter.to_be_bytes());
-        let mut sealed = payload.to_vec();
-        self.key
-            .0
-            .seal_in_place_append_tag(nonce(self.counter), Aad::from(&out), &mut sealed)
-            .expect("a datagram is far below the cipher's limit");
-        out.append(&mut sealed);
+        out.extend(payload);
+        let (header, text) = out.split_at_mut(self.header.len());
+        let tag = self.key.0.seal_in_place_separate_tag(nonce(self.counter), Aad::from(header), text);
+        out.extend(tag.expect("a datagram is far below the cipher's limit").as_ref());
         out
     }
 }

@@ -274,8 +274,10 @@ impl Lead {
                 }
                 Voters::Any(_) => return None,
                 Voters::These(names) => {
-                    let names = names.difference(&self.gone);
-                    (names.clone().count(), names.filter_map(|name| self.grants.get(name)).map(&value).collect())
+                    let names = names.iter().filter(|name| !self.gone.contains(*name));
+                    let mut values = Vec::with_capacity(self.grants.len());
+                    values.extend(names.clone().filter_map(|name| self.grants.get(name)).map(&value));
+                    (names.count(), values)
                 }
             };
             values.sort_unstable_by(|one, other| other.cmp(one));

@@ -38,18 +38,23 @@ fn check(text: &str) -> Result<(), NameError> {
     if text.len() > MAX_LEN { Err(NameError::TooLong(text.len())) } else { Ok(()) }
 }
 
-/// A text with its hash, so that a search in a list of a thousand names compares numbers.
+/// A text with two numbers, so that a search among a thousand names seldom compares texts.
 #[derive(Clone)]
 struct Keyed {
+    /// The first bytes, filled up with zeros. It sorts as the text does.
+    head: u64,
+    /// The hash of the text.
     key: u64,
     text: Arc<str>,
 }
 
 impl From<&str> for Keyed {
     fn from(text: &str) -> Self {
+        let mut bytes = text.bytes();
+        let head = u64::from_be_bytes(std::array::from_fn(|_| bytes.next().unwrap_or(0)));
         let mut hasher = DefaultHasher::new();
         text.hash(&mut hasher);
-        Self { key: hasher.finish(), text: text.into() }
+        Self { head, key: hasher.finish(), text: text.into() }
     }
 }
 
@@ -62,7 +67,7 @@ impl Deref for Keyed {
 
 impl PartialEq for Keyed {
     fn eq(&self, other: &Self) -> bool {
-        self.key == other.key && self.text == other.text
+        self.key == other.key && self.cmp(other).is_eq()
     }
 }
 impl Eq for Keyed {}
@@ -74,7 +79,8 @@ impl PartialOrd for Keyed {
 }
 impl Ord for Keyed {
     fn cmp(&self, other: &Self) -> Ordering {
-        self.text.cmp(&other.text)
+        let is_short = self.len().max(other.len()) <= size_of_val(&self.head);
+        self.head.cmp(&other.head).then_with(|| if is_short { Ordering::Equal } else { self.text.cmp(&other.text) })
     }
 }
 
@@ -181,6 +187,15 @@ impl NodeName {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn node_names_compare_as_their_texts() {
+        let texts = ["a", "b", "web1", "web10", "web2", "frontend", "frontend1", "frontend10", "frontend2", "frontene"];
+        for (one, other) in texts.iter().flat_map(|one| texts.iter().map(move |other| (one, other))) {
+            let (first, second) = (NodeName::new(one).unwrap(), NodeName::new(other).unwrap());
+            assert_eq!((first.cmp(&second), first == second), (one.cmp(other), one == other), "{one} {other}");
+        }
+    }
 
     #[test]
     fn good_names_are_taken() {

@@ -94,7 +94,7 @@ impl Membership {
 
     /// A member that was declared down had been silent for at least this time, for this node or another.
     pub fn shortest_suspicion(&self) -> Duration {
-        suspicion(&self.tempo, self.sized_for)
+        self.shortest_suspicion
     }
 
     /// Stores one of foca's timers. The worse this node is doing, the longer it waits for answers.
@@ -453,7 +453,7 @@ impl Membership {
     pub(super) fn resize(&mut self) {
         let nodes = self.foca.num_members() + 1;
         if nodes != self.sized_for {
-            self.sized_for = nodes;
+            (self.sized_for, self.shortest_suspicion) = (nodes, suspicion(&self.tempo, nodes));
             // Foca refuses only changes of settings that stay the same here.
             let _ = self.foca.set_config(self.foca_config(nodes));
         }

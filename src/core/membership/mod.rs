@@ -114,6 +114,8 @@ pub struct Membership {
     tempo: Tempo,
     max_packet: usize,
     sized_for: usize,
+    /// It follows from the size, and is needed after each input.
+    shortest_suspicion: Duration,
 }
 
 impl Membership {
@@ -154,6 +156,7 @@ impl Membership {
             recent_down_notices: BTreeMap::new(),
             changes: Changes::default(),
             defences: Defences::default(),
+            shortest_suspicion: tempo::suspicion(&tempo, 1),
             tempo,
             max_packet,
             sized_for: 1,

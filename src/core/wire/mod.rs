@@ -43,7 +43,8 @@ pub(crate) fn size(value: &impl Wire) -> usize {
 
 /// A value as bytes.
 pub(crate) fn bytes(value: &impl Wire) -> Vec<u8> {
-    let mut bytes = Vec::new();
+    // Most messages fit.
+    let mut bytes = Vec::with_capacity(128);
     value.write(&mut bytes);
     bytes
 }

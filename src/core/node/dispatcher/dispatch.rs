@@ -26,6 +26,8 @@ impl Node {
 
     /// When the next run can start.
     pub(super) fn next_delivery(&self, now: Instant) -> Option<Instant> {
+        // Nearly always nothing waits.
+        self.dispatcher.ledger.all_pending().next()?;
         let may_start = self.may_start() && self.acts_until(now).is_some();
         self.dispatcher.ledger.poll_timeout(self.is_decided_for(now)).filter(|_| may_start)
     }
