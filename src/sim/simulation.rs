@@ -545,7 +545,7 @@ impl Simulation {
 }
 
 impl Drop for Simulation {
-    /// Prints what happened if a test fails, and how to replay it.
+    /// Prints what happened if a test fails, and how to replay it. A replay prints all lines that are kept.
     fn drop(&mut self) {
         if std::thread::panicking() {
             let test = std::thread::current().name().unwrap_or_default().to_owned();
@@ -557,7 +557,8 @@ impl Drop for Simulation {
             let set = |name| std::env::var(name).map(|value| format!("{name}={value} ")).unwrap_or_default();
             let (seed, more) = (self.seed, ["PICORED_HOURS", "PICORED_NODES"].map(set).concat());
             let replay = format!("replay: {more}PICORED_SEED={seed} cargo test -p picored-sim --test {target} {test}");
-            let text = format!("{}\n{replay}\n", self.trace());
+            let trace = if set("PICORED_SEED").is_empty() { self.trace() } else { self.trace.whole() };
+            let text = format!("{trace}\n{replay}\n");
             // If standard error is closed, nobody wants to know.
             let _ = std::io::Write::write_all(&mut std::io::stderr(), text.as_bytes());
         }

@@ -50,6 +50,8 @@ impl fmt::Display for Line {
             What::Wrong(text) => write!(f, "!! {text}"),
             What::Notice(notice) => match &**notice {
                 Notice::Event(event) => f.write_str(&event.id),
+                Notice::Leader(Some(leader)) => write!(f, "{} leads, voters: {}", leader.name, leader.voters.join(" ")),
+                Notice::Leader(None) => f.write_str("nobody leads"),
                 Notice::Joined { members } => write!(f, "joined: {members} members"),
                 Notice::Health { app, state, reason } => write!(f, "{app} is {} {reason}", state.as_str()),
                 Notice::Rejoined { generation } => write!(f, "was taken for dead: goes on as #{generation}"),
@@ -83,6 +85,10 @@ impl Trace {
         if is_wrong && self.first_mistake.is_empty() {
             self.first_mistake = self.last();
         }
+    }
+
+    pub(crate) fn whole(&self) -> String {
+        self.lines.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
     }
 
     fn last(&self) -> Vec<String> {
