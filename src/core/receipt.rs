@@ -138,14 +138,8 @@ pub struct Receipts {
 
 impl Receipts {
     /// An epoch that is later than all known ones.
-    pub fn next_epoch(&mut self, now: Wall) -> u64 {
-        self.epoch = (self.epoch + 1).max(now.0.min(LAST_EPOCH - 1));
-        self.epoch
-    }
-
-    /// Makes all later epochs of this node higher than this one.
-    pub fn hear_of(&mut self, epoch: u64) {
-        self.epoch = self.epoch.max(epoch);
+    pub fn next_epoch(&self, now: Wall) -> u64 {
+        (self.epoch + 1).max(now.0.min(LAST_EPOCH - 1))
     }
 
     /// Stores a receipt if it is news.
@@ -157,7 +151,7 @@ impl Receipts {
             return false;
         }
         self.has_news |= held.is_none_or(|held| !receipt.says_the_same(held));
-        self.hear_of(receipt.epoch);
+        self.epoch = self.epoch.max(receipt.epoch);
         self.by_scope.insert(scope, (now, receipt));
         if self.by_scope.len() > MAX_SCOPES {
             let oldest = self.by_scope.iter().min_by_key(|(_, (_, receipt))| receipt.epoch);

@@ -6,6 +6,7 @@
 //! [`crate::reload`] decides what a reload means for people.
 
 use super::cluster::record_fits;
+use super::effect::Effect;
 use super::{Node, SettingsError};
 use crate::config::{App, GovernorRules, Handler, Seed, TcpCheck, TwoNode};
 use crate::record::{AppRecord, HandlerTag, Record};
@@ -38,27 +39,29 @@ impl Node {
     /// # Errors
     /// If the node could not have started with this config, or is leaving. Then nothing has changed.
     pub fn reconfigure(&mut self, now: Now, new: Reconfiguration) -> Result<(), SettingsError> {
-        if self.is_leaving() {
+        if self.known.is_leaving {
             return Err(SettingsError::Leaving);
         }
         let Reconfiguration { apps, handlers, seeds, expect, two_node, witness, governor } = new;
         let handler_tags = handlers.iter().map(|handler| HandlerTag::new(handler, None)).collect();
         let apps_said = apps.iter().map(AppRecord::new).collect();
         record_fits(&Record { apps: apps_said, handlers: handler_tags, ..self.own_record(u64::MAX) })?;
-        self.replace_apps(now.at, apps);
-        self.replace_handlers(now, handlers);
-        if seeds != self.settings.seeds {
-            self.peers.look_among(now.at, &seeds, self.settings.advertise);
-            self.settings.seeds = seeds;
+        self.cluster(now, |it, known| it.replace_apps(known, now.at, apps));
+        let old = std::mem::replace(&mut self.known.settings.handlers, handlers);
+        self.dispatcher(now, |it, known, facts| it.replace_handlers(known, facts, now, &old));
+        if seeds != self.known.settings.seeds {
+            self.peers.look_among(now.at, &seeds, self.known.settings.advertise);
+            self.known.settings.seeds = seeds;
         }
-        self.set_expected_size(expect);
-        (self.settings.expect, self.settings.two_node, self.settings.governor) = (expect, two_node, governor);
-        self.replace_witness(now.at, witness);
-        let said = self.records.get(&self.settings.name);
+        self.election.set_expected_size(&self.known, expect);
+        (self.known.settings.expect, self.known.settings.two_node, self.known.settings.governor) =
+            (expect, two_node, governor);
+        self.cluster(now, |it, known| it.replace_witness(known, now.at, witness));
+        let said = self.known.records.get(&self.known.settings.name);
         if said != Some(&self.own_record(said.map_or(0, |record| record.sequence))) {
-            self.change_own_record(now.at);
+            self.carry_out(now, Effect::Announce);
         }
-        self.stale = Stale::All;
+        self.known.stale = Stale::All;
         self.settle(now);
         Ok(())
     }

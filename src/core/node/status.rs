@@ -1,62 +1,92 @@
 //! The status that a node reports when asked.
 
 use super::Node;
+use super::cluster::Cluster;
 use crate::envelope::VERSION;
+use crate::name::{AppName, NodeName};
+use crate::receipt::LONGEST_AGE;
+use crate::record::ShortDigest;
 use crate::snapshot::MemberState;
-use crate::status::{HoldStatus, MemberStatus, Status};
+use crate::status::{AppStatus, HoldStatus, MemberStatus, Status};
+use crate::time::Wall;
+use crate::view::{Member, MemberApp};
 
 impl Node {
     /// A snapshot of what this node knows and does.
     pub fn status(&self) -> Status {
-        let state = match (self.is_leaving(), self.is_draining(), self.is_joined()) {
+        let state = match (self.known.is_leaving, self.cluster.is_draining(), self.known.is_joined()) {
             (true, ..) => "leaving",
             (_, true, _) => "draining",
             (.., true) => "joined",
             (.., false) => "joining",
         };
-        let members = self.view.members().iter().map(|(name, member)| MemberStatus {
+        let members = self.known.view.members().iter().map(|(name, member)| MemberStatus {
             name: name.to_string(),
             address: member.address.to_string(),
             state: member.state.to_string(),
             generation: member.generation,
-            release: self.records.get(name).map(|record| record.release.to_string()),
-            protocol: if *name == self.settings.name { Some(VERSION) } else { self.peers.protocol(name) },
-            round_trip_us: self.membership.round_trip(name).and_then(|took| u64::try_from(took.as_micros()).ok()),
-            evidence: self.evidence(self.seen, name).filter(|_| member.state != MemberState::Left),
-            agreed: self.agreed_on(name, member),
+            release: self.known.records.get(name).map(|record| record.release.to_string()),
+            protocol: if *name == self.known.settings.name { Some(VERSION) } else { self.peers.protocol(name) },
+            round_trip_us: self.known.membership.round_trip(name).and_then(|took| u64::try_from(took.as_micros()).ok()),
+            evidence: self.known.evidence(self.known.seen, name).filter(|_| member.state != MemberState::Left),
+            agreed: self.election.agreed_on(&self.known, name, member),
             apps: member.apps.keys().map(|app| self.app_status(name, member, app)).collect(),
         });
-        let holds = self.view.all_apps().flat_map(|app| {
+        let holds = self.known.view.all_apps().flat_map(|app| {
             self.publisher.governor().delays(app).map(move |(member, gate)| HoldStatus {
                 app: app.to_string(),
                 member: member.to_string(),
                 reason: gate.to_string(),
             })
         });
-        let (name_claim, renewed) = self.name_status();
+        let (name_claim, renewed) = self.peers.name_status(&self.known);
         Status {
             name_claim,
             renewed,
-            node: self.settings.name.to_string(),
-            cluster: self.settings.cluster.to_string(),
+            node: self.known.settings.name.to_string(),
+            cluster: self.known.settings.cluster.to_string(),
             state: state.into(),
             members: members.collect(),
-            quorum: self.has_quorum(self.seen.at),
-            known_size: self.known_size(),
-            unseen: self.peers.unseen().map(|(name, _)| name.to_string()).collect(),
-            leader: self.leader_status(),
-            witness: self.witness_status(),
+            quorum: self.election.has_quorum(&self.known, self.known.seen.at),
+            known_size: self.election.known_size(&self.known),
+            unseen: self.peers.unseen().iter().map(|(name, _)| name.to_string()).collect(),
+            leader: self.election.leader_status(&self.known),
+            witness: self.cluster.witness_status(),
             holds: holds.collect(),
-            operator_holds: self.operator_holds(),
-            receipts: self.receipt_status(),
-            problems: self.problem_status(),
+            operator_holds: Cluster::operator_holds(&self.known),
+            receipts: self.known.receipt_status(),
+            problems: self.peers.problem_status(),
             // The shell adds them: only it sees certificates.
             certificates: Vec::new(),
-            foreign: self.foreign_status(),
-            handlers: self.handler_status(),
+            foreign: self.dispatcher.foreign_status(&self.known),
+            handlers: self.dispatcher.handler_status(&self.known),
             datagrams: self.peers.counts().map(|(fate, count)| (fate.to_owned(), count)).collect(),
-            deliveries: self.delivery_status(),
-            dead: self.dead_letters().to_vec(),
+            deliveries: self.dispatcher.delivery_status(&self.known),
+            dead: self.dispatcher.dead_letters().to_vec(),
         }
+    }
+
+    /// The state of an application of `member`.
+    fn app_status(&self, member: &NodeName, state: &Member, app: &AppName) -> AppStatus {
+        let tag = ShortDigest::of_sight(app, member);
+        let says_so = |it: &Member| it.state.is_active() && it.sees_down.contains(&tag);
+        let unreached_by = self.known.view.members().iter().filter(|(_, it)| says_so(it));
+        let seen = &state.apps[app];
+        AppStatus {
+            name: app.to_string(),
+            state: seen.state.as_str().into(),
+            publish: seen.publish.clone(),
+            unreached_by: unreached_by.map(|(name, _)| name.to_string()).collect(),
+            observed_down: seen.observed.is_some(),
+            since: self.app_since(member, seen, app).map(Wall::rfc3339),
+        }
+    }
+
+    /// When the application came up or went down. If this node did not see it go down, the time comes from the receipts
+    /// of others. Ages beyond the longest that a receipt can tell are left out.
+    fn app_since(&self, member: &NodeName, seen: &MemberApp, app: &AppName) -> Option<Wall> {
+        let failure = self.publisher.governor().failure(app, member, self.known.seen.at);
+        let failure = failure.filter(|(ago, _)| !seen.up && *ago < LONGEST_AGE);
+        seen.since.or(failure.map(|(ago, _)| self.known.seen.wall.before(ago)))
     }
 }

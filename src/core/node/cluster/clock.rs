@@ -7,8 +7,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::Cluster;
 use crate::name::{AppName, HoldName};
-use crate::node::{Node, Output, Settings};
+use crate::node::known::Known;
+use crate::node::{Output, Settings};
 use crate::time::{Now, Wall};
 
 /// A clock that is off by less was not set. Time synchronization adjusts it little by little.
@@ -46,10 +48,10 @@ impl State {
     }
 }
 
-impl Node {
+impl Cluster {
     /// Moves the ends of maintenance and holds if the clock was set.
-    pub(in crate::node) fn follow_clock(&mut self, now: Now) {
-        let State { agreed, maintained, held } = &mut self.cluster.clock;
+    pub(in crate::node) fn follow_clock(&mut self, known: &mut Known, now: Now) {
+        let State { agreed, maintained, held } = &mut self.clock;
         let expected = agreed.wall.after(now.at.since(agreed.at));
         let (ahead, behind) = (now.wall.since(expected), expected.since(now.wall));
         if ahead.max(behind) < STEP {
@@ -57,16 +59,16 @@ impl Node {
         }
         *agreed = now;
         let moved = |until: Wall| until.after(ahead).before(behind);
-        let ends = self.settings.maintained.iter_mut().filter(|(app, _)| !maintained.contains(*app));
+        let ends = known.settings.maintained.iter_mut().filter(|(app, _)| !maintained.contains(*app));
         let has_maintained =
             ends.filter_map(|(_, until)| until.as_mut()).map(|until| *until = moved(*until)).count() > 0;
-        let ends = self.settings.held.iter_mut().filter(|(name, _)| !held.contains(*name));
+        let ends = known.settings.held.iter_mut().filter(|(name, _)| !held.contains(*name));
         let has_held = ends.filter_map(|(_, until)| until.as_mut()).map(|until| *until = moved(*until)).count() > 0;
         if has_maintained {
-            self.keep_maintenance();
+            self.keep_maintenance(known);
         }
         if has_held {
-            self.outputs.push_back(Output::Hold(self.held()));
+            self.out.output(Output::Hold(Self::held(known)));
         }
     }
 }

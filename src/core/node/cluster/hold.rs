@@ -7,8 +7,11 @@
 
 use std::time::Duration;
 
+use super::Cluster;
 use crate::name::HoldName;
-use crate::node::{Node, Output};
+use crate::node::Output;
+use crate::node::effect::Effect;
+use crate::node::known::Known;
 use crate::record::{MAX_HOLDING, ShortDigest};
 use crate::status::OperatorHoldStatus;
 use crate::time::{Instant, Now, Wall};
@@ -44,85 +47,80 @@ pub enum HoldError {
     },
 }
 
-impl Node {
-    /// Keeps an application or a member published although it fails, for `limit` or until it is released. Returns the
-    /// holds of this node.
-    ///
-    /// # Errors
-    /// If nothing has that name, or this node has too many holds.
-    pub fn hold(&mut self, now: Now, name: &HoldName, limit: Option<Duration>) -> Result<Vec<Held>, HoldError> {
-        let is_app = self.view.apps().any(|app| app.as_str() == name.as_str());
-        let is_member = self.view.members().keys().any(|member| member.as_str() == name.as_str());
+impl Cluster {
+    pub(in crate::node) fn hold(
+        &mut self,
+        known: &mut Known,
+        now: Now,
+        name: &HoldName,
+        limit: Option<Duration>,
+    ) -> Result<Vec<Held>, HoldError> {
+        let is_app = known.view.apps().any(|app| app.as_str() == name.as_str());
+        let is_member = known.view.members().keys().any(|member| member.as_str() == name.as_str());
         if !is_app && !is_member {
             return Err(HoldError::Unknown(name.clone()));
         }
-        let held = &self.settings.held;
+        let held = &known.settings.held;
         if held.len() >= MAX_HOLDING && !held.contains_key(name) {
             return Err(HoldError::TooMany);
         }
-        self.follow_clock(now);
-        self.cluster.clock.counts_hold(name);
-        self.settings.held.insert(name.clone(), limit.map(|limit| now.wall.after(limit)));
-        self.holds_changed(now);
-        self.settle(now);
-        Ok(self.held())
+        self.follow_clock(known, now);
+        self.clock.counts_hold(name);
+        known.settings.held.insert(name.clone(), limit.map(|limit| now.wall.after(limit)));
+        self.holds_changed(known);
+        Ok(Self::held(known))
     }
 
-    /// Ends a hold. Returns the holds that are left on this node.
-    ///
-    /// # Errors
-    /// If this node has no such hold.
-    pub fn release(&mut self, now: Now, name: &HoldName) -> Result<Vec<Held>, HoldError> {
-        if self.settings.held.remove(name).is_none() {
-            let holders: Vec<_> = self.view.holders(name.as_str()).map(|node| node.as_str()).collect();
+    pub(in crate::node) fn release(&mut self, known: &mut Known, name: &HoldName) -> Result<Vec<Held>, HoldError> {
+        if known.settings.held.remove(name).is_none() {
+            let holders: Vec<_> = known.view.holders(name.as_str()).map(|node| node.as_str()).collect();
             return Err(match holders[..] {
                 [] => HoldError::NotHeld(name.clone()),
                 _ => HoldError::HeldElsewhere { name: name.clone(), holders: holders.join(", ") },
             });
         }
-        self.holds_changed(now);
-        self.settle(now);
-        Ok(self.held())
+        self.holds_changed(known);
+        Ok(Self::held(known))
     }
 
-    pub(in crate::node) fn held(&self) -> Vec<Held> {
-        self.settings.held.iter().map(|(name, until)| (name.clone(), *until)).collect()
+    pub(in crate::node) fn held(known: &Known) -> Vec<Held> {
+        known.settings.held.iter().map(|(name, until)| (name.clone(), *until)).collect()
     }
 
     /// The holds for this node's state.
-    pub(super) fn holding_tags(&self) -> Vec<ShortDigest> {
-        self.settings.held.keys().take(MAX_HOLDING).map(|name| ShortDigest::of_held(name.as_str())).collect()
+    pub(super) fn holding_tags(known: &Known) -> Vec<ShortDigest> {
+        known.settings.held.keys().take(MAX_HOLDING).map(|name| ShortDigest::of_held(name.as_str())).collect()
     }
 
     /// When the next hold ends by itself. See [`Self::maintenance_ends`].
-    pub(super) fn hold_ends(&self) -> Option<Instant> {
-        self.in_at_most_a_minute(self.settings.held.values())
+    pub(super) fn hold_ends(known: &Known) -> Option<Instant> {
+        Self::in_at_most_a_minute(known, known.settings.held.values())
     }
 
-    pub(in crate::node) fn holds_due(&mut self, now: Now) {
-        let before = self.settings.held.len();
-        self.settings.held.retain(|_, until| until.is_none_or(|until| until > now.wall));
-        if self.settings.held.len() != before {
-            self.holds_changed(now);
+    pub(in crate::node) fn holds_due(&mut self, known: &mut Known, now: Now) {
+        let before = known.settings.held.len();
+        known.settings.held.retain(|_, until| until.is_none_or(|until| until > now.wall));
+        if known.settings.held.len() != before {
+            self.holds_changed(known);
         }
     }
 
-    fn holds_changed(&mut self, now: Now) {
-        self.outputs.push_back(Output::Hold(self.held()));
-        self.change_own_record(now.at);
+    fn holds_changed(&mut self, known: &Known) {
+        self.out.output(Output::Hold(Self::held(known)));
+        self.out.push(Effect::Announce);
     }
 
     /// All holds of operators, with the nodes where they were ordered.
-    pub(in crate::node) fn operator_holds(&self) -> Vec<OperatorHoldStatus> {
-        let apps = self.view.apps().map(|app| app.as_str());
-        let members = self.view.members().keys().map(|member| member.as_str());
+    pub(in crate::node) fn operator_holds(known: &Known) -> Vec<OperatorHoldStatus> {
+        let apps = known.view.apps().map(|app| app.as_str());
+        let members = known.view.members().keys().map(|member| member.as_str());
         let mut names: Vec<_> = apps.chain(members).collect();
         names.sort_unstable();
         names.dedup();
         let status = names.into_iter().flat_map(|name| {
-            self.view.holders(name).map(move |node| {
-                let own = self.settings.held.iter().find(|(held, _)| held.as_str() == name);
-                let until = own.filter(|_| *node == self.settings.name).and_then(|(_, until)| *until);
+            known.view.holders(name).map(move |node| {
+                let own = known.settings.held.iter().find(|(held, _)| held.as_str() == name);
+                let until = own.filter(|_| *node == known.settings.name).and_then(|(_, until)| *until);
                 OperatorHoldStatus {
                     name: name.to_owned(),
                     node: node.to_string(),

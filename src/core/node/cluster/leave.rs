@@ -11,9 +11,12 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::message::DigestLine;
+use super::Cluster;
+use crate::identity::Place;
 use crate::name::NodeName;
-use crate::node::{Node, Output, Tick};
+use crate::node::Output;
+use crate::node::effect::{Effect, Tick};
+use crate::node::known::Known;
 use crate::time::Instant;
 
 /// How often members that do not know yet are told again.
@@ -28,61 +31,44 @@ pub(in crate::node) struct Leaving {
     ignorant: BTreeMap<NodeName, SocketAddr>,
 }
 
-impl Node {
-    /// Whether this node leaves its cluster.
-    pub(in crate::node) const fn is_leaving(&self) -> bool {
-        self.cluster.leaving.is_some()
-    }
-
-    pub(super) fn say_goodbye(&mut self, now: Instant) {
-        if self.cluster.leaving.is_some() {
+impl Cluster {
+    /// Starts to leave. Besides the members, the peers that are `introduced` know this node.
+    pub(in crate::node) fn say_goodbye(&mut self, known: &mut Known, now: Instant, introduced: Vec<Place>) {
+        if self.leaving.is_some() {
             return;
         }
-        let introduced = self.peers.introduced_to().map(|(name, address)| (name.clone(), address));
-        let active = self.membership.active().map(|identity| (identity.name.clone(), identity.address));
-        let ignorant = introduced.chain(active).collect();
-        self.election.retire();
-        self.cluster.leaving = Some(Leaving { until: now + AT_MOST, told: false, ignorant });
-        self.change_own_record(now);
+
+        let active = known.membership.active().map(|identity| (identity.name.clone(), identity.address));
+        let ignorant = introduced.into_iter().chain(active).collect();
+        known.is_leaving = true;
+        self.leaving = Some(Leaving { until: now + AT_MOST, told: false, ignorant });
+        self.out.push(Effect::Announce);
         self.spread_leave(now);
     }
 
     pub(in crate::node) fn spread_leave(&mut self, now: Instant) {
-        let Some(leaving) = self.cluster.leaving.as_ref().filter(|leaving| !leaving.told) else { return };
-        let peers: Vec<_> = leaving.ignorant.values().copied().collect();
-        let entry = self.own_entry();
-        for to in peers {
-            self.send_entries(to, vec![entry.clone()]);
-            let own = Some(self.settings.name.clone());
-            self.send_digest(to, own.clone(), own, true);
-        }
-        self.timers.push(now + TELL_AGAIN, Tick::SpreadLeave);
+        let Some(leaving) = self.leaving.as_ref().filter(|leaving| !leaving.told) else { return };
+        leaving.ignorant.values().for_each(|to| self.out.push(Effect::Goodbye(*to)));
+        self.out.wake(now + TELL_AGAIN, Tick::SpreadLeave);
     }
 
-    /// Reads from a peer's digest whether it knows that this node leaves.
-    pub(in crate::node) fn note_leave_known(&mut self, sender: &NodeName, theirs: &BTreeMap<&NodeName, &DigestLine>) {
-        let own = self.records.get(&self.settings.name).map(|record| record.version());
-        let knows = theirs.get(&self.settings.name).is_some_and(|line| line.record >= own);
-        if let Some(leaving) = self.cluster.leaving.as_mut().filter(|_| knows) {
-            leaving.ignorant.remove(sender);
+    pub(in crate::node) fn note_leave_known(&mut self, member: &NodeName) {
+        if let Some(leaving) = &mut self.leaving {
+            leaving.ignorant.remove(member);
         }
     }
 
-    /// Lets the process end if all members know, no run is in progress and another node leads, or if the time is up.
-    pub(in crate::node) fn end_leave(&mut self, now: Instant) {
-        if self.cluster.leaving.as_ref().is_none_or(|leaving| leaving.told) {
-            return;
-        }
-        let runs = self.dispatcher.is_running();
-        let is_over = self.cluster.leaving.as_ref().is_some_and(|leaving| now >= leaving.until);
-        if !runs || is_over {
-            self.hand_over(now);
-        }
-        let is_needed = runs || self.awaits_successor() && self.can_be_replaced();
-        let Some(leaving) = self.cluster.leaving.as_mut() else { return };
-        if is_over || (leaving.ignorant.is_empty() && !is_needed) {
+    /// Until when this node may take to leave. `None` if it stays, or has left.
+    pub(in crate::node) fn leaves_by(&self) -> Option<Instant> {
+        self.leaving.as_ref().filter(|leaving| !leaving.told).map(|leaving| leaving.until)
+    }
+
+    /// Lets the process end if all members know and it is not needed any more, or if the time is up.
+    pub(in crate::node) fn end_leave(&mut self, now: Instant, is_needed: bool) {
+        let Some(leaving) = &mut self.leaving else { return };
+        if now >= leaving.until || (leaving.ignorant.is_empty() && !is_needed) {
             leaving.told = true;
-            self.outputs.push_back(Output::Left);
+            self.out.output(Output::Left);
         }
     }
 }

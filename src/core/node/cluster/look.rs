@@ -1,40 +1,47 @@
 //! What has changed in the cluster: the view is brought up to date from the membership, the node states and the
 //! observers, and compared with what it was before.
 
+use super::Cluster;
 use crate::event::Event;
 use crate::identity::Identity;
-use crate::node::Node;
+use crate::node::known::Known;
 use crate::snapshot::MemberState;
 use crate::stale::Stale;
 use crate::time::Now;
 use crate::view::Fact;
 
-impl Node {
+impl Cluster {
     /// Brings the view up to date, and returns what has happened since the last look.
-    pub(in crate::node) fn look(&mut self, now: Now, stale: &Stale) -> Vec<Event> {
+    pub(in crate::node) fn look(
+        &mut self,
+        known: &mut Known,
+        now: Now,
+        stale: &Stale,
+        is_degraded: impl Fn(&Identity) -> bool,
+    ) -> Vec<Event> {
         // The next look compares with what the view takes in now.
-        self.membership.note_states();
-        let own = self.membership.identity().clone();
-        let own_state = if self.is_leaving() { MemberState::Left } else { MemberState::Alive };
-        let mut observed = self.observed_down();
+        known.membership.note_states();
+        let own = known.membership.identity().clone();
+        let own_state = if known.is_leaving { MemberState::Left } else { MemberState::Alive };
+        let mut observed = Self::observed_down(known);
         let was_observed =
-            self.view.members().values().flat_map(|it| it.apps.values()).any(|app| app.observed.is_some());
+            known.view.members().values().flat_map(|it| it.apps.values()).any(|app| app.observed.is_some());
         let stale = if observed.is_empty() && !was_observed { stale } else { &Stale::All };
         let own_fact = Fact {
             name: &own.name,
             address: own.address,
             generation: own.generation,
             state: own_state,
-            record: self.records.get(&own.name),
+            record: known.records.get(&own.name),
             observed: observed.remove(&own.name).unwrap_or_default(),
         };
-        let members = self.membership.members().filter(|(identity, _)| stale.includes(&identity.name));
+        let members = known.membership.members().filter(|(identity, _)| stale.includes(&identity.name));
         let facts = members.map(|(identity, standing)| {
-            let record = self.records.get(&identity.name);
-            let state = match (self.records.has_left(identity), standing.down, standing.suspect) {
+            let record = known.records.get(&identity.name);
+            let state = match (known.records.has_left(identity), standing.down, standing.suspect) {
                 (true, ..) => MemberState::Left,
                 (_, true, _) => MemberState::Down,
-                _ if self.peers.is_degraded(identity) => MemberState::Degraded,
+                _ if is_degraded(identity) => MemberState::Degraded,
                 (_, _, true) => MemberState::Suspect,
                 _ => MemberState::Alive,
             };
@@ -42,12 +49,12 @@ impl Node {
             let observed = observed.remove(name).unwrap_or_default();
             Fact { name, address: *address, generation: *generation, state, record, observed }
         });
-        let events = self.view.update(now.wall, &own.name, stale, std::iter::once(own_fact).chain(facts));
-        self.choose_observed(now.at);
-        self.note_releases(now.at);
+        let events = known.view.update(now.wall, &own.name, stale, std::iter::once(own_fact).chain(facts));
+        self.choose_observed(known, now.at);
+
         // What a newcomer sees for the first time is no news to the cluster, up to the moment at which it joined.
-        let is_joined = self.is_joined();
-        let was_joined = std::mem::replace(&mut self.cluster.looked_joined, is_joined);
+        let is_joined = known.is_joined();
+        let was_joined = std::mem::replace(&mut self.looked_joined, is_joined);
         if was_joined { events } else { Vec::new() }
     }
 }

@@ -1,11 +1,11 @@
 //! What this node says of itself and hears of the others: checks, node states, and the orders of operators.
 
 mod beat;
+mod claimed;
 mod clock;
 mod drain;
-mod evidence;
 mod forget;
-mod hear;
+
 mod hold;
 mod leave;
 mod look;
@@ -14,7 +14,11 @@ mod observe;
 mod own;
 mod witness;
 
-use super::{Node, Settings};
+use rand::rngs::StdRng;
+
+use super::Settings;
+use super::effect::Outbox;
+use super::known::Known;
 use crate::health::Health;
 use crate::time::{Instant, Now};
 
@@ -32,39 +36,44 @@ pub(super) struct Cluster {
     checks_started: u64,
     observe: observe::State,
     witness: Option<witness::Witness>,
-    lacking: hear::Lacking,
+    /// When the claims were last written to the disk.
+    claims_kept: Option<Instant>,
     clock: clock::State,
     /// Whether this node was joined at its last look at the cluster.
     looked_joined: bool,
     draining: Option<drain::Draining>,
     leaving: Option<leave::Leaving>,
+    rng: StdRng,
+    pub(super) out: Outbox,
 }
 
 impl Cluster {
-    pub(super) fn new(now: Now, settings: &Settings) -> Self {
+    pub(super) fn new(now: Now, settings: &Settings, rng: StdRng) -> Self {
         Self {
             health: settings.apps.iter().map(|app| Health::new(now.at, &app.check)).collect(),
             checks_started: 0,
             observe: observe::State::default(),
             witness: settings.witness.clone().map(|check| witness::Witness::new(now.at, check)),
-            lacking: hear::Lacking::default(),
+            claims_kept: None,
             clock: clock::State::new(now, settings),
             looked_joined: false,
             draining: None,
             leaving: None,
+            rng,
+            out: Outbox::default(),
         }
     }
 }
 
-impl Node {
+impl Cluster {
     /// When a check is due, or an order of an operator ends.
-    pub(super) fn cluster_timeout(&self) -> Option<Instant> {
-        let orders = [self.maintenance_ends(), self.hold_ends(), self.drain_ends()];
-        let health = self.cluster.health.iter().filter_map(Health::poll_timeout).min();
-        let witness = self.cluster.witness.as_ref().and_then(|witness| witness.poll_timeout(self.seen.at));
-        let checks = [health, witness, self.cluster.observe.poll_timeout()];
+    pub(super) fn poll_timeout(&self, known: &Known) -> Option<Instant> {
+        let orders = [Self::maintenance_ends(known), Self::hold_ends(known), self.drain_ends(known)];
+        let health = self.health.iter().filter_map(Health::poll_timeout).min();
+        let witness = self.witness.as_ref().and_then(|witness| witness.poll_timeout(known.seen.at));
+        let checks = [health, witness, self.observe.poll_timeout()];
         // A leaving node checks nothing.
-        let checks = checks.into_iter().filter(|_| !self.is_leaving());
+        let checks = checks.into_iter().filter(|_| !known.is_leaving);
         orders.into_iter().chain(checks).flatten().min()
     }
 }

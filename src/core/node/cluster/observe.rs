@@ -12,17 +12,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Cluster;
 use crate::config::{App, Check};
 use crate::health::Health;
 use crate::name::{AppName, NodeName};
-use crate::node::{Node, Notice, Output};
+use crate::node::effect::Effect;
+use crate::node::known::Known;
+use crate::node::{Notice, Output};
 use crate::plan;
-use crate::receipt::LONGEST_AGE;
 use crate::record::{AppState, MAX_SEES_DOWN, Record, ShortDigest, Version};
 use crate::stale::Stale;
-use crate::status::AppStatus;
-use crate::time::{Instant, Wall};
-use crate::view::{Member, MemberApp};
+use crate::time::Instant;
+use crate::view::Member;
 
 /// Fewer observers than these decide nothing.
 const ENOUGH: usize = 2;
@@ -53,53 +54,53 @@ impl State {
     }
 }
 
-impl Node {
+impl Cluster {
     /// Chooses again what to observe, because the config changed.
-    pub(super) fn reset_observed(&mut self) {
-        self.cluster.observe.chosen_from.clear();
-        self.stale = Stale::All;
+    pub(super) fn reset_observed(&mut self, known: &mut Known) {
+        self.observe.chosen_from.clear();
+        known.stale = Stale::All;
     }
 
     /// Chooses what this node observes, from the members as they are now.
-    pub(super) fn choose_observed(&mut self, now: Instant) {
-        let is_observed = self.settings.apps.iter().any(|app| app.observe.is_some());
-        if !is_observed && self.cluster.observe.sights.is_empty() {
+    pub(super) fn choose_observed(&mut self, known: &Known, now: Instant) {
+        let is_observed = known.settings.apps.iter().any(|app| app.observe.is_some());
+        if !is_observed && self.observe.sights.is_empty() {
             return;
         }
-        let active = || self.view.members().iter().filter(|(_, member)| member.state.is_active());
-        let own = self.settings.apps.iter().filter(|app| app.observe.is_some());
+        let active = || known.view.members().iter().filter(|(_, member)| member.state.is_active());
+        let own = known.settings.apps.iter().filter(|app| app.observe.is_some());
         let observers = own.map(|app| {
             let having =
                 active().filter_map(|(name, member)| Some((name.clone(), member.apps.get(&app.name)?.observers)));
             (app.name.clone(), having.filter(|(_, observers)| *observers > 0).collect())
         });
         let observers: BTreeMap<AppName, Observers> = observers.collect();
-        let is_same = observers == self.cluster.observe.chosen_from;
+        let is_same = observers == self.observe.chosen_from;
         let mut sights = BTreeMap::new();
-        for app in &self.settings.apps {
+        for app in &known.settings.apps {
             let (Some(observe), Some(observers)) = (&app.observe, observers.get(&app.name)) else { continue };
-            for (name, count) in observers.iter().filter(|(name, _)| **name != self.settings.name) {
+            for (name, count) in observers.iter().filter(|(name, _)| **name != known.settings.name) {
                 let key = (app.name.clone(), name.clone());
                 let is_chosen = if is_same {
-                    self.cluster.observe.sights.contains_key(&key)
+                    self.observe.sights.contains_key(&key)
                 } else {
                     let chosen = plan::observers(&app.name, name, observers.keys(), (*count).into());
-                    chosen.contains(&&self.settings.name)
+                    chosen.contains(&&known.settings.name)
                 };
                 if is_chosen {
-                    let publish = self.view.members()[name].apps[&app.name].publish.clone();
+                    let publish = known.view.members()[name].apps[&app.name].publish.clone();
                     let check = Check::Http(observe.check.clone());
                     sights.insert(key, App { publish, check, observe: None, ..app.clone() });
                 }
             }
         }
-        self.cluster.observe.chosen_from = observers;
-        self.take_sights(now, sights);
+        self.observe.chosen_from = observers;
+        self.take_sights(known, now, sights);
     }
 
     /// Observes these applications from now on.
-    fn take_sights(&mut self, now: Instant, apps: BTreeMap<(AppName, NodeName), App>) {
-        let mut before = std::mem::take(&mut self.cluster.observe.sights);
+    fn take_sights(&mut self, known: &Known, now: Instant, apps: BTreeMap<(AppName, NodeName), App>) {
+        let mut before = std::mem::take(&mut self.observe.sights);
         let sights = apps.into_iter().map(|(key, app)| {
             // At a new address nothing is known yet.
             let sight = before.extract_if(.., |it, sight| *it == key && sight.app == app).next();
@@ -109,29 +110,29 @@ impl Node {
                 // not do so itself.
                 let tag = ShortDigest::of_sight(&key.0, &key.1);
                 let says_so = |it: &Member| it.state.is_active() && it.sees_down.contains(&tag);
-                Sight { app, health, was_up: self.view.members().values().any(says_so) }
+                Sight { app, health, was_up: known.view.members().values().any(says_so) }
             });
             (key, sight)
         });
-        self.cluster.observe.sights = sights.collect();
+        self.observe.sights = sights.collect();
         let unwanted = before.values().filter_map(|sight| sight.health.running());
-        self.outputs.extend(unwanted.map(|number| Output::EndCheck { number }));
-        self.tell_sights(now);
+        self.out.outputs(unwanted.map(|number| Output::EndCheck { number }));
+        self.tell_sights(known);
     }
 
     pub(in crate::node) fn start_observing(&mut self, now: Instant) {
-        for sight in self.cluster.observe.sights.values_mut() {
-            let number = self.cluster.checks_started + 1;
+        for sight in self.observe.sights.values_mut() {
+            let number = self.checks_started + 1;
             if sight.health.start_check(now, number) {
-                self.cluster.checks_started = number;
-                self.outputs.push_back(Output::Observe { number, app: Box::new(sight.app.clone()) });
+                self.checks_started = number;
+                self.out.output(Output::Observe { number, app: Box::new(sight.app.clone()) });
             }
         }
     }
 
     /// Takes the result of a check that may have been an observer's.
-    pub(super) fn on_observed(&mut self, now: Instant, number: u64, result: &Result<(), String>) {
-        let mut sights = self.cluster.observe.sights.iter_mut();
+    pub(super) fn on_observed(&mut self, known: &Known, now: Instant, number: u64, result: &Result<(), String>) {
+        let mut sights = self.observe.sights.iter_mut();
         let Some(((app, member), sight)) = sights.find(|(_, it)| it.health.running() == Some(number)) else { return };
         if !sight.health.finish_check(now, number, &sight.app, result, &mut self.rng) {
             return;
@@ -140,35 +141,35 @@ impl Node {
         sight.was_up |= state == AppState::Up;
         let reason = if state == AppState::Down { sight.health.reason().to_owned() } else { String::new() };
         let notice = Notice::Observed { app: app.clone(), member: member.clone(), state, reason };
-        self.notice(notice);
-        self.tell_sights(now);
+        self.out.notice(notice);
+        self.tell_sights(known);
     }
 
     /// Changes this node's state if what it observes has changed.
-    fn tell_sights(&mut self, now: Instant) {
-        let said = self.records.get(&self.settings.name).map(|record| &record.sees_down);
+    fn tell_sights(&mut self, known: &Known) {
+        let said = known.records.get(&known.settings.name).map(|record| &record.sees_down);
         if said.is_some_and(|said| *said != self.sees_down_tags()) {
-            self.change_own_record(now);
+            self.out.push(Effect::Announce);
         }
     }
 
     /// What this node reports as down in its node state. If there is no room for a report, the owner's word counts.
     pub(super) fn sees_down_tags(&self) -> Vec<ShortDigest> {
-        let sights = self.cluster.observe.sights.iter();
+        let sights = self.observe.sights.iter();
         let down = sights.filter(|(_, sight)| sight.was_up && sight.health.state() == AppState::Down);
         down.map(|((app, member), _)| ShortDigest::of_sight(app, member)).take(MAX_SEES_DOWN).collect()
     }
 
     /// The applications that their observers call down, from the current members and node states, each with the newest
     /// report. There are nearly always none, and then nothing is computed.
-    pub(super) fn observed_down(&self) -> BTreeMap<NodeName, BTreeMap<AppName, Version>> {
+    pub(super) fn observed_down(known: &Known) -> BTreeMap<NodeName, BTreeMap<AppName, Version>> {
         let mut down: BTreeMap<NodeName, BTreeMap<AppName, Version>> = BTreeMap::new();
-        if self.records.iter().all(|record| record.sees_down.is_empty()) {
+        if known.records.iter().all(|record| record.sees_down.is_empty()) {
             return down;
         }
-        let own = self.records.get(&self.settings.name).filter(|_| !self.is_leaving());
-        let others = self.membership.active().filter(|identity| !self.records.has_left(identity));
-        let others = others.filter_map(|identity| self.records.get(&identity.name));
+        let own = known.records.get(&known.settings.name).filter(|_| !known.is_leaving);
+        let others = known.membership.active().filter(|identity| !known.records.has_left(identity));
+        let others = others.filter_map(|identity| known.records.get(&identity.name));
         let active: Vec<&Record> = own.into_iter().chain(others).collect();
         let observed =
             |record: &&Record, app: &AppName| record.apps.iter().any(|it| it.name == *app && it.observers > 0);
@@ -194,29 +195,5 @@ impl Node {
             }
         }
         down
-    }
-
-    /// The state of an application of `member`.
-    pub(in crate::node) fn app_status(&self, member: &NodeName, state: &Member, app: &AppName) -> AppStatus {
-        let tag = ShortDigest::of_sight(app, member);
-        let says_so = |it: &Member| it.state.is_active() && it.sees_down.contains(&tag);
-        let unreached_by = self.view.members().iter().filter(|(_, it)| says_so(it));
-        let known = &state.apps[app];
-        AppStatus {
-            name: app.to_string(),
-            state: known.state.as_str().into(),
-            publish: known.publish.clone(),
-            unreached_by: unreached_by.map(|(name, _)| name.to_string()).collect(),
-            observed_down: known.observed.is_some(),
-            since: self.app_since(member, known, app).map(Wall::rfc3339),
-        }
-    }
-
-    /// When the application came up or went down. If this node did not see it go down, the time comes from the receipts
-    /// of others. Ages beyond the longest that a receipt can tell are left out.
-    fn app_since(&self, member: &NodeName, known: &MemberApp, app: &AppName) -> Option<Wall> {
-        let failure = self.publisher.governor().failure(app, member, self.seen.at);
-        let failure = failure.filter(|(ago, _)| !known.up && *ago < LONGEST_AGE);
-        known.since.or(failure.map(|(ago, _)| self.seen.wall.before(ago)))
     }
 }

@@ -10,10 +10,12 @@
 
 use std::time::Duration;
 
+use super::Cluster;
 use crate::config::{App, Check, TcpCheck};
 use crate::health::Health;
 use crate::name::AppName;
-use crate::node::{Node, Notice, Output};
+use crate::node::known::Known;
+use crate::node::{Notice, Output};
 use crate::record::AppState;
 use crate::stale::Stale;
 use crate::status::WitnessStatus;
@@ -72,26 +74,25 @@ impl Witness {
     }
 }
 
-impl Node {
+impl Cluster {
     /// Whether the witness has just answered.
     pub(in crate::node) fn is_attested(&self, now: Instant) -> bool {
-        self.cluster.witness.as_ref().is_some_and(|witness| witness.attests(now))
+        self.witness.as_ref().is_some_and(|witness| witness.attests(now))
     }
 
     /// Takes over another witness, or none.
-    pub(in crate::node) fn replace_witness(&mut self, now: Instant, witness: Option<TcpCheck>) {
-        if self.settings.witness != witness {
-            let before =
-                std::mem::replace(&mut self.cluster.witness, witness.clone().map(|check| Witness::new(now, check)));
+    pub(in crate::node) fn replace_witness(&mut self, known: &mut Known, now: Instant, witness: Option<TcpCheck>) {
+        if known.settings.witness != witness {
+            let before = std::mem::replace(&mut self.witness, witness.clone().map(|check| Witness::new(now, check)));
             let running = before.and_then(|before| before.health.running());
-            self.outputs.extend(running.map(|number| Output::EndCheck { number }));
-            self.settings.witness = witness;
+            self.out.outputs(running.map(|number| Output::EndCheck { number }));
+            known.settings.witness = witness;
         }
     }
 
     /// Asks the witness more often while it is needed.
     pub(in crate::node) fn need_witness(&mut self, now: Instant, is_needed: bool) {
-        let Some(witness) = &mut self.cluster.witness else { return };
+        let Some(witness) = &mut self.witness else { return };
         let interval = if is_needed { NEEDED } else { AT_REST };
         if std::mem::replace(&mut witness.app.interval, interval) != interval && is_needed {
             witness.health.hurry(now);
@@ -99,17 +100,23 @@ impl Node {
     }
 
     pub(in crate::node) fn ask_witness(&mut self, now: Instant) {
-        let Some(witness) = &mut self.cluster.witness else { return };
-        let number = self.cluster.checks_started + 1;
+        let Some(witness) = &mut self.witness else { return };
+        let number = self.checks_started + 1;
         if witness.health.start_check(now, number) {
-            (self.cluster.checks_started, witness.asked) = (number, now);
-            self.outputs.push_back(Output::AskWitness { number, app: Box::new(witness.app.clone()) });
+            (self.checks_started, witness.asked) = (number, now);
+            self.out.output(Output::AskWitness { number, app: Box::new(witness.app.clone()) });
         }
     }
 
     /// Takes the result of a check that may have been the witness's.
-    pub(super) fn on_witness_done(&mut self, now: Instant, number: u64, result: &Result<(), String>) {
-        let Some(witness) = self.cluster.witness.as_mut().filter(|it| it.health.running() == Some(number)) else {
+    pub(super) fn on_witness_done(
+        &mut self,
+        known: &mut Known,
+        now: Instant,
+        number: u64,
+        result: &Result<(), String>,
+    ) {
+        let Some(witness) = self.witness.as_mut().filter(|it| it.health.running() == Some(number)) else {
             return;
         };
         if result.is_ok() {
@@ -117,17 +124,17 @@ impl Node {
         }
         if witness.app.interval == NEEDED {
             // The consequences are drawn in one place.
-            self.stale = Stale::All;
+            known.stale = Stale::All;
         }
         if witness.health.finish_check(now, number, &witness.app, result, &mut self.rng) {
             let state = witness.health.state();
             let reason = if state == AppState::Down { witness.health.reason().to_owned() } else { String::new() };
-            self.notice(Notice::Witness { state, reason });
+            self.out.notice(Notice::Witness { state, reason });
         }
     }
 
     pub(in crate::node) fn witness_status(&self) -> Option<WitnessStatus> {
-        let witness = self.cluster.witness.as_ref()?;
+        let witness = self.witness.as_ref()?;
         let Check::Tcp(TcpCheck { host, port }) = &witness.app.check else { return None };
         let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
         Some(WitnessStatus { address: format!("{host}:{port}"), state: witness.health.state().as_str().into() })

@@ -6,14 +6,16 @@
 use std::collections::BTreeMap;
 
 use super::stand_in::{MOST_FAILING, include};
+use super::{Dispatcher, Facts};
 use crate::agreement::{Agreed, Difference, agreed};
 use crate::config::{Handler, RunOn};
 use crate::ledger::ScopeKey;
 use crate::name::{HandlerName, NodeName};
-use crate::node::{Node, Notice};
+use crate::node::Notice;
+use crate::node::effect::Effect;
+use crate::node::known::Known;
 use crate::plan;
 use crate::record::{HandlerTag, ShortDigest};
-use crate::time::Instant;
 
 /// A live node's claim about a handler that it has.
 #[derive(Clone, Copy)]
@@ -24,14 +26,18 @@ struct Claim<'a> {
     failing: &'a [ShortDigest],
 }
 
-impl Node {
-    fn claims(&self, handler: &HandlerName) -> impl Iterator<Item = Claim<'_>> + Clone {
-        let (own, name) = (&self.settings.name, ShortDigest::of_name(handler));
-        self.view.members().iter().filter_map(move |(node, member)| {
+impl Dispatcher {
+    fn claims<'a>(
+        known: &'a Known,
+        facts: &Facts<'_>,
+        handler: &HandlerName,
+    ) -> impl Iterator<Item = Claim<'a>> + Clone {
+        let (own, name) = (&known.settings.name, ShortDigest::of_name(handler));
+        known.view.members().iter().filter_map(move |(node, member)| {
             // This node knows its own state sooner than its view does.
             let (tag, ready, failing) = if node == own {
-                let record = self.records.get(own)?;
-                (record.handler(name)?, self.is_ready() && !self.misses_leader(), &record.failing)
+                let record = known.records.get(own)?;
+                (record.handler(name)?, known.is_ready() && !facts.misses_leader, &record.failing)
             } else {
                 (member.handler(name)?, member.ready, &member.failing)
             };
@@ -39,22 +45,22 @@ impl Node {
         })
     }
 
-    fn agreed(&self, handler: &HandlerName) -> Option<Agreed> {
-        agreed(self.claims(handler).map(|claim| (claim.node, claim.tag)))
+    fn agreed(known: &Known, facts: &Facts<'_>, handler: &HandlerName) -> Option<Agreed> {
+        agreed(Self::claims(known, facts, handler).map(|claim| (claim.node, claim.tag)))
     }
 
     /// The node that runs a scope. If several do, this node is named if it is one of them.
     ///
     /// A node that differs from the majority runs nothing, whatever `run_on` says. Even where each node runs the
     /// handler, a node that writes something else does as much harm as a second runner of one scope.
-    pub(super) fn runner(&self, key: &ScopeKey) -> Option<&NodeName> {
-        let run_on = self.handler(key)?.run_on;
+    pub(super) fn runner<'a>(&self, known: &'a Known, facts: &Facts<'_>, key: &ScopeKey) -> Option<&'a NodeName> {
+        let run_on = known.handler(key)?.run_on;
         // Collected once: this takes all members, and it is needed for each scope at every change.
-        let claims: Vec<_> = self.claims(&key.handler).collect();
+        let claims: Vec<_> = Self::claims(known, facts, &key.handler).collect();
         let agreed = agreed(claims.iter().map(|claim| (claim.node, claim.tag)))?;
         match run_on {
             RunOn::One => {
-                let leader = self.leader()?;
+                let leader = facts.leader?;
                 // Word that the leader is ready may come later than word that it leads.
                 let is_ready = |claim: &&Claim<'_>| claim.ready || claim.node == leader;
                 let may_run = claims.iter().filter(is_ready).filter(|claim| agreed.includes(claim.tag));
@@ -70,10 +76,10 @@ impl Node {
                 nodes.iter().copied().find(|node| *node == leader).or_else(first)
             }
             RunOn::Every | RunOn::Subject => {
-                let own = claims.iter().find(|claim| *claim.node == self.settings.name);
+                let own = claims.iter().find(|claim| *claim.node == known.settings.name);
                 // This node's runs wait while it has only just started, or while the component is being loaded. No
                 // other node would do them.
-                let is_loading = || self.dispatcher.books.get(&key.handler).is_some_and(|book| book.state.is_empty());
+                let is_loading = || self.books.get(&key.handler).is_some_and(|book| book.state.is_empty());
                 let may_run = |own: &&Claim<'_>| {
                     agreed.includes(own.tag) || (agreed.difference(own.tag).is_none() && is_loading())
                 };
@@ -83,64 +89,72 @@ impl Node {
     }
 
     /// Whether the runs of all nodes fail in `key`, or of so large a part that the fault is not theirs.
-    pub(super) fn has_failed_everywhere(&self, key: &ScopeKey) -> bool {
-        let Some(agreed) = self.agreed(&key.handler) else { return false };
-        let may_run = self.claims(&key.handler).filter(|claim| claim.ready && agreed.includes(claim.tag));
+    pub(super) fn has_failed_everywhere(known: &Known, facts: &Facts<'_>, key: &ScopeKey) -> bool {
+        let Some(agreed) = Self::agreed(known, facts, &key.handler) else { return false };
+        let may_run =
+            Self::claims(known, facts, &key.handler).filter(|claim| claim.ready && agreed.includes(claim.tag));
         let (failing, able): (Vec<_>, Vec<_>) = may_run.partition(|claim| include(claim.failing, key));
         able.is_empty() || failing.len() >= MOST_FAILING
     }
 
     /// Whether this node runs `key` for an event about `member`. An event about no member, such as `reconcile`,
     /// concerns all members that have the application.
-    pub(in crate::node) fn runs(&self, key: &ScopeKey, member: Option<&NodeName>) -> bool {
-        let own = &self.settings.name;
+    pub(in crate::node) fn runs(
+        &self,
+        known: &Known,
+        facts: &Facts<'_>,
+        key: &ScopeKey,
+        member: Option<&NodeName>,
+    ) -> bool {
+        let own = &known.settings.name;
         let is_subject = || match (member, &key.app) {
             (Some(member), _) => member == own,
-            (None, Some(app)) => self.view.members().get(own).is_some_and(|own| own.apps.contains_key(app)),
+            (None, Some(app)) => known.view.members().get(own).is_some_and(|own| own.apps.contains_key(app)),
             (None, None) => true,
         };
-        let concerns = self.handler(key).is_some_and(|handler| handler.run_on != RunOn::Subject || is_subject());
-        concerns && self.runner(key) == Some(own)
+        let concerns = known.handler(key).is_some_and(|handler| handler.run_on != RunOn::Subject || is_subject());
+        concerns && self.runner(known, facts, key) == Some(own)
     }
 
     /// Notes whether nodes of an earlier release are members. They follow no leader.
-    pub(in crate::node) fn note_releases(&mut self, now: Instant) {
-        let mut members = self.view.members().iter();
-        let has_earlier = members.any(|(name, member)| member.state.is_active() && !self.can_answer(name));
-        let is_mixed = has_earlier && self.election.has_had_leader();
-        if std::mem::replace(&mut self.dispatcher.is_mixed, is_mixed) != is_mixed {
-            self.change_own_record(now);
+    pub(in crate::node) fn note_releases(&mut self, known: &Known, has_had_leader: bool) {
+        let mut members = known.view.members().iter();
+        let has_earlier = members.any(|(name, member)| member.state.is_active() && !known.can_answer(name));
+        let is_mixed = has_earlier && has_had_leader;
+        if std::mem::replace(&mut self.is_mixed, is_mixed) != is_mixed {
+            self.out.push(Effect::Announce);
         }
     }
 
     /// What this node says of its handlers.
-    pub(in crate::node) fn handler_tags(&self) -> Vec<HandlerTag> {
-        let component =
-            |handler: &Handler| self.dispatcher.books.get(&handler.name).and_then(|book| book.versions.current());
-        let tags = self.settings.handlers.iter().map(|handler| HandlerTag::new(handler, component(handler)));
+    pub(in crate::node) fn handler_tags(&self, known: &Known) -> Vec<HandlerTag> {
+        let component = |handler: &Handler| self.books.get(&handler.name).and_then(|book| book.versions.current());
+        let tags = known.settings.handlers.iter().map(|handler| HandlerTag::new(handler, component(handler)));
         // Nodes of an earlier release and those with a leader must not both write. Only nodes with the tag of the majority
         // run a handler, so the tags differ.
-        tags.map(|tag| if self.dispatcher.is_mixed { tag.of_led() } else { tag }).collect()
+        tags.map(|tag| if self.is_mixed { tag.of_led() } else { tag }).collect()
     }
 
     /// Reports nodes that start to differ from the majority, and nodes that no longer do.
-    pub(super) fn tell_mismatches(&mut self) {
-        for index in 0..self.settings.handlers.len() {
-            let handler = self.settings.handlers[index].name.clone();
-            let now = self.find_mismatches(&handler);
-            let Some(book) = self.dispatcher.books.get_mut(&handler) else { continue };
+    pub(super) fn tell_mismatches(&mut self, known: &Known, facts: &Facts<'_>) {
+        for index in 0..known.settings.handlers.len() {
+            let handler = known.settings.handlers[index].name.clone();
+            let now = Self::find_mismatches(known, facts, &handler);
+            let Some(book) = self.books.get_mut(&handler) else { continue };
             let before = std::mem::replace(&mut book.mismatches, now.clone());
             let over = before.keys().filter(|node| !now.contains_key(*node)).map(|node| (node.clone(), None));
             let begun = now.iter().filter(|(node, differs)| before.get(*node) != Some(*differs));
             let begun = begun.map(|(node, differs)| (node.clone(), Some(*differs)));
             for (node, differs) in over.chain(begun).collect::<Vec<_>>() {
-                self.notice(Notice::Mismatch { handler: handler.clone(), node, differs });
+                self.out.notice(Notice::Mismatch { handler: handler.clone(), node, differs });
             }
         }
     }
 
-    fn find_mismatches(&self, handler: &HandlerName) -> BTreeMap<NodeName, Difference> {
-        let Some(agreed) = self.agreed(handler) else { return BTreeMap::new() };
-        self.claims(handler).filter_map(|claim| Some((claim.node.clone(), agreed.difference(claim.tag)?))).collect()
+    fn find_mismatches(known: &Known, facts: &Facts<'_>, handler: &HandlerName) -> BTreeMap<NodeName, Difference> {
+        let Some(agreed) = Self::agreed(known, facts, handler) else { return BTreeMap::new() };
+        Self::claims(known, facts, handler)
+            .filter_map(|claim| Some((claim.node.clone(), agreed.difference(claim.tag)?)))
+            .collect()
     }
 }

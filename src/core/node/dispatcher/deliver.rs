@@ -2,53 +2,53 @@
 
 use std::collections::BTreeSet;
 
+use super::{Dispatcher, Facts};
 use crate::config::{Handler, RunOn};
 use crate::event::{Event, EventKind};
 use crate::ledger::ScopeKey;
 use crate::name::AppName;
-use crate::node::{Node, Notice};
+use crate::node::Notice;
+use crate::node::known::Known;
 use crate::time::Now;
 
-impl Node {
+impl Dispatcher {
     /// Hands the events to the handlers, and has the applications reconciled whose published set has changed. That may
     /// happen without an event: an address moves while its application stays up, or a gate opens.
     pub(in crate::node) fn deliver(
         &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
         now: Now,
         events: &[Event],
         new_scopes: &[ScopeKey],
         changed: &[AppName],
     ) {
-        if !self.is_member() {
-            return;
-        }
-        self.settle_in(now.at);
         for event in events {
             let member = event.member.as_ref().filter(|_| event.kind == EventKind::MemberDown);
-            if let Some((member, evidence)) = member.and_then(|name| Some((name, self.evidence(now, name)?))) {
-                self.notice(Notice::Verdict { member: member.clone(), evidence: Box::new(evidence) });
+            if let Some((member, evidence)) = member.and_then(|name| Some((name, known.evidence(now, name)?))) {
+                self.out.notice(Notice::Verdict { member: member.clone(), evidence: Box::new(evidence) });
             }
-            self.notice(Notice::Event(event.clone()));
-            self.offer(now, event);
+            self.out.notice(Notice::Event(event.clone()));
+            self.offer(known, facts, now, event);
         }
-        if self.is_ready() {
-            self.tell_mismatches();
+        if known.is_ready() {
+            self.tell_mismatches(known, facts);
         }
-        self.take_over(now, new_scopes);
-        self.reconcile_apps(now, changed);
+        self.take_over(known, facts, now, new_scopes);
+        self.reconcile_apps(known, facts, now, changed);
     }
 
-    fn offer(&mut self, now: Now, event: &Event) {
-        for index in 0..self.settings.handlers.len() {
-            let handler = &self.settings.handlers[index];
+    fn offer(&mut self, known: &Known, facts: &Facts<'_>, now: Now, event: &Event) {
+        for index in 0..known.settings.handlers.len() {
+            let handler = &known.settings.handlers[index];
             if !handler.on.contains(&event.kind) {
                 continue;
             }
             let may_be_lost = handler.run_on == RunOn::One && !handler.on.contains(&EventKind::Reconcile);
-            for (key, event) in self.scopes_of(handler, event) {
+            for (key, event) in Self::scopes_of(known, facts, handler, event) {
                 if may_be_lost {
-                    self.dispatcher.untold.push_front((now.at, key, event));
-                } else if self.runs(&key, event.member.as_ref()) {
+                    self.untold.push_front((now.at, key, event));
+                } else if self.runs(known, facts, &key, event.member.as_ref()) {
                     self.put_in_line(now, key, event);
                 }
             }
@@ -56,7 +56,7 @@ impl Node {
     }
 
     pub(super) fn put_in_line(&mut self, now: Now, key: ScopeKey, event: Event) {
-        if let Some(delivery) = self.dispatcher.ledger.offer(now.at, key, event) {
+        if let Some(delivery) = self.ledger.offer(now.at, key, event) {
             self.supersede(now, delivery);
         }
     }
@@ -64,15 +64,15 @@ impl Node {
     /// The queues of `handler` that an event goes to, and the event as each of them gets it. A handler for certain
     /// applications hears of the members that have them. An application that was never up has nothing to publish, so
     /// its events are skipped; events about a member are not.
-    fn scopes_of(&self, handler: &Handler, event: &Event) -> Vec<(ScopeKey, Event)> {
+    fn scopes_of(known: &Known, facts: &Facts<'_>, handler: &Handler, event: &Event) -> Vec<(ScopeKey, Event)> {
         let apps: Vec<AppName> = match (&event.app, &event.member) {
             (Some(app), _) => vec![app.clone()],
             (None, Some(member)) => {
-                self.view.members().get(member).into_iter().flat_map(|member| member.apps.keys().cloned()).collect()
+                known.view.members().get(member).into_iter().flat_map(|member| member.apps.keys().cloned()).collect()
             }
             (None, None) => Vec::new(),
         };
-        let was_up = |app: &AppName| self.publisher.governor().wanted(app).is_some();
+        let was_up = |app: &AppName| facts.governor.wanted(app).is_some();
         let told = apps.into_iter().filter(|app| handler.sees(app) && was_up(app));
         let told: Vec<_> =
             told.map(|app| (scope(handler, Some(&app)), Event { app: Some(app), ..event.clone() })).collect();
@@ -81,28 +81,24 @@ impl Node {
         }
         // A handler that keeps DNS records may write one at any event. So the event goes to the queue of one of its
         // applications, if there is any.
-        let keeps_record = handler.on.contains(&EventKind::Reconcile) && self.view.apps().next().is_some();
-        let line = if keeps_record { self.view.apps().find(|app| was_up(app)).map(Some) } else { Some(None) };
+        let keeps_record = handler.on.contains(&EventKind::Reconcile) && known.view.apps().next().is_some();
+        let line = if keeps_record { known.view.apps().find(|app| was_up(app)).map(Some) } else { Some(None) };
         line.map(|app| (scope(handler, app), Event { app: app.cloned(), ..event.clone() })).into_iter().collect()
     }
 
     /// Determines the scopes that this node runs, and returns those that it did not run before.
-    pub(in crate::node) fn claim_scopes(&mut self) -> Vec<ScopeKey> {
-        let handlers = self.settings.handlers.iter();
+    pub(in crate::node) fn claim_scopes(&mut self, known: &Known, facts: &Facts<'_>) -> Vec<ScopeKey> {
+        let handlers = known.settings.handlers.iter();
         let keys: BTreeSet<_> = handlers
             .flat_map(|handler| {
-                let apps = self.view.apps().filter(|app| handler.sees(app));
+                let apps = known.view.apps().filter(|app| handler.sees(app));
                 apps.map(|app| scope(handler, Some(app))).chain([scope(handler, None)])
             })
-            .filter(|key| self.is_ready() && self.runs(key, None))
+            .filter(|key| known.is_ready() && self.runs(known, facts, key, None))
             .collect();
-        let new: Vec<_> = keys.difference(&self.dispatcher.own_scopes).cloned().collect();
-        self.dispatcher.own_scopes = keys;
+        let new: Vec<_> = keys.difference(&self.own_scopes).cloned().collect();
+        self.own_scopes = keys;
         new
-    }
-
-    pub(in crate::node) fn handler(&self, key: &ScopeKey) -> Option<&Handler> {
-        self.settings.handlers.iter().find(|handler| handler.name == key.handler)
     }
 }
 

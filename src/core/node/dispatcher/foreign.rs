@@ -7,13 +7,14 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use super::Dispatcher;
 use crate::config::RunOn;
 use crate::foreign::{MAX_FOREIGN, foreign};
 use crate::identity::Identity;
 use crate::ledger::ScopeKey;
 use crate::message::Message;
 use crate::name::{AppName, NodeName};
-use crate::node::Node;
+use crate::node::known::Known;
 use crate::receipt::Scope;
 use crate::record::ShortDigest;
 use crate::status::ForeignStatus;
@@ -36,53 +37,60 @@ struct Found {
 #[derive(Debug, Default)]
 pub(in crate::node) struct State(BTreeMap<Scope, Found>);
 
-impl Node {
+impl Dispatcher {
     /// Takes the text of a run that succeeded.
-    pub(super) fn note_foreign(&mut self, now: Now, key: &ScopeKey, text: &str) {
+    pub(super) fn note_foreign(&mut self, known: &Known, now: Now, key: &ScopeKey, text: &str) {
         let Some(app) = &key.app else { return };
         let scope = (ShortDigest::of_name(&key.handler), app.clone());
         let addresses: Vec<_> = foreign(text).into_iter().collect();
-        if addresses.is_empty() && !self.dispatcher.foreign.0.contains_key(&scope) {
+        if addresses.is_empty() && !self.foreign.0.contains_key(&scope) {
             return;
         }
-        self.take_foreign(now, self.settings.name.clone(), scope.clone(), addresses.clone());
-        if self.handler(key).is_some_and(|handler| handler.run_on == RunOn::One) {
+        self.take_foreign(known, now, known.settings.name.clone(), scope.clone(), addresses.clone());
+        if known.handler(key).is_some_and(|handler| handler.run_on == RunOn::One) {
             let message = Message::Foreign { handler: scope.0, app: scope.1, addresses };
-            let others: Vec<_> = self.membership.active().map(|member| member.address).collect();
-            others.into_iter().for_each(|to| self.send(to, &message));
+            let others: Vec<_> = known.membership.active().map(|member| member.address).collect();
+            others.into_iter().for_each(|to| self.out.send(to, message.clone()));
         }
     }
 
     /// Keeps what `node` has found. If there is no address, the earlier ones are gone.
-    pub(in crate::node) fn take_foreign(&mut self, now: Now, node: NodeName, scope: Scope, mut addresses: Vec<IpAddr>) {
-        let kept = &mut self.dispatcher.foreign.0;
+    pub(in crate::node) fn take_foreign(
+        &mut self,
+        known: &Known,
+        now: Now,
+        node: NodeName,
+        scope: Scope,
+        mut addresses: Vec<IpAddr>,
+    ) {
+        let kept = &mut self.foreign.0;
         kept.retain(|_, found| found.until > now.at);
         if addresses.is_empty() {
             kept.remove(&scope);
         } else if kept.len() < MAX_KEPT || kept.contains_key(&scope) {
             addresses.truncate(MAX_FOREIGN);
-            let handler = self.settings.handlers.iter().find(|it| ShortDigest::of_name(&it.name) == scope.0);
+            let handler = known.settings.handlers.iter().find(|it| ShortDigest::of_name(&it.name) == scope.0);
             let until = now.at + handler.map_or(KEEP, |handler| handler.reconcile_every * 3);
             kept.insert(scope, Found { node, time: now.wall, until, addresses });
         }
     }
 
     /// Sends a member that has just come up what this node's handlers have found.
-    pub(in crate::node) fn tell_foreign(&mut self, member: &Identity) {
-        let own = self.dispatcher.foreign.0.iter().filter(|(_, found)| found.node == self.settings.name);
+    pub(in crate::node) fn tell_foreign(&mut self, known: &Known, member: &Identity) {
+        let own = self.foreign.0.iter().filter(|(_, found)| found.node == known.settings.name);
         let own = own.map(|((handler, app), found)| {
             let addresses = found.addresses.clone();
             Message::Foreign { handler: *handler, app: app.clone(), addresses }
         });
-        own.collect::<Vec<_>>().iter().for_each(|message| self.send(member.address, message));
+        own.for_each(|message| self.out.send(member.address, message));
     }
 
-    pub(in crate::node) fn foreign_status(&self) -> Vec<ForeignStatus> {
-        let found = self.dispatcher.foreign.0.iter().filter(|(_, found)| found.until > self.seen.at);
-        let kept = |app: &AppName| self.publisher.claims().get(app).into_iter().flatten();
+    pub(in crate::node) fn foreign_status(&self, known: &Known) -> Vec<ForeignStatus> {
+        let found = self.foreign.0.iter().filter(|(_, found)| found.until > known.seen.at);
+        let kept = |app: &AppName| known.claims.get(app).into_iter().flatten();
         let is_kept = |app: &AppName, address: &IpAddr| kept(app).any(|(claimed, _)| claimed == address);
         let status = |((handler, app), found): (&Scope, &Found)| {
-            let handler = self.settings.handlers.iter().find(|it| ShortDigest::of_name(&it.name) == *handler);
+            let handler = known.settings.handlers.iter().find(|it| ShortDigest::of_name(&it.name) == *handler);
             ForeignStatus {
                 app: app.to_string(),
                 // Every handler that writes a DNS record uses this key.

@@ -3,11 +3,13 @@
 
 use std::sync::Arc;
 
+use super::{Dispatcher, Facts};
 use crate::config::Handler;
 use crate::event::{DeliveryId, Event, EventKind};
 use crate::ledger::ScopeKey;
 use crate::name::{AppName, HandlerName, NodeName};
-use crate::node::{Node, Output};
+use crate::node::Output;
+use crate::node::known::Known;
 use crate::snapshot::Snapshot;
 use crate::time::Now;
 
@@ -43,97 +45,111 @@ pub enum ManualError {
     Newer(String, DeliveryId),
 }
 
-impl Node {
-    /// Queues an event for `handler` and `app`. `app` may be `None` if the handler sees only one application. The end
-    /// is reported as [`Notice::Ended`](crate::node::Notice::Ended) of this delivery.
-    pub fn run_now(
+impl Dispatcher {
+    pub(in crate::node) fn run_now(
         &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
         now: Now,
         handler: &HandlerName,
         kind: EventKind,
         app: Option<&AppName>,
     ) -> Result<DeliveryId, ManualError> {
-        let key = self.manual_scope(now, handler, app)?;
-        self.may_run_now(now, &key, None)?;
-        let event = self.manual_event(now, kind, &key);
-        let (id, before) = self.dispatcher.ledger.offer_at_once(now.at, key, event);
+        let key = Self::manual_scope(known, facts, handler, app)?;
+        self.may_run_now(known, facts, &key, None)?;
+        let event = self.manual_event(known, now, kind, &key);
+        let (id, before) = self.ledger.offer_at_once(now.at, key, event);
         if let Some(before) = before {
             self.supersede(now, before);
         }
-        self.settle(now);
         Ok(id)
     }
 
-    /// Queues a dead letter again, as on its first try. Returns its scope.
-    pub fn redeliver(&mut self, now: Now, id: &DeliveryId) -> Result<ScopeKey, ManualError> {
-        let letter = self.dispatcher.ledger.dead().iter().find(|letter| letter.id() == *id).cloned();
+    pub(in crate::node) fn redeliver(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        now: Now,
+        id: &DeliveryId,
+    ) -> Result<ScopeKey, ManualError> {
+        let letter = self.ledger.dead().iter().find(|letter| letter.id() == *id).cloned();
         let letter = letter.ok_or_else(|| ManualError::NotDead(id.clone()))?;
         let key = match &letter.app {
-            Some(app) => self.manual_scope(now, &letter.handler, Some(app))?,
+            Some(app) => Self::manual_scope(known, facts, &letter.handler, Some(app))?,
             None => ScopeKey { handler: letter.handler.clone(), app: None },
         };
-        if self.handler(&key).is_none() {
+        if known.handler(&key).is_none() {
             return Err(ManualError::NoHandler(key.handler));
         }
-        self.may_run_now(now, &key, letter.member.as_ref())?;
-        if let Some(newer) = self.dispatcher.ledger.waiting(&key) {
+        self.may_run_now(known, facts, &key, letter.member.as_ref())?;
+        if let Some(newer) = self.ledger.waiting(&key) {
             return Err(ManualError::Newer(key.scope().to_owned(), newer.id.clone()));
         }
-        let key = self.dispatcher.ledger.redeliver(now.at, id).ok_or_else(|| ManualError::NotDead(id.clone()))?;
-        let letter = self.dispatcher.ledger.letter(now, &key);
-        self.outputs.extend(letter.map(Arc::new).map(Output::Keep));
-        self.settle(now);
+        let key = self.ledger.redeliver(now.at, id).ok_or_else(|| ManualError::NotDead(id.clone()))?;
+        let letter = self.ledger.letter(now, &key);
+        self.out.outputs(letter.map(Arc::new).map(Output::Keep));
         Ok(key)
     }
 
     /// Whether this node knows what is published.
-    fn knows_enough(&self, now: Now) -> Result<(), ManualError> {
-        if !self.is_ready() {
+    fn knows_enough(known: &Known, facts: &Facts<'_>) -> Result<(), ManualError> {
+        if !known.is_ready() {
             return Err(ManualError::NotReady("does not know the state of the cluster's applications yet"));
         }
-        if !self.has_quorum(now.at) {
+        if !facts.has_quorum {
             return Err(ManualError::NotReady("sees no majority of its cluster"));
         }
         Ok(())
     }
 
     /// Whether this node would run a delivery of this scope about `member`.
-    fn may_run_now(&self, now: Now, key: &ScopeKey, member: Option<&NodeName>) -> Result<(), ManualError> {
-        self.knows_enough(now)?;
-        if member.is_some() && self.runs(key, member) {
+    fn may_run_now(
+        &self,
+        known: &Known,
+        facts: &Facts<'_>,
+        key: &ScopeKey,
+        member: Option<&NodeName>,
+    ) -> Result<(), ManualError> {
+        Self::knows_enough(known, facts)?;
+        if member.is_some() && self.runs(known, facts, key, member) {
             return Ok(());
         }
-        match self.runner(key).cloned() {
-            Some(runner) if runner == self.settings.name => Ok(()),
+        match self.runner(known, facts, key).cloned() {
+            Some(runner) if runner == known.settings.name => Ok(()),
             Some(runner) => Err(ManualError::Elsewhere(key.scope().to_owned(), runner)),
             None => Err(ManualError::Nowhere(key.scope().to_owned())),
         }
     }
 
-    /// The event and the snapshot that a run would get now. This is no delivery. It may run beside one, as it writes
-    /// nothing.
-    pub fn dry_run(
+    pub(in crate::node) fn dry_run(
         &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
         now: Now,
         handler: &HandlerName,
         kind: EventKind,
         app: Option<&AppName>,
     ) -> Result<(Event, Arc<Snapshot>), ManualError> {
-        let key = self.manual_scope(now, handler, app)?;
-        let event = self.manual_event(now, kind, &key);
-        let handler = self.handler(&key).ok_or_else(|| ManualError::NoHandler(handler.clone()))?;
-        Ok((event, Arc::new(self.snapshot(handler, key.app.as_ref()))))
+        let key = Self::manual_scope(known, facts, handler, app)?;
+        let event = self.manual_event(known, now, kind, &key);
+        let handler = known.handler(&key).ok_or_else(|| ManualError::NoHandler(handler.clone()))?;
+        Ok((event, Arc::new(Self::snapshot(known, facts, handler, key.app.as_ref()))))
     }
 
-    fn manual_scope(&self, now: Now, handler: &HandlerName, app: Option<&AppName>) -> Result<ScopeKey, ManualError> {
-        if !self.is_member() {
-            let why = if self.is_leaving() { "is leaving the cluster" } else { "has not found its cluster yet" };
+    fn manual_scope(
+        known: &Known,
+        facts: &Facts<'_>,
+        handler: &HandlerName,
+        app: Option<&AppName>,
+    ) -> Result<ScopeKey, ManualError> {
+        if !known.is_member() {
+            let why = if known.is_leaving { "is leaving the cluster" } else { "has not found its cluster yet" };
             return Err(ManualError::NotReady(why));
         }
         let named = |config: &&Handler| config.name == *handler;
-        let config = self.settings.handlers.iter().find(named);
+        let config = known.settings.handlers.iter().find(named);
         let config = config.ok_or_else(|| ManualError::NoHandler(handler.clone()))?;
-        let seen: Vec<&AppName> = self.view.apps().filter(|app| config.sees(app)).collect();
+        let seen: Vec<&AppName> = known.view.apps().filter(|app| config.sees(app)).collect();
         let listed = || match &seen[..] {
             [] => "none".to_owned(),
             seen => seen.iter().map(|app| app.as_str()).collect::<Vec<_>>().join(", "),
@@ -145,15 +161,15 @@ impl Node {
             (None, [only]) => Some(*only),
             (None, _) => return Err(ManualError::WhichApp(listed())),
         };
-        match app.filter(|app| self.publisher.governor().wanted(app).is_none()) {
-            Some(app) => self.knows_enough(now).and(Err(ManualError::NeverUp(app.clone()))),
+        match app.filter(|app| facts.governor.wanted(app).is_none()) {
+            Some(app) => Self::knows_enough(known, facts).and(Err(ManualError::NeverUp(app.clone()))),
             None => Ok(ScopeKey { handler: handler.clone(), app: app.cloned() }),
         }
     }
 
-    fn manual_event(&mut self, now: Now, kind: EventKind, key: &ScopeKey) -> Event {
-        self.dispatcher.next_local_event += 1;
-        let id = format!("manual/{}/{}", self.settings.name, self.dispatcher.next_local_event);
+    fn manual_event(&mut self, known: &Known, now: Now, kind: EventKind, key: &ScopeKey) -> Event {
+        self.next_local_event += 1;
+        let id = format!("manual/{}/{}", known.settings.name, self.next_local_event);
         Event { id, kind, app: key.app.clone(), member: None, time: now.wall }
     }
 }

@@ -10,7 +10,7 @@ mod dispatch;
 mod foreign;
 mod keep;
 mod manual;
-mod ready;
+
 mod receipt;
 mod recheck;
 mod reconcile;
@@ -22,20 +22,43 @@ mod upgrade;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::Node;
+use rand::rngs::StdRng;
+
+use super::effect::Outbox;
 use crate::agreement::Difference;
 use crate::event::{DeliveryId, Event};
+use crate::governor::Governor;
+use crate::identity::Place;
 use crate::ledger::{Ledger, Pending, ScopeKey};
 use crate::name::{HandlerName, NodeName};
-use crate::receipt::{Receipt, Receipts};
+use crate::receipt::Receipt;
 use crate::status::{HeldStatus, LastRun, LastUpgrade, MissingAsk, PinStatus};
 use crate::time::Instant;
 use crate::versions::Versions;
 
 pub use self::manual::ManualError;
-pub(super) use self::ready::SETTLE_AT_MOST;
+
 #[cfg(test)]
 pub(super) use self::stand_in::MOST_FAILING;
+
+/// What the dispatcher needs from the other owners.
+pub(super) struct Facts<'a> {
+    /// The published sets.
+    pub(super) governor: &'a Governor,
+    /// Whether a majority has them, and no decision is about to be made.
+    pub(super) is_decided: bool,
+    pub(super) leader: Option<&'a NodeName>,
+    pub(super) has_quorum: bool,
+    pub(super) misses_leader: bool,
+    /// Whether runs may start now.
+    pub(super) may_start: bool,
+    /// Up to when all events have been delivered that other nodes deliver.
+    pub(super) told_until: Option<Instant>,
+    /// Whether the cluster has two members and the other one is not seen.
+    pub(super) is_one_of_two: bool,
+    /// Members that this node has only heard of since it started.
+    pub(super) unseen: &'a BTreeSet<Place>,
+}
 
 #[derive(Debug, Default)]
 struct HandlerBook {
@@ -56,15 +79,14 @@ struct HandlerBook {
 }
 
 /// The deliveries of this node, and the scopes that it runs.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Dispatcher {
     ledger: Ledger,
-    receipts: Receipts,
+
     /// The receipt of each run in progress, to be gossiped when the run succeeds.
     drafts: BTreeMap<DeliveryId, Receipt>,
     books: BTreeMap<HandlerName, HandlerBook>,
-    /// Whether this node has known enough to run handlers.
-    has_settled_in: bool,
+
     /// The scopes that this node runs.
     own_scopes: BTreeSet<ScopeKey>,
     /// Events for handlers that subscribe to single events only, until this node or another one has delivered them.
@@ -83,23 +105,45 @@ pub(super) struct Dispatcher {
     foreign: foreign::State,
     /// Whether a node of an earlier release, which follows no leader, is a member too.
     is_mixed: bool,
+    rng: StdRng,
+    pub(super) out: Outbox,
 }
 
 impl Dispatcher {
+    pub(super) fn new(rng: StdRng) -> Self {
+        Self {
+            ledger: Ledger::default(),
+            drafts: BTreeMap::new(),
+            books: BTreeMap::new(),
+            own_scopes: BTreeSet::new(),
+            untold: VecDeque::new(),
+            look_again: BTreeMap::new(),
+            rechecks: BTreeMap::new(),
+            failed_at: BTreeMap::new(),
+            failing: BTreeMap::new(),
+            retries_after_all_failed: BTreeMap::new(),
+            next_local_event: 0,
+            foreign: foreign::State::default(),
+            is_mixed: false,
+            rng,
+            out: Outbox::default(),
+        }
+    }
+
     /// Whether this node runs a handler for any application.
     #[cfg(test)]
     pub(super) fn runs_an_app(&self) -> bool {
         self.own_scopes.iter().any(|key| key.app.is_some())
     }
 
-    /// For how many scopes this node has a receipt.
-    pub(super) fn receipts_known(&self) -> usize {
-        self.receipts.len()
-    }
-
     /// Takes its scopes over again at the next look: other nodes have run them in the meantime.
     pub(super) fn release_scopes(&mut self) {
         self.own_scopes.clear();
+    }
+
+    /// Whether no event waits and nothing runs, as nearly always.
+    pub(super) fn is_idle(&self) -> bool {
+        self.untold.is_empty() && self.ledger.all_pending().next().is_none()
     }
 
     /// Whether a run is in progress.
@@ -116,10 +160,9 @@ impl Dispatcher {
     }
 }
 
-impl Node {
-    /// When a run can start, or a handler reconciles.
-    pub(super) fn dispatcher_timeout(&self) -> Option<Instant> {
-        let reconcile = self.dispatcher.books.values().map(|book| book.reconcile_at).min();
-        [self.next_delivery(self.seen.at), reconcile].into_iter().flatten().min()
+impl Dispatcher {
+    /// When the next handler reconciles.
+    pub(super) fn reconcile_at(&self) -> Option<Instant> {
+        self.books.values().map(|book| book.reconcile_at).min()
     }
 }

@@ -6,9 +6,11 @@
 
 use std::time::Duration;
 
+use super::{Dispatcher, Facts};
 use crate::event::{EventKind, RunEnd};
 use crate::ledger::{Delivery, ScopeKey};
-use crate::node::{Node, Tick};
+use crate::node::effect::Tick;
+use crate::node::known::Known;
 use crate::time::{Instant, Now};
 
 /// A change that is carried out a minute late is visible by then.
@@ -22,15 +24,21 @@ pub(in crate::node) struct Recheck {
     pause: Duration,
 }
 
-impl Node {
+impl Dispatcher {
     /// Plans another reconcile if a run has changed something.
-    pub(super) fn note_change(&mut self, now: Instant, Delivery { key, event, .. }: &Delivery, end: &RunEnd) {
-        let (RunEnd::Done { changed, .. }, Some(handler)) = (end, self.handler(key)) else { return };
+    pub(super) fn note_change(
+        &mut self,
+        known: &Known,
+        now: Instant,
+        Delivery { key, event, .. }: &Delivery,
+        end: &RunEnd,
+    ) {
+        let (RunEnd::Done { changed, .. }, Some(handler)) = (end, known.handler(key)) else { return };
         let every = handler.reconcile_every;
-        let last = self.dispatcher.rechecks.get(key).map(|last| (last.due <= now, last.pause));
+        let last = self.rechecks.get(key).map(|last| (last.due <= now, last.pause));
         if !changed {
             if let Some((true, _)) = last {
-                self.dispatcher.rechecks.remove(key);
+                self.rechecks.remove(key);
             }
             return;
         }
@@ -43,19 +51,19 @@ impl Node {
         let pause = pause.min(every);
         // The regular reconcile comes as soon.
         let due = if pause < every { now + pause } else { now };
-        self.dispatcher.rechecks.insert(key.clone(), Recheck { due, pause });
+        self.rechecks.insert(key.clone(), Recheck { due, pause });
         if due > now {
-            self.timers.push(due, Tick::Recheck(key.clone()));
+            self.out.wake(due, Tick::Recheck(key.clone()));
         }
     }
 
     /// If several times were set for this scope, the last one counts. Two nodes that are cut off from each other may
     /// both write, and would undo each other's changes for ever, so they skip this.
-    pub(in crate::node) fn on_recheck(&mut self, now: Now, key: &ScopeKey) {
-        if !self.dispatcher.own_scopes.contains(key) || self.is_one_of_two() {
-            self.dispatcher.rechecks.remove(key);
-        } else if self.dispatcher.rechecks.get(key).is_some_and(|recheck| recheck.due <= now.at) {
-            self.reconcile_scope(now, key);
+    pub(in crate::node) fn on_recheck(&mut self, known: &Known, facts: &Facts<'_>, now: Now, key: &ScopeKey) {
+        if !self.own_scopes.contains(key) || facts.is_one_of_two {
+            self.rechecks.remove(key);
+        } else if self.rechecks.get(key).is_some_and(|recheck| recheck.due <= now.at) {
+            self.reconcile_scope(known, facts, now, key);
         }
     }
 }

@@ -2,36 +2,38 @@
 
 use std::time::Duration;
 
+use super::{Dispatcher, Facts};
 use crate::config::Handler;
 use crate::event::Outcome;
 use crate::ledger::ScopeKey;
-use crate::node::Node;
+use crate::node::known::Known;
 use crate::time::Now;
 
-impl Node {
-    /// Takes other handlers. What stays is found by its name.
-    pub(in crate::node) fn replace_handlers(&mut self, now: Now, handlers: Vec<Handler>) {
-        self.dispatcher.own_scopes.retain(|key| has_place(&handlers, key));
-        self.dispatcher.failed_at.retain(|key, _| has_place(&handlers, key));
-        for delivery in self.dispatcher.ledger.cancel(|key| !has_place(&handlers, key)) {
+impl Dispatcher {
+    /// Follows a change of the handlers from `old`. What stays is found by its name.
+    pub(in crate::node) fn replace_handlers(&mut self, known: &Known, facts: &Facts<'_>, now: Now, old: &[Handler]) {
+        let handlers = &known.settings.handlers;
+        self.own_scopes.retain(|key| has_place(handlers, key));
+        self.failed_at.retain(|key, _| has_place(handlers, key));
+        for delivery in self.ledger.cancel(|key| !has_place(handlers, key)) {
             self.end(delivery, Outcome::Cancelled, None, Duration::ZERO);
         }
-        self.dispatcher.books.retain(|name, _| handlers.iter().any(|handler| handler.name == *name));
-        let old = std::mem::replace(&mut self.settings.handlers, handlers.clone());
-        for handler in &handlers {
+        self.books.retain(|name, _| handlers.iter().any(|handler| handler.name == *name));
+
+        for handler in handlers {
             let before = old.iter().find(|before| before.name == handler.name);
             // A new handler's scopes are taken over like any scope that comes to this node.
             if before.is_none_or(|before| before.reconcile_every != handler.reconcile_every) {
                 self.schedule_reconcile(now.at, handler);
             }
             if before.is_some_and(|before| before != handler) {
-                self.dispatcher.ledger.hurry(now.at, &handler.name);
-                self.reconcile(now, &handler.name);
+                self.ledger.hurry(now.at, &handler.name);
+                self.reconcile(known, facts, now, &handler.name);
             }
         }
         // The cause of failed runs may be fixed.
-        self.dispatcher.failing.clear();
-        self.dispatcher.retries_after_all_failed.clear();
+        self.failing.clear();
+        self.retries_after_all_failed.clear();
     }
 }
 

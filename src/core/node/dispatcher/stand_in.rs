@@ -10,11 +10,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::{Dispatcher, Facts};
 use crate::config::{Handler, RunOn};
 use crate::event::{EventKind, RunEnd, StopReason};
 use crate::ledger::ScopeKey;
 use crate::name::HandlerName;
-use crate::node::{Node, Tick};
+use crate::node::effect::{Effect, Tick};
+use crate::node::known::Known;
+use crate::receipt::Scope;
 use crate::record::{MAX_FAILING, ShortDigest};
 use crate::status::FailingStatus;
 use crate::time::Instant;
@@ -29,9 +32,9 @@ const LONGEST_RETRY: Duration = Duration::from_secs(60);
 /// cannot reach the provider, and others failed because the provider was away for a moment.
 pub(in crate::node) const MOST_FAILING: usize = 8;
 
-impl Node {
+impl Dispatcher {
     /// Records from the end of a run in `key` whether this node can run that scope.
-    pub(super) fn note_end(&mut self, now: Instant, key: &ScopeKey, end: &RunEnd) {
+    pub(super) fn note_end(&mut self, known: &Known, now: Instant, key: &ScopeKey, end: &RunEnd) {
         let has_failed = match end {
             RunEnd::Done { .. } => false,
             // This says nothing about the node: the run was to stop, or the provider said when to retry.
@@ -39,62 +42,62 @@ impl Node {
             RunEnd::Retry(_) | RunEnd::Permanent(_) | RunEnd::Stopped(..) => true,
         };
         if has_failed {
-            self.stand_back(now, [key.clone()]);
+            self.stand_back(known, now, [key.clone()]);
         } else {
-            self.dispatcher.retries_after_all_failed.remove(key);
-            if self.dispatcher.failing.remove(key).is_some() {
-                self.change_own_record(now);
+            self.retries_after_all_failed.remove(key);
+            if self.failing.remove(key).is_some() {
+                self.out.push(Effect::Announce);
             }
         }
     }
 
     /// Leaves these scopes to other nodes for a while.
-    fn stand_back(&mut self, now: Instant, keys: impl IntoIterator<Item = ScopeKey>) {
+    fn stand_back(&mut self, known: &Known, now: Instant, keys: impl IntoIterator<Item = ScopeKey>) {
         // A stand-in starts by reconciling everything. A handler that hears of single events only must hear of this one
         // here.
         let has_stand_in = |it: &Handler| it.run_on == RunOn::One && it.on.contains(&EventKind::Reconcile);
         let (until, mut changed) = (now + STANDS_BACK, false);
         for key in keys {
-            if self.handler(&key).is_some_and(has_stand_in) {
-                self.timers.push(until, Tick::EndFailing(key.clone()));
-                changed |= self.dispatcher.failing.insert(key, until).is_none();
+            if known.handler(&key).is_some_and(has_stand_in) {
+                self.out.wake(until, Tick::EndFailing(key.clone()));
+                changed |= self.failing.insert(key, until).is_none();
             }
         }
         if changed {
-            self.change_own_record(now);
+            self.out.push(Effect::Announce);
         }
     }
 
     /// Lets this node try again soon in scopes where all nodes have failed.
-    pub(in crate::node) fn retry_after_all_failed(&mut self, now: Instant) {
+    pub(in crate::node) fn retry_after_all_failed(&mut self, known: &Known, facts: &Facts<'_>, now: Instant) {
         let soon = |key: &ScopeKey| {
-            let times = self.dispatcher.retries_after_all_failed.get(key).copied().unwrap_or_default().min(16);
+            let times = self.retries_after_all_failed.get(key).copied().unwrap_or_default().min(16);
             now + LONGEST_RETRY.min(RETRY_AFTER_ALL_FAILED * (1 << times))
         };
-        let all = self.dispatcher.failing.iter().map(|(key, until)| (key, *until, soon(key)));
-        let late = all.filter(|(key, until, soon)| until > soon && self.has_failed_everywhere(key));
+        let all = self.failing.iter().map(|(key, until)| (key, *until, soon(key)));
+        let late = all.filter(|(key, until, soon)| until > soon && Self::has_failed_everywhere(known, facts, key));
         let late: Vec<_> = late.map(|(key, _, soon)| (key.clone(), soon)).collect();
         for (key, soon) in late {
-            *self.dispatcher.retries_after_all_failed.entry(key.clone()).or_default() += 1;
-            self.timers.push(soon, Tick::EndFailing(key.clone()));
-            self.dispatcher.failing.insert(key, soon);
+            *self.retries_after_all_failed.entry(key.clone()).or_default() += 1;
+            self.out.wake(soon, Tick::EndFailing(key.clone()));
+            self.failing.insert(key, soon);
         }
     }
 
     /// Lets this node run a scope again when its wait is over. After several failures the last one counts.
     pub(in crate::node) fn end_failing(&mut self, now: Instant, key: &ScopeKey) {
-        if self.dispatcher.failing.get(key).is_some_and(|until| *until <= now) {
-            self.dispatcher.failing.remove(key);
-            self.change_own_record(now);
+        if self.failing.get(key).is_some_and(|until| *until <= now) {
+            self.failing.remove(key);
+            self.out.push(Effect::Announce);
         }
     }
 
     /// The members that report failed runs of `handler`, each with the scope.
-    pub(super) fn failing_status(&self, handler: &Handler) -> Vec<FailingStatus> {
+    pub(super) fn failing_status(known: &Known, handler: &Handler) -> Vec<FailingStatus> {
         let name = ShortDigest::of_name(&handler.name);
-        let apps = self.view.apps().filter(|app| handler.sees(app)).map(|app| app.as_str());
+        let apps = known.view.apps().filter(|app| handler.sees(app)).map(|app| app.as_str());
         let scopes: Vec<_> = apps.chain([handler.name.as_str()]).collect();
-        let members = self.view.members().iter().filter(|(_, member)| member.handler(name).is_some());
+        let members = known.view.members().iter().filter(|(_, member)| member.handler(name).is_some());
         let failing = members.flat_map(|(node, member)| member.failing.iter().map(move |tag| (node, *tag)));
         let status = failing.filter_map(|(node, tag)| {
             let scope = scopes.iter().find(|scope| tag == ShortDigest::of_scope(&handler.name, scope));
@@ -108,7 +111,7 @@ impl Node {
     /// in all.
     pub(in crate::node) fn failing_tags(&self) -> Vec<ShortDigest> {
         let mut scopes: BTreeMap<&HandlerName, Vec<&ScopeKey>> = BTreeMap::new();
-        for key in self.dispatcher.failing.keys() {
+        for key in self.failing.keys() {
             scopes.entry(&key.handler).or_default().push(key);
         }
         let tags = scopes.into_iter().map(|(handler, keys)| match keys[..] {
@@ -116,6 +119,12 @@ impl Node {
             _ => ShortDigest::of_name(handler),
         });
         tags.take(MAX_FAILING).collect()
+    }
+
+    /// Another node's run has succeeded, so the provider works again.
+    pub(in crate::node) fn note_written(&mut self, (handler, app): &Scope) {
+        let is_it = |key: &ScopeKey| key.app.as_ref() == Some(app) && ShortDigest::of_name(&key.handler) == *handler;
+        self.retries_after_all_failed.retain(|key, _| !is_it(key));
     }
 }
 

@@ -2,25 +2,27 @@
 
 use std::sync::Arc;
 
+use super::Dispatcher;
 use crate::ledger::Pending;
 use crate::letter::{LastEnd, Letter};
-use crate::node::Node;
+use crate::node::known::Known;
 use crate::status::{DeliveryStatus, HandlerStatus, MismatchStatus};
 use crate::time::Now;
 
 /// The state of a handler that is ready but differs from the majority's.
 const CONFIG_MISMATCH: &str = "config-mismatch";
 
-impl Node {
-    pub(in crate::node) fn handler_status(&self) -> Vec<HandlerStatus> {
-        let handlers = self.settings.handlers.iter().map(|handler| {
-            let book = self.dispatcher.books.get(&handler.name);
+impl Dispatcher {
+    pub(in crate::node) fn handler_status(&self, known: &Known) -> Vec<HandlerStatus> {
+        let handlers = known.settings.handlers.iter().map(|handler| {
+            let book = self.books.get(&handler.name);
             HandlerStatus {
                 name: handler.name.to_string(),
                 source: handler.source.to_string(),
                 state: book.map_or_else(String::new, |book| {
                     // The reason why it cannot be loaded matters more.
-                    let is_odd = book.versions.current().is_some() && book.mismatches.contains_key(&self.settings.name);
+                    let is_odd =
+                        book.versions.current().is_some() && book.mismatches.contains_key(&known.settings.name);
                     if is_odd { CONFIG_MISMATCH.into() } else { book.state.clone() }
                 }),
                 run_on: handler.run_on.as_str().into(),
@@ -29,7 +31,7 @@ impl Node {
                     .flat_map(|book| &book.mismatches)
                     .map(|(node, differs)| MismatchStatus { node: node.to_string(), differs: differs.as_str().into() })
                     .collect(),
-                failing: self.failing_status(handler),
+                failing: Self::failing_status(known, handler),
                 missing: book.map_or_else(Vec::new, |book| book.missing.clone()),
                 version: book.and_then(|book| book.versions.current()).map(|version| version.to_string()),
                 watched: handler.watch,
@@ -37,8 +39,8 @@ impl Node {
                 pinned: book.and_then(|book| book.pinned.as_deref().cloned()),
                 held: book.and_then(|book| book.held.as_deref().cloned()),
                 upgrade: book.and_then(|book| book.upgrade.clone()),
-                pending: self.dispatcher.ledger.pending(&handler.name),
-                dead: self.dispatcher.ledger.dead().iter().filter(|letter| letter.handler == handler.name).count(),
+                pending: self.ledger.pending(&handler.name),
+                dead: self.ledger.dead().iter().filter(|letter| letter.handler == handler.name).count(),
                 dead_dropped: book.map_or(0, |book| book.dead_dropped),
                 outcomes: book
                     .into_iter()
@@ -52,16 +54,16 @@ impl Node {
     }
 
     /// The deliveries that run or wait.
-    pub(in crate::node) fn delivery_status(&self) -> Vec<DeliveryStatus> {
-        self.dispatcher.ledger.all_pending().map(|pending| self.one_delivery_status(&pending)).collect()
+    pub(in crate::node) fn delivery_status(&self, known: &Known) -> Vec<DeliveryStatus> {
+        self.ledger.all_pending().map(|pending| Self::one_delivery_status(known, &pending)).collect()
     }
 
     pub(in crate::node) fn dead_letters(&self) -> &[Arc<Letter>] {
-        self.dispatcher.ledger.dead()
+        self.ledger.dead()
     }
 
-    fn one_delivery_status(&self, pending: &Pending<'_>) -> DeliveryStatus {
-        let Now { at, wall } = self.seen;
+    fn one_delivery_status(known: &Known, pending: &Pending<'_>) -> DeliveryStatus {
+        let Now { at, wall } = known.seen;
         let (delivery, state, time) = match *pending {
             Pending::Running(delivery) => (delivery, "running", wall.before(at.since(delivery.since))),
             Pending::Waiting(delivery, due) => (delivery, "waiting", wall.after(due.since(at)).before(at.since(due))),

@@ -3,12 +3,14 @@
 //! A new version reconciles every scope at once, so that its faults show while the operator is watching. A version that
 //! comes back does the same, since deliveries that the failed one gave up would not be tried again.
 
-use super::HandlerBook;
+use super::{Dispatcher, Facts, HandlerBook};
 use crate::config::{Handler, Source};
 use crate::digest::Digest;
 use crate::event::RunEnd;
 use crate::name::HandlerName;
-use crate::node::{Node, Notice, Output};
+use crate::node::effect::Effect;
+use crate::node::known::Known;
+use crate::node::{Notice, Output};
 use crate::status::{HeldStatus, LastUpgrade, MissingAsk, PinStatus};
 use crate::time::Now;
 use crate::versions::Takeover;
@@ -25,23 +27,31 @@ impl HandlerBook {
     }
 }
 
-impl Node {
+impl Dispatcher {
     /// A handler cannot be loaded, for this reason.
     pub(in crate::node) fn on_handler_state(&mut self, handler: &HandlerName, state: String) {
-        if let Some(book) = self.dispatcher.books.get_mut(handler) {
+        if let Some(book) = self.books.get_mut(handler) {
             book.state = state;
         }
     }
 
     /// A handler asks for what it is not granted.
     pub(in crate::node) fn on_handler_asks(&mut self, handler: &HandlerName, missing: Vec<MissingAsk>) {
-        if let Some(book) = self.dispatcher.books.get_mut(handler) {
+        if let Some(book) = self.books.get_mut(handler) {
             book.missing = missing;
         }
     }
 
-    pub(in crate::node) fn on_ready(&mut self, now: Now, handler: &HandlerName, version: Digest, takeover: Takeover) {
-        let Some(book) = self.dispatcher.books.get_mut(handler) else { return };
+    pub(in crate::node) fn on_ready(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        now: Now,
+        handler: &HandlerName,
+        version: Digest,
+        takeover: Takeover,
+    ) {
+        let Some(book) = self.books.get_mut(handler) else { return };
         book.state = "ready".to_owned();
         let before = book.versions.current();
         book.versions.take_over(version, takeover);
@@ -53,21 +63,21 @@ impl Node {
         if let Some(outcome) = outcome {
             let (outcome, time) = (outcome.into(), now.wall.rfc3339());
             book.upgrade = Some(LastUpgrade { outcome, reason: String::new(), time });
-            self.notice(Notice::Takeover { handler: handler.clone(), takeover, version, before });
+            self.out.notice(Notice::Takeover { handler: handler.clone(), takeover, version, before });
         }
-        self.dispatcher.failing.retain(|key, _| key.handler != *handler);
+        self.failing.retain(|key, _| key.handler != *handler);
         // The version decides whether this node may run the handler, here and for the other nodes.
-        self.change_own_record(now.at);
+        self.out.push(Effect::Announce);
         if takeover != Takeover::Load {
-            self.reconcile(now, handler);
+            self.reconcile(known, facts, now, handler);
         }
     }
 
     pub(in crate::node) fn on_upgrade_refused(&mut self, now: Now, handler: HandlerName, reason: String) {
-        if let Some(book) = self.dispatcher.books.get_mut(&handler) {
+        if let Some(book) = self.books.get_mut(&handler) {
             let (outcome, time) = ("refused".into(), now.wall.rfc3339());
             book.upgrade = Some(LastUpgrade { outcome, reason: reason.clone(), time });
-            self.notice(Notice::UpgradeRefused { handler, reason });
+            self.out.notice(Notice::UpgradeRefused { handler, reason });
         }
     }
 
@@ -77,25 +87,33 @@ impl Node {
         pinned: Option<Box<PinStatus>>,
         held: Option<Box<HeldStatus>>,
     ) {
-        let Some(book) = self.dispatcher.books.get_mut(handler) else { return };
+        let Some(book) = self.books.get_mut(handler) else { return };
         book.pinned = pinned;
         let is_news = held != book.held;
         book.held.clone_from(&held);
         if let Some(held) = held.filter(|_| is_news) {
-            self.notice(Notice::UpgradeHeld { handler: handler.clone(), held });
+            self.out.notice(Notice::UpgradeHeld { handler: handler.clone(), held });
         }
     }
 
     /// Rolls a version back if the end of this run shows that it has failed.
-    pub(super) fn judge_version(&mut self, now: Now, handler: &HandlerName, version: Digest, end: &RunEnd) {
-        let Some(book) = self.dispatcher.books.get_mut(handler) else { return };
+    pub(super) fn judge_version(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        now: Now,
+        handler: &HandlerName,
+        version: Digest,
+        end: &RunEnd,
+    ) {
+        let Some(book) = self.books.get_mut(handler) else { return };
         let Some(back) = book.versions.ended(version, end) else { return };
         let reason = format!("{}: {}", end.word(), end.text());
         let (outcome, time) = ("rolled-back".into(), now.wall.rfc3339());
         book.upgrade = Some(LastUpgrade { outcome, reason: reason.clone(), time });
-        self.outputs.push_back(Output::RollBack { handler: handler.clone() });
-        self.notice(Notice::RolledBack { handler: handler.clone(), version: back, failed: version, reason });
-        self.change_own_record(now.at);
-        self.reconcile(now, handler);
+        self.out.output(Output::RollBack { handler: handler.clone() });
+        self.out.notice(Notice::RolledBack { handler: handler.clone(), version: back, failed: version, reason });
+        self.out.push(Effect::Announce);
+        self.reconcile(known, facts, now, handler);
     }
 }

@@ -6,10 +6,13 @@
 use std::time::Duration;
 
 use super::elect::AGAIN;
+use super::{Election, Facts};
+use crate::governor::Part;
 use crate::message::Message;
 use crate::name::NodeName;
-use crate::node::peers::{About, PERIOD};
-use crate::node::{Node, Notice};
+use crate::node::Notice;
+use crate::node::effect::Effect;
+use crate::node::known::{Known, PERIOD};
 use crate::route::Route;
 use crate::status::LeaderStatus;
 use crate::time::{Instant, Now, Wall};
@@ -42,134 +45,136 @@ impl State {
     }
 }
 
-impl Node {
+impl Election {
     /// Whether another node leads, as far as this one knows.
-    fn follows(&self) -> bool {
-        self.leader().is_some_and(|leader| *leader != self.settings.name)
+    fn follows(&self, known: &Known) -> bool {
+        self.leader(known).is_some_and(|leader| *leader != known.settings.name)
     }
 
     /// Up to when all events have been delivered that other nodes deliver.
     pub(in crate::node) fn told_until(&self, now: Instant) -> Option<Instant> {
         // The leader hears no more of it. By then the other node has done it, or has failed.
-        if self.leads(now) { Some(now.before(self.election.lead.lease())) } else { self.election.follow.told_until }
+        if self.leads(now) { Some(now.before(self.lead.lease())) } else { self.follow.told_until }
     }
 
     pub(super) fn note_word(&mut self, now: Instant, owed_for: Duration) {
-        self.election.follow.heard = Some(now);
-        self.election.follow.told_until = Some(now.before(owed_for));
+        self.follow.heard = Some(now);
+        self.follow.told_until = Some(now.before(owed_for));
     }
 
     /// Until when this node may act for the cluster: as the leader, or by the leader's last answer. No other node leads
     /// before.
-    pub fn acts_until(&self, now: Instant) -> Option<Instant> {
-        let permit = Some(self.election.follow.permit).filter(|until| now < *until && self.follows());
-        self.election.lead.leads_until(now).or(permit)
+    pub(in crate::node) fn acts_until(&self, known: &Known, now: Instant) -> Option<Instant> {
+        let permit = Some(self.follow.permit).filter(|until| now < *until && self.follows(known));
+        self.lead.leads_until(now).or(permit)
     }
 
     /// Whether a majority has the leader's decisions as this node knows them, so that a handler may write them.
     pub(in crate::node) fn is_accepted(&self) -> bool {
-        if self.election.lead.is_elected() {
-            self.election.lead.is_accepted()
-        } else {
-            self.election.follow.accepted == self.election.lead.stamp()
-        }
+        if self.lead.is_elected() { self.lead.is_accepted() } else { self.follow.accepted == self.lead.stamp() }
     }
 
     /// Whether there is a leader, so that a majority of the cluster is alive.
-    pub fn has_quorum(&self, now: Instant) -> bool {
-        let is_told = self.election.follow.heard.is_some_and(|told| now.since(told) < self.patience());
-        self.election.lead.leads(now) || is_told && self.follows()
+    pub(in crate::node) fn has_quorum(&self, known: &Known, now: Instant) -> bool {
+        let is_told = self.follow.heard.is_some_and(|told| now.since(told) < self.patience(known));
+        self.lead.leads(now) || is_told && self.follows(known)
     }
 
     /// How long this node believes in a leader that it does not hear. Without a vote it hears of the leader only now and
     /// then.
-    fn patience(&self) -> Duration {
-        if self.election.lead.is_voter(&self.settings.name) { self.election.lead.lease() * 2 } else { PERIOD * 3 }
+    fn patience(&self, known: &Known) -> Duration {
+        if self.lead.is_voter(&known.settings.name) { self.lead.lease() * 2 } else { PERIOD * 3 }
     }
 
     /// Whether the leader is there for others, but has not answered this node for long. Then another node must run the
     /// handlers.
-    pub(in crate::node) fn misses_leader(&self) -> bool {
-        self.follows() && self.election.follow.heard.is_none_or(|told| self.seen.at.since(told) >= self.patience() * 3)
+    pub(in crate::node) fn misses_leader(&self, known: &Known) -> bool {
+        self.follows(known)
+            && self.follow.heard.is_none_or(|told| known.seen.at.since(told) >= self.patience(known) * 3)
     }
 
     /// When this node asks the leader whether it may act: if something is due or runs, or if it has no vote.
-    pub(super) fn follow_timeout(&self) -> Option<Instant> {
-        if !self.follows() || self.is_leaving() {
+    pub(super) fn follow_timeout(&self, known: &Known, facts: &Facts<'_>) -> Option<Instant> {
+        if !self.follows(known) || known.is_leaving {
             return None;
         }
-        let lease = self.election.lead.lease();
-        let again = self.election.follow.questioned + lease / AGAIN;
-        if self.dispatcher.is_busy(self.seen.at) {
-            Some(if self.is_accepted() { again.max(self.election.follow.permit.before(lease / 4)) } else { again })
-        } else if self.election.lead.is_voter(&self.settings.name) {
+        let lease = self.lead.lease();
+        let again = self.follow.questioned + lease / AGAIN;
+        if facts.is_busy {
+            Some(if self.is_accepted() { again.max(self.follow.permit.before(lease / 4)) } else { again })
+        } else if self.lead.is_voter(&known.settings.name) {
             None
         } else {
-            Some(self.election.follow.heard.map_or(again, |told| again.max(told + PERIOD)))
+            Some(self.follow.heard.map_or(again, |told| again.max(told + PERIOD)))
         }
     }
 
     /// Asks the leader whether it leads, and what it has decided, if that is due.
-    pub(in crate::node) fn follow_due(&mut self, now: Instant) {
-        if self.follow_timeout().is_none_or(|at| at > now) {
+    pub(in crate::node) fn follow_due(&mut self, known: &Known, facts: &Facts<'_>, now: Instant) {
+        if self.follow_timeout(known, facts).is_none_or(|at| at > now) {
             return;
         }
-        self.election.follow.questioned = now;
-        let leader = self.leader().cloned();
-        if let Some(route) = leader.and_then(|leader| self.way_to(now, &leader)) {
-            self.ask_for_news(now, route);
+        self.follow.questioned = now;
+        if let Some(leader) = self.leader(known).cloned() {
+            self.out.push(Effect::Tell(leader, self.question(now)));
         }
     }
 
     /// Asks a member what has been decided, as this node has just joined.
-    pub(in crate::node) fn ask_for_decisions(&mut self, now: Instant) {
-        let first = self.membership.active().next().map(|member| member.address);
+    pub(in crate::node) fn ask_for_decisions(&mut self, known: &Known, now: Instant) {
+        let first = known.membership.active().next().map(|member| member.address);
         if let Some(address) = first {
-            self.ask_for_news(now, address.into());
+            self.out.send(address, self.question(now));
         }
     }
 
-    fn ask_for_news(&mut self, now: Instant, to: Route) {
-        let (known, sent) = (self.election.lead.stamp(), now.since_origin());
-        self.send(to, &Message::Follow { known, sent });
+    fn question(&self, now: Instant) -> Message {
+        Message::Follow { known: self.lead.stamp(), sent: now.since_origin() }
     }
 
-    pub(in crate::node) fn on_follow(&mut self, now: Instant, from: Route, known: &Stamp, sent: Duration) {
-        if self.is_joined() {
-            self.send_word(now, from, known, sent);
+    pub(in crate::node) fn on_follow(
+        &mut self,
+        known: &Known,
+        now: Instant,
+        from: Route,
+        theirs: &Stamp,
+        sent: Duration,
+    ) {
+        if known.is_joined() {
+            self.send_word(known, now, from, theirs, sent);
         }
     }
 
-    /// Sends the decisions that are newer than `known`, and says for how long this node leads.
-    pub(super) fn send_word(&mut self, now: Instant, to: Route, known: &Stamp, sent: Duration) {
-        let (state, stamp) = (self.election.lead.state(), self.election.lead.stamp());
-        let fits = wire::size(state) <= self.budget(to);
-        let state = (stamp > *known && fits).then(|| state.clone());
-        let leads_for = self.election.lead.leads_until(now).map_or(Duration::ZERO, |until| until.since(now));
-        let owed_for = self.owed_for(now);
-        let is_accepted = self.election.lead.is_accepted();
-        self.send(to, &Message::Word(Word { sent, leads_for, owed_for, stamp, is_accepted, state }));
+    /// Sends the decisions that are newer than `theirs`, and says for how long this node leads.
+    pub(super) fn send_word(&mut self, known: &Known, now: Instant, to: Route, theirs: &Stamp, sent: Duration) {
+        let (state, stamp) = (self.lead.state(), self.lead.stamp());
+        let fits = wire::size(state) <= known.budget(to);
+        let state = (stamp > *theirs && fits).then(|| state.clone());
+        let leads_for = self.lead.leads_until(now).map_or(Duration::ZERO, |until| until.since(now));
+        // The node fills it in.
+        let owed_for = Duration::ZERO;
+        let is_accepted = self.lead.is_accepted();
+        self.out.send(to, Message::Word(Word { sent, leads_for, owed_for, stamp, is_accepted, state }));
     }
 
-    pub(in crate::node) fn on_word(&mut self, now: Now, from: Route, sender: &NodeName, word: Word) {
-        let before = self.election.lead.stamp();
-        word.state.into_iter().for_each(|state| self.election.lead.learn(state));
-        if word.stamp > self.election.lead.stamp() {
+    pub(in crate::node) fn on_word(&mut self, known: &Known, now: Now, from: Route, sender: &NodeName, word: Word) {
+        let before = self.lead.stamp();
+        word.state.into_iter().for_each(|state| self.lead.learn(state));
+        if word.stamp > self.lead.stamp() {
             self.fetch_decisions(now.at, from);
         } else {
-            self.close(from);
+            self.out.push(Effect::Close(from));
         }
-        self.note_decisions(now, &before);
-        let is_leader = self.election.lead.state().ballot.as_ref().is_some_and(|ballot| ballot.node == *sender);
+        self.note_decisions(known, now, &before);
+        let is_leader = self.lead.state().ballot.as_ref().is_some_and(|ballot| ballot.node == *sender);
         if is_leader && !word.leads_for.is_zero() {
             self.note_word(now.at, word.owed_for);
             if !word.sent.is_zero() {
                 // The leader had this time left when it answered, which was after this node asked.
                 let asked = Instant::from_origin(word.sent.min(now.at.since_origin()));
-                self.election.follow.permit =
-                    self.election.follow.permit.max(asked + word.leads_for.min(self.election.lead.lease()));
+                self.follow.permit = self.follow.permit.max(asked + word.leads_for.min(self.lead.lease()));
                 if word.is_accepted {
-                    self.election.follow.accepted = word.stamp;
+                    self.follow.accepted = word.stamp;
                 }
             }
         }
@@ -177,45 +182,49 @@ impl Node {
 
     /// Gets decisions that are too large for a datagram over TCP.
     pub(super) fn fetch_decisions(&mut self, now: Instant, from: Route) {
-        let route = from.dialable().and_then(|address| self.dial(now, address, About::Decisions));
-        if let Some(route) = route {
-            self.ask_for_news(now, route);
+        if let Some(address) = from.dialable() {
+            self.out.push(Effect::Fetch(address, self.question(now)));
         }
     }
 
     /// Notes since when there has been a leader, and reports another one.
-    pub(in crate::node) fn note_majority(&mut self, now: Instant) {
-        let (has, patience) = (self.has_quorum(now), self.election.lead.lease() * 2);
-        let known = self.election.follow.led_since.filter(|(_, last)| has || now.since(*last) < patience);
-        self.election.follow.led_since = match known {
+    pub(in crate::node) fn note_majority(&mut self, known: &Known, now: Instant) {
+        let (has, patience) = (self.has_quorum(known, now), self.lead.lease() * 2);
+        let led = self.follow.led_since.filter(|(_, last)| has || now.since(*last) < patience);
+        self.follow.led_since = match led {
             Some((since, last)) => Some((since, if has { now } else { last })),
             None => has.then_some((now, now)),
         };
-        let leader = self.leader().filter(|_| has);
-        let is_told = self.election.follow.reported.as_ref() == leader || self.is_leaving();
-        if !is_told && (has || self.election.follow.led_since.is_none()) {
-            self.election.follow.reported = leader.cloned();
-            self.notice(Notice::Leader(self.leader_status().map(Box::new)));
+        let leader = self.leader(known).filter(|_| has);
+        let is_told = self.follow.reported.as_ref() == leader || known.is_leaving;
+        if !is_told && (has || self.follow.led_since.is_none()) {
+            self.follow.reported = leader.cloned();
+            self.out.notice(Notice::Leader(self.leader_status(known).map(Box::new)));
         }
     }
 
-    /// For how long there has been a leader without a break.
-    pub(in crate::node) fn majority_for(&self, now: Instant) -> Duration {
-        self.election.follow.led_since.map_or(Duration::ZERO, |(since, _)| now.since(since))
-    }
-
-    /// Whether there was a leader at the last look.
-    pub(in crate::node) fn sees_majority(&self) -> bool {
-        self.election.follow.led_since.is_some()
-    }
-
     /// The leader and its voters, for people.
-    pub(in crate::node) fn leader_status(&self) -> Option<LeaderStatus> {
-        let leader = self.leader().filter(|_| self.has_quorum(self.seen.at))?;
-        let is_there =
-            |(name, member): &(&NodeName, &Member)| member.state.is_active() && self.election.lead.is_voter(name);
-        let voters = self.view.members().iter().filter(is_there).map(|(name, _)| name.to_string());
-        let since = self.election.lead.state().ballot.as_ref().map_or(0, |ballot| ballot.time);
+    pub(in crate::node) fn leader_status(&self, known: &Known) -> Option<LeaderStatus> {
+        let leader = self.leader(known).filter(|_| self.has_quorum(known, known.seen.at))?;
+        let is_there = |(name, member): &(&NodeName, &Member)| member.state.is_active() && self.lead.is_voter(name);
+        let voters = known.view.members().iter().filter(is_there).map(|(name, _)| name.to_string());
+        let since = self.lead.state().ballot.as_ref().map_or(0, |ballot| ballot.time);
         Some(LeaderStatus { name: leader.to_string(), since: Wall(since).rfc3339(), voters: voters.collect() })
+    }
+
+    /// Since when there has been a leader.
+    pub(in crate::node) fn led_since(&self) -> Option<Instant> {
+        self.follow.led_since.map(|(since, _)| since)
+    }
+
+    /// What this node has to do with decisions.
+    pub(in crate::node) fn part(&self, known: &Known, now: Instant) -> Part {
+        if self.leads(now) {
+            Part::Leads
+        } else if self.has_quorum(known, now) {
+            Part::Follows
+        } else {
+            Part::Waits
+        }
     }
 }

@@ -7,14 +7,34 @@ mod voters;
 
 use std::collections::BTreeMap;
 
-use super::{Node, Settings};
+use rand::rngs::StdRng;
+
+use super::Settings;
+use super::effect::Outbox;
+use super::known::Known;
 use crate::lead::Lead;
 use crate::name::NodeName;
 use crate::record::ShortDigest;
 use crate::time::Instant;
 use crate::vote::State;
 
-pub(super) use self::voters::GivenUp;
+/// What the election needs from the other owners.
+pub(super) struct Facts<'a> {
+    /// When this node last heard each member itself.
+    pub(super) heard: &'a BTreeMap<NodeName, Instant>,
+    /// What this node did not hear before then says nothing about the others.
+    pub(super) awake_since: Instant,
+    /// Whether this node was away and does not know yet what the others hold.
+    pub(super) is_reuniting: bool,
+    /// Whether this node may decide if it is the only one left of two.
+    pub(super) is_trusted: bool,
+    /// Since when the leader wants to know whether a member is dead.
+    pub(super) doubts_since: Option<Instant>,
+    /// Whether handlers wait for that answer.
+    pub(super) is_asking: bool,
+    /// Whether a run is in progress or due.
+    pub(super) is_busy: bool,
+}
 
 /// This node as a voter, a candidate, the leader or a follower.
 #[derive(Debug)]
@@ -25,21 +45,20 @@ pub(super) struct Election {
     size: size::State,
     /// Which members do not answer each voter, and when the voter said so.
     silent: BTreeMap<NodeName, (Instant, Vec<ShortDigest>)>,
+    rng: StdRng,
+    pub(super) out: Outbox,
 }
 
 impl Election {
-    /// When the votes of members that have left end.
-    pub(super) fn votes_end(&self) -> impl Iterator<Item = Instant> {
-        self.size.left_since.values().map(|since| *since + self.lead.lease())
-    }
-
-    pub(super) fn new(now: Instant, settings: &Settings) -> Self {
+    pub(super) fn new(now: Instant, settings: &Settings, rng: StdRng) -> Self {
         Self {
             lead: elect::lead(now, settings),
             attempts: elect::State::default(),
             follow: follow::State::default(),
             size: size::State::default(),
             silent: BTreeMap::new(),
+            rng,
+            out: Outbox::default(),
         }
     }
 
@@ -69,9 +88,12 @@ impl Election {
     }
 }
 
-impl Node {
+impl Election {
     /// When to look again at the election, or to ask the leader.
-    pub(super) fn election_timeout(&self) -> Option<Instant> {
-        [self.elect_timeout(), self.follow_timeout()].into_iter().flatten().min()
+    pub(super) fn poll_timeout(&self, known: &Known, facts: &Facts<'_>) -> Option<Instant> {
+        [self.elect_timeout(known, facts), self.follow_timeout(known, facts), self.recount_at()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 }

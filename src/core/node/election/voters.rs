@@ -2,15 +2,13 @@
 //!
 //! Of two servers one may go on alone, if the config allows it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rand::RngExt;
-
-use crate::config::TwoNode;
-use crate::message::Message;
+use super::{Election, Facts};
 use crate::name::NodeName;
-use crate::node::Node;
+use crate::node::effect::{Effect, GivenUp};
+use crate::node::known::Known;
 use crate::record::ShortDigest;
 use crate::snapshot::MemberState;
 use crate::time::{Instant, Now};
@@ -22,94 +20,98 @@ const REPLACE_AFTER: Duration = Duration::from_secs(60);
 /// A voter reports at most this many members that do not answer it.
 const MOST_SILENT: usize = 128;
 
-/// Members that are given up, each with the voters that it does not answer.
-pub(in crate::node) type GivenUp = BTreeMap<ShortDigest, BTreeSet<ShortDigest>>;
-
-impl Node {
+impl Election {
     /// Decides as the leader which members are out, and tells the others. If nothing has changed, it asks them about the
     /// members that are newly `doubted`.
-    pub(in crate::node) fn decide(&mut self, now: Now, out: Vec<Out>, given_up: &GivenUp, doubted: bool) {
-        let is_new = out != self.election.lead.state().out;
+    pub(in crate::node) fn decide(
+        &mut self,
+        known: &Known,
+        now: Now,
+        out: Vec<Out>,
+        given_up: &GivenUp,
+        doubted: bool,
+    ) {
+        let is_new = out != self.lead.state().out;
         if is_new {
             let agreed = self.who_agreed(&out, given_up);
-            self.election.lead.decide(|state| (state.out, state.agreed) = (out, agreed));
+            self.lead.decide(|state| (state.out, state.agreed) = (out, agreed));
         }
         if is_new || doubted {
-            self.tell_all(now);
+            self.tell_all(known, now);
         }
     }
 
     /// Adds new members to the voters, and replaces voters that are dead. Only the leader does so.
-    pub(in crate::node) fn tend_voters(&mut self, now: Now) {
-        if !self.election.lead.leads(now.at) || !self.election.lead.is_accepted() || self.is_leaving() {
+    pub(in crate::node) fn tend_voters(&mut self, known: &Known, now: Now) {
+        if !self.lead.leads(now.at) || !self.lead.is_accepted() || known.is_leaving {
             return;
         }
-        if self.election.lead.state().before.is_some() {
-            self.election.lead.decide(|state| state.before = None);
-            return self.tell_all(now);
+        if self.lead.state().before.is_some() {
+            self.lead.decide(|state| state.before = None);
+            return self.tell_all(known, now);
         }
-        let wanted = self.wanted_voters(now.at);
-        if self.election.lead.state().voters != Voters::These(wanted.clone()) {
+        let wanted = self.wanted_voters(known, now.at);
+        if self.lead.state().voters != Voters::These(wanted.clone()) {
             self.change_voters(wanted);
-            self.tell_all(now);
+            self.tell_all(known, now);
         }
     }
 
     /// The first leader names the voters before anybody hears of its state. Else a newcomer could take itself for the
     /// majority.
-    pub(super) fn name_voters(&mut self, now: Instant) {
-        self.change_voters(self.wanted_voters(now));
+    pub(super) fn name_voters(&mut self, known: &Known, now: Instant) {
+        self.change_voters(self.wanted_voters(known, now));
     }
 
     fn change_voters(&mut self, wanted: BTreeSet<NodeName>) {
-        self.election.lead.decide(|state| {
+        self.lead.decide(|state| {
             state.before = Some(std::mem::replace(&mut state.voters, Voters::These(wanted)));
         });
     }
 
     /// The members that should vote from now on.
-    fn wanted_voters(&self, now: Instant) -> BTreeSet<NodeName> {
+    fn wanted_voters(&self, known: &Known, now: Instant) -> BTreeSet<NodeName> {
         let is_dead = |name: &NodeName| {
-            self.membership.verdict(name).is_some_and(|verdict| now.since(verdict.since) >= REPLACE_AFTER)
+            known.membership.verdict(name).is_some_and(|verdict| now.since(verdict.since) >= REPLACE_AFTER)
         };
         // Nodes of an earlier release cannot answer yet. They will when they are upgraded.
-        let can_vote = |name: &NodeName| self.records.get(name).is_some();
-        let is_new = |name: &NodeName| !self.election.lead.is_voter(name);
+        let can_vote = |name: &NodeName| known.records.get(name).is_some();
+        let is_new = |name: &NodeName| !self.lead.is_voter(name);
         // A dead member without a vote gets none.
-        let members = self.view.members().iter();
+        let members = known.view.members().iter();
         let members = members.filter(|(name, it)| can_vote(name) && (it.state != MemberState::Down || !is_new(name)));
         let (left, there): (Vec<_>, Vec<_>) = members.partition(|(_, member)| member.state == MemberState::Left);
         let mut there: Vec<_> = there
             .into_iter()
-            .map(|(name, _)| (name != &self.settings.name, is_dead(name), is_new(name), name))
+            .map(|(name, _)| (name != &known.settings.name, is_dead(name), is_new(name), name))
             .collect();
         there.sort();
         there.truncate(MOST_VOTERS);
         // The member that left last stays on the list. While it is away it does not count. If it returns while there is no
         // leader, it can vote at once. Two such members could elect a second leader.
         let spare = left.into_iter().map(|(name, _)| name);
-        let spare = spare.max_by_key(|name| (!is_new(name), self.election.size.left_since.get(*name)));
+        let spare = spare.max_by_key(|name| (!is_new(name), self.size.left_since.get(*name)));
         let spare = spare.filter(|_| there.len() < MOST_VOTERS);
         there.iter().map(|(.., name)| *name).chain(spare).cloned().collect()
     }
 
     /// The members that have been suspected or down for most of a suspicion, and have not refuted it.
-    pub(in crate::node) fn silent(&self, now: Instant) -> Vec<ShortDigest> {
-        let shortest = self.membership.shortest_suspicion();
-        let members = self.membership.members().filter(|(_, standing)| standing.down || standing.suspect);
+    pub(in crate::node) fn silent(&self, known: &Known, facts: &Facts<'_>, now: Instant) -> Vec<ShortDigest> {
+        let shortest = known.membership.shortest_suspicion();
+        let members = known.membership.members().filter(|(_, standing)| standing.down || standing.suspect);
         let silent = members.filter(|(identity, _)| {
-            let since = self.membership.silent_since(&identity.name);
-            let Some(since) = since.map(|since| since.max(self.peers.awake_since())) else { return false };
+            let since = known.membership.silent_since(&identity.name);
+            let Some(since) = since.map(|since| since.max(facts.awake_since)) else { return false };
             // A member that still sends datagrams may only be slow.
-            let is_heard = self.heard(&identity.name).is_some_and(|heard| heard >= since);
+            let is_heard = facts.heard.get(&identity.name).copied().is_some_and(|heard| heard >= since);
             let patience = if is_heard { shortest * 3 } else { shortest * 2 / 3 };
-            let needs = self.membership.refutes_within(&identity.name, since);
-            now.since(since) >= patience.max(needs) && !self.records.has_left(identity)
+            let needs = known.membership.refutes_within(&identity.name, since);
+            now.since(since) >= patience.max(needs) && !known.records.has_left(identity)
         });
         let mut silent: Vec<_> = silent.map(|(identity, _)| ShortDigest::of_node(&identity.name)).collect();
         if silent.len() > MOST_SILENT {
             // The leader has taken out the others already.
-            silent.sort_by_key(|member| self.election.lead.state().out.iter().any(|out| out.member == *member));
+            silent.sort_by_key(|member| self.lead.state().out.iter().any(|out| out.member == *member));
             silent.truncate(MOST_SILENT);
         }
         silent
@@ -117,37 +119,33 @@ impl Node {
 
     /// The members that do not answer a majority of the voters, each with these voters. If not all members vote, most of
     /// the voters may be in a small part of a split cluster. So most members must have answered the leader as well.
-    pub(in crate::node) fn given_up(&self, now: Instant) -> GivenUp {
-        if self.known_size() > MOST_VOTERS {
-            let Some(since) = self.doubts_since() else { return GivenUp::new() };
+    pub(in crate::node) fn given_up(&self, known: &Known, facts: &Facts<'_>, now: Instant) -> GivenUp {
+        if self.known_size(known) > MOST_VOTERS {
+            let Some(since) = facts.doubts_since else { return GivenUp::new() };
             let is_seen = |it: &Member| matches!(it.state, MemberState::Alive | MemberState::Degraded);
-            let members = self.view.members().iter();
-            let there = members.filter(|(name, it)| is_seen(it) && self.was_heard(name, since)).count();
-            if there * 2 <= self.known_size() {
+            let members = known.view.members().iter();
+            let there = members.filter(|(name, it)| is_seen(it) && Self::was_heard(known, facts, name, since)).count();
+            if there * 2 <= self.known_size(known) {
                 return GivenUp::new();
             }
         }
-        let own = self.silent(now);
-        let is_recent = |said: Instant| now.since(said) < self.election.lead.lease() * 2;
-        let others = self
-            .election
-            .silent
-            .iter()
-            .filter(|(name, (said, _))| is_recent(*said) && self.election.lead.is_voter(name));
+        let own = self.silent(known, facts, now);
+        let is_recent = |said: Instant| now.since(said) < self.lead.lease() * 2;
+        let others = self.silent.iter().filter(|(name, (said, _))| is_recent(*said) && self.lead.is_voter(name));
         let others = others.map(|(name, (_, silent))| (name, silent));
         let mut votes = GivenUp::new();
-        for (voter, silent) in [(&self.settings.name, &own)].into_iter().chain(others) {
+        for (voter, silent) in [(&known.settings.name, &own)].into_iter().chain(others) {
             for member in silent {
                 votes.entry(*member).or_default().insert(ShortDigest::of_node(voter));
             }
         }
-        votes.retain(|_, voters| voters.len() > self.election.lead.needed());
+        votes.retain(|_, voters| voters.len() > self.lead.needed());
         votes
     }
 
     /// Who agreed about the dead members that are out now. What was noted when they were taken out stays.
     fn who_agreed(&self, out: &[Out], given_up: &GivenUp) -> Vec<Agreed> {
-        let before = &self.election.lead.state().agreed;
+        let before = &self.lead.state().agreed;
         let is_noted = |member: &ShortDigest| before.iter().any(|it| it.member == *member);
         let new = given_up.iter().filter(|(member, _)| !is_noted(member));
         let new = new.map(|(member, voters)| Agreed { member: *member, voters: voters.iter().copied().collect() });
@@ -156,77 +154,65 @@ impl Node {
     }
 
     /// The members that a dead one did not answer when the leader took it out of DNS.
-    pub(in crate::node) fn agreed_on(&self, name: &NodeName, member: &Member) -> Vec<String> {
+    pub(in crate::node) fn agreed_on(&self, known: &Known, name: &NodeName, member: &Member) -> Vec<String> {
         let tag = ShortDigest::of_node(name);
-        let agreed =
-            self.election.decisions().agreed.iter().find(|it| member.state == MemberState::Down && it.member == tag);
+        let agreed = self.decisions().agreed.iter().find(|it| member.state == MemberState::Down && it.member == tag);
         let is_one = |name: &&NodeName| agreed.is_some_and(|it| it.voters.contains(&ShortDigest::of_node(name)));
-        self.view.members().keys().filter(is_one).map(ToString::to_string).collect()
+        known.view.members().keys().filter(is_one).map(ToString::to_string).collect()
     }
 
     /// In a larger cluster than there are voters, asks all members that were not heard since then.
-    pub(super) fn call_roll(&mut self, now: Instant, since: Instant) {
-        if self.known_size() > MOST_VOTERS {
-            let members = self.view.members().iter();
-            let silent = members.filter(|(name, it)| it.state.is_active() && !self.was_heard(name, since));
-            let silent: Vec<_> = silent.map(|(name, _)| name.clone()).collect();
-            for route in silent.iter().filter_map(|name| self.way_to(now, name)).collect::<Vec<_>>() {
-                let nonce = self.rng.random();
-                self.send(route, &Message::Challenge { nonce });
-            }
+    pub(super) fn call_roll(&mut self, known: &Known, facts: &Facts<'_>, since: Instant) {
+        if self.known_size(known) > MOST_VOTERS {
+            let members = known.view.members().iter();
+            let silent =
+                members.filter(|(name, it)| it.state.is_active() && !Self::was_heard(known, facts, name, since));
+
+            silent.for_each(|(name, _)| self.out.push(Effect::Challenge(name.clone())));
         }
     }
 
-    fn was_heard(&self, member: &NodeName, since: Instant) -> bool {
-        *member == self.settings.name || self.heard(member).is_some_and(|heard| heard >= since)
+    fn was_heard(known: &Known, facts: &Facts<'_>, member: &NodeName, since: Instant) -> bool {
+        *member == known.settings.name || facts.heard.get(member).copied().is_some_and(|heard| heard >= since)
     }
 
     /// Whether enough others are alive to elect another leader when this node has left.
-    pub(in crate::node) fn can_be_replaced(&self) -> bool {
-        let others = self.view.members().iter().filter(|(name, _)| **name != self.settings.name);
-        let alive = others.filter(|(name, it)| it.state.is_active() && self.can_vote(name)).count();
-        alive == 0 || alive * 2 > self.known_size() - 1
+    pub(in crate::node) fn can_be_replaced(&self, known: &Known) -> bool {
+        let others = known.view.members().iter().filter(|(name, _)| **name != known.settings.name);
+        let alive = others.filter(|(name, it)| it.state.is_active() && self.can_vote(known, name)).count();
+        alive == 0 || alive * 2 > self.known_size(known) - 1
     }
 
     /// Whether this node leads, and nobody could after it.
-    pub(in crate::node) fn is_irreplaceable(&self, now: Instant) -> bool {
-        self.leads(now) && !self.can_be_replaced()
-    }
-
-    /// Whether this node may decide if it is the only one left of two.
-    pub(in crate::node) fn is_trusted(&self, now: Instant) -> bool {
-        self.settings.two_node == TwoNode::TrustSurvivor || self.is_attested(now)
+    pub(in crate::node) fn is_irreplaceable(&self, known: &Known, now: Instant) -> bool {
+        self.leads(now) && !self.can_be_replaced(known)
     }
 
     /// Whether this node may go on alone, as the other one of two is gone.
-    pub(in crate::node) fn may_go_on_alone(&self, now: Instant) -> bool {
-        self.is_one_of_two() && self.is_trusted(now)
+    pub(in crate::node) fn may_go_on_alone(&self, known: &Known, facts: &Facts<'_>) -> bool {
+        self.is_one_of_two(known) && facts.is_trusted
     }
 
     /// Lets this node lead without the other one of two, if that one is gone and the config allows it, and for as long as
     /// the witness answers.
-    pub(in crate::node) fn go_on_alone(&mut self, now: Now) {
-        if self.is_one_of_two()
-            && !self.is_trusted(now.at)
-            && self.election.lead.needed() == 0
-            && self.election.lead.is_candidate()
-        {
-            self.election.lead.give_up();
-            return self.note_leader(now);
+    pub(in crate::node) fn go_on_alone(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+        if self.is_one_of_two(known) && !facts.is_trusted && self.lead.needed() == 0 && self.lead.is_candidate() {
+            self.lead.give_up();
+            return self.note_leader(known, now);
         }
         // The other one may lead, and be there after all.
-        let is_free = self.election.lead.bound_until().is_none_or(|until| until <= now.at);
-        let needs_other = is_free && self.election.lead.needed() > 0 && !self.election.lead.leads(now.at);
-        if needs_other && self.is_ready() && self.may_go_on_alone(now.at) {
-            self.election.lead.force(now.wall, [self.settings.name.clone()].into());
-            self.begin_to_lead(now);
+        let is_free = self.lead.bound_until().is_none_or(|until| until <= now.at);
+        let needs_other = is_free && self.lead.needed() > 0 && !self.lead.leads(now.at);
+        if needs_other && known.is_ready() && self.may_go_on_alone(known, facts) {
+            self.lead.force(now.wall, [known.settings.name.clone()].into());
+            self.begin_to_lead(known, now);
         }
     }
 
     /// Whether a member left after it had handed over the lead. It voted for nobody else, and counts no more.
-    pub(super) fn has_resigned(&self, name: &NodeName) -> bool {
-        let record = self.records.get(name).filter(|record| record.leaving.is_some());
+    pub(super) fn has_resigned(&self, known: &Known, name: &NodeName) -> bool {
+        let record = known.records.get(name).filter(|record| record.leaving.is_some());
         let is_its = |ballot: &Ballot| record.is_some_and(|record| (&ballot.node, ballot.boot) == (name, record.boot));
-        self.election.attempts.resigned.as_ref().is_some_and(is_its)
+        self.attempts.resigned.as_ref().is_some_and(is_its)
     }
 }

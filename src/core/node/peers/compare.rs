@@ -1,32 +1,35 @@
 //! Comparing views with one peer: digests say which versions a node has, and entries bring what the other lacks.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
-use crate::envelope::{self, MAX_DATAGRAM, MAX_FRAME};
+use super::Peers;
+use crate::envelope::MAX_DATAGRAM;
 use crate::message::{Digest, DigestLine, Entry, Message};
 use crate::name::NodeName;
-use crate::node::Node;
-use crate::record::{MAX_BROADCAST, MAX_RECORD};
-use crate::route::{Connection, Route};
+use crate::node::effect::Effect;
+use crate::node::known::Known;
+use crate::record::{MAX_BROADCAST, MAX_RECORD, Record};
+use crate::route::Route;
 use crate::time::Instant;
 use crate::wire::{self, Report, Wire};
 
-impl Node {
+impl Peers {
     /// The digest lines for all names between `from` and `to`, including both.
     pub(super) fn digest_lines(
-        &self,
+        known: &Known,
         from: Option<&NodeName>,
         to: Option<&NodeName>,
     ) -> BTreeMap<NodeName, DigestLine> {
         let mut lines: BTreeMap<NodeName, DigestLine> = BTreeMap::new();
         let in_range = |name: &NodeName| from.is_none_or(|from| name >= from) && to.is_none_or(|to| name <= to);
         let line = |node: &NodeName| DigestLine { node: node.clone(), standing: None, record: None };
-        let own = (self.membership.identity(), self.membership.standing());
-        let members = self.membership.reported().chain([own]);
+        let own = (known.membership.identity(), known.membership.standing());
+        let members = known.membership.reported().chain([own]);
         for (identity, standing) in members.filter(|(identity, _)| in_range(&identity.name)) {
             lines.entry(identity.name.clone()).or_insert_with(|| line(&identity.name)).standing = Some(standing);
         }
-        for record in self.records.iter().filter(|record| in_range(&record.node)) {
+        for record in known.records.iter().filter(|record| in_range(&record.node)) {
             lines.entry(record.node.clone()).or_insert_with(|| line(&record.node)).record = Some(record.version());
         }
         lines
@@ -36,17 +39,18 @@ impl Node {
     /// name that only the receiver knows falls between them.
     pub(in crate::node) fn send_digest(
         &mut self,
+        known: &Known,
         to: impl Into<Route>,
         from_name: Option<NodeName>,
         to_name: Option<NodeName>,
         reply: bool,
     ) {
-        let lines = self.digest_lines(from_name.as_ref(), to_name.as_ref());
+        let lines = Self::digest_lines(known, from_name.as_ref(), to_name.as_ref());
         // A node that was away knows as little of what was published as a newcomer.
-        let joined = self.is_joined() && !self.peers.is_reuniting();
+        let joined = known.is_joined() && !self.is_reuniting();
         let mut chunks: Vec<Vec<DigestLine>> = vec![Vec::new()];
         let to = to.into();
-        let budget = self.budget(to);
+        let budget = known.budget(to);
         let mut room = budget;
         for line in lines.into_values() {
             let size = wire::size(&line);
@@ -75,21 +79,17 @@ impl Node {
         }
     }
 
-    /// How many bytes of lines or entries fit into one datagram or frame, beside the names of the range. A node that
-    /// this one dialed may not know it yet, and reads no more than a datagram's size. A node that dialed this one reads
-    /// a whole frame.
-    pub(in crate::node) fn budget(&self, to: Route) -> usize {
-        let at_most = match to.connection() {
-            Some(Connection::Accepted(_)) => MAX_FRAME,
-            Some(Connection::Dialed(_)) | None => MAX_DATAGRAM,
-        };
-        at_most - envelope::overhead(&self.settings.name) - 160
-    }
-
-    pub(super) fn on_digest(&mut self, now: Instant, from: Route, sender: &NodeName, digest: &Digest) {
-        let ours = self.digest_lines(digest.from.as_ref(), digest.to.as_ref());
+    pub(super) fn on_digest(
+        &mut self,
+        known: &mut Known,
+        now: Instant,
+        from: Route,
+        sender: &NodeName,
+        digest: &Digest,
+    ) {
+        let ours = Self::digest_lines(known, digest.from.as_ref(), digest.to.as_ref());
         let theirs: BTreeMap<&NodeName, &DigestLine> = digest.lines.iter().map(|line| (&line.node, line)).collect();
-        let own = &self.settings.name;
+        let own = &known.settings.name;
         let behind = theirs.iter().any(|(name, line)| {
             let held = ours.get(*name);
             // A node knows its own state best.
@@ -103,51 +103,54 @@ impl Node {
             let standing = line.standing > held.and_then(|held| held.standing);
             let record = line.record > held.and_then(|held| held.record);
             if standing || record {
-                lacking.push(self.entry(name, standing, record));
+                lacking.push(Self::entry(known, name, standing, record));
             }
         }
         // A newcomer, or a node that was away, must know what is published before it decides anything.
         if digest.reply && digest.to.is_none() && (!digest.joined || !lacking.is_empty()) {
-            self.send_receipts(from);
+            self.send_receipts(known, from);
             if !digest.joined {
-                self.send_claims(from);
+                self.send_claims(known, from);
             }
         }
-        self.send_entries(from, lacking);
-        self.note_leave_known(sender, &theirs);
+        self.send_entries(known, from, lacking);
+        let version = || known.records.get(own).map(Record::version);
+        if known.is_leaving && theirs.get(own).is_some_and(|line| line.record >= version()) {
+            self.out.push(Effect::KnowsOfLeave(sender.clone()));
+        }
         if digest.reply {
-            self.send_digest(from, digest.from.clone(), digest.to.clone(), false);
-        } else if !self.is_joined() {
+            self.send_digest(known, from, digest.from.clone(), digest.to.clone(), false);
+        } else if !known.is_joined() {
             let matched = (!behind).then(|| (digest.from.clone(), digest.to.clone()));
-            self.note_view(now, sender, from.peer(), digest.joined, matched);
+            self.note_view(known, now, sender, from.peer(), digest.joined, matched);
         } else if !behind {
-            self.note_match(now, sender, (digest.from.clone(), digest.to.clone()));
+            self.note_match(known, now, sender, (digest.from.clone(), digest.to.clone()));
         }
         if !digest.reply {
             self.note_range(from, (digest.from.clone(), digest.to.clone()));
         }
     }
 
-    pub(in crate::node) fn entry(&self, name: &NodeName, standing: bool, record: bool) -> Entry {
-        let member = if *name == self.settings.name {
-            Some((self.membership.identity().clone(), self.membership.standing()))
+    pub(in crate::node) fn entry(known: &Known, name: &NodeName, standing: bool, record: bool) -> Entry {
+        let member = if *name == known.settings.name {
+            Some((known.membership.identity().clone(), known.membership.standing()))
         } else {
-            let found = self.membership.reported().find(|(identity, _)| identity.name == *name);
+            let found = known.membership.reported().find(|(identity, _)| identity.name == *name);
             found.map(|(identity, standing)| (identity.clone(), standing))
         };
         Entry {
             member: member.filter(|_| standing),
-            record: self.records.get(name).filter(|_| record).map(Report::from),
+            record: known.records.get(name).filter(|_| record).map(Report::from),
         }
     }
 
-    pub(in crate::node) fn own_entry(&self) -> Entry {
-        self.entry(&self.settings.name, true, true)
+    pub(in crate::node) fn own_entry(known: &Known) -> Entry {
+        Self::entry(known, &known.settings.name, true, true)
     }
 
-    pub(in crate::node) fn send_entries(&mut self, to: impl Into<Route>, entries: Vec<Entry>) {
+    pub(in crate::node) fn send_entries(&mut self, known: &Known, to: impl Into<Route>, entries: Vec<Entry>) {
         let to = to.into();
-        let budget = self.budget(to);
+        let budget = known.budget(to);
         // Only a whole frame has room for a large node state.
         let at_most = if budget > MAX_DATAGRAM { MAX_RECORD } else { MAX_BROADCAST };
         let entries = entries
@@ -158,33 +161,41 @@ impl Node {
         }
     }
 
-    pub(super) fn on_entries(&mut self, now: Instant, entries: Vec<Entry>) {
-        if self.is_leaving() {
+    pub(super) fn on_entries(&mut self, known: &mut Known, now: Instant, entries: Vec<Entry>) {
+        if known.is_leaving {
             return;
         }
-        let own = self.membership.identity().clone();
+        let own = known.membership.identity().clone();
         let mut members = Vec::new();
         for Entry { member, record } in entries {
             if let Some((identity, _)) = member.as_ref().filter(|(identity, _)| identity.name == own.name) {
-                self.note_own_name(now, identity);
+                self.note_own_name(known, now, identity);
             }
             // About this node itself, only a report that it is suspected or dead is news. foca refutes it.
             members.extend(member.filter(|(identity, standing)| {
-                let is_other = identity.name != own.name && !(standing.down && self.was_cut_off_too(now, identity));
+                let is_other =
+                    identity.name != own.name && !(standing.down && self.was_cut_off_too(known, now, identity));
                 is_other || (*identity == own && (standing.down || standing.suspect))
             }));
             match record {
-                Some(report) if *report.node() == own.name => self.republish_own_record(now, &report),
+                Some(report) if *report.node() == own.name => self.hear_of_self(known, now, &report),
                 Some(report) => {
-                    if let Some(record) = self.hear(now, report) {
-                        self.membership.broadcast(now, &record);
-                        self.take_record(record);
+                    if let Some(record) = self.hear(known, now, report) {
+                        known.membership.broadcast(now, &record);
+                        known.take_record(record);
                     }
                 }
                 None => {}
             }
         }
-        self.membership.apply(now, members);
+        known.membership.apply(now, members);
+    }
+
+    /// Tells a member that this node leaves, and asks whether it knows.
+    pub(in crate::node) fn send_goodbye(&mut self, known: &Known, to: SocketAddr) {
+        self.send_entries(known, to, vec![Self::own_entry(known)]);
+        let own = Some(known.settings.name.clone());
+        self.send_digest(known, to, own.clone(), own, true);
     }
 }
 

@@ -13,6 +13,7 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::IteratorRandom;
 
+use super::Peers;
 use super::missing::MAX_REMEMBERED;
 use super::range::{Range, cover_everything};
 use super::stream::About;
@@ -21,7 +22,9 @@ use crate::defences::Defence;
 use crate::identity::{Identity, Place};
 use crate::message::{Message, Rest};
 use crate::name::NodeName;
-use crate::node::{Node, Notice, Output, Settings, Tick};
+use crate::node::effect::{Effect, Tick};
+use crate::node::known::{Known, PERIOD};
+use crate::node::{Notice, Output, Settings};
 use crate::route::Route;
 use crate::snapshot::MemberState;
 use crate::stale::Stale;
@@ -29,8 +32,7 @@ use crate::time::{Instant, Now};
 
 /// How often a node that looks for its cluster asks again.
 pub(super) const RETRY: Duration = Duration::from_secs(1);
-/// How often a node compares its view with one random member.
-pub(in crate::node) const PERIOD: Duration = Duration::from_secs(30);
+
 /// How often a member looks for missing members.
 const LOOK_FOR_MISSING: Duration = Duration::from_secs(30);
 /// How often a member looks up the names of its seeds.
@@ -63,7 +65,7 @@ pub(super) struct Peer {
 #[derive(Debug, Default)]
 pub(in crate::node) struct State {
     pub(super) started: Instant,
-    pub(super) joined_at: Option<Instant>,
+
     /// Seeds that are given as addresses and are not this node.
     seed_addresses: BTreeSet<SocketAddr>,
     /// The addresses found for seeds that are given as names, a few for each.
@@ -148,10 +150,6 @@ impl State {
         others + self.named.values().filter(|found| found.is_empty()).count()
     }
 
-    pub(in crate::node) fn is_joined(&self) -> bool {
-        self.joined_at.is_some()
-    }
-
     pub(super) fn has_greeted(&self, nonce: u64) -> bool {
         self.greetings.contains_key(&nonce)
     }
@@ -175,38 +173,33 @@ pub(in crate::node) fn one_way_each(own: SocketAddr, mut addresses: Vec<SocketAd
     addresses
 }
 
-impl Node {
+impl Peers {
     /// Records how many receipts a peer has, and which members it misses, while this node joins.
-    pub(in crate::node) fn note_rest(&mut self, now: Instant, peer: &NodeName, rest: Rest) {
-        self.peers.exchange.miss(rest.unseen, (&self.settings.name, self.settings.advertise));
-        self.peers.exchange.peers.entry(peer.clone()).or_default().receipts = Some(rest.known);
-        self.consider_joined(now);
-    }
-
-    /// Whether this node has found its cluster. Before that it decides nothing.
-    pub fn is_joined(&self) -> bool {
-        self.peers.exchange.is_joined()
+    pub(in crate::node) fn note_rest(&mut self, known: &mut Known, now: Instant, peer: &NodeName, rest: Rest) {
+        self.exchange.miss(rest.unseen, (&known.settings.name, known.settings.advertise));
+        self.exchange.peers.entry(peer.clone()).or_default().receipts = Some(rest.known);
+        self.consider_joined(known, now);
     }
 
     /// Looks for the cluster, or for missing members, if that is due.
-    pub(in crate::node) fn contact_due(&mut self, now: Instant) {
-        if self.peers.exchange.next_contact() <= now {
-            self.contact(now);
+    pub(in crate::node) fn contact_due(&mut self, known: &mut Known, now: Instant) {
+        if self.exchange.next_contact() <= now {
+            self.contact(known, now);
         }
     }
 
     /// Does not wait for the next round, because something is wrong with this node's view.
     pub(in crate::node) fn contact_soon(&mut self, now: Instant) {
-        self.peers.exchange.next_contact = self.peers.exchange.next_contact.min(now + RETRY);
+        self.exchange.next_contact = self.exchange.next_contact.min(now + RETRY);
     }
 
-    fn contact(&mut self, now: Instant) {
-        let joined = self.is_joined();
-        self.peers.exchange.greetings.retain(|_, (sent, _)| now.since(*sent) < FORGET_GREETING);
-        let active: BTreeSet<SocketAddr> = self.membership.active().map(|identity| identity.address).collect();
-        let mut addresses: Vec<_> = self.peers.exchange.seed_addresses.difference(&active).copied().collect();
-        let missing = self.membership.members().filter(|(identity, standing)| {
-            let left = self.records.get(&identity.name).is_some_and(|record| record.leaving.is_some());
+    fn contact(&mut self, known: &mut Known, now: Instant) {
+        let joined = known.is_joined();
+        self.exchange.greetings.retain(|_, (sent, _)| now.since(*sent) < FORGET_GREETING);
+        let active: BTreeSet<SocketAddr> = known.membership.active().map(|identity| identity.address).collect();
+        let mut addresses: Vec<_> = self.exchange.seed_addresses.difference(&active).copied().collect();
+        let missing = known.membership.members().filter(|(identity, standing)| {
+            let left = known.records.get(&identity.name).is_some_and(|record| record.leaving.is_some());
             standing.down && !left
         });
         let missing: Vec<_> = missing.map(|(identity, _)| identity.address).collect();
@@ -214,97 +207,104 @@ impl Node {
         addresses.sort_unstable();
         addresses.dedup();
         // Members from the last run may start after this node, and know nothing of it.
-        let unseen = self.peers.exchange.remembered.iter().map(|(_, address)| *address);
-        let is_other = |address: &SocketAddr| *address != self.settings.advertise && !active.contains(address);
+        let unseen = self.exchange.remembered.iter().map(|(_, address)| *address);
+        let is_other = |address: &SocketAddr| *address != known.settings.advertise && !active.contains(address);
         let unseen = unseen.filter(|address| is_other(address) && !addresses.contains(address));
         let unseen = unseen.sample(&mut self.rng, MISSING_AT_ONCE);
         addresses.extend(unseen);
-        if !joined || self.defences.has(Defence::Greeting) {
-            self.greet(now, addresses);
+        if !joined || known.defences.has(Defence::Greeting) {
+            self.greet(known, now, addresses);
         }
-        let lookup_due = self.peers.exchange.resolved.is_none_or(|last| now.since(last) >= RESOLVE_AGAIN);
+        let lookup_due = self.exchange.resolved.is_none_or(|last| now.since(last) >= RESOLVE_AGAIN);
         if active.is_empty() || lookup_due {
-            self.peers.exchange.resolved = Some(now);
-            for seed in &self.settings.seeds {
+            self.exchange.resolved = Some(now);
+            for seed in &known.settings.seeds {
                 if let Seed::Name(name, port) = seed
-                    && self.peers.exchange.looking_up.insert((name.clone(), *port))
+                    && self.exchange.looking_up.insert((name.clone(), *port))
                 {
-                    self.outputs.push_back(Output::Resolve { name: name.clone(), port: *port });
+                    self.out.output(Output::Resolve { name: name.clone(), port: *port });
                 }
             }
         }
         if !joined {
-            self.compare_while_joining(now);
+            self.compare_while_joining(known, now);
             // Seeds and remembered members separately: many that are long gone must not delay a seed that is alive.
-            let State { seed_addresses, remembered, .. } = &self.peers.exchange;
+            let State { seed_addresses, remembered, .. } = &self.exchange;
             let unseen = remembered.iter().map(|(_, address)| *address);
             let unseen = unseen.filter(|address| !seed_addresses.contains(address)).collect();
-            self.greet_by_stream(now, seed_addresses.iter().copied().collect());
-            self.greet_by_stream(now, unseen);
+            self.greet_by_stream(known, now, seed_addresses.iter().copied().collect());
+            self.greet_by_stream(known, now, unseen);
         }
-        let wait = if self.is_ready() { self.jittered(LOOK_FOR_MISSING) } else { RETRY };
-        let wait = self.peers.heal.look_after(now).map_or(wait, |soon| soon.min(wait));
-        self.peers.exchange.next_contact = now + wait;
+        let wait = if known.is_ready() { self.jittered(LOOK_FOR_MISSING) } else { RETRY };
+        let wait = self.heal.look_after(now).map_or(wait, |soon| soon.min(wait));
+        self.exchange.next_contact = now + wait;
     }
 
-    pub(in crate::node) fn on_resolved(&mut self, now: Instant, name: String, port: u16, addresses: Vec<SocketAddr>) {
-        self.peers.exchange.looking_up.remove(&(name.clone(), port));
-        let addresses = one_way_each(self.settings.advertise, addresses);
-        if let Some(found) = self.peers.exchange.named.get_mut(&(name, port)) {
+    pub(in crate::node) fn on_resolved(
+        &mut self,
+        known: &Known,
+        now: Instant,
+        name: String,
+        port: u16,
+        addresses: Vec<SocketAddr>,
+    ) {
+        self.exchange.looking_up.remove(&(name.clone(), port));
+        let addresses = one_way_each(known.settings.advertise, addresses);
+        if let Some(found) = self.exchange.named.get_mut(&(name, port)) {
             if !addresses.is_empty() {
                 *found = addresses.iter().copied().take(ADDRESSES_OF_A_NAME).collect();
             }
-            self.greet_by_stream(now, addresses.clone());
-            self.greet(now, addresses);
+            self.greet_by_stream(known, now, addresses.clone());
+            self.greet(known, now, addresses);
         }
     }
 
     /// Greets the nodes at `addresses`.
-    pub(super) fn greet(&mut self, now: Instant, addresses: Vec<SocketAddr>) {
-        if self.is_leaving() {
+    pub(super) fn greet(&mut self, known: &Known, now: Instant, addresses: Vec<SocketAddr>) {
+        if known.is_leaving {
             return;
         }
-        let own = self.settings.advertise;
-        let limit = ADDRESSES_OF_A_NAME.max(self.peers.exchange.seed_addresses.len() + 2 * MISSING_AT_ONCE);
+        let own = known.settings.advertise;
+        let limit = ADDRESSES_OF_A_NAME.max(self.exchange.seed_addresses.len() + 2 * MISSING_AT_ONCE);
         for to in addresses.into_iter().filter(|address| *address != own).take(limit) {
             let nonce = self.rng.random();
-            self.peers.exchange.greetings.insert(nonce, (now, to));
-            let identity = self.membership.identity().clone();
+            self.exchange.greetings.insert(nonce, (now, to));
+            let identity = known.membership.identity().clone();
             self.send(to, &Message::Hello { nonce, identity });
         }
     }
 
     /// Greets a few addresses over TCP. This starts with the second round of the search, if no node has answered a
     /// datagram.
-    fn greet_by_stream(&mut self, now: Instant, addresses: Vec<SocketAddr>) {
-        if self.is_joined() || now.since(self.peers.exchange.started) < RETRY || !self.peers.exchange.peers.is_empty() {
+    fn greet_by_stream(&mut self, known: &Known, now: Instant, addresses: Vec<SocketAddr>) {
+        if known.is_joined() || now.since(self.exchange.started) < RETRY || !self.exchange.peers.is_empty() {
             return;
         }
-        let others = addresses.into_iter().filter(|address| *address != self.settings.advertise);
+        let others = addresses.into_iter().filter(|address| *address != known.settings.advertise);
         for to in others.sample(&mut self.rng, MISSING_AT_ONCE) {
-            if let Some(route) = self.dial(now, to, About::Greeting) {
+            if let Some(route) = self.dial(known, now, to, About::Greeting) {
                 let nonce = self.rng.random();
-                self.peers.exchange.greetings.insert(nonce, (now, to));
-                let identity = self.membership.identity().clone();
+                self.exchange.greetings.insert(nonce, (now, to));
+                let identity = known.membership.identity().clone();
                 self.send(route, &Message::Hello { nonce, identity });
             }
         }
     }
 
-    pub(super) fn on_hello(&mut self, now: Now, from: Route, nonce: u64, identity: &Identity) {
-        let own = self.membership.identity().clone();
+    pub(super) fn on_hello(&mut self, known: &Known, now: Now, from: Route, nonce: u64, identity: &Identity) {
+        let own = known.membership.identity().clone();
         if *identity == own {
             // The seed is this node, at another of its addresses.
             self.take_greeted(nonce);
             return;
         }
-        if self.is_leaving() {
+        if known.is_leaving {
             return;
         }
         if identity.name == own.name {
             // Two nodes have one name. A node that is joined keeps it; of two that are joining, the one that started
             // first.
-            if self.is_joined() || own.generation < identity.generation {
+            if known.is_joined() || own.generation < identity.generation {
                 self.tell_claimant(from, nonce, own.address);
                 self.note_claim(now, own.address, from.peer());
             }
@@ -315,81 +315,82 @@ impl Node {
 
     /// Whether an answer belongs to a greeting that this node has sent.
     pub(super) fn take_greeted(&mut self, nonce: u64) -> bool {
-        let greeted = self.peers.exchange.greetings.remove(&nonce);
+        let greeted = self.exchange.greetings.remove(&nonce);
         greeted.inspect(|(_, to)| self.note_greeted(*to)).is_some()
     }
 
-    pub(super) fn on_welcome(&mut self, now: Instant, from: Route, nonce: u64, identity: Identity) {
+    pub(super) fn on_welcome(&mut self, known: &mut Known, now: Instant, from: Route, nonce: u64, identity: Identity) {
         let was_greeted = self.take_greeted(nonce);
-        if !was_greeted || identity.name == self.settings.name || self.is_leaving() {
+        if !was_greeted || identity.name == known.settings.name || known.is_leaving {
             return;
         }
         let to = identity.address;
-        self.note_answer(now, &identity);
-        if !self.is_joined() {
-            self.peers.exchange.peers.entry(identity.name.clone()).or_default().address = Some(to);
+        self.note_answer(known, now, &identity);
+        if !known.is_joined() {
+            self.exchange.peers.entry(identity.name.clone()).or_default().address = Some(to);
         }
-        self.membership.announce(now, identity);
+        known.membership.announce(now, identity);
         if from.connection().is_some() {
-            self.go_on_to_exchange(from);
+            self.go_on_to_exchange(known, from);
             return;
         }
         // A joining node asks over UDP and TCP at once: a quick answer matters more than a complete one.
-        if !self.exchange_by_stream(now, to) || !self.is_joined() {
-            self.send_digest(to, None, None, true);
+        if !self.exchange_by_stream(known, now, to) || !known.is_joined() {
+            self.send_digest(known, to, None, None, true);
         }
     }
 
     /// Asks a member that came up or restarted for its node state. A newcomer does not ask, as it learns all members
     /// from the one that it joins by. It sends them its own state instead, which is sooner than gossip.
-    pub(in crate::node) fn meet(&mut self, now: Instant, identity: &Identity) {
-        if self.peers.exchange.joined_at.is_none_or(|joined| now.since(joined) < RETRY) {
-            let entry = self.own_entry();
-            return self.send_entries(identity.address, vec![entry]);
+    pub(in crate::node) fn meet(&mut self, known: &Known, now: Instant, identity: &Identity) {
+        if known.joined_at.is_none_or(|joined| now.since(joined) < RETRY) {
+            let entry = Self::own_entry(known);
+            return self.send_entries(known, identity.address, vec![entry]);
         }
         let range = Some(identity.name.clone());
-        if !self.defences.has(Defence::Exchange) {
+        if !known.defences.has(Defence::Exchange) {
             return;
         }
-        self.send_digest(identity.address, range.clone(), range, true);
+        self.send_digest(known, identity.address, range.clone(), range, true);
     }
 
-    pub(in crate::node) fn exchange_with_somebody(&mut self, now: Instant) {
-        let peer = self.membership.active().map(|identity| identity.address).choose(&mut self.rng);
-        if let Some(peer) = peer.filter(|_| !self.is_leaving() && self.defences.has(Defence::Exchange))
-            && !self.exchange_by_stream(now, peer)
+    pub(in crate::node) fn exchange_with_somebody(&mut self, known: &Known, now: Instant) {
+        let peer = known.membership.active().map(|identity| identity.address).choose(&mut self.rng);
+        if let Some(peer) = peer.filter(|_| !known.is_leaving && known.defences.has(Defence::Exchange))
+            && !self.exchange_by_stream(known, now, peer)
         {
-            self.send_summary(peer);
+            self.send_summary(known, peer);
         }
         let wait = self.jittered(PERIOD);
-        self.timers.push(now + wait, Tick::Exchange);
+        self.out.wake(now + wait, Tick::Exchange);
     }
 
-    fn compare_while_joining(&mut self, now: Instant) {
-        self.consider_joined(now);
-        for peer in self.peers.exchange.peers.values_mut() {
+    fn compare_while_joining(&mut self, known: &mut Known, now: Instant) {
+        self.consider_joined(known, now);
+        for peer in self.exchange.peers.values_mut() {
             peer.matched.clear();
         }
-        let peers: Vec<_> = self.membership.active().map(|identity| identity.address).take(MISSING_AT_ONCE).collect();
+        let peers: Vec<_> = known.membership.active().map(|identity| identity.address).take(MISSING_AT_ONCE).collect();
         for peer in peers {
-            self.send_digest(peer, None, None, true);
+            self.send_digest(known, peer, None, None, true);
         }
     }
 
     /// Records what a peer's digest says while this node joins, and the range in which the peer has nothing more.
     pub(super) fn note_view(
         &mut self,
+        known: &mut Known,
         now: Instant,
         peer: &NodeName,
         address: SocketAddr,
         joined: bool,
         matched: Option<Range>,
     ) {
-        let peer = self.peers.exchange.peers.entry(peer.clone()).or_default();
+        let peer = self.exchange.peers.entry(peer.clone()).or_default();
         (peer.joined, peer.address) = (joined.then_some(now), Some(address));
         if let Some(range) = matched {
             peer.matched.push(range);
-            self.consider_joined(now);
+            self.consider_joined(known, now);
         }
     }
 
@@ -400,39 +401,37 @@ impl Node {
     /// - no member is heard for a while, and it holds all that one peer holds;
     /// - it has no seeds, or their members were forgotten, and nobody speaks to it;
     /// - it is one of two nodes that may act alone, and hears nobody for a while.
-    fn consider_joined(&mut self, now: Instant) {
-        if self.is_joined() {
+    fn consider_joined(&mut self, known: &mut Known, now: Instant) {
+        if known.is_joined() {
             return;
         }
-        let matched: Vec<_> =
-            self.peers.exchange.peers.values().filter(|peer| cover_everything(&peer.matched)).collect();
+        let matched: Vec<_> = self.exchange.peers.values().filter(|peer| cover_everything(&peer.matched)).collect();
         let is_recent = |since: Instant| now.since(since) < PATIENCE;
-        let has_receipts =
-            |peer: &Peer| peer.receipts.is_some_and(|known| self.dispatcher.receipts_known() >= known.into());
+        let has_receipts = |peer: &Peer| peer.receipts.is_some_and(|count| known.receipts.len() >= count.into());
         // Not all receipts of a later version may be readable here.
-        let is_told = |peer: &Peer| has_receipts(peer) || !is_recent(self.peers.exchange.started);
+        let is_told = |peer: &Peer| has_receipts(peer) || !is_recent(self.exchange.started);
         let by_member = matched.iter().any(|peer| peer.joined.is_some() && is_told(peer));
-        let member_heard = self.peers.exchange.peers.values().any(|peer| peer.joined.is_some_and(is_recent));
-        let names = self.settings.seeds.iter().filter(|seed| matches!(seed, Seed::Name(..))).count();
+        let member_heard = self.exchange.peers.values().any(|peer| peer.joined.is_some_and(is_recent));
+        let names = known.settings.seeds.iter().filter(|seed| matches!(seed, Seed::Name(..))).count();
         let matches = |seed: &SocketAddr| matched.iter().any(|peer| peer.address == Some(*seed) && is_told(peer));
-        let all_seeds = names == 0 && self.peers.exchange.seed_addresses.iter().all(matches);
-        let patience_over = !member_heard && !is_recent(self.peers.exchange.started);
+        let all_seeds = names == 0 && self.exchange.seed_addresses.iter().all(matches);
+        let patience_over = !member_heard && !is_recent(self.exchange.started);
         let found = !matched.is_empty() && (by_member || (all_seeds && !member_heard) || patience_over);
-        let unheard = self.peers.exchange.peers.is_empty() && self.membership.active().next().is_none();
-        let is_alone = self.peers.exchange.is_seedless(self.settings.advertise)
+        let unheard = self.exchange.peers.is_empty() && known.membership.active().next().is_none();
+        let is_alone = self.exchange.is_seedless(known.settings.advertise)
             && unheard
-            && now.since(self.peers.exchange.started) >= LISTEN;
+            && now.since(self.exchange.started) >= LISTEN;
         // The other one of two nodes may be dead.
-        let is_silent = self.peers.hearing.last_heard.is_none_or(|heard| !is_recent(heard));
-        let is_survivor = is_silent && patience_over && self.may_go_on_alone(now);
+        let is_silent = self.hearing.last_heard.is_none_or(|heard| !is_recent(heard));
+        let is_survivor = is_silent && patience_over && known.is_survivor;
         if found || is_alone || is_survivor {
-            self.peers.exchange.joined_at = Some(now);
-            self.peers.exchange.peers.clear();
-            self.publisher.start_over();
-            self.recall_receipts(now);
-            self.stale = Stale::All;
-            self.ask_for_decisions(now);
-            self.notice(Notice::Joined { members: self.membership.active().count() + 1 });
+            known.joined_at = Some(now);
+            self.exchange.peers.clear();
+
+            self.recall_receipts(known, now);
+            known.stale = Stale::All;
+            self.out.push(Effect::Joined);
+            self.out.notice(Notice::Joined { members: known.membership.active().count() + 1 });
         }
     }
 }

@@ -13,15 +13,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use rand::RngExt;
-
+use super::Peers;
 use super::exchange::RETRY;
 use super::range::{Range, cover_everything};
 use crate::defences::Defence;
 use crate::identity::Identity;
 use crate::message::Message;
 use crate::name::NodeName;
-use crate::node::{Node, Notice};
+use crate::node::Notice;
+use crate::node::effect::Effect;
+use crate::node::known::Known;
 use crate::route::Route;
 use crate::stale::Stale;
 use crate::time::Instant;
@@ -110,25 +111,25 @@ impl State {
     }
 }
 
-impl Node {
+impl Peers {
     /// Decides after a change of members whether the others are gone, or this node is cut off. It is called before the
     /// view takes the change.
-    pub(in crate::node) fn note_losses(&mut self, now: Instant) {
-        let taken = LazyCell::new(|| self.taken());
+    pub(in crate::node) fn note_losses(&mut self, known: &mut Known, now: Instant) {
+        let taken = LazyCell::new(|| Self::taken(known));
         let is_missed = |identity: &Identity| {
-            !self.records.has_left(identity) && !taken.since(identity.address, identity.generation)
+            !known.records.has_left(identity) && !taken.since(identity.address, identity.generation)
         };
-        let down = self.membership.members().filter(|(identity, standing)| standing.down && is_missed(identity));
+        let down = known.membership.members().filter(|(identity, standing)| standing.down && is_missed(identity));
         let (down, places): (BTreeSet<_>, BTreeSet<_>) =
             down.map(|(identity, _)| (identity.name.clone(), identity.address)).unzip();
-        let was_there = |name: &&NodeName| self.view.members().get(*name).is_some_and(|it| it.state.is_active());
-        let newly: Vec<_> = down.difference(&self.peers.heal.down).filter(was_there).cloned().collect();
+        let was_there = |name: &&NodeName| known.view.members().get(*name).is_some_and(|it| it.state.is_active());
+        let newly: Vec<_> = down.difference(&self.heal.down).filter(was_there).cloned().collect();
         // A suspect answers no more than a dead member. A member that has left is neither there nor missing.
-        let is_member = |identity: &&Identity| !self.records.has_left(identity);
-        let suspects = self.membership.suspects().map(|(identity, _)| identity).filter(is_member).count();
-        let left = self.membership.active().filter(is_member).count() + 1 - suspects;
-        self.peers.heal.lost.retain(|name, _| down.contains(name));
-        let heal = &mut self.peers.heal;
+        let is_member = |identity: &&Identity| !known.records.has_left(identity);
+        let suspects = known.membership.suspects().map(|(identity, _)| identity).filter(is_member).count();
+        let left = known.membership.active().filter(is_member).count() + 1 - suspects;
+        self.heal.lost.retain(|name, _| down.contains(name));
+        let heal = &mut self.heal;
         heal.lost.extend(newly.into_iter().map(|name| (name, now)));
         heal.down = down;
         let is_cut_off = !heal.down.is_empty() && places.len() + suspects >= left;
@@ -138,15 +139,15 @@ impl Node {
         } else if let Some(since) = heal.cut_off_since.take_if(|_| !is_cut_off) {
             heal.was_cut_off = Some((since, now));
         }
-        self.membership.set_cut_off(is_cut_off);
+        known.membership.set_cut_off(is_cut_off);
         let at_once = heal.lost.values().filter(|lost| now.since(**lost) < AT_ONCE).count();
         let had_lost_most = heal.has_lost_most;
         heal.has_lost_most = is_cut_off && (had_lost_most || at_once > 0 && at_once + suspects > left);
         match (had_lost_most, heal.has_lost_most) {
-            (false, true) => self.notice(Notice::CutOff { lost: at_once, left }),
+            (false, true) => self.out.notice(Notice::CutOff { lost: at_once, left }),
             (true, false) => {
                 heal.back_since = Some(now);
-                self.notice(Notice::Reunited { members: left });
+                self.out.notice(Notice::Reunited { members: left });
             }
             _ => {}
         }
@@ -157,23 +158,24 @@ impl Node {
 
     /// Tells the sender of a message at once if this node takes it for down or suspects it. A node that takes most
     /// others for down asks first, as it may be wrong itself.
-    pub(super) fn answer_doubts(&mut self, now: Instant, from: Route, sender: &NodeName) {
-        let is_suspect = self.membership.heard(now, sender);
-        let is_down = self.peers.heal.down.contains(sender);
-        if !(is_suspect || is_down) || !self.is_member() {
+    pub(super) fn answer_doubts(&mut self, known: &mut Known, now: Instant, from: Route, sender: &NodeName) {
+        let is_suspect = known.membership.heard(now, sender);
+        let is_down = self.heal.down.contains(sender);
+        if !(is_suspect || is_down) || !known.is_member() {
             return;
         }
-        self.peers.heal.told.retain(|_, told| now.since(*told) < TELL_AGAIN);
-        if self.peers.heal.told.contains_key(sender) {
+        self.heal.told.retain(|_, told| now.since(*told) < TELL_AGAIN);
+        if self.heal.told.contains_key(sender) {
             return;
         }
-        self.peers.heal.told.insert(sender.clone(), now);
-        if is_down && self.peers.heal.cut_off_since.is_some() {
-            self.greet(now, from.dialable().into_iter().collect());
+        self.heal.told.insert(sender.clone(), now);
+        if is_down && self.heal.cut_off_since.is_some() {
+            self.greet(known, now, from.dialable().into_iter().collect());
         } else if is_down {
-            let verdict = self.entry(sender, true, false);
-            self.send_entries(from, vec![verdict]);
-        } else if let Some(held) = self.membership.suspicion(sender).filter(|_| self.defences.has(Defence::BuddyNotice))
+            let verdict = Self::entry(known, sender, true, false);
+            self.send_entries(known, from, vec![verdict]);
+        } else if let Some(held) =
+            known.membership.suspicion(sender).filter(|_| known.defences.has(Defence::BuddyNotice))
         {
             let (identity, incarnation) = (held.identity.clone(), held.incarnation);
             self.send(from, &Message::Suspected { identity, incarnation });
@@ -182,107 +184,106 @@ impl Node {
 
     /// Takes an answer from a member that this node takes for down. If it is the same generation, the verdict was
     /// wrong. If most others are down as well, the fault was this node's.
-    pub(super) fn note_answer(&mut self, now: Instant, identity: &Identity) {
+    pub(super) fn note_answer(&mut self, known: &mut Known, now: Instant, identity: &Identity) {
         let is_wrong = |member: &Identity| member.name == identity.name && member.generation == identity.generation;
-        let mut down = self.membership.members().filter(|(_, standing)| standing.down);
-        let is_cut_off = self.peers.heal.cut_off_since.is_some() && !self.peers.is_reuniting();
+        let mut down = known.membership.members().filter(|(_, standing)| standing.down);
+        let is_cut_off = self.heal.cut_off_since.is_some() && !self.is_reuniting();
         if !is_cut_off || !down.any(|(member, _)| is_wrong(member)) {
             return;
         }
         drop(down);
-        self.membership.start_over(now);
+        known.membership.start_over(now);
     }
 
     /// Starts an exchange with `peer`. This node was away, and must know what `peer` holds before it does anything.
-    pub(super) fn reunite(&mut self, now: Instant, peer: &NodeName, address: Option<SocketAddr>) {
-        let known = || self.membership.active().find(|member| member.name == *peer).map(|member| member.address);
-        let Some(address) = address.or_else(known) else { return };
-        self.peers.hearing.awake_since = now;
+    pub(super) fn reunite(&mut self, known: &Known, now: Instant, peer: &NodeName, address: Option<SocketAddr>) {
+        let listed = || known.membership.active().find(|member| member.name == *peer).map(|member| member.address);
+        let Some(address) = address.or_else(listed) else { return };
+        self.hearing.awake_since = now;
         let until = now + REUNION_AT_MOST;
         let (peer, ask_again) = (peer.clone(), now + ASK_AGAIN);
         // A node that stood still has still done so when it learns that it was given up.
-        let stood_still = self.peers.heal.reunion.as_ref().is_some_and(|reunion| reunion.stood_still);
-        self.peers.heal.reunion = Some(Reunion { peer, address, until, ask_again, stood_still, told: Told::default() });
-        self.send_digest(address, None, None, true);
+        let stood_still = self.heal.reunion.as_ref().is_some_and(|reunion| reunion.stood_still);
+        self.heal.reunion = Some(Reunion { peer, address, until, ask_again, stood_still, told: Told::default() });
+        self.send_digest(known, address, None, None, true);
     }
 
     /// Records that a member has sent its digest of a range of names, and this node lacks nothing of it.
-    pub(super) fn note_match(&mut self, now: Instant, sender: &NodeName, range: Range) {
-        self.note_told(now, sender, |told| told.matched.push(range));
+    pub(super) fn note_match(&mut self, known: &mut Known, now: Instant, sender: &NodeName, range: Range) {
+        self.note_told(known, now, sender, |told| told.matched.push(range));
     }
 
     /// Records that a member has sent some of its receipts. It has one for each of `scopes` scopes.
     pub(in crate::node) fn note_receipts(
         &mut self,
+        known: &mut Known,
         now: Instant,
         sender: &NodeName,
         receipts: usize,
         scopes: Option<u16>,
     ) {
-        self.note_told(now, sender, |told| {
+        self.note_told(known, now, sender, |told| {
             told.receipts += receipts;
             told.scopes = scopes.map(usize::from).or(told.scopes);
         });
     }
 
-    fn note_told(&mut self, now: Instant, sender: &NodeName, note: impl FnOnce(&mut Told)) {
+    fn note_told(&mut self, known: &mut Known, now: Instant, sender: &NodeName, note: impl FnOnce(&mut Told)) {
         // A node that stood still asks several members, and the answer of any of them is as good.
         let is_asked = |reunion: &&mut Reunion| reunion.stood_still || reunion.peer == *sender;
-        let Some(reunion) = self.peers.heal.reunion.as_mut().filter(is_asked) else { return };
+        let Some(reunion) = self.heal.reunion.as_mut().filter(is_asked) else { return };
         note(&mut reunion.told);
-        if reunion.told.is_all(self.dispatcher.receipts_known()) {
-            self.end_reunion(now);
+        if reunion.told.is_all(known.receipts.len()) {
+            self.end_reunion(known, now);
         }
     }
 
-    fn end_reunion(&mut self, now: Instant) {
-        self.peers.heal.reunion = None;
-        self.peers.heal.back_since = Some(now);
-        self.membership.give_up_on_silent(now);
-        // Others have run its scopes in the meantime, so it takes them over like a newcomer.
-        self.dispatcher.release_scopes();
-        self.stale = Stale::All;
+    fn end_reunion(&mut self, known: &mut Known, now: Instant) {
+        self.heal.reunion = None;
+        self.heal.back_since = Some(now);
+        known.membership.give_up_on_silent(now);
+        self.out.push(Effect::Reunited);
+        known.stale = Stale::All;
     }
 
     /// Whether to ignore a report that a member is dead, because it was cut off together with this node. The report is
     /// then as wrong as one of this node's own death. If this node has not heard the member since it was cut off, it
     /// asks the member first. If there is no answer, the report stands.
-    pub(super) fn was_cut_off_too(&mut self, now: Instant, identity: &Identity) -> bool {
-        let was_away = self.peers.heal.reunion.as_ref().is_some_and(|reunion| !reunion.stood_still);
+    pub(super) fn was_cut_off_too(&mut self, known: &Known, now: Instant, identity: &Identity) -> bool {
+        let was_away = self.heal.reunion.as_ref().is_some_and(|reunion| !reunion.stood_still);
         // The members report it one after the other.
-        let is_just_back = self.peers.heal.back_since.is_some_and(|back| now.since(back) < REUNION_AT_MOST);
-        let is_away = self.peers.heal.cut_off_since.is_some() || was_away || is_just_back;
-        if !is_away || self.membership.active().all(|active| active != identity) {
+        let is_just_back = self.heal.back_since.is_some_and(|back| now.since(back) < REUNION_AT_MOST);
+        let is_away = self.heal.cut_off_since.is_some() || was_away || is_just_back;
+        if !is_away || known.membership.active().all(|active| active != identity) {
             return false;
         }
-        let was_lately = self.peers.heal.was_cut_off.filter(|(_, until)| now.since(*until) < REUNION_AT_MOST * 2);
-        let cut_off_since = self.peers.heal.cut_off_since.or(was_lately.map(|(since, _)| since));
-        let since = cut_off_since.unwrap_or(now.before(self.membership.shortest_suspicion()));
+        let was_lately = self.heal.was_cut_off.filter(|(_, until)| now.since(*until) < REUNION_AT_MOST * 2);
+        let cut_off_since = self.heal.cut_off_since.or(was_lately.map(|(since, _)| since));
+        let since = cut_off_since.unwrap_or(now.before(known.membership.shortest_suspicion()));
         if self.heard(&identity.name).is_some_and(|heard| heard >= since) {
             return true;
         }
-        self.peers.heal.asked.retain(|_, asked| now.since(*asked) < REUNION_AT_MOST);
-        let asked = *self.peers.heal.asked.entry(identity.name.clone()).or_insert(now);
-        let nonce = self.rng.random();
-        self.send(identity.address, &Message::Challenge { nonce });
+        self.heal.asked.retain(|_, asked| now.since(*asked) < REUNION_AT_MOST);
+        let asked = *self.heal.asked.entry(identity.name.clone()).or_insert(now);
+        self.challenge(identity.address);
         now.since(asked) < ANSWERS
     }
 
     /// Asks again, and ends the waits whose time is over.
-    pub(in crate::node) fn heal_due(&mut self, now: Instant) {
-        let Some(mut reunion) = self.peers.heal.reunion.take_if(|it| it.until.min(it.ask_again) <= now) else { return };
+    pub(in crate::node) fn heal_due(&mut self, known: &mut Known, now: Instant) {
+        let Some(mut reunion) = self.heal.reunion.take_if(|it| it.until.min(it.ask_again) <= now) else { return };
         if reunion.until <= now {
-            self.end_reunion(now);
+            self.end_reunion(known, now);
             return;
         }
         if reunion.stood_still {
             // The member that was asked may have died in the meantime.
-            (reunion.peer, reunion.address) = self.draw_member().unwrap_or((reunion.peer, reunion.address));
+            (reunion.peer, reunion.address) = self.draw_member(known).unwrap_or((reunion.peer, reunion.address));
         }
         reunion.ask_again = now + ASK_AGAIN;
         reunion.told = Told::default();
         let address = reunion.address;
-        self.peers.heal.reunion = Some(reunion);
-        self.send_digest(address, None, None, true);
+        self.heal.reunion = Some(reunion);
+        self.send_digest(known, address, None, None, true);
     }
 }

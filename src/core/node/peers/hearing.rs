@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use rand::seq::IteratorRandom;
 
+use super::Peers;
 use crate::name::NodeName;
-use crate::node::Node;
+use crate::node::effect::Effect;
+use crate::node::known::Known;
 use crate::time::{Instant, Now};
 
 /// A node that heard nobody for this many probe periods stood still.
@@ -27,19 +29,19 @@ pub(super) struct State {
     old_until: Option<Instant>,
 }
 
-impl Node {
-    pub(in crate::node) fn note_heard(&mut self, now: Instant, member: &NodeName) {
+impl Peers {
+    pub(in crate::node) fn note_heard(&mut self, known: &Known, now: Instant, member: &NodeName) {
         // A node may be its own seed and hear itself. Frames that have waited are old news too.
-        if *member == self.settings.name || self.is_old_news(now) {
+        if *member == known.settings.name || self.is_old_news(now) {
             return;
         }
-        self.peers.hearing.last_heard = Some(now);
-        self.publisher.note_heard(member);
-        match self.peers.hearing.heard.get_mut(member) {
+        self.hearing.last_heard = Some(now);
+        self.out.push(Effect::Heard(member.clone()));
+        match self.hearing.heard.get_mut(member) {
             Some(heard) => *heard = now,
             // A member that the view does not know yet does not count.
-            None if self.view.members().contains_key(member) => {
-                self.peers.hearing.heard.insert(member.clone(), now);
+            None if known.view.members().contains_key(member) => {
+                self.hearing.heard.insert(member.clone(), now);
             }
             None => {}
         }
@@ -47,42 +49,42 @@ impl Node {
 
     /// When this node last heard a member itself.
     pub(in crate::node) fn heard(&self, member: &NodeName) -> Option<Instant> {
-        self.peers.hearing.heard.get(member).copied()
+        self.hearing.heard.get(member).copied()
     }
 
     /// Finds out whether this node stood still for a while. Then it has heard nobody, other nodes may have acted, and what
     /// arrives now may have waited. So no handler runs before one of them has sent what it holds.
-    pub(in crate::node) fn note_standstill(&mut self, now: Now) {
-        let silence = self.membership.probe_period() * SILENT_PROBES;
-        if now.at.since(self.seen.at) <= silence {
+    pub(in crate::node) fn note_standstill(&mut self, known: &mut Known, now: Now) {
+        let silence = known.membership.probe_period() * SILENT_PROBES;
+        if now.at.since(known.seen.at) <= silence {
             return;
         }
-        (self.peers.hearing.old_until, self.peers.hearing.awake_since) = (Some(now.at + OLD_DATAGRAMS), now.at);
-        if !self.is_member() {
+        (self.hearing.old_until, self.hearing.awake_since) = (Some(now.at + OLD_DATAGRAMS), now.at);
+        if !known.is_member() {
             return;
         }
-        if self.peers.heal.has_lost_lately(self.seen.at) {
+        if self.heal.has_lost_lately(known.seen.at) {
             // The others may know better by now, and would believe what this node holds.
-            self.membership.start_over(now.at);
+            known.membership.start_over(now.at);
         }
-        self.seen = now;
-        if let Some((name, address)) = self.draw_member() {
-            self.peers.hearing.heard.clear();
-            self.peers.hearing.last_heard = None;
-            self.reunite(now.at, &name, Some(address));
-            self.peers.heal.note_standstill();
+        known.seen = now;
+        if let Some((name, address)) = self.draw_member(known) {
+            self.hearing.heard.clear();
+            self.hearing.last_heard = None;
+            self.reunite(known, now.at, &name, Some(address));
+            self.heal.note_standstill();
         }
     }
 
     /// Whether arriving datagrams may have waited while this node stood still. What other nodes believed then is over,
     /// and must not be spread again.
     pub(super) fn is_old_news(&self, now: Instant) -> bool {
-        self.peers.hearing.old_until.is_some_and(|until| now < until)
+        self.hearing.old_until.is_some_and(|until| now < until)
     }
 
     /// A random member that is not known to be down.
-    pub(super) fn draw_member(&mut self) -> Option<(NodeName, SocketAddr)> {
-        let member = self.membership.active().choose(&mut self.rng)?;
+    pub(super) fn draw_member(&mut self, known: &Known) -> Option<(NodeName, SocketAddr)> {
+        let member = known.membership.active().choose(&mut self.rng)?;
         Some((member.name.clone(), member.address))
     }
 }

@@ -8,11 +8,13 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use super::Peers;
 use super::exchange::State;
 use crate::identity::{Identity, Place};
 use crate::membership::FORGET_AFTER;
 use crate::name::NodeName;
-use crate::node::{Node, Output};
+use crate::node::Output;
+use crate::node::known::{Census, Known};
 use crate::record::Record;
 use crate::snapshot::MemberState;
 use crate::time::Instant;
@@ -64,37 +66,36 @@ impl State {
     }
 }
 
-impl Node {
+impl Peers {
     /// Has the members kept for the next start if they changed. A node that has just lost most others keeps the old
     /// list.
-    pub(in crate::node) fn remember(&mut self, now: Instant) {
-        if !self.is_joined() || self.is_leaving() || self.peers.heal.look_after(now).is_some() {
+    pub(in crate::node) fn remember(&mut self, known: &Known, now: Instant) {
+        if !known.is_joined() || known.is_leaving || self.heal.look_after(now).is_some() {
             return;
         }
         // A dead member may return, and counts until then unless another one is at its address. So does a member that
         // was not seen since the start.
-        let taken = LazyCell::new(|| self.taken());
+        let taken = LazyCell::new(|| Self::taken(known));
         let is_replaced = |identity: &Identity| taken.since(identity.address, identity.generation);
-        let there = self.membership.members().filter(|(identity, _)| !self.records.has_left(identity));
+        let there = known.membership.members().filter(|(identity, _)| !known.records.has_left(identity));
         let there = there.filter(|(identity, standing)| !standing.down || !is_replaced(identity));
-        let there = there.map(|(identity, _)| identity).chain([self.membership.identity()]);
+        let there = there.map(|(identity, _)| identity).chain([known.membership.identity()]);
         let there = there.map(|identity| (identity.name.clone(), identity.address));
-        let there: BTreeSet<_> = there.chain(self.peers.exchange.unseen.iter().cloned()).collect();
-        let (known, new) =
-            (there.intersection(&self.peers.exchange.remembered), there.difference(&self.peers.exchange.remembered));
-        let members: BTreeSet<_> = known.chain(new).take(MAX_REMEMBERED).cloned().collect();
-        if members != self.peers.exchange.remembered {
-            self.outputs.push_back(Output::Remember(members.iter().cloned().collect()));
-            self.peers.exchange.remembered = members;
+        let there: BTreeSet<_> = there.chain(self.exchange.unseen.iter().cloned()).collect();
+        let (old, new) = (there.intersection(&self.exchange.remembered), there.difference(&self.exchange.remembered));
+        let members: BTreeSet<_> = old.chain(new).take(MAX_REMEMBERED).cloned().collect();
+        if members != self.exchange.remembered {
+            self.out.output(Output::Remember(members.iter().cloned().collect()));
+            self.exchange.remembered = members;
         }
     }
 
     /// Which generation was last at each address. This goes through all members, so call it only if a member is
     /// missing.
-    pub(in crate::node) fn taken(&self) -> Taken {
-        let mut taken = BTreeMap::from([(self.membership.identity().address, u64::MAX)]);
-        for (identity, standing) in self.membership.members() {
-            let has_left = self.records.has_left(identity);
+    pub(in crate::node) fn taken(known: &Known) -> Taken {
+        let mut taken = BTreeMap::from([(known.membership.identity().address, u64::MAX)]);
+        for (identity, standing) in known.membership.members() {
+            let has_left = known.records.has_left(identity);
             if has_left || !standing.down {
                 let last = taken.entry(identity.address).or_default();
                 *last = if has_left { identity.generation.max(*last) } else { u64::MAX };
@@ -105,8 +106,8 @@ impl Node {
 
     /// The members that this node misses, for other nodes. A node that sees a majority does without them, and so may
     /// others.
-    pub(in crate::node) fn missed(&self) -> Vec<Place> {
-        if self.sees_majority() {
+    pub(in crate::node) fn missed(&self, known: &Known) -> Vec<Place> {
+        if known.sees_majority() {
             return Vec::new();
         }
         let mut room = ROOM;
@@ -116,46 +117,74 @@ impl Node {
             room = room.saturating_sub(size);
             fits
         };
-        self.peers.exchange.unseen.iter().take_while(fits).cloned().collect()
+        self.exchange.unseen.iter().take_while(fits).cloned().collect()
     }
 
     /// Adds to the `size` of the cluster the members that are not there, and are known by their names or addresses alone.
     /// `gone` are the members that have another name now.
-    pub(in crate::node) fn count_missing(&mut self, now: Instant, size: usize, gone: &BTreeSet<NodeName>) -> usize {
-        let (members, remembered) = (self.view.members(), &self.settings.remembered);
-        let exchange = &self.peers.exchange;
+    pub(in crate::node) fn count_missing(
+        &mut self,
+        known: &Known,
+        now: Instant,
+        size: usize,
+        gone: &BTreeSet<NodeName>,
+    ) -> usize {
+        let (members, remembered) = (known.view.members(), &known.settings.remembered);
+        let exchange = &self.exchange;
         let mut at_seeds = BTreeMap::new();
         for (name, member) in members.iter().filter(|(name, it)| !gone.contains(*name) && exchange.is_seed(&it.address))
         {
-            let state = if *name == self.settings.name { MemberState::Alive } else { member.state };
+            let state = if *name == known.settings.name { MemberState::Alive } else { member.state };
             // Another member may have taken the address of one that has left.
             at_seeds.entry(member.address).and_modify(|there| *there = state.min(*there)).or_insert(state);
         }
-        let is_gone = |name: &NodeName| self.records.get(name).is_some_and(|record| record.leaving.is_some());
+        let is_gone = |name: &NodeName| known.records.get(name).is_some_and(|record| record.leaving.is_some());
         let forgotten = exchange.unseen.iter().filter(|(name, _)| is_gone(name));
         for (_, address) in forgotten.filter(|(_, address)| exchange.is_seed(address)) {
             at_seeds.entry(*address).or_insert(MemberState::Left);
         }
         let is_new = |address: &SocketAddr| {
-            let is_known = |name: &NodeName| remembered.iter().any(|(known, _)| known == name);
+            let is_known = |name: &NodeName| remembered.iter().any(|(it, _)| it == name);
             !remembered.is_empty() && members.iter().any(|(name, it)| it.address == *address && !is_known(name))
         };
         // A new member at the address of a missing one is that node under a new name.
         let is_known = |(name, address): &Place| members.contains_key(name) || is_gone(name) || is_new(address);
-        let (hidden, has_majority) = (self.count_hidden(now), self.sees_majority());
-        let exchange = &mut self.peers.exchange;
-        let seeds = exchange.count_seeds(self.settings.advertise, &at_seeds);
+        let (hidden, has_majority) = (self.count_hidden(known, now), known.sees_majority());
+        let exchange = &mut self.exchange;
+        let seeds = exchange.count_seeds(known.settings.advertise, &at_seeds);
         let unseen = exchange.count_unseen(now, has_majority, is_known).max(hidden);
         (size + unseen).max(seeds + 1)
     }
 
     /// How many members are known by their node state alone. A node in one part of a split cluster does not tell
     /// newcomers of members that it takes for dead, as it may be wrong. It does pass on their node states.
-    fn count_hidden(&self, now: Instant) -> usize {
-        if self.records.len() <= self.view.members().len() || !self.peers.exchange.is_recent(now) {
+    fn count_hidden(&self, known: &Known, now: Instant) -> usize {
+        if known.records.len() <= known.view.members().len() || !self.exchange.is_recent(now) {
             return 0;
         }
-        let hidden = |record: &&Record| record.leaving.is_none() && !self.view.has_seen(&record.node);
-        self.records.iter().filter(hidden).count()
+        let hidden = |record: &&Record| record.leaving.is_none() && !known.view.has_seen(&record.node);
+        known.records.iter().filter(hidden).count()
+    }
+
+    /// Counts the members.
+    pub(in crate::node) fn census(&mut self, known: &Known, now: Instant) -> Census {
+        let (mut seen, mut size) = (0, 0);
+        let taken = LazyCell::new(|| Self::taken(known));
+        let mut missed_at = BTreeSet::new();
+        let mut gone = BTreeSet::new();
+        for (name, member) in known.view.members() {
+            // This node counts as present until it has left: its runs may finish.
+            let state = if *name == known.settings.name { MemberState::Alive } else { member.state };
+            let mut is_other = || taken.since(member.address, member.generation) || !missed_at.insert(member.address);
+            if state == MemberState::Down && is_other() {
+                // Another member is at its address now: the same node under a new name.
+                gone.insert(name.clone());
+                continue;
+            }
+            seen += usize::from(matches!(state, MemberState::Alive | MemberState::Degraded));
+            size += usize::from(state != MemberState::Left);
+        }
+        self.forget_heard(known.view.members());
+        Census { seen, listed: size, size: self.count_missing(known, now, size, &gone), renamed: gone }
     }
 }

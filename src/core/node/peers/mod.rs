@@ -7,21 +7,29 @@ mod exchange;
 #[cfg(test)]
 pub(super) mod for_tests;
 mod heal;
+mod hear;
 mod hearing;
 mod missing;
 mod namesake;
 mod problem;
 mod range;
 mod reach;
+mod receipts;
 mod stream;
 mod summary;
 #[cfg(any(feature = "controls", debug_assertions))]
 mod tomorrow;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
+use std::time::Duration;
 
-use super::{Node, Settings};
+use rand::RngExt;
+use rand::rngs::StdRng;
+
+use super::Settings;
+use super::effect::Outbox;
+use super::known::Known;
 use crate::config::Seed;
 use crate::contacts::Contacts;
 use crate::envelope::{Cluster, Refusal, Sealer};
@@ -30,10 +38,7 @@ use crate::name::NodeName;
 use crate::time::Instant;
 use crate::view::Member;
 
-pub(super) use self::compare::in_parts;
-pub(super) use self::exchange::PERIOD;
 pub use self::missing::MAX_REMEMBERED;
-pub(super) use self::stream::About;
 
 /// This node's own part in all conversations, and what it knows of its peers beside what they say of the cluster.
 #[derive(Debug)]
@@ -44,6 +49,7 @@ pub(super) struct Peers {
     exchange: exchange::State,
     hearing: hearing::State,
     heal: heal::State,
+    lacking: hear::Lacking,
     namesakes: namesake::State,
     problems: problem::State,
     reach: reach::State,
@@ -52,25 +58,19 @@ pub(super) struct Peers {
     datagrams: BTreeMap<&'static str, u64>,
     /// When refusals for each reason were last reported.
     refusals_told: HashMap<Refusal, Instant>,
+    rng: StdRng,
+    pub(super) out: Outbox,
 }
 
 impl Peers {
     /// Members that this node has only heard of since it started.
-    pub(super) fn unseen(&self) -> impl Iterator<Item = &Place> {
-        self.exchange.unseen.iter()
+    pub(super) fn unseen(&self) -> &BTreeSet<Place> {
+        &self.exchange.unseen
     }
 
     /// The peers that know this node while it is joining.
     pub(super) fn introduced_to(&self) -> impl Iterator<Item = (&NodeName, SocketAddr)> {
         self.exchange.peers.iter().filter_map(|(name, peer)| Some((name, peer.address?)))
-    }
-
-    pub(super) fn started(&self) -> Instant {
-        self.exchange.started
-    }
-
-    pub(super) fn joined_at(&self) -> Option<Instant> {
-        self.exchange.joined_at
     }
 
     /// Waits no longer for the node at this address.
@@ -99,6 +99,11 @@ impl Peers {
         self.hearing.awake_since
     }
 
+    /// When this node last heard each member itself.
+    pub(super) const fn heard_at(&self) -> &BTreeMap<NodeName, Instant> {
+        &self.hearing.heard
+    }
+
     /// Forgets nodes that are no members any more.
     pub(super) fn forget_heard(&mut self, members: &BTreeMap<NodeName, Member>) {
         if self.hearing.heard.len() > members.len() {
@@ -117,7 +122,7 @@ impl Peers {
         self.datagrams.iter().map(|(fate, count)| (*fate, *count))
     }
 
-    pub(super) fn new(now: Instant, settings: &Settings) -> Self {
+    pub(super) fn new(now: Instant, settings: &Settings, rng: StdRng) -> Self {
         let keys = Cluster::new(settings.cluster.clone(), settings.key.clone());
         Self {
             sealer: Sealer::new(&keys, &settings.name, settings.boot),
@@ -126,20 +131,38 @@ impl Peers {
             exchange: exchange::State::new(now, settings),
             hearing: hearing::State::default(),
             heal: heal::State::default(),
+            lacking: hear::Lacking::default(),
             namesakes: namesake::State::default(),
             problems: problem::State::default(),
             reach: reach::State::default(),
             streams: stream::State::default(),
             datagrams: BTreeMap::new(),
             refusals_told: HashMap::new(),
+            rng,
+            out: Outbox::default(),
         }
     }
 }
 
-impl Node {
+impl Peers {
     /// When one of the owner's waits is over.
-    pub(super) fn peers_timeout(&self) -> Option<Instant> {
-        let contact = Some(self.peers.exchange.next_contact()).filter(|_| !self.is_leaving());
-        [contact, self.peers.heal.poll_timeout()].into_iter().flatten().min()
+    pub(super) fn poll_timeout(&self, known: &Known) -> Option<Instant> {
+        let contact = Some(self.exchange.next_contact()).filter(|_| !known.is_leaving);
+        [contact, self.heal.poll_timeout()].into_iter().flatten().min()
+    }
+
+    /// The regular look at the members that do not answer well.
+    pub(super) fn look_at_members(&mut self, known: &mut Known, now: Instant) {
+        known.membership.look_at_suspects(now);
+        self.note_losses(known, now);
+        self.tell_suspects(known);
+        if let Some(identity) = known.membership.later_self().cloned() {
+            self.note_own_name(known, now, &identity);
+        }
+        self.look_at_degraded(known);
+    }
+
+    fn jittered(&mut self, period: Duration) -> Duration {
+        period.mul_f64(self.rng.random_range(0.8..=1.2))
     }
 }

@@ -21,13 +21,16 @@ use std::time::Duration;
 
 use rand::RngExt;
 
+use super::Peers;
 use super::stream::About;
 use crate::contacts::Boot;
 use crate::envelope::{self, Refusal, Sealer};
 use crate::identity::Identity;
 use crate::message::Message;
 use crate::name::NodeName;
-use crate::node::{Node, Notice, Output};
+use crate::node::effect::Effect;
+use crate::node::known::Known;
+use crate::node::{Notice, Output};
 use crate::record::RENEWALS;
 use crate::route::Route;
 use crate::status::{NameClaimStatus, RenewedStatus};
@@ -92,18 +95,18 @@ pub(in crate::node) struct State {
     renewed: Option<(Instant, Duration, RenewedStatus)>,
 }
 
-impl Node {
+impl Peers {
     /// Whether a live stranger may have its name, and replace the boot that had it. If not yet, this asks the holder of
     /// the name.
-    pub(super) fn may_have_name(&mut self, now: Instant, from: Route, id: &Boot) -> bool {
+    pub(super) fn may_have_name(&mut self, known: &Known, now: Instant, from: Route, id: &Boot) -> bool {
         let is_there = |place: &SocketAddr| from.dialable() == Some(*place);
-        let advertised = self.peers.contacts.advertised(&id.0);
-        let Some(place) = self.place_of(&id.0).filter(|place| !is_there(place)) else { return true };
+        let advertised = self.contacts.advertised(&id.0);
+        let Some(place) = self.place_of(known, &id.0).filter(|place| !is_there(place)) else { return true };
         if advertised.as_ref().is_some_and(is_there) {
             return true;
         }
-        let heard = self.peers.hearing.heard.get(&id.0);
-        let contests = &mut self.peers.namesakes.contests;
+        let heard = self.hearing.heard.get(&id.0);
+        let contests = &mut self.namesakes.contests;
         contests.retain(|_, contest| now.since(contest.last) < FORGET_CONTEST);
         let nonce = self.rng.random_range(1..=u64::MAX);
         let new = Contest { nonce, since: now, last: now, asked: 0, dialed: None, answered: None, told: None };
@@ -128,7 +131,7 @@ impl Node {
             self.send(place, &question);
         }
         // Datagrams may be blocked between this node and the holder.
-        if shall_dial && let Some(route) = self.dial(now, advertised.unwrap_or(place), About::Name) {
+        if shall_dial && let Some(route) = self.dial(known, now, advertised.unwrap_or(place), About::Name) {
             self.send(route, &question);
         }
         false
@@ -137,30 +140,29 @@ impl Node {
     /// Whether a stranger has answered the question that went to the holder of its name, which means that it is where
     /// the holder was.
     pub(super) fn is_in_place(&self, id: &Boot, nonce: u64) -> bool {
-        self.peers.namesakes.contests.get(&id.0).is_some_and(|contest| contest.nonce == nonce)
+        self.namesakes.contests.get(&id.0).is_some_and(|contest| contest.nonce == nonce)
     }
 
     /// Where the holder of this name was last heard, or where it should be.
-    fn place_of(&self, name: &NodeName) -> Option<SocketAddr> {
-        let member = || self.membership.active().find(|member| member.name == *name).map(|member| member.address);
-        let remembered =
-            || self.peers.exchange.remembered.iter().find(|(it, _)| it == name).map(|(_, address)| *address);
-        let heard = self.peers.contacts.known(name).and_then(|(_, address)| address);
-        heard.or_else(member).or_else(remembered).filter(|_| *name != self.settings.name)
+    fn place_of(&self, known: &Known, name: &NodeName) -> Option<SocketAddr> {
+        let member = || known.membership.active().find(|member| member.name == *name).map(|member| member.address);
+        let remembered = || self.exchange.remembered.iter().find(|(it, _)| it == name).map(|(_, address)| *address);
+        let heard = self.contacts.known(name).and_then(|(_, address)| address);
+        heard.or_else(member).or_else(remembered).filter(|_| *name != known.settings.name)
     }
 
     /// Ends a contest, because a stranger has its name now.
     pub(super) fn end_contest(&mut self, name: &NodeName) {
-        self.peers.namesakes.contests.remove(name);
+        self.namesakes.contests.remove(name);
     }
 
     /// Takes an answer of the holder of a contested name, and refuses all others that claim it.
     pub(super) fn note_holder(&mut self, now: Instant, from: Route, sender: &NodeName, nonce: u64) {
-        let contest = self.peers.namesakes.contests.get_mut(sender).filter(|contest| contest.nonce == nonce);
+        let contest = self.namesakes.contests.get_mut(sender).filter(|contest| contest.nonce == nonce);
         let Some(contest) = contest else { return };
         (contest.answered, contest.asked) = (Some(now), 0);
         self.close(from);
-        for id in self.peers.contacts.claimants(sender, now.before(ANSWER_COUNTS)) {
+        for id in self.contacts.claimants(sender, now.before(ANSWER_COUNTS)) {
             self.turn_away(now, &id, from.peer());
         }
     }
@@ -168,13 +170,13 @@ impl Node {
     /// Refuses a stranger because a live node has its name, and tells both.
     fn turn_away(&mut self, now: Instant, id: &Boot, holder: SocketAddr) {
         let mut claimant = None;
-        for (route, payload) in self.peers.contacts.turn_away(id) {
+        for (route, payload) in self.contacts.turn_away(id) {
             if let Some(Message::Hello { nonce, .. }) = Message::decode(&payload) {
                 self.tell_claimant(route, nonce, holder);
                 claimant = Some(route.peer());
             }
         }
-        let contest = self.peers.namesakes.contests.get_mut(&id.0);
+        let contest = self.namesakes.contests.get_mut(&id.0);
         let contest = contest.filter(|contest| contest.told.is_none_or(|told| now.since(told) >= TELL_CLAIM));
         if let (Some(claimant), Some(contest)) = (claimant, contest) {
             contest.told = Some(now);
@@ -191,10 +193,10 @@ impl Node {
     }
 
     /// Takes the answer to this node's own hello that its name is taken.
-    pub(super) fn on_name_taken(&mut self, nonce: u64, holder: SocketAddr, own: Option<SocketAddr>) {
+    pub(super) fn on_name_taken(&mut self, known: &Known, nonce: u64, holder: SocketAddr, own: Option<SocketAddr>) {
         if self.take_greeted(nonce) {
-            let joined = self.is_joined();
-            self.notice(Notice::NameTaken { holder, own, joined, ends: !joined });
+            let joined = known.is_joined();
+            self.out.notice(Notice::NameTaken { holder, own, joined, ends: !joined });
         }
     }
 
@@ -202,37 +204,44 @@ impl Node {
     pub(super) fn note_claim(&mut self, now: Now, holder: SocketAddr, claimant: SocketAddr) {
         let (holder, claimant, time) = (holder.to_string(), claimant.to_string(), now.wall.rfc3339());
         let claim = NameClaimStatus { holder, claimant, time };
-        let logged = self.peers.namesakes.claim.as_ref().map(|(_, logged, _)| *logged);
+        let logged = self.namesakes.claim.as_ref().map(|(_, logged, _)| *logged);
         let logged = logged.filter(|logged| now.at.since(*logged) < TELL_CLAIM);
-        self.peers.namesakes.claim = Some((now.at, logged.unwrap_or(now.at), claim.clone()));
+        self.namesakes.claim = Some((now.at, logged.unwrap_or(now.at), claim.clone()));
         if logged.is_none() {
-            self.notice(Notice::NameClaimed(Box::new(claim)));
+            self.out.notice(Notice::NameClaimed(Box::new(claim)));
         }
     }
 
     /// Refuses a datagram or frame, and returns whether something was answered. If it is authentic but outdated, its
     /// sender may be alive. So the sender is asked, and once it answers it is told which boot this node knows.
-    pub(super) fn refuse_sealed(&mut self, now: Now, from: Route, refusal: Refusal, data: &[u8]) -> bool {
+    pub(super) fn refuse_sealed(
+        &mut self,
+        known: &Known,
+        now: Now,
+        from: Route,
+        refusal: Refusal,
+        data: &[u8],
+    ) -> bool {
         self.refuse(now.at, from.peer(), refusal);
-        if !matches!(refusal, Refusal::Stale | Refusal::Replay) || self.is_leaving() || self.is_old_news(now.at) {
+        if !matches!(refusal, Refusal::Stale | Refusal::Replay) || known.is_leaving || self.is_old_news(now.at) {
             return false;
         }
-        let opened = self.peers.contacts.open_outdated(&self.peers.keys, data, envelope::MAX_FRAME);
-        let Some((id, payload)) = opened.filter(|((name, _), _)| *name != self.settings.name) else { return false };
+        let opened = self.contacts.open_outdated(&self.keys, data, envelope::MAX_FRAME);
+        let Some((id, payload)) = opened.filter(|((name, _), _)| *name != known.settings.name) else { return false };
         let answer = match Message::decode(&payload) {
-            Some(Message::Response { nonce }) if self.peers.contacts.answer_outdated(&id, nonce) => {
-                self.tell_outdated(from, &id.0);
+            Some(Message::Response { nonce }) if self.contacts.answer_outdated(&id, nonce) => {
+                self.tell_outdated(known, from, &id.0);
                 return true;
             }
-            Some(Message::Challenge { nonce }) if self.peers.contacts.outdated_lives(now.at, &id) => {
+            Some(Message::Challenge { nonce }) if self.contacts.outdated_lives(now.at, &id) => {
                 Some(Message::Response { nonce })
             }
             _ => {
-                let nonce = self.peers.contacts.question_outdated(now.at, &id, &mut self.rng);
+                let nonce = self.contacts.question_outdated(now.at, &id, &mut self.rng);
                 // An attacker who replays recordings from a foreign address must not cause more traffic there than it
                 // sends itself.
                 let fits = |question: &Message| {
-                    envelope::overhead(&self.settings.name) + question.encode().len() <= data.len()
+                    envelope::overhead(&known.settings.name) + question.encode().len() <= data.len()
                 };
                 nonce.map(|nonce| Message::Challenge { nonce }).filter(fits)
             }
@@ -244,108 +253,116 @@ impl Node {
 
     /// Takes the answer of a contact that was asked whether it is alive although its counters are old. They still are,
     /// but this node happens not to have seen some of them.
-    pub(super) fn note_outdated_answer(&mut self, from: Route, sender: &NodeName, nonce: u64) {
-        let id = self.peers.contacts.known(sender).map(|(boot, _)| (sender.clone(), boot));
-        if id.is_some_and(|id| self.peers.contacts.answer_outdated(&id, nonce)) {
-            self.tell_outdated(from, sender);
+    pub(super) fn note_outdated_answer(&mut self, known: &Known, from: Route, sender: &NodeName, nonce: u64) {
+        let id = self.contacts.known(sender).map(|(boot, _)| (sender.clone(), boot));
+        if id.is_some_and(|id| self.contacts.answer_outdated(&id, nonce)) {
+            self.tell_outdated(known, from, sender);
         }
     }
 
-    fn tell_outdated(&mut self, to: Route, name: &NodeName) {
-        let (latest, scatter) = (self.latest_boot(name), self.rng.random());
+    fn tell_outdated(&mut self, known: &Known, to: Route, name: &NodeName) {
+        let (latest, scatter) = (self.latest_boot(known, name), self.rng.random());
         self.send(to, &Message::Outdated { latest, scatter });
     }
 
     /// The latest boot or generation of a peer that this node has heard of.
-    fn latest_boot(&self, name: &NodeName) -> u64 {
-        let contact = self.peers.contacts.known(name).map(|(boot, _)| boot);
-        let members = self.membership.members().filter(|(member, _)| member.name == *name);
+    fn latest_boot(&self, known: &Known, name: &NodeName) -> u64 {
+        let contact = self.contacts.known(name).map(|(boot, _)| boot);
+        let members = known.membership.members().filter(|(member, _)| member.name == *name);
         let member = members.map(|(member, _)| member.generation).max();
-        let record = self.records.get(name).map(|record| record.boot);
+        let record = known.records.get(name).map(|record| record.boot);
         [contact, member, record].into_iter().flatten().filter(|boot| *boot < ABSURD).max().unwrap_or_default()
     }
 
     /// Takes a report that others know a later generation of this node.
-    pub(in crate::node) fn note_later_self(&mut self, now: Instant, generation: u64) {
-        if generation > self.membership.identity().generation {
-            self.start_new_boot(now, generation, 0, None);
+    pub(in crate::node) fn note_later_self(&mut self, known: &mut Known, now: Instant, generation: u64) {
+        if generation > known.membership.identity().generation {
+            self.start_new_boot(known, now, generation, 0, None);
         }
     }
 
     /// Takes a report of a member with this node's name. If it advertises another address, it may be another live node.
-    pub(in crate::node) fn note_own_name(&mut self, now: Instant, identity: &Identity) {
-        if identity.address != self.settings.advertise && self.is_joined() && self.may_ask_namesake(now) {
-            self.send_namesake(now, identity.address.into());
+    pub(in crate::node) fn note_own_name(&mut self, known: &mut Known, now: Instant, identity: &Identity) {
+        if identity.address != known.settings.advertise && known.is_joined() && self.may_ask_namesake(now) {
+            self.send_namesake(known, now, identity.address.into());
         }
-        self.note_later_self(now, identity.generation);
+        self.note_later_self(known, now, identity.generation);
     }
 
-    fn send_namesake(&mut self, now: Instant, to: Route) {
-        let majority_for = u64::try_from(self.majority_for(now).as_millis()).unwrap_or(u64::MAX);
-        self.send(to, &Message::Namesake { majority_for, address: self.settings.advertise });
+    fn send_namesake(&mut self, known: &Known, now: Instant, to: Route) {
+        let majority_for = u64::try_from(known.majority_for(now).as_millis()).unwrap_or(u64::MAX);
+        self.send(to, &Message::Namesake { majority_for, address: known.settings.advertise });
     }
 
     /// Decides between this node and another member with its name. The node that has seen a majority for longer keeps
     /// the name: a server that was cut off may have been replaced meanwhile. If both times are alike, the node with the
     /// lower address keeps it. The other one ends. When its process is started again, it is refused like any copy.
-    pub(super) fn on_namesake(&mut self, now: Instant, from: Route, majority_for: u64, address: SocketAddr) {
-        let own = self.settings.advertise;
-        if address == own || !self.is_joined() || self.is_leaving() {
+    pub(super) fn on_namesake(
+        &mut self,
+        known: &Known,
+        now: Instant,
+        from: Route,
+        majority_for: u64,
+        address: SocketAddr,
+    ) {
+        let own = known.settings.advertise;
+        if address == own || !known.is_joined() || known.is_leaving {
             return;
         }
-        let (own_time, other_time) = (self.majority_for(now), Duration::from_millis(majority_for));
+        let (own_time, other_time) = (known.majority_for(now), Duration::from_millis(majority_for));
         let is_alike = own_time.abs_diff(other_time) < ALIKE;
         let stays = if is_alike { own < address } else { own_time > other_time };
         if !stays {
-            self.notice(Notice::NameTaken { holder: address, own: Some(own), joined: true, ends: true });
+            self.out.notice(Notice::NameTaken { holder: address, own: Some(own), joined: true, ends: true });
         } else if self.may_ask_namesake(now) {
-            self.send_namesake(now, from);
+            self.send_namesake(known, now, from);
         }
     }
 
     fn may_ask_namesake(&mut self, now: Instant) -> bool {
-        let may = self.peers.namesakes.asked.is_none_or(|asked| now.since(asked) >= ASK_NAMESAKE);
-        self.peers.namesakes.asked = if may { Some(now) } else { self.peers.namesakes.asked };
+        let may = self.namesakes.asked.is_none_or(|asked| now.since(asked) >= ASK_NAMESAKE);
+        self.namesakes.asked = if may { Some(now) } else { self.namesakes.asked };
         may
     }
 
     /// Starts a new boot above `latest`, because peers know that one and refuse the boot that runs.
     pub(in crate::node) fn start_new_boot(
         &mut self,
+        known: &mut Known,
         now: Instant,
         latest: u64,
         scatter: u16,
         by: Option<(&NodeName, Route)>,
     ) {
-        let last = self.peers.namesakes.renewed.as_ref().map(|(at, pause, _)| (now.since(*at), *pause));
+        let last = self.namesakes.renewed.as_ref().map(|(at, pause, _)| (now.since(*at), *pause));
         let is_early = last.is_some_and(|(since, pause)| since < pause);
-        if latest < self.settings.boot || latest >= ABSURD || is_early || self.is_leaving() {
+        if latest < known.settings.boot || latest >= ABSURD || is_early || known.is_leaving {
             return;
         }
         let pause = last.filter(|(since, _)| *since < SOON).map_or(PAUSE, |(_, pause)| (pause * 2).min(LONGEST_PAUSE));
-        let (own, wall) = (self.membership.identity().generation, self.seen.wall);
+        let (own, wall) = (known.membership.identity().generation, known.seen.wall);
         let above = latest.max(own).saturating_add(RENEWALS).max(wall.0).min(own.saturating_add(FARTHEST));
         let boot = above.saturating_add(u64::from(scatter) + self.rng.random_range(1..=u64::from(u16::MAX)));
         // On the disk before the first datagram of the new boot is sent, with room for its renewals.
-        self.outputs.push_back(Output::RaiseGeneration(boot.saturating_add(2 * RENEWALS)));
-        self.settings.boot = boot;
-        self.peers.sealer = Sealer::new(&self.peers.keys, &self.settings.name, boot);
-        self.membership.start_over_with(now, boot);
-        if !self.is_member() {
-            self.membership.give_up_on_silent(now);
+        self.out.output(Output::RaiseGeneration(boot.saturating_add(2 * RENEWALS)));
+        known.settings.boot = boot;
+        self.sealer = Sealer::new(&self.keys, &known.settings.name, boot);
+        known.membership.start_over_with(now, boot);
+        if !known.is_member() {
+            known.membership.give_up_on_silent(now);
         }
-        self.change_own_record(now);
+        self.out.push(Effect::Announce);
         let status = RenewedStatus { time: wall.rfc3339(), told_by: by.map(|(name, _)| name.to_string()) };
-        self.peers.namesakes.renewed = Some((now, pause, status.clone()));
-        self.notice(Notice::Renewed { generation: boot, status: Box::new(status) });
+        self.namesakes.renewed = Some((now, pause, status.clone()));
+        self.out.notice(Notice::Renewed { generation: boot, status: Box::new(status) });
         // If another live node has the name, the answer says so.
-        self.greet(now, by.and_then(|(_, route)| route.dialable()).into_iter().collect());
+        self.greet(known, now, by.and_then(|(_, route)| route.dialable()).into_iter().collect());
     }
 
     /// The live node that claims this node's name, and the last new boot.
-    pub(in crate::node) fn name_status(&self) -> (Option<NameClaimStatus>, Option<RenewedStatus>) {
-        let State { claim, renewed, .. } = &self.peers.namesakes;
-        let claim = claim.as_ref().filter(|(last, ..)| self.seen.at.since(*last) < SHOW_CLAIM);
+    pub(in crate::node) fn name_status(&self, known: &Known) -> (Option<NameClaimStatus>, Option<RenewedStatus>) {
+        let State { claim, renewed, .. } = &self.namesakes;
+        let claim = claim.as_ref().filter(|(last, ..)| known.seen.at.since(*last) < SHOW_CLAIM);
         (claim.map(|(.., status)| status.clone()), renewed.as_ref().map(|(.., status)| status.clone()))
     }
 }

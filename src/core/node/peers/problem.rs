@@ -8,12 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use super::Peers;
 use super::reach::Seed;
 use super::stream::Unanswered;
 use crate::config::RunOn;
 use crate::envelope::Refusal;
 use crate::name::{HandlerName, NodeName};
-use crate::node::{Node, Notice};
+use crate::node::Notice;
+use crate::node::known::Known;
 use crate::record::ShortDigest;
 use crate::snapshot::MemberState;
 use crate::status::ProblemStatus;
@@ -84,58 +86,57 @@ pub(in crate::node) struct State {
     looked: Option<Instant>,
 }
 
-impl Node {
+impl Peers {
     /// Looks for problems, and reports those that have started or ended.
-    pub(in crate::node) fn look_for_problems(&mut self, now: Now) {
-        let is_quiet = self.peers.problems.found.is_empty() && self.is_joined() && !self.is_hard_to_reach();
+    pub(in crate::node) fn look_for_problems(&mut self, known: &Known, now: Now) {
+        let is_quiet = self.problems.found.is_empty() && known.is_joined() && !self.is_hard_to_reach();
         let wait = if is_quiet { AT_REST } else { Duration::ZERO };
-        if self.is_leaving() || self.peers.problems.looked.is_some_and(|looked| now.at.since(looked) < wait) {
+        if known.is_leaving || self.problems.looked.is_some_and(|looked| now.at.since(looked) < wait) {
             return;
         }
-        self.peers.problems.looked = Some(now.at);
-        let mut before = std::mem::take(&mut self.peers.problems.found);
+        self.problems.looked = Some(now.at);
+        let mut before = std::mem::take(&mut self.problems.found);
         let mut notices = Vec::new();
-        for (subject, words) in self.find_problems(now.at) {
-            let known = before.remove(&subject);
-            let (since, was_reported) = known.map_or((now, false), |known| (known.since, known.is_reported));
+        for (subject, words) in self.find_problems(known, now.at) {
+            let old = before.remove(&subject);
+            let (since, was_reported) = old.map_or((now, false), |old| (old.since, old.is_reported));
             let is_reported = was_reported || subject.is_certain() || now.at.since(since.at) >= LASTS;
             let problem = Problem { since, is_reported, words };
             if is_reported && !was_reported {
                 notices.push(Notice::Problem { problem: Box::new(problem.status(&subject)), is_over: false });
             }
-            self.peers.problems.found.insert(subject, problem);
+            self.problems.found.insert(subject, problem);
         }
         let over = before.iter().filter(|(_, problem)| problem.is_reported);
         notices.extend(over.map(|(subject, problem)| {
             let problem = Box::new(problem.status(subject));
             Notice::Problem { problem, is_over: true }
         }));
-        notices.into_iter().for_each(|notice| self.notice(notice));
+        notices.into_iter().for_each(|notice| self.out.notice(notice));
     }
 
     pub(in crate::node) fn problem_status(&self) -> Vec<ProblemStatus> {
-        let reported = self.peers.problems.found.iter().filter(|(_, problem)| problem.is_reported);
+        let reported = self.problems.found.iter().filter(|(_, problem)| problem.is_reported);
         reported.map(|(subject, problem)| problem.status(subject)).collect()
     }
 
-    fn find_problems(&mut self, now: Instant) -> Vec<(Subject, Words)> {
-        let mut found = self.silent_seeds();
-        found.extend(self.udp_problem(now).map(|words| (Subject::Udp, words)));
-        found.extend(self.tcp_problem(now).map(|words| (Subject::Tcp, words)));
-        found.extend(self.strangers(now).map(|words| (Subject::Strangers, words)));
-        found.extend(self.lone_handlers());
+    fn find_problems(&mut self, known: &Known, now: Instant) -> Vec<(Subject, Words)> {
+        let mut found = self.silent_seeds(known);
+        found.extend(self.udp_problem(known, now).map(|words| (Subject::Udp, words)));
+        found.extend(self.tcp_problem(known, now).map(|words| (Subject::Tcp, words)));
+        found.extend(self.strangers(known, now).map(|words| (Subject::Strangers, words)));
+        found.extend(Self::lone_handlers(known));
         found
     }
 
     /// Seeds that have never answered since this node started to look for them, and whose address no member has.
-    fn silent_seeds(&self) -> Vec<(Subject, Words)> {
-        let members: BTreeSet<_> = self.view.members().values().map(|member| member.address).collect();
-        let own = self.settings.advertise;
-        let is_silent =
-            |seed: &SocketAddr| *seed != own && !members.contains(seed) && !self.peers.reach.has_answered(seed);
-        let silent = self.peers.exchange.seeds().filter(is_silent);
+    fn silent_seeds(&self, known: &Known) -> Vec<(Subject, Words)> {
+        let members: BTreeSet<_> = known.view.members().values().map(|member| member.address).collect();
+        let own = known.settings.advertise;
+        let is_silent = |seed: &SocketAddr| *seed != own && !members.contains(seed) && !self.reach.has_answered(seed);
+        let silent = self.exchange.seeds().filter(is_silent);
         let mut found: Vec<_> = silent.map(|seed| (Subject::Seed(seed), self.silent_seed(seed))).collect();
-        found.extend(self.peers.exchange.unresolved().map(|(name, port)| {
+        found.extend(self.exchange.unresolved().map(|(name, port)| {
             let text = format!("no address was found for the seed {name}:{port}");
             let remedy = "Check the name in cluster.seeds, and the DNS resolver of this server.".to_owned();
             (Subject::SeedName(name.clone(), *port), (text, remedy))
@@ -144,7 +145,7 @@ impl Node {
     }
 
     fn silent_seed(&self, seed: SocketAddr) -> Words {
-        let Seed { refused, by_stream, .. } = self.peers.reach.seed(&seed);
+        let Seed { refused, by_stream, .. } = self.reach.seed(&seed);
         if let Some(refusal) = refused {
             let (what, remedy) = differs(refusal);
             let text = format!("the seed {seed} has {what} than this node, so they refuse each other's messages");
@@ -176,28 +177,28 @@ impl Node {
     }
 
     /// Whether this node is alone, and refuses the messages of another node.
-    fn strangers(&self, now: Instant) -> Option<Words> {
-        let is_alone = self.membership.active().next().is_none();
-        let (from, refusal) = self.peers.reach.stranger(now).filter(|_| is_alone)?;
+    fn strangers(&self, known: &Known, now: Instant) -> Option<Words> {
+        let is_alone = known.membership.active().next().is_none();
+        let (from, refusal) = self.reach.stranger(now).filter(|_| is_alone)?;
         let (what, remedy) = differs(refusal);
         let text = format!("this node is alone, and a node at {from} has {what}, so its messages are refused");
         Some((text, format!("If it belongs to this cluster: {remedy}.")))
     }
 
     /// Handlers that only one server has.
-    fn lone_handlers(&self) -> Vec<(Subject, Words)> {
-        let own = &self.settings.name;
-        if !self.is_joined() || self.membership.active().next().is_none() {
+    fn lone_handlers(known: &Known) -> Vec<(Subject, Words)> {
+        let own = &known.settings.name;
+        if !known.is_joined() || known.membership.active().next().is_none() {
             return Vec::new();
         }
-        let members = || self.view.members().iter().filter(|(_, member)| member.state != MemberState::Left);
+        let members = || known.view.members().iter().filter(|(_, member)| member.state != MemberState::Left);
         let remedy = |handler: &str| {
             format!(
                 "Give a second server the same [[handler]] section{handler}: it takes over when the first one dies."
             )
         };
-        if self.settings.handlers.is_empty() {
-            let has_some = |name: &&NodeName| self.records.get(name).is_some_and(|record| !record.handlers.is_empty());
+        if known.settings.handlers.is_empty() {
+            let has_some = |name: &&NodeName| known.records.get(name).is_some_and(|record| !record.handlers.is_empty());
             let mut holders = members().map(|(name, _)| name).filter(has_some);
             return match (holders.next(), holders.next()) {
                 (Some(holder), None) => {
@@ -207,10 +208,10 @@ impl Node {
                 _ => Vec::new(),
             };
         }
-        let for_one = self.settings.handlers.iter().filter(|handler| handler.run_on == RunOn::One);
+        let for_one = known.settings.handlers.iter().filter(|handler| handler.run_on == RunOn::One);
         let is_lone = |name: &HandlerName| {
             let name = ShortDigest::of_name(name);
-            let has_it = |member: &NodeName| self.records.get(member).is_some_and(|it| it.handler(name).is_some());
+            let has_it = |member: &NodeName| known.records.get(member).is_some_and(|it| it.handler(name).is_some());
             !members().any(|(member, _)| member != own && has_it(member))
         };
         let lone = for_one.map(|handler| &handler.name).filter(|name| is_lone(name));

@@ -11,12 +11,13 @@ use std::time::Duration;
 
 use rand::RngExt;
 
+use super::Peers;
 use super::stream::{About, Unanswered};
 use crate::envelope::Refusal;
 use crate::identity::Identity;
 use crate::message::Message;
 use crate::name::NodeName;
-use crate::node::Node;
+use crate::node::known::Known;
 use crate::route::{Connection, Route};
 use crate::time::Instant;
 
@@ -111,11 +112,11 @@ impl State {
     }
 }
 
-impl Node {
+impl Peers {
     /// Records that the node at `greeted` has answered a greeting.
     pub(super) fn note_greeted(&mut self, greeted: SocketAddr) {
-        if self.peers.exchange.is_seed(&greeted) {
-            self.peers.reach.seeds.entry(greeted).or_default().has_answered = true;
+        if self.exchange.is_seed(&greeted) {
+            self.reach.seeds.entry(greeted).or_default().has_answered = true;
         }
     }
 
@@ -125,27 +126,34 @@ impl Node {
         if !matches!(refusal, Refusal::Cluster | Refusal::Key | Refusal::Version) {
             return;
         }
-        if self.peers.exchange.is_seed(&from) {
-            self.peers.reach.seeds.entry(from).or_default().refused = Some(refusal);
+        if self.exchange.is_seed(&from) {
+            self.reach.seeds.entry(from).or_default().refused = Some(refusal);
         } else {
-            self.peers.reach.stranger = Some(Stranger { from: from.ip(), refusal, last: now });
+            self.reach.stranger = Some(Stranger { from: from.ip(), refusal, last: now });
         }
     }
 
     /// Records that a message from a member has arrived.
-    pub(super) fn note_arrival(&mut self, now: Instant, from: Route, sender: &NodeName, message: &Message) {
-        if *sender == self.settings.name {
+    pub(super) fn note_arrival(
+        &mut self,
+        known: &Known,
+        now: Instant,
+        from: Route,
+        sender: &NodeName,
+        message: &Message,
+    ) {
+        if *sender == known.settings.name {
             return;
         }
         match from {
-            Route::Datagram(_) => self.peers.reach.datagram = Some(now),
-            Route::Stream { connection: Connection::Accepted(_), .. } => self.peers.reach.told = None,
+            Route::Datagram(_) => self.reach.datagram = Some(now),
+            Route::Stream { connection: Connection::Accepted(_), .. } => self.reach.told = None,
             Route::Stream { connection: Connection::Dialed(_), .. } => {}
         }
         let is_gossip = matches!((from, message), (Route::Datagram(_), Message::Gossip(_)));
-        let first = self.peers.reach.heard.map_or(now, |(first, _)| first);
-        self.peers.reach.heard = (!is_gossip).then_some((first, now));
-        let Some(test) = self.peers.reach.tests.get_mut(sender) else { return };
+        let first = self.reach.heard.map_or(now, |(first, _)| first);
+        self.reach.heard = (!is_gossip).then_some((first, now));
+        let Some(test) = self.reach.tests.get_mut(sender) else { return };
         if std::mem::take(&mut test.owes_word) {
             let address = test.address;
             self.send(from, &Message::Unreached { address });
@@ -154,15 +162,15 @@ impl Node {
 
     /// Records that a member has answered on a connection that this node opened.
     pub(super) fn note_reached(&mut self, member: &NodeName) {
-        self.peers.reach.tests.remove(member);
+        self.reach.tests.remove(member);
     }
 
     /// Records that `sender` cannot reach this node at `address` over TCP.
-    pub(super) fn note_unreached(&mut self, now: Instant, sender: &NodeName, address: SocketAddr) {
-        if address != self.settings.advertise {
+    pub(super) fn note_unreached(&mut self, known: &Known, now: Instant, sender: &NodeName, address: SocketAddr) {
+        if address != known.settings.advertise {
             return;
         }
-        let told = self.peers.reach.told.get_or_insert_with(|| Told { first: now, last: now, by: BTreeSet::new() });
+        let told = self.reach.told.get_or_insert_with(|| Told { first: now, last: now, by: BTreeSet::new() });
         told.last = now;
         if told.by.len() < DIALERS {
             told.by.insert(sender.clone());
@@ -171,53 +179,60 @@ impl Node {
 
     /// Tests whether a member that has come up accepts connections, if this node is one of the few that follow it by
     /// name.
-    pub(in crate::node) fn dial_newcomer(&mut self, now: Instant, newcomer: &Identity) {
-        let own = &self.settings.name;
+    pub(in crate::node) fn dial_newcomer(&mut self, known: &Known, now: Instant, newcomer: &Identity) {
+        let own = &known.settings.name;
         let follows = |name: &NodeName| (*name < newcomer.name, name.clone());
         let rank = follows(own);
-        let before = self.membership.active().filter(|it| it.name != newcomer.name && follows(&it.name) < rank);
+        let before = known.membership.active().filter(|it| it.name != newcomer.name && follows(&it.name) < rank);
         if before.take(DIALERS).count() < DIALERS {
             self.test(now, newcomer);
         }
     }
 
     fn test(&mut self, now: Instant, member: &Identity) {
-        let known = self.peers.reach.tests.get(&member.name).is_some_and(|test| test.generation == member.generation);
+        let known = self.reach.tests.get(&member.name).is_some_and(|test| test.generation == member.generation);
         if !known {
             let Identity { generation, address, .. } = *member;
             let test = Test { generation, address, unanswered: 0, next: now, owes_word: false };
-            self.peers.reach.tests.insert(member.name.clone(), test);
+            self.reach.tests.insert(member.name.clone(), test);
         }
     }
 
     /// Records that a connection of this node ended without an answer.
-    pub(super) fn note_unanswered(&mut self, now: Instant, to: SocketAddr, about: &About, how: Unanswered) {
+    pub(super) fn note_unanswered(
+        &mut self,
+        known: &Known,
+        now: Instant,
+        to: SocketAddr,
+        about: &About,
+        how: Unanswered,
+    ) {
         if matches!(about, About::Greeting) {
-            if self.peers.exchange.is_seed(&to) {
-                self.peers.reach.seeds.entry(to).or_default().by_stream = Some(how);
+            if self.exchange.is_seed(&to) {
+                self.reach.seeds.entry(to).or_default().by_stream = Some(how);
             }
             return;
         }
-        let member = self.membership.active().find(|member| member.address == to).cloned();
-        let Some(member) = member.filter(|_| self.is_member()) else { return };
+        let member = known.membership.active().find(|member| member.address == to).cloned();
+        let Some(member) = member.filter(|_| known.is_member()) else { return };
         self.test(now, &member);
-        if let Some(test) = self.peers.reach.tests.get_mut(&member.name) {
+        if let Some(test) = self.reach.tests.get_mut(&member.name) {
             test.unanswered = test.unanswered.saturating_add(1);
             test.owes_word = test.unanswered >= UNANSWERED;
         }
     }
 
     /// Dials members that have not answered yet.
-    pub(in crate::node) fn look_at_reach(&mut self, now: Instant) {
-        let looked = self.peers.reach.looked.replace(now);
+    pub(in crate::node) fn look_at_reach(&mut self, known: &Known, now: Instant) {
+        let looked = self.reach.looked.replace(now);
         let stood_still = looked.is_some_and(|looked| now.since(looked) >= STOOD_STILL);
-        self.peers.reach.heard.take_if(|(_, last)| stood_still || now.since(*last) >= FORGET);
-        if self.peers.reach.tests.is_empty() {
+        self.reach.heard.take_if(|(_, last)| stood_still || now.since(*last) >= FORGET);
+        if self.reach.tests.is_empty() {
             return;
         }
-        let active: BTreeMap<_, _> = self.membership.active().map(|it| (&it.name, it.generation)).collect();
+        let active: BTreeMap<_, _> = known.membership.active().map(|it| (&it.name, it.generation)).collect();
         let mut due = Vec::new();
-        self.peers.reach.tests.retain(|name, test| {
+        self.reach.tests.retain(|name, test| {
             if test.next <= now {
                 test.next = now
                     + match test.unanswered {
@@ -230,7 +245,7 @@ impl Node {
             active.get(name) == Some(&test.generation)
         });
         for address in due {
-            if let Some(route) = self.dial(now, address, About::Reach) {
+            if let Some(route) = self.dial(known, now, address, About::Reach) {
                 let nonce = self.rng.random();
                 self.send(route, &Message::Challenge { nonce });
             }
@@ -239,20 +254,20 @@ impl Node {
 
     /// How long members have been heard without any gossip from them.
     fn without_gossip(&self) -> Duration {
-        self.peers.reach.heard.map_or(Duration::ZERO, |(first, last)| last.since(first))
+        self.reach.heard.map_or(Duration::ZERO, |(first, last)| last.since(first))
     }
 
     /// Whether there are signs of a problem with this node's own address.
     pub(super) fn is_hard_to_reach(&self) -> bool {
-        self.peers.reach.told.is_some() || self.without_gossip() >= NO_GOSSIP / 2
+        self.reach.told.is_some() || self.without_gossip() >= NO_GOSSIP / 2
     }
 
     /// What is wrong with this node's address over UDP, and what to check.
-    pub(super) fn udp_problem(&self, now: Instant) -> Option<(String, String)> {
-        let at_most = NO_GOSSIP.max(self.membership.probe_period() * NO_PROBES);
-        self.membership.active().next().filter(|_| self.without_gossip() >= at_most)?;
-        let own = self.settings.advertise;
-        let words = if self.peers.reach.datagram.is_some_and(|last| now.since(last) < LATELY) {
+    pub(super) fn udp_problem(&self, known: &Known, now: Instant) -> Option<(String, String)> {
+        let at_most = NO_GOSSIP.max(known.membership.probe_period() * NO_PROBES);
+        known.membership.active().next().filter(|_| self.without_gossip() >= at_most)?;
+        let own = known.settings.advertise;
+        let words = if self.reach.datagram.is_some_and(|last| now.since(last) < LATELY) {
             (
                 format!("members hear this node, but what they send to {own} over UDP does not arrive"),
                 format!(
@@ -271,10 +286,10 @@ impl Node {
     }
 
     /// What is wrong with this node's address over TCP, and what to check.
-    pub(super) fn tcp_problem(&mut self, now: Instant) -> Option<(String, String)> {
-        self.peers.reach.told.take_if(|told| now.since(told.last) >= FORGET);
-        let told = self.peers.reach.told.as_ref().filter(|told| told.last.since(told.first) >= BELIEVE_AFTER)?;
-        let own = self.settings.advertise;
+    pub(super) fn tcp_problem(&mut self, known: &Known, now: Instant) -> Option<(String, String)> {
+        self.reach.told.take_if(|told| now.since(told.last) >= FORGET);
+        let told = self.reach.told.as_ref().filter(|told| told.last.since(told.first) >= BELIEVE_AFTER)?;
+        let own = known.settings.advertise;
         let by = told.by.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
         let remedy = format!(
             "Check that node.advertise is the address of this server as the others see it, and that TCP port {} is open \

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 
+use super::Peers;
 use super::range::{Range, cover_everything};
 use crate::contacts::Opened;
 use crate::defences::Defence;
@@ -21,7 +22,9 @@ use crate::identity::Identity;
 use crate::membership::own_standing;
 use crate::message::{Entry, Message, Standing};
 use crate::name::NodeName;
-use crate::node::{Node, Notice, Output, Tick};
+use crate::node::effect::Tick;
+use crate::node::known::Known;
+use crate::node::{Notice, Output};
 use crate::route::{Connection, Route};
 use crate::snapshot::MemberState;
 use crate::time::{Instant, Now};
@@ -98,57 +101,61 @@ impl State {
     }
 }
 
-impl Node {
+impl Peers {
     /// How to reach a member. One that gets no datagrams is asked over TCP.
-    pub(in crate::node) fn way_to(&mut self, now: Instant, name: &NodeName) -> Option<Route> {
-        let member = self.view.members().get(name)?;
+    pub(in crate::node) fn way_to(&mut self, known: &Known, now: Instant, name: &NodeName) -> Option<Route> {
+        let member = known.view.members().get(name)?;
         let (address, state) = (member.address, member.state);
-        if state == MemberState::Degraded { self.dial(now, address, About::Decisions) } else { Some(address.into()) }
+        if state == MemberState::Degraded {
+            self.dial(known, now, address, About::Decisions)
+        } else {
+            Some(address.into())
+        }
     }
 
     /// Opens a connection, unless too many are open.
-    pub(in crate::node) fn dial(&mut self, now: Instant, to: SocketAddr, about: About) -> Option<Route> {
-        if self.peers.streams.conversations.len() >= CONVERSATIONS || self.is_leaving() {
+    pub(in crate::node) fn dial(&mut self, known: &Known, now: Instant, to: SocketAddr, about: About) -> Option<Route> {
+        if self.streams.conversations.len() >= CONVERSATIONS || known.is_leaving {
             return None;
         }
-        self.peers.streams.opened += 1;
-        let number = self.peers.streams.opened;
+        self.streams.opened += 1;
+        let number = self.streams.opened;
         let new = Conversation { to, about, since: now, is_made: false, is_answered: false };
-        self.peers.streams.conversations.insert(number, new);
-        self.timers.push(now + AT_MOST, Tick::HangUp(number));
+        self.streams.conversations.insert(number, new);
+        self.out.wake(now + AT_MOST, Tick::HangUp(number));
         let connection = Connection::Dialed(number);
-        self.outputs.push_back(Output::Dial { connection, to });
+        self.out.output(Output::Dial { connection, to });
         Some(Route::Stream { connection, peer: to })
     }
 
     /// Starts to compare views with the node at `to`, and returns whether a connection could be tried. If the
     /// connection fails, datagrams are used.
-    pub(in crate::node) fn exchange_by_stream(&mut self, now: Instant, to: SocketAddr) -> bool {
-        let route = self.dial(now, to, About::Exchange(Vec::new()));
+    pub(in crate::node) fn exchange_by_stream(&mut self, known: &Known, now: Instant, to: SocketAddr) -> bool {
+        let route = self.dial(known, now, to, About::Exchange(Vec::new()));
         if let Some(route) = route {
-            self.send_summary(route);
+            self.send_summary(known, route);
         }
         route.is_some()
     }
 
     /// Goes on to compare views on the connection on which a seed was greeted, now that it is known.
-    pub(super) fn go_on_to_exchange(&mut self, route: Route) {
+    pub(super) fn go_on_to_exchange(&mut self, known: &Known, route: Route) {
         if let Some(conversation) = self.conversation(route) {
             conversation.about = About::Exchange(Vec::new());
-            self.send_digest(route, None, None, true);
+            self.send_digest(known, route, None, None, true);
         }
     }
 
     fn conversation(&mut self, route: Route) -> Option<&mut Conversation> {
         match route.connection()? {
-            Connection::Dialed(number) => self.peers.streams.conversations.get_mut(&number),
+            Connection::Dialed(number) => self.streams.conversations.get_mut(&number),
             Connection::Accepted(_) => None,
         }
     }
 
     pub(in crate::node) fn on_connected(&mut self, connection: Connection) {
         if let Connection::Dialed(number) = connection
-            && let Some(conversation) = self.peers.streams.conversations.get_mut(&number)
+            && let Some(conversation) = self.streams.conversations.get_mut(&number)
         {
             conversation.is_made = true;
         }
@@ -165,44 +172,51 @@ impl Node {
         }
     }
 
-    pub(in crate::node) fn on_frame(&mut self, now: Now, connection: Connection, from: SocketAddr, data: &[u8]) {
-        let is_open = |node: &Self| match connection {
-            Connection::Dialed(number) => node.peers.streams.conversations.contains_key(&number),
+    pub(in crate::node) fn on_frame(
+        &mut self,
+        known: &mut Known,
+        now: Now,
+        connection: Connection,
+        from: SocketAddr,
+        data: &[u8],
+    ) {
+        let is_open = |peers: &Self| match connection {
+            Connection::Dialed(number) => peers.streams.conversations.contains_key(&number),
             Connection::Accepted(_) => true,
         };
         if !is_open(self) {
             return;
         }
         let route = Route::Stream { connection, peer: from };
-        let is_confirmed = match self.peers.contacts.open(&self.peers.keys, now.at, route, data, MAX_FRAME) {
+        let is_confirmed = match self.contacts.open(&self.keys, now.at, route, data, MAX_FRAME) {
             Ok(Opened::Confirmed(sender, payload)) => {
                 self.note_answered(route, &sender);
-                self.on_payload(now, route, &sender, &payload);
+                self.on_payload(known, now, route, &sender, &payload);
                 true
             }
             Ok(Opened::Stranger(id, payload)) => {
                 self.note_answered(route, &id.0);
-                self.on_stranger(now, route, &id, payload);
+                self.on_stranger(known, now, route, &id, payload);
                 false
             }
-            Err(refusal) if self.refuse_sealed(now, route, refusal, data) => false,
+            Err(refusal) if self.refuse_sealed(known, now, route, refusal, data) => false,
             Err(_) => {
-                self.outputs.push_back(Output::Close { connection });
-                return self.on_closed(now.at, connection);
+                self.out.output(Output::Close { connection });
+                return self.on_closed(known, now.at, connection);
             }
         };
         if is_open(self) {
             // A node that this one dialed has only the one connection that was opened for it.
             let is_trusted = is_confirmed || matches!(connection, Connection::Dialed(_));
             let at_most = if is_trusted { MAX_FRAME } else { MAX_DATAGRAM };
-            self.outputs.push_back(Output::Listen { connection, at_most });
+            self.out.output(Output::Listen { connection, at_most });
         }
     }
 
     /// Takes the end of a connection. A comparison that is not finished goes on by datagrams.
-    pub(in crate::node) fn on_closed(&mut self, now: Instant, connection: Connection) {
+    pub(in crate::node) fn on_closed(&mut self, known: &mut Known, now: Instant, connection: Connection) {
         let Connection::Dialed(number) = connection else { return };
-        let ended = self.peers.streams.conversations.remove(&number);
+        let ended = self.streams.conversations.remove(&number);
         if let Some(Conversation { to, about, since, is_made, is_answered: false }) = &ended {
             let took = now.since(*since);
             let how = match (is_made, took) {
@@ -211,28 +225,28 @@ impl Node {
                 (false, took) if took < REFUSED_WITHIN => Unanswered::Refused,
                 (false, _) => Unanswered::Silent,
             };
-            self.note_unanswered(now, *to, about, how);
+            self.note_unanswered(known, now, *to, about, how);
         }
         match ended.map(|ended| (ended.to, ended.about)) {
-            Some((to, About::Exchange(_))) if !self.is_leaving() => self.send_summary(to),
-            Some((_, About::Verdict(suspect))) => self.membership.stop_waiting(&suspect),
+            Some((to, About::Exchange(_))) if !known.is_leaving => self.send_summary(known, to),
+            Some((_, About::Verdict(suspect))) => known.membership.stop_waiting(&suspect),
             _ => {}
         }
     }
 
     /// Ends a conversation whose time is over.
-    pub(in crate::node) fn hang_up(&mut self, now: Instant, number: u64) {
-        if self.peers.streams.conversations.contains_key(&number) {
+    pub(in crate::node) fn hang_up(&mut self, known: &mut Known, now: Instant, number: u64) {
+        if self.streams.conversations.contains_key(&number) {
             let connection = Connection::Dialed(number);
-            self.outputs.push_back(Output::Close { connection });
-            self.on_closed(now, connection);
+            self.out.output(Output::Close { connection });
+            self.on_closed(known, now, connection);
         }
     }
 
     pub(in crate::node) fn close(&mut self, route: Route) {
         if let Some(connection @ Connection::Dialed(number)) = route.connection() {
-            self.peers.streams.conversations.remove(&number);
-            self.outputs.push_back(Output::Close { connection });
+            self.streams.conversations.remove(&number);
+            self.out.output(Output::Close { connection });
         }
     }
 
@@ -247,68 +261,75 @@ impl Node {
     }
 
     /// Asks suspects over TCP before this node gives a verdict on them.
-    pub(in crate::node) fn ask_suspects(&mut self, now: Instant) {
-        for (identity, incarnation) in self.membership.take_questions() {
+    pub(in crate::node) fn ask_suspects(&mut self, known: &mut Known, now: Instant) {
+        for (identity, incarnation) in known.membership.take_questions() {
             let about = About::Verdict(identity.name.clone());
-            let may_ask = self.defences.has(Defence::Question);
-            match may_ask.then(|| self.dial(now, identity.address, about)).flatten() {
+            let may_ask = known.defences.has(Defence::Question);
+            match may_ask.then(|| self.dial(known, now, identity.address, about)).flatten() {
                 Some(route) => self.send(route, &Message::Suspected { identity, incarnation }),
-                None => self.membership.stop_waiting(&identity.name),
+                None => known.membership.stop_waiting(&identity.name),
             }
         }
     }
 
     /// Answers a suspicion that came over TCP on the same connection, whatever happens to the gossip. The answer is an
     /// incarnation that refutes it.
-    pub(super) fn answer_suspicion(&mut self, route: Route, asked: &Identity, incarnation: u16) {
+    pub(super) fn answer_suspicion(&mut self, known: &Known, route: Route, asked: &Identity, incarnation: u16) {
         if route.connection().is_none() {
             return;
         }
-        let mut entry = self.own_entry();
+        let mut entry = Self::own_entry(known);
         if let Some((own, standing)) = &mut entry.member
             && own == asked
         {
             // This node has refuted it already, so its own counter is at least this high by now.
             *standing = Standing { incarnation: incarnation.saturating_add(1), ..own_standing(own) };
         }
-        self.send_entries(route, vec![entry]);
+        self.send_entries(known, route, vec![entry]);
     }
 
     /// Takes entries. If they clear a suspect and came on a connection, datagrams may not reach that member, so it is
     /// asked by datagram as well.
-    pub(super) fn take_entries(&mut self, now: Instant, route: Route, sender: &NodeName, entries: Vec<Entry>) {
-        let is_suspect = |node: &Self| node.membership.suspects().any(|(suspect, _)| suspect.name == *sender);
-        let was_suspect = route.connection().is_some() && is_suspect(self);
+    pub(super) fn take_entries(
+        &mut self,
+        known: &mut Known,
+        now: Instant,
+        route: Route,
+        sender: &NodeName,
+        entries: Vec<Entry>,
+    ) {
+        let is_suspect = |known: &Known| known.membership.suspects().any(|(suspect, _)| suspect.name == *sender);
+        let was_suspect = route.connection().is_some() && is_suspect(known);
         if was_suspect {
-            self.membership.answered_otherwise(sender);
+            known.membership.answered_otherwise(sender);
         }
-        self.on_entries(now, entries);
+        self.on_entries(known, now, entries);
         if matches!(self.conversation(route), Some(Conversation { about: About::Verdict(name), .. }) if name == sender)
         {
             self.close(route);
         }
-        let member = self.membership.active().find(|member| member.name == *sender);
-        let Some(member) = member.filter(|_| was_suspect && !is_suspect(self)).cloned() else { return };
-        let held = self.peers.streams.by_stream.get(sender).is_some_and(|held| held.generation == member.generation);
+        let member = known.membership.active().find(|member| member.name == *sender);
+        let Some(member) = member.filter(|_| was_suspect && !is_suspect(known)).cloned() else { return };
+        let held = self.streams.by_stream.get(sender).is_some_and(|held| held.generation == member.generation);
         if !held {
             let nonce = self.rng.random();
             let new = ByStream { generation: member.generation, nonce, missed: 0 };
-            self.peers.streams.by_stream.insert(member.name, new);
+            self.streams.by_stream.insert(member.name, new);
             self.send(member.address, &Message::Challenge { nonce });
         }
     }
 
     /// Asks the members that answered over TCP again by datagram.
-    pub(in crate::node) fn look_at_degraded(&mut self) {
-        if self.peers.streams.by_stream.is_empty() {
+    pub(in crate::node) fn look_at_degraded(&mut self, known: &mut Known) {
+        if self.streams.by_stream.is_empty() {
             return;
         }
         let active: BTreeMap<_, _> =
-            self.membership.active().map(|member| (&member.name, (member.generation, member.address))).collect();
+            known.membership.active().map(|member| (&member.name, (member.generation, member.address))).collect();
         let mut gone = Vec::new();
         let mut questions = Vec::new();
         let mut degraded = Vec::new();
-        for (name, held) in &mut self.peers.streams.by_stream {
+        for (name, held) in &mut self.streams.by_stream {
             let Some((_, address)) = active.get(name).filter(|(generation, _)| *generation == held.generation) else {
                 gone.push(name.clone());
                 continue;
@@ -319,26 +340,36 @@ impl Node {
             }
             questions.push((*address, held.nonce));
         }
-        self.peers.streams.by_stream.retain(|name, _| !gone.contains(name));
-        gone.iter().chain(&degraded).for_each(|name| self.stale.add(name));
+        self.streams.by_stream.retain(|name, _| !gone.contains(name));
+        gone.iter().chain(&degraded).for_each(|name| known.stale.add(name));
         for (to, nonce) in questions {
             self.send(to, &Message::Challenge { nonce });
         }
         for member in degraded {
-            self.notice(Notice::Degraded { member, recovered: false });
+            self.out.notice(Notice::Degraded { member, recovered: false });
         }
     }
 
     /// Ends the degraded state of a member that has answered a challenge by datagram.
-    pub(super) fn note_datagrams_pass(&mut self, route: Route, sender: &NodeName, nonce: u64) {
-        let held = self.peers.streams.by_stream.get(sender).filter(|held| held.nonce == nonce);
+    pub(super) fn note_datagrams_pass(&mut self, known: &mut Known, route: Route, sender: &NodeName, nonce: u64) {
+        let held = self.streams.by_stream.get(sender).filter(|held| held.nonce == nonce);
         if let (Route::Datagram(_), Some(held)) = (route, held) {
             let was_degraded = held.missed >= MISSED;
-            self.peers.streams.by_stream.remove(sender);
+            self.streams.by_stream.remove(sender);
             if was_degraded {
-                self.stale.add(sender);
-                self.notice(Notice::Degraded { member: sender.clone(), recovered: true });
+                known.stale.add(sender);
+                self.out.notice(Notice::Degraded { member: sender.clone(), recovered: true });
             }
         }
+    }
+
+    /// Sends a message of the election to a member.
+    pub(in crate::node) fn tell(&mut self, known: &Known, now: Instant, member: &NodeName, message: &Message) {
+        self.way_to(known, now, member).into_iter().for_each(|route| self.send(route, message));
+    }
+
+    /// Asks a question whose answer is too large for a datagram.
+    pub(in crate::node) fn fetch(&mut self, known: &Known, now: Instant, from: SocketAddr, question: &Message) {
+        self.dial(known, now, from, About::Decisions).into_iter().for_each(|route| self.send(route, question));
     }
 }

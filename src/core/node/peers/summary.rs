@@ -7,31 +7,31 @@
 
 use std::collections::BTreeMap;
 
-use ring::digest;
-
+use super::Peers;
 use super::range::Range;
 use crate::message::{DigestLine, Message, Part};
 use crate::name::NodeName;
-use crate::node::Node;
+use crate::node::known::Known;
 use crate::route::Route;
 use crate::wire;
+use ring::digest;
 
 /// With fewer names, the lines are sent at once.
 const WORTH_IT: usize = 32;
 /// How many names share a hash. It is more if the hashes would not fit into a datagram.
 const NAMES_IN_A_PART: usize = 16;
 
-impl Node {
+impl Peers {
     /// Starts to compare all that this node holds.
-    pub(super) fn send_summary(&mut self, to: impl Into<Route>) {
+    pub(super) fn send_summary(&mut self, known: &Known, to: impl Into<Route>) {
         let to = to.into();
-        let lines = self.digest_lines(None, None);
-        if lines.len() < WORTH_IT || !self.is_joined() {
-            return self.send_digest(to, None, None, true);
+        let lines = Self::digest_lines(known, None, None);
+        if lines.len() < WORTH_IT || !known.is_joined() {
+            return self.send_digest(known, to, None, None, true);
         }
         let mut size = NAMES_IN_A_PART;
         let mut parts = parts(&lines, size);
-        while wire::size(&parts) > self.budget(to) {
+        while wire::size(&parts) > known.budget(to) {
             size *= 2;
             parts = self::parts(&lines, size);
         }
@@ -39,12 +39,12 @@ impl Node {
     }
 
     /// Compares a peer's hashes with this node's view, and answers with the ranges that differ.
-    pub(super) fn on_summary(&mut self, from: Route, theirs: &[Part]) {
+    pub(super) fn on_summary(&mut self, known: &Known, from: Route, theirs: &[Part]) {
         let is_sound = theirs.is_sorted_by(|a, b| a.to.is_some() && (b.to.is_none() || a.to < b.to));
         if !is_sound || theirs.last().is_none_or(|last| last.to.is_some()) {
             return;
         }
-        let lines = self.digest_lines(None, None);
+        let lines = Self::digest_lines(known, None, None);
         let mut lines = lines.iter().peekable();
         let mut before: Option<NodeName> = None;
         let mut differing: Vec<Range> = Vec::new();
@@ -65,7 +65,7 @@ impl Node {
     }
 
     /// Compares lines in the ranges that differ from a peer's.
-    pub(super) fn on_differing(&mut self, from: Route, ranges: Vec<Range>) {
+    pub(super) fn on_differing(&mut self, known: &Known, from: Route, ranges: Vec<Range>) {
         // The ranges must not overlap, so that no more than the whole view is sent.
         let is_sound = ranges.is_sorted_by(|a, b| a.1.is_some() && a.1 <= b.0)
             && ranges.iter().all(|(from, to)| from.is_none() || to.is_none() || from < to);
@@ -77,7 +77,7 @@ impl Node {
             if range_from.is_some() {
                 self.note_range(from, (equal_from, range_from.clone()));
             }
-            self.send_digest(from, range_from, range_to.clone(), true);
+            self.send_digest(known, from, range_from, range_to.clone(), true);
             if range_to.is_none() {
                 return;
             }

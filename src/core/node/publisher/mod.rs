@@ -1,17 +1,26 @@
 //! Which members are published for each application. The leader decides, and the other nodes follow it.
 
-mod claimed;
 mod govern;
 mod past;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Claimed, Node};
-use crate::governor::Governor;
+use super::effect::{GivenUp, Outbox};
+use super::known::Known;
+use crate::governor::{Governor, Part};
 use crate::name::{AppName, NodeName};
 use crate::time::Instant;
 
-pub(super) use self::claimed::RETURN_BY;
+/// What the publisher needs from the other owners.
+pub(super) struct Facts<'a> {
+    pub(super) part: Part,
+    /// What the leader has decided so far.
+    pub(super) decisions: &'a crate::vote::State,
+    /// The members that a majority does not hear. Only the leader knows them.
+    pub(super) given_up: &'a GivenUp,
+    /// When this node last heard each member itself.
+    pub(super) heard: &'a BTreeMap<NodeName, Instant>,
+}
 
 /// A member that may return, and that the leader has not heard itself since it failed.
 #[derive(Clone, Copy, Debug)]
@@ -27,10 +36,7 @@ struct Unheard {
 #[derive(Debug, Default)]
 pub(super) struct Publisher {
     governor: Governor,
-    /// The addresses that members published before this node's start, by application.
-    claims: Claimed,
-    /// When these were last written to the disk.
-    claims_kept: Option<Instant>,
+
     /// The members of each application that this node has met since it joined.
     met: BTreeMap<AppName, BTreeSet<NodeName>>,
     /// When the published sets were last looked at.
@@ -47,18 +53,10 @@ pub(super) struct Publisher {
     unheard: BTreeMap<NodeName, Unheard>,
     /// Since when a decision is about to be made.
     undecided_since: Option<Instant>,
+    pub(super) out: Outbox,
 }
 
 impl Publisher {
-    pub(super) fn new(claims: Claimed) -> Self {
-        Self { claims, ..Self::default() }
-    }
-
-    /// The addresses that members published before this node's start.
-    pub(super) const fn claims(&self) -> &Claimed {
-        &self.claims
-    }
-
     /// The published sets, to be read.
     pub(super) const fn governor(&self) -> &Governor {
         &self.governor
@@ -85,9 +83,9 @@ impl Publisher {
     }
 }
 
-impl Node {
+impl Publisher {
     /// When the published sets may change, or are decided, although nothing happens.
-    pub(super) fn publisher_timeout(&self) -> Option<Instant> {
-        [self.govern_timeout(), self.decided_at()].into_iter().flatten().min()
+    pub(super) fn poll_timeout(&self, known: &Known) -> Option<Instant> {
+        [self.govern_timeout(known), self.decided_at(known)].into_iter().flatten().min()
     }
 }

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::{Facts, Publisher};
 use crate::claim::{AppStanding, Claim};
 use crate::governor::{Part, Past};
 use crate::name::{AppName, NodeName};
-use crate::node::Node;
+use crate::node::known::Known;
 use crate::record::ShortDigest;
 use crate::snapshot::Endpoint;
 use crate::time::{Now, Wall};
@@ -16,12 +17,12 @@ const SAME_TIME: u64 = 2;
 /// The number that stands for a weight of one in a decision.
 const WEIGHT: f64 = 16.0;
 
-impl Node {
+impl Publisher {
     /// What the leader has decided about a member. If there has never been a leader, the newest receipt tells it.
-    fn past(&self, time: Now, app: &AppName, member: &NodeName) -> Past {
-        let state = self.election.decisions();
+    fn past(known: &Known, facts: &Facts<'_>, time: Now, app: &AppName, member: &NodeName) -> Past {
+        let state = facts.decisions;
         if state.ballot.is_none() {
-            let Some((ago, receipt)) = self.newest_receipt(time, app) else { return Past::Published };
+            let Some((ago, receipt)) = known.newest_receipt(time, app) else { return Past::Published };
             return match receipt.failure(ago, member) {
                 _ if receipt.has_published(member) => Past::Published,
                 Some((ago, weight)) => Past::Failed(ago, weight),
@@ -40,19 +41,26 @@ impl Node {
 
     /// Takes over what the leader has decided. The leader itself does so for members that it meets for the first time.
     /// After a power cut they may return later than others, and still be in the DNS record.
-    pub(super) fn adopt(&mut self, time: Now, part: Part, app: &AppName, claims: &BTreeMap<NodeName, Claim>) {
-        let met = self.publisher.met.entry(app.clone()).or_default();
+    pub(super) fn adopt(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        time: Now,
+        app: &AppName,
+        claims: &BTreeMap<NodeName, Claim>,
+    ) {
+        let met = self.met.entry(app.clone()).or_default();
         let new: BTreeSet<_> = claims.keys().filter(|member| met.insert((*member).clone())).cloned().collect();
-        let is_settled = part == Part::Leads && !self.publisher.must_adopt;
+        let is_settled = facts.part == Part::Leads && !self.must_adopt;
         if is_settled && new.is_empty() {
             return;
         }
         // What a leader has not taken out is in.
-        let is_told = !is_settled && part != Part::Waits;
-        let published: BTreeSet<_> = self.publisher.governor.published(app).cloned().collect();
-        let kept = self.publisher.claims.get(app);
+        let is_told = !is_settled && facts.part != Part::Waits;
+        let published: BTreeSet<_> = self.governor.published(app).cloned().collect();
+        let kept = known.claims.get(app);
         // Later than that, its address has been taken out.
-        let may_be_there = self.awaits_returns(time.at);
+        let may_be_there = known.awaits_returns(time.at);
         let was_there =
             |it: &Endpoint| may_be_there && kept.into_iter().flatten().any(|(address, _)| *address == it.address);
         let past = |member: &NodeName| {
@@ -62,7 +70,7 @@ impl Node {
                 return None;
             }
             let is_in = published.contains(member) || is_told && claim.standing == AppStanding::Up;
-            match self.past(time, app, member) {
+            match Self::past(known, facts, time, app, member) {
                 // A new address was never in the DNS record.
                 Past::Published => {
                     (is_in || is_new && claim.endpoints.iter().any(was_there)).then_some(Past::Published)
@@ -71,21 +79,21 @@ impl Node {
             }
         };
         let pasts: BTreeMap<_, _> = claims.keys().filter_map(|member| Some((member.clone(), past(member)?))).collect();
-        self.publisher.governor.adopt(time.at, app, claims, |member| pasts.get(member).copied());
+        self.governor.adopt(time.at, app, claims, |member| pasts.get(member).copied());
     }
 
     /// The members that are out, for the other nodes and the next leader.
-    pub(super) fn outs(&self, time: Now) -> Vec<Out> {
-        let before = &self.election.decisions().out;
+    pub(super) fn outs(&self, known: &Known, facts: &Facts<'_>, time: Now) -> Vec<Out> {
+        let before = &facts.decisions.out;
         let mut outs = Vec::new();
-        for app in self.view.apps() {
-            let published: BTreeSet<_> = self.publisher.governor.published(app).collect();
-            let claims = self.view.claims(app);
+        for app in known.view.apps() {
+            let published: BTreeSet<_> = self.governor.published(app).collect();
+            let claims = known.view.claims(app);
             let out = claims
                 .iter()
                 .filter(|(member, claim)| !published.contains(member) && claim.standing != AppStanding::TakenOut);
             for (member, _) in out {
-                let (ago, weight) = self.publisher.governor.failure(app, member, time.at).unwrap_or_default();
+                let (ago, weight) = self.governor.failure(app, member, time.at).unwrap_or_default();
                 let (app, member) = (ShortDigest::of_held(app.as_str()), ShortDigest::of_node(member));
                 let weight = (weight * WEIGHT).clamp(0.0, 255.0) as u8;
                 let since = if weight == 0 { 0 } else { time.wall.before(ago).0 / 1000 };

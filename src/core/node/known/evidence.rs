@@ -1,8 +1,9 @@
 //! Why a member is suspected or down, for people: what membership keeps, with wall clock times.
 
+use super::Known;
 use crate::membership::{Accuser, Suspicion};
 use crate::name::NodeName;
-use crate::node::{Node, Notice};
+use crate::node::Notice;
 use crate::status::{AccuserStatus, Evidence};
 use crate::time::{Instant, Now, Wall};
 
@@ -12,7 +13,7 @@ fn rfc3339(now: Now, at: Instant) -> String {
     Wall(now.wall.0.saturating_sub(ms(now.at).saturating_sub(ms(at)))).rfc3339()
 }
 
-impl Node {
+impl Known {
     /// Why a member is suspected or down. `None` if it is neither.
     pub(in crate::node) fn evidence(&self, now: Now, name: &NodeName) -> Option<Evidence> {
         if let Some(verdict) = self.membership.verdict(name) {
@@ -28,11 +29,11 @@ impl Node {
         self.membership.suspicion(name).map(|held| self.suspected(now, held))
     }
 
-    /// Reports a suspicion that was refuted, and its cause.
-    pub(in crate::node) fn tell_refuted(&mut self, now: Now, held: &Suspicion) {
+    /// The report of a suspicion that was refuted, and its cause.
+    pub(in crate::node) fn refuted(&self, now: Now, held: &Suspicion) -> Notice {
         let ms = now.at.since(held.since).as_millis();
         let evidence = Evidence { suspected_ms: u64::try_from(ms).ok(), ..self.suspected(now, held) };
-        self.notice(Notice::Refuted { member: held.identity.name.clone(), evidence: Box::new(evidence) });
+        Notice::Refuted { member: held.identity.name.clone(), evidence: Box::new(evidence) }
     }
 
     fn suspected(&self, now: Now, held: &Suspicion) -> Evidence {

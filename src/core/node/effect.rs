@@ -1,0 +1,129 @@
+//! What the owners give back. No owner calls another one: it puts an [`Effect`] into its [`Outbox`], and the node
+//! carries that out when the owner has returned.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use super::{Notice, Output};
+use crate::identity::Identity;
+use crate::ledger::ScopeKey;
+use crate::message::Message;
+use crate::name::{AppName, NodeName};
+use crate::receipt::{Receipt, Scope};
+use crate::record::ShortDigest;
+use crate::route::Route;
+use crate::time::Instant;
+use crate::vote::Out;
+
+/// Members that are given up, each with the voters that it does not answer.
+pub(super) type GivenUp = BTreeMap<ShortDigest, BTreeSet<ShortDigest>>;
+
+/// An entry in the node's table of timers.
+#[derive(Debug)]
+pub(super) enum Tick {
+    /// The regular look at everything that nobody reports, about once a second.
+    Look,
+    Exchange,
+    LookAgain(ScopeKey),
+    /// Has a DNS record read again after a change.
+    Recheck(ScopeKey),
+    /// The members from before this node's start have had their time to return.
+    ReturnOver,
+    /// Forgets the failures of this node's runs in a scope.
+    EndFailing(ScopeKey),
+    SpreadLeave,
+    /// The time for a connection that this node opened is over.
+    HangUp(u64),
+}
+
+/// Something that an owner wants done, or has found out.
+#[derive(Debug)]
+pub(super) enum Effect {
+    /// For the shell.
+    Output(Output),
+    Wake(Instant, Tick),
+
+    Send(Route, Message),
+    /// Sends a message to a member, over TCP if it gets no datagrams.
+    Tell(NodeName, Message),
+    /// Asks a question over TCP.
+    Fetch(SocketAddr, Message),
+    /// Asks a member for a sign of life.
+    Challenge(NodeName),
+    /// Ends a conversation.
+    Close(Route),
+    /// Gossips the receipt of a run.
+    Receipt(Receipt),
+    /// Writes this node's state again, and gossips it.
+    Announce,
+    /// The same with at least this sequence number.
+    Outrank(u64),
+
+    /// A member's message for another owner than `peers`.
+    Received(Route, NodeName, Message),
+    Heard(NodeName),
+    /// A member has come up or restarted.
+    Met(Identity),
+    /// A receipt says that a run has succeeded.
+    Written(Scope),
+    /// This node has found its cluster.
+    Joined,
+    /// This node was away, and now knows what the others hold.
+    Reunited,
+
+    /// This node has been elected.
+    Elected {
+        is_first: bool,
+    },
+    /// Another node leads, or none.
+    NewLeader,
+    /// The published sets may change, although no member has.
+    Govern,
+    /// The leader wants these members out of DNS. It may have a new doubt about another one.
+    Decide {
+        out: Vec<Out>,
+        given_up: GivenUp,
+        is_doubted: bool,
+    },
+    Reconcile(Vec<AppName>),
+
+    /// This node leaves now.
+    Leave,
+    /// Tells a member so.
+    Goodbye(SocketAddr),
+    KnowsOfLeave(NodeName),
+}
+
+/// The effects of one call of an owner, in order.
+#[derive(Debug, Default)]
+pub(super) struct Outbox(Vec<Effect>);
+
+impl Outbox {
+    pub(super) fn push(&mut self, effect: Effect) {
+        self.0.push(effect);
+    }
+
+    pub(super) fn output(&mut self, output: Output) {
+        self.push(Effect::Output(output));
+    }
+
+    pub(super) fn outputs(&mut self, outputs: impl IntoIterator<Item = Output>) {
+        self.0.extend(outputs.into_iter().map(Effect::Output));
+    }
+
+    pub(super) fn notice(&mut self, notice: Notice) {
+        self.output(Output::Notice(notice));
+    }
+
+    pub(super) fn send(&mut self, to: impl Into<Route>, message: Message) {
+        self.push(Effect::Send(to.into(), message));
+    }
+
+    pub(super) fn wake(&mut self, at: Instant, tick: Tick) {
+        self.push(Effect::Wake(at, tick));
+    }
+
+    pub(super) fn take(&mut self) -> Vec<Effect> {
+        std::mem::take(&mut self.0)
+    }
+}

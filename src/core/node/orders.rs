@@ -1,0 +1,131 @@
+//! What operators and applications ask of a node. An owner takes the order, and the node acts on it at once.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::cluster::Cluster;
+use super::effect::Effect;
+use super::{BeatError, ForgetError, Held, HoldError, Maintenance, ManualError, NoSuchApp, Node};
+use crate::config::Drain;
+use crate::event::{DeliveryId, Event, EventKind};
+use crate::governor::Gate;
+use crate::ledger::ScopeKey;
+use crate::name::{AppName, HandlerName, HoldName, NodeName};
+use crate::record::AppState;
+use crate::snapshot::Snapshot;
+use crate::time::{Instant, Now};
+
+impl Node {
+    /// Takes a report of `app` that it is well, or why not, and returns its state from now on.
+    ///
+    /// # Errors
+    /// If this node has no such application, or does not expect beats from it.
+    pub fn beat(&mut self, now: Now, app: &AppName, result: &Result<(), String>) -> Result<AppState, BeatError> {
+        self.cluster(now, |it, known| it.beat(known, now, app, result)).inspect(|_| self.settle(now))
+    }
+
+    /// Keeps an application or a member published although it fails, for `limit` or until it is released. Returns the
+    /// holds of this node.
+    ///
+    /// # Errors
+    /// If nothing has that name, or this node has too many holds.
+    pub fn hold(&mut self, now: Now, name: &HoldName, limit: Option<Duration>) -> Result<Vec<Held>, HoldError> {
+        self.cluster(now, |it, known| it.hold(known, now, name, limit)).inspect(|_| self.settle(now))
+    }
+
+    /// Ends a hold. Returns the holds that are left on this node.
+    ///
+    /// # Errors
+    /// If this node has no such hold.
+    pub fn release(&mut self, now: Now, name: &HoldName) -> Result<Vec<Held>, HoldError> {
+        self.cluster(now, |it, known| it.release(known, name)).inspect(|_| self.settle(now))
+    }
+
+    /// Puts `app`, or all applications of this node, into maintenance or ends it. Maintenance ends by itself after
+    /// `limit`, if there is one.
+    ///
+    /// # Errors
+    /// If this node has no such application.
+    pub fn maintain(
+        &mut self,
+        now: Now,
+        app: Option<&AppName>,
+        on: bool,
+        limit: Option<Duration>,
+    ) -> Result<Maintenance, NoSuchApp> {
+        let apps = self.cluster(now, |it, known| it.maintain(known, now, app, on, limit))?;
+        self.settle(now);
+        Ok(Maintenance { kept: self.kept(apps.iter().map(|(app, _)| app)), apps })
+    }
+
+    /// Starts to drain this node, which leaves by itself afterwards. Returns the applications that stay published
+    /// because they are up nowhere else.
+    pub fn drain(&mut self, now: Now, rules: Drain) -> Vec<AppName> {
+        self.cluster(now, |it, known| it.drain(known, now, rules));
+        self.settle(now);
+        self.kept(self.known.settings.apps.iter().map(|app| &app.name))
+    }
+
+    /// Those of `apps` for which this node stays published because they are up nowhere else.
+    fn kept<'a>(&self, apps: impl Iterator<Item = &'a AppName>) -> Vec<AppName> {
+        let own = (&self.known.settings.name, Gate::NeverEmpty);
+        apps.filter(|app| self.publisher.governor().delays(app).any(|delay| delay == own)).cloned().collect()
+    }
+
+    /// Has the cluster forget a member that is down. It no longer counts for any majority. Its addresses leave every
+    /// published set, and the holds ordered there end. If it returns, it is a member again. A member that has left, or was
+    /// forgotten before, stays as it is, except that such holds end.
+    ///
+    /// # Errors
+    /// If the member is unknown, or not down.
+    pub fn forget(&mut self, now: Now, name: &NodeName) -> Result<(), ForgetError> {
+        let unseen = self.peers.unseen().iter().find(|(unseen, _)| unseen == name).map(|(_, address)| *address);
+        Cluster::forget(&mut self.known, now, name, unseen.is_some())?;
+        if let Some(address) = unseen {
+            self.peers.desert(address);
+            self.settle(now);
+            // Its addresses were kept because it could return.
+            let is_its = |(_, member): &(_, Option<NodeName>)| member.as_ref() == Some(name);
+            let apps = self.known.claims.iter().filter(|(_, kept)| kept.iter().any(is_its));
+            self.carry_out(now, Effect::Reconcile(apps.map(|(app, _)| app.clone()).collect()));
+        }
+        self.settle(now);
+        Ok(())
+    }
+
+    /// Queues an event for `handler` and `app`. `app` may be `None` if the handler sees only one application. The end
+    /// is reported as [`Notice::Ended`](crate::node::Notice::Ended) of this delivery.
+    pub fn run_now(
+        &mut self,
+        now: Now,
+        handler: &HandlerName,
+        kind: EventKind,
+        app: Option<&AppName>,
+    ) -> Result<DeliveryId, ManualError> {
+        self.dispatcher(now, |it, known, facts| it.run_now(known, facts, now, handler, kind, app))
+            .inspect(|_| self.settle(now))
+    }
+
+    /// Queues a dead letter again, as on its first try. Returns its scope.
+    pub fn redeliver(&mut self, now: Now, id: &DeliveryId) -> Result<ScopeKey, ManualError> {
+        self.dispatcher(now, |it, known, facts| it.redeliver(known, facts, now, id)).inspect(|_| self.settle(now))
+    }
+
+    /// The event and the snapshot that a run would get now. This is no delivery. It may run beside one, as it writes
+    /// nothing.
+    pub fn dry_run(
+        &mut self,
+        now: Now,
+        handler: &HandlerName,
+        kind: EventKind,
+        app: Option<&AppName>,
+    ) -> Result<(Event, Arc<Snapshot>), ManualError> {
+        self.dispatcher(now, |it, known, facts| it.dry_run(known, facts, now, handler, kind, app))
+    }
+
+    /// Gives up the lead, so that another node can have it at once. The process is about to end.
+    pub fn hand_over(&mut self, at: Instant) {
+        let now = Now { at, ..self.known.seen };
+        self.election(now, |it, known, _| it.hand_over(known, at));
+    }
+}

@@ -1,0 +1,107 @@
+//! The way of a change through the owners, after each input.
+
+use super::effect::{Effect, GivenUp};
+use super::known::SETTLE_AT_MOST;
+use super::{Node, publisher};
+use crate::event::Event;
+use crate::governor::Part;
+use crate::name::AppName;
+use crate::time::Now;
+
+impl Node {
+    /// Updates everything after an input. This is the only place that acts on changes.
+    pub(super) fn settle(&mut self, now: Now) {
+        self.known.seen = now;
+        self.peers(now, |it, known| it.take_gossip(known, now));
+        self.cluster(now, |it, known| it.drain_due(known, now.at));
+        self.known.is_survivor = self.election(now, |it, known, facts| {
+            it.go_on_alone(known, facts, now);
+            it.note_majority(known, now.at);
+            it.may_go_on_alone(known, facts)
+        });
+        self.known.led_since = self.election.led_since();
+        if !self.known.stale.is_empty() {
+            let events = self.look(now);
+            let changed = self.govern(now);
+            self.deliver(now, &events, &changed);
+            // A new member must not wait for its vote: until then it cannot replace one that dies.
+            self.election(now, |it, known, _| it.tend_voters(known, now));
+        }
+        if self.publisher.govern_due(&self.known, now.at) || self.election.recount_at().is_some_and(|at| at <= now.at) {
+            let changed = self.govern(now);
+            self.carry_out(now, Effect::Reconcile(changed));
+        }
+        if !self.dispatcher.is_idle() {
+            self.dispatcher(now, |it, known, facts| {
+                it.tell_single_events(known, facts, now);
+                it.dispatch(known, facts, now);
+            });
+        }
+        self.peers(now, |it, known| it.keep_receipts(known));
+        self.end_leave(now);
+        self.peers(now, |it, known| it.flush(known));
+    }
+
+    /// Brings the view up to date, and returns what has happened.
+    fn look(&mut self, now: Now) -> Vec<Event> {
+        let stale = std::mem::take(&mut self.known.stale);
+        let events = self.cluster.look(&mut self.known, now, &stale, |member| self.peers.is_degraded(member));
+        self.cluster.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
+        let has_had_leader = self.election.has_had_leader();
+        self.dispatcher(now, |it, known, _| it.note_releases(known, has_had_leader));
+        events
+    }
+
+    /// Updates the published sets, and returns the applications whose set has changed.
+    fn govern(&mut self, now: Now) -> Vec<AppName> {
+        let census = self.peers.census(&self.known, now.at);
+        let (part, given_up) = self.election(now, |it, known, facts| {
+            it.count(known, facts, now.at, census);
+            let part = it.part(known, now.at);
+            (part, if part == Part::Leads { it.given_up(known, facts, now.at) } else { GivenUp::new() })
+        });
+        self.cluster.need_witness(now.at, self.election.is_one_of_two(&self.known));
+        let (decisions, heard) = (self.election.decisions(), self.peers.heard_at());
+        let facts = &publisher::Facts { part, decisions, given_up: &given_up, heard };
+        let changed = self.publisher.govern(&self.known, facts, now);
+        self.publisher.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
+        changed
+    }
+
+    /// Queues the events and the changed sets for the handlers.
+    fn deliver(&mut self, now: Now, events: &[Event], changed: &[AppName]) {
+        if self.known.is_member() {
+            let new_scopes = self.dispatcher(now, |it, known, facts| it.claim_scopes(known, facts));
+            self.settle_in(now);
+            self.dispatcher(now, |it, known, facts| it.deliver(known, facts, now, events, &new_scopes, changed));
+        }
+    }
+
+    /// Decides from when on this node may run handlers.
+    ///
+    /// A node that has just started does not know yet whether its own applications are up, nor those of other new
+    /// nodes. Its first run would take healthy addresses out of DNS. So the older members run the scopes until this
+    /// node knows too, and says so in its node state.
+    fn settle_in(&mut self, now: Now) {
+        let Some(joined) = self.known.joined_at.filter(|_| !self.known.has_settled_in) else { return };
+        let Some(enough) = self.election.enough_since() else { return };
+        if self.known.view.is_complete() || now.at.since(joined.max(enough)) >= SETTLE_AT_MOST {
+            self.known.has_settled_in = true;
+            self.election.stand_in_line(now.at);
+            self.peers(now, |it, known| it.remember(known, now.at));
+            self.carry_out(now, Effect::Announce);
+        }
+    }
+
+    /// A node that leaves finishes its runs, hands over the lead, and waits for the next leader.
+    fn end_leave(&mut self, now: Now) {
+        let Some(until) = self.cluster.leaves_by() else { return };
+        let runs = self.dispatcher.is_running();
+        if !runs || now.at >= until {
+            self.hand_over(now.at);
+        }
+        let is_needed =
+            runs || self.election.awaits_successor(&self.known) && self.election.can_be_replaced(&self.known);
+        self.cluster(now, |it, _| it.end_leave(now.at, is_needed));
+    }
+}

@@ -1,0 +1,195 @@
+//! All that passes between the owners: the facts that each one gets, and where its effects go.
+
+use super::cluster::Cluster;
+use super::dispatcher::Dispatcher;
+use super::effect::Effect;
+use super::election::Election;
+use super::known::Known;
+use super::peers::Peers;
+use super::publisher::Publisher;
+use super::{Node, dispatcher, election};
+use crate::config::TwoNode;
+use crate::message::Message;
+use crate::name::NodeName;
+use crate::record::Record;
+use crate::route::Route;
+use crate::stale::Stale;
+use crate::time::{Instant, Now};
+use crate::vote::{Ask, Word};
+
+pub(super) fn election_facts<'a>(
+    now: Instant,
+    known: &Known,
+    peers: &'a Peers,
+    cluster: &Cluster,
+    publisher: &Publisher,
+    dispatcher: &Dispatcher,
+) -> election::Facts<'a> {
+    election::Facts {
+        heard: peers.heard_at(),
+        awake_since: peers.awake_since(),
+        is_reuniting: peers.is_reuniting(),
+        is_trusted: known.settings.two_node == TwoNode::TrustSurvivor || cluster.is_attested(now),
+        doubts_since: publisher.doubts_since(),
+        is_asking: publisher.is_asking(known, known.seen.at),
+        is_busy: dispatcher.is_busy(known.seen.at),
+    }
+}
+
+pub(super) fn dispatcher_facts<'a>(
+    now: Instant,
+    known: &Known,
+    peers: &'a Peers,
+    election: &'a Election,
+    publisher: &'a Publisher,
+) -> dispatcher::Facts<'a> {
+    dispatcher::Facts {
+        governor: publisher.governor(),
+        is_decided: publisher.is_decided(known, now) && election.is_accepted(),
+        leader: election.leader(known),
+        has_quorum: election.has_quorum(known, now),
+        misses_leader: election.misses_leader(known),
+        may_start: known.is_ready() && !peers.is_reuniting() && election.acts_until(known, now).is_some(),
+        told_until: election.told_until(now),
+        is_one_of_two: election.is_one_of_two(known),
+        unseen: peers.unseen(),
+    }
+}
+
+impl Node {
+    /// Calls the owner `peers`, and carries out its effects. The next three do the same for other owners.
+    pub(super) fn peers<T>(&mut self, now: Now, call: impl FnOnce(&mut Peers, &mut Known) -> T) -> T {
+        let result = call(&mut self.peers, &mut self.known);
+        self.peers.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
+        result
+    }
+
+    pub(super) fn cluster<T>(&mut self, now: Now, call: impl FnOnce(&mut Cluster, &mut Known) -> T) -> T {
+        let result = call(&mut self.cluster, &mut self.known);
+        self.cluster.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
+        result
+    }
+
+    pub(super) fn election<T>(
+        &mut self,
+        now: Now,
+        call: impl FnOnce(&mut Election, &Known, &election::Facts<'_>) -> T,
+    ) -> T {
+        let facts = election_facts(now.at, &self.known, &self.peers, &self.cluster, &self.publisher, &self.dispatcher);
+        let result = call(&mut self.election, &self.known, &facts);
+        self.election.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
+        result
+    }
+
+    pub(super) fn dispatcher<T>(
+        &mut self,
+        now: Now,
+        call: impl FnOnce(&mut Dispatcher, &Known, &dispatcher::Facts<'_>) -> T,
+    ) -> T {
+        let facts = dispatcher_facts(now.at, &self.known, &self.peers, &self.election, &self.publisher);
+        let result = call(&mut self.dispatcher, &self.known, &facts);
+        self.dispatcher.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
+        result
+    }
+
+    pub(super) fn carry_out(&mut self, now: Now, effect: Effect) {
+        match effect {
+            Effect::Output(output) => self.outputs.push_back(output),
+            Effect::Wake(at, tick) => self.timers.push(at, tick),
+            Effect::Send(to, message) => {
+                let message = self.with_owed(now.at, message);
+                self.peers(now, |it, _| it.send(to, &message));
+            }
+            Effect::Tell(member, message) => {
+                let message = self.with_owed(now.at, message);
+                self.peers(now, |it, known| it.tell(known, now.at, &member, &message));
+            }
+            Effect::Fetch(from, question) => self.peers(now, |it, known| it.fetch(known, now.at, from, &question)),
+            Effect::Challenge(member) => self.peers(now, |it, known| {
+                it.way_to(known, now.at, &member).into_iter().for_each(|route| it.challenge(route));
+            }),
+            Effect::Close(route) => self.peers(now, |it, _| it.close(route)),
+            Effect::Receipt(receipt) => Peers::spread_receipt(&mut self.known, now.at, &receipt),
+            Effect::Announce => self.announce(now.at, 0),
+            Effect::Outrank(sequence) => self.announce(now.at, sequence),
+            Effect::Received(from, sender, message) => self.receive(now, from, sender, message),
+            Effect::Heard(member) => self.publisher.note_heard(&member),
+            Effect::Met(member) => self.dispatcher(now, |it, known, _| it.tell_foreign(known, &member)),
+            Effect::Written(scope) => self.dispatcher.note_written(&scope),
+            Effect::Joined => {
+                self.publisher.start_over();
+                self.election(now, |it, known, _| it.ask_for_decisions(known, now.at));
+            }
+            Effect::Reunited => self.dispatcher.release_scopes(),
+            Effect::Elected { is_first } => self.publisher.begin_to_lead(is_first),
+            Effect::NewLeader => self.known.stale = Stale::All,
+            Effect::Govern => self.publisher.look_again(),
+            Effect::Decide { out, given_up, is_doubted } => {
+                self.election(now, |it, known, _| it.decide(known, now, out, &given_up, is_doubted));
+            }
+            Effect::Reconcile(apps) => {
+                self.dispatcher(now, |it, known, facts| it.reconcile_apps(known, facts, now, &apps));
+            }
+            Effect::Leave => {
+                self.election.retire();
+                let introduced = self.peers.introduced_to().map(|(name, address)| (name.clone(), address)).collect();
+                self.cluster(now, |it, known| it.say_goodbye(known, now.at, introduced));
+            }
+            Effect::Goodbye(to) => self.peers(now, |it, known| it.send_goodbye(known, to)),
+            Effect::KnowsOfLeave(member) => self.cluster.note_leave_known(&member),
+        }
+    }
+
+    fn receive(&mut self, now: Now, from: Route, sender: NodeName, message: Message) {
+        match message {
+            Message::Ask(ask) => {
+                self.election(now, |it, known, facts| it.on_ask(known, facts, now, from, &sender, &ask));
+            }
+            Message::Answer(answer) => {
+                self.election(now, |it, known, _| it.on_answer(known, now, from, &sender, &answer));
+            }
+            Message::Follow { known: theirs, sent } => {
+                self.election(now, |it, known, _| it.on_follow(known, now.at, from, &theirs, sent));
+            }
+            Message::Word(word) => self.election(now, |it, known, _| it.on_word(known, now, from, &sender, word)),
+            Message::Claims(claims) => self.cluster(now, |it, known| it.on_claims(known, claims)),
+            Message::Foreign { handler, app, addresses } => {
+                self.dispatcher.take_foreign(&self.known, now, sender, (handler, app), addresses);
+            }
+            // `peers` keeps all others.
+            _ => {}
+        }
+    }
+
+    /// Adds to a message of the leader how long its oldest event has waited.
+    fn with_owed(&self, now: Instant, mut message: Message) -> Message {
+        if let Message::Ask(Ask { owed_for, .. }) | Message::Word(Word { owed_for, .. }) = &mut message
+            && !self.dispatcher.is_idle()
+        {
+            let facts = &dispatcher_facts(now, &self.known, &self.peers, &self.election, &self.publisher);
+            *owed_for = self.dispatcher.owed_for(&self.known, facts, now);
+        }
+        message
+    }
+
+    /// What this node says of itself.
+    pub(super) fn own_record(&self, sequence: u64) -> Record {
+        Record {
+            ready: self.says_ready(),
+            handlers: self.dispatcher.handler_tags(&self.known),
+            failing: self.dispatcher.failing_tags(),
+            ..self.cluster.own_record(&self.known, sequence)
+        }
+    }
+
+    /// Whether others may leave handlers to this node. Until there is a leader, nodes of an earlier release must not.
+    pub(super) fn says_ready(&self) -> bool {
+        self.known.is_ready() && self.election.has_had_leader() && !self.election.misses_leader(&self.known)
+    }
+
+    fn announce(&mut self, now: Instant, at_least: u64) {
+        let next =
+            self.known.records.get(&self.known.settings.name).map_or(1, |record| record.sequence.saturating_add(1));
+        self.known.spread(now, self.own_record(next.max(at_least)));
+    }
+}
