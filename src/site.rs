@@ -309,7 +309,8 @@ www (www.example.org): 2 of 4 servers in DNS
   web4  in DNS      192.0.2.4
   last written by web4 at 11:50:00 UTC (10 min ago)
   www.example.org also has 198.51.100.9, which belongs to no member. picored never removes it: if visitors must not be \
-             sent there, delete it at the DNS provider
+             sent there, delete it at the DNS provider. If picored runs there, join the two \
+             clusters: use one name and key, and add that server to cluster.seeds
 "
         );
     }

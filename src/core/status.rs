@@ -225,7 +225,10 @@ impl fmt::Display for ForeignStatus {
         let record = record.trim_end_matches('.');
         let (belongs, them) = if addresses.len() == 1 { ("belongs", "it") } else { ("belong", "them") };
         write!(f, "{record} also has {list}, which {belongs} to no member. picored never removes {them}: ")?;
-        write!(f, "if visitors must not be sent there, delete {them} at the DNS provider")
+        write!(f, "if visitors must not be sent there, delete {them} at the DNS provider. ")?;
+        f.write_str(
+            "If picored runs there, join the two clusters: use one name and key, and add that server to cluster.seeds",
+        )
     }
 }
 

@@ -276,3 +276,24 @@ fn a_server_that_returns_late_from_a_power_cut_is_checked_first() {
         assert_eq!(net.record, names([1, 2]), "its website is broken");
     }
 }
+
+#[test]
+fn two_clusters_become_one_when_one_gets_a_seed() {
+    for seed in seeds(10) {
+        let mut net = Net::new(seed);
+        let start = |net: &mut Net, slot: usize, others: &[usize]| {
+            let seeds = others.iter().map(|other| crate::config::Seed::Address(super::net::address(*other))).collect();
+            let settings = Settings { seeds, ..net.settings(slot) };
+            net.start_as(slot, settings);
+        };
+        (0..4).for_each(|slot| start(&mut net, slot, &[slot ^ 1]));
+        net.run(60_000);
+        let leaders = |net: &Net| (0..4).filter(|slot| net.node(*slot).leads(net.now().at)).count();
+        assert_eq!(leaders(&net), 2);
+        net.kill(3);
+        start(&mut net, 3, &[0, 2]);
+        net.run(90_000);
+        assert_eq!((leaders(&net), &net.record), (1, &names(0..4)));
+        assert!((0..4).all(|slot| net.node(slot).status().leader.is_some_and(|leader| leader.voters.len() == 4)));
+    }
+}
