@@ -135,6 +135,16 @@ impl Lead {
         })
     }
 
+    /// The voters, once the first leader has named them. During a change, some come twice.
+    pub fn named_voters(&self) -> impl Iterator<Item = &NodeName> {
+        self.electorates()
+            .filter_map(|voters| match voters {
+                Voters::Any(_) => None,
+                Voters::These(names) => Some(names),
+            })
+            .flatten()
+    }
+
     fn electorates(&self) -> impl Iterator<Item = &Voters> {
         [Some(&self.state.voters), self.state.before.as_ref()].into_iter().flatten()
     }

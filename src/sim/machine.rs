@@ -90,7 +90,7 @@ pub(crate) struct Machine {
     pub(crate) app_answers: bool,
     /// Whether its applications are out of reach for all others.
     pub(crate) is_hidden: bool,
-    /// Whether it calls one of its own applications down.
+    /// Whether its last verdict on its own applications was `down`, even if that was before a restart.
     pub(crate) calls_app_down: bool,
     pub(crate) leaves: bool,
     /// The nodes that have met it since it left, if it did. For all others it does not count for a majority.

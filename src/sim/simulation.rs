@@ -157,6 +157,11 @@ impl Simulation {
         self.machines[machine].runs() && self.machines[machine].held.is_none()
     }
 
+    /// Whether the node on the machine was told to leave, and has not been started since.
+    pub fn leaves(&self, machine: usize) -> bool {
+        self.machines[machine].leaves
+    }
+
     /// The latest lines of the trace, oldest first.
     pub fn lines(&self) -> impl Iterator<Item = &Line> {
         self.trace.lines.iter()
@@ -411,10 +416,13 @@ impl Simulation {
             let may_be_two = self.template.two_node == TwoNode::TrustSurvivor || self.template.witness.is_some();
             assert!(leaders.len() == 1 || may_be_two, "{leaders:?} lead");
             self.leaders = leaders;
-            // Nodes that still act by the word of the leader before this one.
+            // Nodes that still act by the word of the leader before this one. If that one leaves, it waits for none of
+            // them, and its word that it hands over may still be on its way.
+            let has_left = |name: &String| self.machines.iter().any(|it| it.leaves && it.name.as_str() == name);
             let is_late = |other: &usize| {
                 let led_by = |node: &Node| node.status().leader.map(|leader| leader.name);
                 let (new, other) = (self.node(machine), self.node(*other));
+                let other = other.filter(|it| !led_by(it).as_ref().is_some_and(has_left));
                 other.is_some_and(|it| it.acts_until(self.now).is_some() && led_by(it) != new.and_then(led_by))
             };
             let late: Vec<_> = (0..self.machines.len()).filter(is_late).collect();

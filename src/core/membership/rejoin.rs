@@ -85,6 +85,9 @@ impl Membership {
 
     /// Stops waiting: members that nothing was heard of are down.
     pub fn give_up_on_silent(&mut self, now: Instant) {
+        if self.unsure.is_empty() {
+            return;
+        }
         let down: Vec<_> = self.unsure().cloned().map(|identity| Member::new(identity, 0, State::Down)).collect();
         self.unsure.clear();
         let _ = self.foca.apply_many(down.into_iter(), false, &mut self.runtime);

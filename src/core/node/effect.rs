@@ -75,6 +75,8 @@ pub(super) enum Effect {
     Elected {
         is_first: bool,
     },
+    /// This voter may never have heard of the members that the leader waits to take out.
+    Undecided(Route),
     /// Another node leads, or none.
     NewLeader,
     /// The published sets may change, although no member has.
@@ -121,6 +123,10 @@ impl Outbox {
 
     pub(super) fn wake(&mut self, at: Instant, tick: Tick) {
         self.push(Effect::Wake(at, tick));
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     pub(super) fn take(&mut self) -> Vec<Effect> {

@@ -62,7 +62,6 @@ pub struct Node {
     election: Election,
     publisher: Publisher,
     dispatcher: Dispatcher,
-
     timers: TimerQueue<Tick>,
     outputs: VecDeque<Output>,
 }
@@ -127,7 +126,7 @@ impl Node {
         self.election.has_quorum(&self.known, now)
     }
 
-    /// Until when this node may act for the cluster. No other node is elected before.
+    /// Until when this node may act for the cluster. No other leader is elected before, unless this one hands over.
     pub fn acts_until(&self, now: Instant) -> Option<Instant> {
         self.election.acts_until(&self.known, now)
     }
@@ -236,7 +235,7 @@ impl Node {
 
     fn look_around(&mut self, now: Now) {
         self.peers(now, |it, known| it.look_at_members(known, now.at));
-        self.dispatcher(now, |it, known, facts| it.retry_after_all_failed(known, facts, now.at));
+        self.dispatcher(now, |it, known, _| it.retry_after_all_failed(known, now.at));
         self.election(now, |it, known, _| it.tend_voters(known, now));
         self.cluster(now, |it, known| it.keep_claimed(known, now));
         self.peers(now, |it, known| it.look_at_reach(known, now.at));

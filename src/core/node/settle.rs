@@ -40,6 +40,9 @@ impl Node {
         self.peers(now, |it, known| it.keep_receipts(known));
         self.end_leave(now);
         self.peers(now, |it, known| it.flush(known));
+        let outboxes =
+            [&self.peers.out, &self.cluster.out, &self.election.out, &self.publisher.out, &self.dispatcher.out];
+        debug_assert!(outboxes.iter().all(|out| out.is_empty()), "each call of an owner has its effects");
     }
 
     /// Brings the view up to date, and returns what has happened.

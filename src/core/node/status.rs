@@ -1,5 +1,7 @@
 //! The status that a node reports when asked.
 
+use std::collections::BTreeSet;
+
 use super::Node;
 use super::cluster::Cluster;
 use crate::envelope::VERSION;
@@ -49,7 +51,7 @@ impl Node {
             members: members.collect(),
             quorum: self.election.has_quorum(&self.known, self.known.seen.at),
             known_size: self.election.known_size(&self.known),
-            unseen: self.peers.unseen().iter().map(|(name, _)| name.to_string()).collect(),
+            unseen: self.unseen().into_iter().map(ToString::to_string).collect(),
             leader: self.election.leader_status(&self.known),
             witness: self.cluster.witness_status(),
             holds: holds.collect(),
@@ -64,6 +66,11 @@ impl Node {
             deliveries: self.dispatcher.delivery_status(&self.known),
             dead: self.dispatcher.dead_letters().to_vec(),
         }
+    }
+
+    /// The members that count for the majority although this node has not seen them since it started.
+    pub(super) fn unseen(&self) -> BTreeSet<&NodeName> {
+        self.peers.unseen().iter().map(|(name, _)| name).chain(self.election.unseen_voters(&self.known)).collect()
     }
 
     /// The state of an application of `member`.

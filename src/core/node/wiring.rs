@@ -48,7 +48,6 @@ pub(super) fn dispatcher_facts<'a>(
         is_decided: publisher.is_decided(known, now) && election.is_accepted(),
         leader: election.leader(known),
         has_quorum: election.has_quorum(known, now),
-        misses_leader: election.misses_leader(known),
         may_start: known.is_ready() && !peers.is_reuniting() && election.acts_until(known, now).is_some(),
         told_until: election.told_until(now),
         is_one_of_two: election.is_one_of_two(known),
@@ -122,6 +121,11 @@ impl Node {
             }
             Effect::Reunited => self.dispatcher.release_scopes(),
             Effect::Elected { is_first } => self.publisher.begin_to_lead(is_first),
+            Effect::Undecided(voter) => {
+                let verdicts = self.publisher.doubted().map(|name| Peers::entry(&self.known, name, true, false));
+                let verdicts = verdicts.filter(|entry| entry.member.is_some()).collect();
+                self.peers(now, |it, known| it.send_entries(known, voter, verdicts));
+            }
             Effect::NewLeader => self.known.stale = Stale::All,
             Effect::Govern => self.publisher.look_again(),
             Effect::Decide { out, given_up, is_doubted } => {
@@ -146,7 +150,7 @@ impl Node {
                 self.election(now, |it, known, facts| it.on_ask(known, facts, now, from, &sender, &ask));
             }
             Message::Answer(answer) => {
-                self.election(now, |it, known, _| it.on_answer(known, now, from, &sender, &answer));
+                self.election(now, |it, known, facts| it.on_answer(known, facts, now, from, &sender, &answer));
             }
             Message::Follow { known: theirs, sent } => {
                 self.election(now, |it, known, _| it.on_follow(known, now.at, from, &theirs, sent));

@@ -180,6 +180,27 @@ fn the_core_keeps_its_layers() {
 }
 
 #[test]
+fn no_owner_names_another_one_or_the_node() {
+    const OWNERS: [&str; 5] = ["Peers", "Cluster", "Election", "Publisher", "Dispatcher"];
+    for owner in OWNERS.into_iter().chain(["Known"]) {
+        let others = OWNERS.into_iter().chain(["Node"]).filter(|other| *other != owner);
+        let mut barred = vec!["impl Node ".to_owned(), "wiring::".to_owned()];
+        barred.extend(["Election", "Publisher", "Dispatcher"].contains(&owner).then(|| "&mut Known".to_owned()));
+        let mut files = Vec::new();
+        sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("node").join(owner.to_lowercase()), &mut files);
+        for file in files {
+            let text = std::fs::read_to_string(&file).unwrap();
+            let paths = ["node::", "super::"].into_iter().flat_map(|start| text.split(start).skip(1));
+            let paths = paths.filter_map(|rest| rest.split([';', '(', '`']).next());
+            let mut names = paths.flat_map(|path| path.split(|c: char| !c.is_alphanumeric()));
+            let named = names.find(|name| others.clone().any(|other| other.eq_ignore_ascii_case(name)));
+            assert_eq!(named, None, "{}", file.display());
+            assert_eq!(barred.iter().find(|it| text.contains(*it)), None, "{}", file.display());
+        }
+    }
+}
+
+#[test]
 fn the_shell_keeps_its_layers() {
     check(&SHELL);
 }

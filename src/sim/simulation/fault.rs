@@ -77,7 +77,7 @@ impl Simulation {
         (state.durable_generation, state.address) = (settings.boot, settings.advertise);
         state.turn(at, true);
         state.life += 1;
-        (state.held, state.leaves, state.calls_app_down) = (None, false, false);
+        (state.held, state.leaves) = (None, false);
         state.program = Some(Program::start(self.system, now, settings, self.size));
         #[cfg(feature = "controls")]
         if let Some(node) = self.node_mut(machine) {

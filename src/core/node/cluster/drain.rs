@@ -17,7 +17,7 @@ use crate::time::{Instant, Now};
 
 /// The node stays at least this long, so that it can be asked whether it is still published.
 const SHOWN: Duration = Duration::from_secs(3);
-/// A leader that stops and cannot be replaced waits at most this long until it is out of the DNS record.
+/// A node that stops although the majority needs it waits at most this long until it is out of the DNS record.
 const AT_MOST: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
@@ -45,8 +45,8 @@ impl Cluster {
         }
     }
 
-    /// Leaves. If this node leads and too few others are alive to elect another leader, nobody could take its addresses
-    /// out afterwards. So it does that itself first.
+    /// Leaves. If too few others are alive to elect a leader, nobody could take its addresses out afterwards. So it
+    /// has them taken out first.
     pub(in crate::node) fn leave(&mut self, known: &Known, now: Instant, is_irreplaceable: bool) {
         let is_brief = self.draining.as_ref().is_some_and(|draining| draining.is_brief);
         if is_irreplaceable && Self::is_published(known) && !known.is_leaving {

@@ -37,7 +37,6 @@ impl Cluster {
         if self.leaving.is_some() {
             return;
         }
-
         let active = known.membership.active().map(|identity| (identity.name.clone(), identity.address));
         let ignorant = introduced.into_iter().chain(active).collect();
         known.is_leaving = true;

@@ -51,7 +51,6 @@ impl Cluster {
         });
         let events = known.view.update(now.wall, &own.name, stale, std::iter::once(own_fact).chain(facts));
         self.choose_observed(known, now.at);
-
         // What a newcomer sees for the first time is no news to the cluster, up to the moment at which it joined.
         let is_joined = known.is_joined();
         let was_joined = std::mem::replace(&mut self.looked_joined, is_joined);

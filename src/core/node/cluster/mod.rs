@@ -5,7 +5,6 @@ mod claimed;
 mod clock;
 mod drain;
 mod forget;
-
 mod hold;
 mod leave;
 mod look;
@@ -63,9 +62,7 @@ impl Cluster {
             out: Outbox::default(),
         }
     }
-}
 
-impl Cluster {
     /// When a check is due, or an order of an operator ends.
     pub(super) fn poll_timeout(&self, known: &Known) -> Option<Instant> {
         let orders = [Self::maintenance_ends(known), Self::hold_ends(known), self.drain_ends(known)];

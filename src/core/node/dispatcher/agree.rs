@@ -27,17 +27,14 @@ struct Claim<'a> {
 }
 
 impl Dispatcher {
-    fn claims<'a>(
-        known: &'a Known,
-        facts: &Facts<'_>,
-        handler: &HandlerName,
-    ) -> impl Iterator<Item = Claim<'a>> + Clone {
+    fn claims<'a>(known: &'a Known, handler: &HandlerName) -> impl Iterator<Item = Claim<'a>> + Clone {
         let (own, name) = (&known.settings.name, ShortDigest::of_name(handler));
         known.view.members().iter().filter_map(move |(node, member)| {
-            // This node knows its own state sooner than its view does.
+            // This node knows its own state sooner than its view does. It goes by what it has told the others, so
+            // that all choose the same runner.
             let (tag, ready, failing) = if node == own {
                 let record = known.records.get(own)?;
-                (record.handler(name)?, known.is_ready() && !facts.misses_leader, &record.failing)
+                (record.handler(name)?, record.ready, &record.failing)
             } else {
                 (member.handler(name)?, member.ready, &member.failing)
             };
@@ -45,8 +42,8 @@ impl Dispatcher {
         })
     }
 
-    fn agreed(known: &Known, facts: &Facts<'_>, handler: &HandlerName) -> Option<Agreed> {
-        agreed(Self::claims(known, facts, handler).map(|claim| (claim.node, claim.tag)))
+    fn agreed(known: &Known, handler: &HandlerName) -> Option<Agreed> {
+        agreed(Self::claims(known, handler).map(|claim| (claim.node, claim.tag)))
     }
 
     /// The node that runs a scope. If several do, this node is named if it is one of them.
@@ -56,7 +53,7 @@ impl Dispatcher {
     pub(super) fn runner<'a>(&self, known: &'a Known, facts: &Facts<'_>, key: &ScopeKey) -> Option<&'a NodeName> {
         let run_on = known.handler(key)?.run_on;
         // Collected once: this takes all members, and it is needed for each scope at every change.
-        let claims: Vec<_> = Self::claims(known, facts, &key.handler).collect();
+        let claims: Vec<_> = Self::claims(known, &key.handler).collect();
         let agreed = agreed(claims.iter().map(|claim| (claim.node, claim.tag)))?;
         match run_on {
             RunOn::One => {
@@ -89,10 +86,9 @@ impl Dispatcher {
     }
 
     /// Whether the runs of all nodes fail in `key`, or of so large a part that the fault is not theirs.
-    pub(super) fn has_failed_everywhere(known: &Known, facts: &Facts<'_>, key: &ScopeKey) -> bool {
-        let Some(agreed) = Self::agreed(known, facts, &key.handler) else { return false };
-        let may_run =
-            Self::claims(known, facts, &key.handler).filter(|claim| claim.ready && agreed.includes(claim.tag));
+    pub(super) fn has_failed_everywhere(known: &Known, key: &ScopeKey) -> bool {
+        let Some(agreed) = Self::agreed(known, &key.handler) else { return false };
+        let may_run = Self::claims(known, &key.handler).filter(|claim| claim.ready && agreed.includes(claim.tag));
         let (failing, able): (Vec<_>, Vec<_>) = may_run.partition(|claim| include(claim.failing, key));
         able.is_empty() || failing.len() >= MOST_FAILING
     }
@@ -136,11 +132,10 @@ impl Dispatcher {
     }
 
     /// Reports nodes that start to differ from the majority, and nodes that no longer do.
-    pub(super) fn tell_mismatches(&mut self, known: &Known, facts: &Facts<'_>) {
-        for index in 0..known.settings.handlers.len() {
-            let handler = known.settings.handlers[index].name.clone();
-            let now = Self::find_mismatches(known, facts, &handler);
-            let Some(book) = self.books.get_mut(&handler) else { continue };
+    pub(super) fn tell_mismatches(&mut self, known: &Known) {
+        for Handler { name: handler, .. } in &known.settings.handlers {
+            let now = Self::find_mismatches(known, handler);
+            let Some(book) = self.books.get_mut(handler) else { continue };
             let before = std::mem::replace(&mut book.mismatches, now.clone());
             let over = before.keys().filter(|node| !now.contains_key(*node)).map(|node| (node.clone(), None));
             let begun = now.iter().filter(|(node, differs)| before.get(*node) != Some(*differs));
@@ -151,9 +146,9 @@ impl Dispatcher {
         }
     }
 
-    fn find_mismatches(known: &Known, facts: &Facts<'_>, handler: &HandlerName) -> BTreeMap<NodeName, Difference> {
-        let Some(agreed) = Self::agreed(known, facts, handler) else { return BTreeMap::new() };
-        Self::claims(known, facts, handler)
+    fn find_mismatches(known: &Known, handler: &HandlerName) -> BTreeMap<NodeName, Difference> {
+        let Some(agreed) = Self::agreed(known, handler) else { return BTreeMap::new() };
+        Self::claims(known, handler)
             .filter_map(|claim| Some((claim.node.clone(), agreed.difference(claim.tag)?)))
             .collect()
     }

@@ -32,15 +32,14 @@ impl Dispatcher {
             self.offer(known, facts, now, event);
         }
         if known.is_ready() {
-            self.tell_mismatches(known, facts);
+            self.tell_mismatches(known);
         }
         self.take_over(known, facts, now, new_scopes);
         self.reconcile_apps(known, facts, now, changed);
     }
 
     fn offer(&mut self, known: &Known, facts: &Facts<'_>, now: Now, event: &Event) {
-        for index in 0..known.settings.handlers.len() {
-            let handler = &known.settings.handlers[index];
+        for handler in &known.settings.handlers {
             if !handler.on.contains(&event.kind) {
                 continue;
             }

@@ -128,7 +128,7 @@ impl Dispatcher {
     }
 
     /// Records an outcome. This is the only place that does.
-    pub(in crate::node) fn end(&mut self, delivery: Delivery, outcome: Outcome, end: Option<RunEnd>, took: Duration) {
+    pub(super) fn end(&mut self, delivery: Delivery, outcome: Outcome, end: Option<RunEnd>, took: Duration) {
         if let Some(book) = self.books.get_mut(&delivery.key.handler) {
             *book.outcomes.entry(outcome.as_str()).or_default() += 1;
         }

@@ -37,7 +37,7 @@ impl Dispatcher {
     }
 
     /// Has the disk keep the delivery if the end of its run leaves anything to do.
-    pub(in crate::node) fn keep(&mut self, now: Now, delivery: &Delivery, outcome: Outcome, end: &RunEnd) {
+    pub(super) fn keep(&mut self, now: Now, delivery: &Delivery, outcome: Outcome, end: &RunEnd) {
         let letter = match outcome {
             Outcome::Retry | Outcome::Superseded => self.ledger.letter(now, &delivery.key).map(Arc::new),
             Outcome::Dead | Outcome::Permanent => Some(self.ledger.keep_dead_letter(now.wall, delivery, outcome, end)),

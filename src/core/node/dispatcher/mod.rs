@@ -10,7 +10,6 @@ mod dispatch;
 mod foreign;
 mod keep;
 mod manual;
-
 mod receipt;
 mod recheck;
 mod reconcile;
@@ -49,7 +48,6 @@ pub(super) struct Facts<'a> {
     pub(super) is_decided: bool,
     pub(super) leader: Option<&'a NodeName>,
     pub(super) has_quorum: bool,
-    pub(super) misses_leader: bool,
     /// Whether runs may start now.
     pub(super) may_start: bool,
     /// Up to when all events have been delivered that other nodes deliver.
@@ -82,11 +80,9 @@ struct HandlerBook {
 #[derive(Debug)]
 pub(super) struct Dispatcher {
     ledger: Ledger,
-
     /// The receipt of each run in progress, to be gossiped when the run succeeds.
     drafts: BTreeMap<DeliveryId, Receipt>,
     books: BTreeMap<HandlerName, HandlerBook>,
-
     /// The scopes that this node runs.
     own_scopes: BTreeSet<ScopeKey>,
     /// Events for handlers that subscribe to single events only, until this node or another one has delivered them.
@@ -158,9 +154,7 @@ impl Dispatcher {
             Pending::Waiting(_, due) => due <= now,
         })
     }
-}
 
-impl Dispatcher {
     /// When the next handler reconciles.
     pub(super) fn reconcile_at(&self) -> Option<Instant> {
         self.books.values().map(|book| book.reconcile_at).min()

@@ -122,7 +122,7 @@ impl Dispatcher {
     }
 
     /// Has a handler reconcile every scope of its own that this node runs.
-    pub(in crate::node) fn reconcile(&mut self, known: &Known, facts: &Facts<'_>, now: Now, handler: &HandlerName) {
+    pub(super) fn reconcile(&mut self, known: &Known, facts: &Facts<'_>, now: Now, handler: &HandlerName) {
         self.reconcile_where(known, facts, now, |_, key| key.handler == *handler);
     }
 

@@ -19,7 +19,6 @@ impl Dispatcher {
             self.end(delivery, Outcome::Cancelled, None, Duration::ZERO);
         }
         self.books.retain(|name, _| handlers.iter().any(|handler| handler.name == *name));
-
         for handler in handlers {
             let before = old.iter().find(|before| before.name == handler.name);
             // A new handler's scopes are taken over like any scope that comes to this node.

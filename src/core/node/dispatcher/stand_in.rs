@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{Dispatcher, Facts};
+use super::Dispatcher;
 use crate::config::{Handler, RunOn};
 use crate::event::{EventKind, RunEnd, StopReason};
 use crate::ledger::ScopeKey;
@@ -69,13 +69,13 @@ impl Dispatcher {
     }
 
     /// Lets this node try again soon in scopes where all nodes have failed.
-    pub(in crate::node) fn retry_after_all_failed(&mut self, known: &Known, facts: &Facts<'_>, now: Instant) {
+    pub(in crate::node) fn retry_after_all_failed(&mut self, known: &Known, now: Instant) {
         let soon = |key: &ScopeKey| {
             let times = self.retries_after_all_failed.get(key).copied().unwrap_or_default().min(16);
             now + LONGEST_RETRY.min(RETRY_AFTER_ALL_FAILED * (1 << times))
         };
         let all = self.failing.iter().map(|(key, until)| (key, *until, soon(key)));
-        let late = all.filter(|(key, until, soon)| until > soon && Self::has_failed_everywhere(known, facts, key));
+        let late = all.filter(|(key, until, soon)| until > soon && Self::has_failed_everywhere(known, key));
         let late: Vec<_> = late.map(|(key, _, soon)| (key.clone(), soon)).collect();
         for (key, soon) in late {
             *self.retries_after_all_failed.entry(key.clone()).or_default() += 1;

@@ -55,8 +55,8 @@ pub(in crate::node) struct State {
     led: Instant,
     /// The ballot of the last leader that handed over.
     pub(super) resigned: Option<Ballot>,
-    /// How many attempts in a row got no answer.
-    unanswered: u32,
+    /// How many attempts this node has made since there was a leader.
+    failed: u32,
     /// How many members try before this node, if enough voters are there.
     rank: Option<u32>,
     /// The leader's ballot at the last look, and whether this node led.
@@ -116,7 +116,7 @@ impl Election {
 
     /// Finds out how many members try to lead before this node does. `None` if too few voters are there: a minority would
     /// only try in vain.
-    pub(in crate::node) fn rank(&mut self, known: &Known) {
+    pub(super) fn rank(&mut self, known: &Known) {
         let members = known.view.members();
         let there = members.iter().filter(|(name, it)| it.state.is_active() && self.can_vote(known, name));
         let before = members.range::<NodeName, _>(..&known.settings.name);
@@ -156,11 +156,11 @@ impl Election {
         } else if self.lead.is_candidate() && now.at < self.attempts.next_try {
             self.lead.want(self.answers_wanted(known, now.at));
             self.ask_voters(known, now, false);
-        } else if self.lead.is_candidate() || self.campaigns_at(known, facts).is_some_and(|at| at <= now.at) {
+        } else if self.campaigns_at(known, facts).is_none() {
+            self.attempts.next_try = now.at + self.pause();
+            self.lead.give_up();
+        } else {
             self.attempts.next_try = now.at + self.own_pause();
-            if self.campaigns_at(known, facts).is_none() {
-                return self.lead.give_up();
-            }
             self.lead.campaign(now.wall);
             self.lead.want(self.answers_wanted(known, now.at));
             self.attempts.round = now.at;
@@ -187,10 +187,10 @@ impl Election {
         self.lead.lease().mul_f64(self.rng.random_range(0.33..0.66))
     }
 
-    /// How long this node itself waits after an attempt. A node that gets no answers must not keep the others busy.
+    /// How long this node itself waits after an attempt. A node that reaches too few voters must let others try.
     fn own_pause(&mut self) -> Duration {
-        self.attempts.unanswered = (self.attempts.unanswered + 1).min(5);
-        self.pause() * (1 << (self.attempts.unanswered - 1))
+        self.attempts.failed = (self.attempts.failed + 1).min(5);
+        self.pause() * (1 << (self.attempts.failed - 1))
     }
 
     /// Asks this node's own voter and the others. To renew a lease, it asks only as many as a majority needs, in turns.
@@ -238,6 +238,7 @@ impl Election {
     /// This node has been elected: it writes the state that it has read, before anything else.
     pub(in crate::node) fn begin_to_lead(&mut self, known: &Known, now: Now) {
         (self.attempts.round, self.attempts.led) = (now.at, now.at);
+        self.attempts.failed = 0;
         self.lead.want(0);
         let is_first = matches!(self.lead.state().voters, Voters::Any(_));
         self.out.push(Effect::Elected { is_first });
@@ -305,6 +306,10 @@ impl Election {
         // A candidate that is not heard repeats its question. That must not keep others from trying.
         if answer.granted && (is_new || matches!(ask.wish, Wish::Lease(..))) {
             let is_over = ask.lease.is_zero();
+            if matches!(ask.wish, Wish::Lease(..)) {
+                // If this leader fails, the attempts before it must not delay the next one.
+                (self.attempts.failed, self.attempts.next_try) = (0, now.at);
+            }
             self.attempts.next_try = if is_over { now.at } else { self.attempts.next_try.max(now.at + self.pause()) };
             if is_over {
                 self.follow.heard = None;
@@ -316,7 +321,10 @@ impl Election {
         if ask.leads && self.lead.state().ballot.as_ref() == Some(&ask.ballot) {
             self.note_word(now.at, ask.owed_for);
         }
-        answer.silent = self.silent(known, facts, now.at);
+        // A voter that takes even the leader for dead is no witness.
+        if known.view.members().get(sender).is_some_and(|it| it.state.is_active()) {
+            answer.silent = self.silent(known, facts, now.at);
+        }
         if wire::size(&answer) > known.budget(from) {
             answer.state = None;
         }
@@ -335,6 +343,7 @@ impl Election {
     pub(in crate::node) fn on_answer(
         &mut self,
         known: &Known,
+        facts: &Facts<'_>,
         now: Now,
         from: Route,
         sender: &NodeName,
@@ -344,7 +353,6 @@ impl Election {
             return;
         }
         let (before, was_candidate) = (self.lead.stamp(), self.lead.is_candidate());
-        self.attempts.unanswered = 0;
         self.silent.retain(|name, _| self.lead.is_voter(name));
         let said = self.silent.insert(sender.clone(), (now.at, answer.silent.clone()));
         if said.is_none_or(|(_, silent)| silent != answer.silent) {
@@ -355,6 +363,9 @@ impl Election {
         }
         if answer.newer.as_ref().is_some_and(|newer| *newer > self.lead.stamp()) {
             self.fetch_decisions(now.at, from);
+        }
+        if facts.doubts_since.is_some() && !facts.is_asking {
+            self.out.push(Effect::Undecided(from));
         }
         self.out.push(Effect::Close(from));
         let leads = self.lead.leads(now.at);

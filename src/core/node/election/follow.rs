@@ -34,6 +34,8 @@ pub(in crate::node) struct State {
     questioned: Instant,
     /// The leader that was reported last.
     reported: Option<NodeName>,
+    /// Whether there was a leader at the last look. The published sets depend on it.
+    had_quorum: bool,
     /// Since when there has been a leader, and when there last was one. A change of leaders is no break.
     pub(super) led_since: Option<(Instant, Instant)>,
 }
@@ -190,6 +192,9 @@ impl Election {
     /// Notes since when there has been a leader, and reports another one.
     pub(in crate::node) fn note_majority(&mut self, known: &Known, now: Instant) {
         let (has, patience) = (self.has_quorum(known, now), self.lead.lease() * 2);
+        if std::mem::replace(&mut self.follow.had_quorum, has) != has {
+            self.out.push(Effect::Govern);
+        }
         let led = self.follow.led_since.filter(|(_, last)| has || now.since(*last) < patience);
         self.follow.led_since = match led {
             Some((since, last)) => Some((since, if has { now } else { last })),

@@ -67,6 +67,11 @@ impl Election {
         self.lead.state()
     }
 
+    /// The voters that this node has not seen since it started, and that nobody has forgotten.
+    pub(super) fn unseen_voters(&self, known: &Known) -> impl Iterator<Item = &NodeName> {
+        self.lead.named_voters().filter(|name| !known.view.members().contains_key(*name) && !known.is_forgotten(name))
+    }
+
     /// Whether there has ever been a leader.
     pub(super) fn has_had_leader(&self) -> bool {
         self.decisions().ballot.is_some()
@@ -86,9 +91,7 @@ impl Election {
     pub(super) fn retire(&mut self) {
         self.lead.retire();
     }
-}
 
-impl Election {
     /// When to look again at the election, or to ask the leader.
     pub(super) fn poll_timeout(&self, known: &Known, facts: &Facts<'_>) -> Option<Instant> {
         [self.elect_timeout(known, facts), self.follow_timeout(known, facts), self.recount_at()]

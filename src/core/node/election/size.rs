@@ -1,6 +1,6 @@
 //! How many members the cluster has. A majority is more than half of them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Election, Facts};
 use crate::name::NodeName;
@@ -18,6 +18,8 @@ pub(super) struct State {
     seen: usize,
     /// When they were counted.
     at: Instant,
+    /// The members that count although this node has not seen them since it started.
+    pub(super) unseen: BTreeSet<NodeName>,
     /// Since when enough nodes are there to elect a leader.
     pub(super) enough_since: Option<Instant>,
     /// The members that have left or were forgotten, and when this node first knew of it.
@@ -44,7 +46,8 @@ impl Election {
 
     /// Takes the size of the cluster, and finds the voters that do not exist any more.
     pub(in crate::node) fn count(&mut self, known: &Known, facts: &Facts<'_>, now: Instant, census: Census) {
-        let Census { seen, listed, size, renamed: mut gone } = census;
+        let Census { seen, listed, size, renamed: mut gone, unseen } = census;
+        self.size.unseen = unseen;
         let counted = &mut self.size;
         counted.has_seen_all |= listed.max(known.settings.remembered.len()) >= known.settings.expect;
         (counted.known_size, counted.seen, counted.at) = (size, seen, now);

@@ -77,7 +77,7 @@ impl Election {
         // Nodes of an earlier release cannot answer yet. They will when they are upgraded.
         let can_vote = |name: &NodeName| known.records.get(name).is_some();
         let is_new = |name: &NodeName| !self.lead.is_voter(name);
-        // A dead member without a vote gets none.
+        // A dead member keeps its vote, but gets no new one.
         let members = known.view.members().iter();
         let members = members.filter(|(name, it)| can_vote(name) && (it.state != MemberState::Down || !is_new(name)));
         let (left, there): (Vec<_>, Vec<_>) = members.partition(|(_, member)| member.state == MemberState::Left);
@@ -85,6 +85,9 @@ impl Election {
             .into_iter()
             .map(|(name, _)| (name != &known.settings.name, is_dead(name), is_new(name), name))
             .collect();
+        // A voter that this node has not seen since its start is like a dead one.
+        let unseen = self.size.unseen.iter().filter(|name| !is_new(name));
+        there.extend(unseen.map(|name| (true, true, false, name)));
         there.sort();
         there.truncate(MOST_VOTERS);
         // The member that left last stays on the list. While it is away it does not count. If it returns while there is no
@@ -96,7 +99,7 @@ impl Election {
     }
 
     /// The members that have been suspected or down for most of a suspicion, and have not refuted it.
-    pub(in crate::node) fn silent(&self, known: &Known, facts: &Facts<'_>, now: Instant) -> Vec<ShortDigest> {
+    pub(super) fn silent(&self, known: &Known, facts: &Facts<'_>, now: Instant) -> Vec<ShortDigest> {
         let shortest = known.membership.shortest_suspicion();
         let members = known.membership.members().filter(|(_, standing)| standing.down || standing.suspect);
         let silent = members.filter(|(identity, _)| {
@@ -167,7 +170,6 @@ impl Election {
             let members = known.view.members().iter();
             let silent =
                 members.filter(|(name, it)| it.state.is_active() && !Self::was_heard(known, facts, name, since));
-
             silent.for_each(|(name, _)| self.out.push(Effect::Challenge(name.clone())));
         }
     }
@@ -183,9 +185,9 @@ impl Election {
         alive == 0 || alive * 2 > self.known_size(known) - 1
     }
 
-    /// Whether this node leads, and nobody could after it.
+    /// Whether there is a leader now, but none without this node.
     pub(in crate::node) fn is_irreplaceable(&self, known: &Known, now: Instant) -> bool {
-        self.leads(now) && !self.can_be_replaced(known)
+        self.has_quorum(known, now) && !self.can_be_replaced(known)
     }
 
     /// Whether this node may go on alone, as the other one of two is gone.

@@ -68,6 +68,8 @@ pub(super) struct Census {
     pub(super) listed: usize,
     /// Also those that are known by their names or addresses alone.
     pub(super) size: usize,
+    /// The members that are known by their names alone.
+    pub(super) unseen: BTreeSet<NodeName>,
     /// Members that do not count, as they have another name now.
     pub(super) renamed: BTreeSet<NodeName>,
 }

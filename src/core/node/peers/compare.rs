@@ -37,7 +37,7 @@ impl Peers {
 
     /// Sends a digest of a range of names, in as many datagrams as needed. Neighbouring parts share a name, so that no
     /// name that only the receiver knows falls between them.
-    pub(in crate::node) fn send_digest(
+    pub(super) fn send_digest(
         &mut self,
         known: &Known,
         to: impl Into<Route>,
@@ -144,7 +144,7 @@ impl Peers {
         }
     }
 
-    pub(in crate::node) fn own_entry(known: &Known) -> Entry {
+    pub(super) fn own_entry(known: &Known) -> Entry {
         Self::entry(known, &known.settings.name, true, true)
     }
 
@@ -200,7 +200,7 @@ impl Peers {
 }
 
 /// Splits `items` into parts that each fit into one message.
-pub(in crate::node) fn in_parts<T: Wire>(items: impl IntoIterator<Item = T>, budget: usize) -> Vec<Vec<T>> {
+pub(super) fn in_parts<T: Wire>(items: impl IntoIterator<Item = T>, budget: usize) -> Vec<Vec<T>> {
     let (mut parts, mut room) = (Vec::new(), 0);
     for item in items {
         let size = wire::size(&item);

@@ -171,7 +171,6 @@ impl Peers {
             Message::Digest(digest) => self.on_digest(known, now.at, from, sender, &digest),
             Message::Entries(entries) => self.take_entries(known, now.at, from, sender, entries),
             Message::Receipts { told, rest } => self.on_receipts(known, now.at, sender, told, rest),
-
             Message::Unreached { address } => self.note_unreached(known, now.at, sender, address),
             Message::Summary(parts) => self.on_summary(known, from, &parts),
             Message::Differing(ranges) => self.on_differing(known, from, ranges),
@@ -197,7 +196,7 @@ impl Peers {
         }
     }
 
-    pub(in crate::node) fn tell_suspects(&mut self, known: &Known) {
+    pub(super) fn tell_suspects(&mut self, known: &Known) {
         if !known.defences.has(Defence::BuddyNotice) {
             return;
         }

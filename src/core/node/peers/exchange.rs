@@ -65,7 +65,6 @@ pub(super) struct Peer {
 #[derive(Debug, Default)]
 pub(in crate::node) struct State {
     pub(super) started: Instant,
-
     /// Seeds that are given as addresses and are not this node.
     seed_addresses: BTreeSet<SocketAddr>,
     /// The addresses found for seeds that are given as names, a few for each.
@@ -175,7 +174,7 @@ pub(in crate::node) fn one_way_each(own: SocketAddr, mut addresses: Vec<SocketAd
 
 impl Peers {
     /// Records how many receipts a peer has, and which members it misses, while this node joins.
-    pub(in crate::node) fn note_rest(&mut self, known: &mut Known, now: Instant, peer: &NodeName, rest: Rest) {
+    pub(super) fn note_rest(&mut self, known: &mut Known, now: Instant, peer: &NodeName, rest: Rest) {
         self.exchange.miss(rest.unseen, (&known.settings.name, known.settings.advertise));
         self.exchange.peers.entry(peer.clone()).or_default().receipts = Some(rest.known);
         self.consider_joined(known, now);
@@ -189,7 +188,7 @@ impl Peers {
     }
 
     /// Does not wait for the next round, because something is wrong with this node's view.
-    pub(in crate::node) fn contact_soon(&mut self, now: Instant) {
+    pub(super) fn contact_soon(&mut self, now: Instant) {
         self.exchange.next_contact = self.exchange.next_contact.min(now + RETRY);
     }
 
@@ -342,7 +341,7 @@ impl Peers {
 
     /// Asks a member that came up or restarted for its node state. A newcomer does not ask, as it learns all members
     /// from the one that it joins by. It sends them its own state instead, which is sooner than gossip.
-    pub(in crate::node) fn meet(&mut self, known: &Known, now: Instant, identity: &Identity) {
+    pub(super) fn meet(&mut self, known: &Known, now: Instant, identity: &Identity) {
         if known.joined_at.is_none_or(|joined| now.since(joined) < RETRY) {
             let entry = Self::own_entry(known);
             return self.send_entries(known, identity.address, vec![entry]);
@@ -427,7 +426,6 @@ impl Peers {
         if found || is_alone || is_survivor {
             known.joined_at = Some(now);
             self.exchange.peers.clear();
-
             self.recall_receipts(known, now);
             known.stale = Stale::All;
             self.out.push(Effect::Joined);

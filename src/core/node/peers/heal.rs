@@ -114,7 +114,7 @@ impl State {
 impl Peers {
     /// Decides after a change of members whether the others are gone, or this node is cut off. It is called before the
     /// view takes the change.
-    pub(in crate::node) fn note_losses(&mut self, known: &mut Known, now: Instant) {
+    pub(super) fn note_losses(&mut self, known: &mut Known, now: Instant) {
         let taken = LazyCell::new(|| Self::taken(known));
         let is_missed = |identity: &Identity| {
             !known.records.has_left(identity) && !taken.since(identity.address, identity.generation)
@@ -131,6 +131,10 @@ impl Peers {
         self.heal.lost.retain(|name, _| down.contains(name));
         let heal = &mut self.heal;
         heal.lost.extend(newly.into_iter().map(|name| (name, now)));
+        if heal.cut_off_since.is_some() && known.membership.active().any(|it| heal.down.contains(&it.name)) {
+            // The way to the other members may be open again too.
+            self.hearing.awake_since = now;
+        }
         heal.down = down;
         let is_cut_off = !heal.down.is_empty() && places.len() + suspects >= left;
         let is_new = is_cut_off && heal.cut_off_since.is_none();
@@ -214,7 +218,7 @@ impl Peers {
     }
 
     /// Records that a member has sent some of its receipts. It has one for each of `scopes` scopes.
-    pub(in crate::node) fn note_receipts(
+    pub(super) fn note_receipts(
         &mut self,
         known: &mut Known,
         now: Instant,

@@ -27,7 +27,7 @@ pub(super) type Lacking = BTreeMap<NodeName, (Version, Instant)>;
 
 impl Peers {
     /// Takes in what a node says of itself. Returns the whole state if it is complete.
-    pub(in crate::node) fn hear(&mut self, known: &Known, now: Instant, report: Report) -> Option<Record> {
+    pub(super) fn hear(&mut self, known: &Known, now: Instant, report: Report) -> Option<Record> {
         let (node, version) = (report.node().clone(), report.version());
         let held = known.records.get(&node);
         if held.is_some_and(|held| held.version() >= version) {
@@ -107,7 +107,7 @@ impl Peers {
 
     /// Publishes this node's own state again if another node has said something newer about it: that it was forgotten,
     /// which is over. The new state outranks that.
-    pub(in crate::node) fn hear_of_self(&mut self, known: &mut Known, now: Instant, said: &Report) {
+    pub(super) fn hear_of_self(&mut self, known: &mut Known, now: Instant, said: &Report) {
         let (said_boot, said_sequence) = said.version();
         self.note_later_self(known, now, said_boot);
         let own = known.records.get(&known.settings.name);

@@ -48,7 +48,7 @@ impl Peers {
     }
 
     /// When this node last heard a member itself.
-    pub(in crate::node) fn heard(&self, member: &NodeName) -> Option<Instant> {
+    pub(super) fn heard(&self, member: &NodeName) -> Option<Instant> {
         self.hearing.heard.get(member).copied()
     }
 

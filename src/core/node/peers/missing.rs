@@ -38,7 +38,7 @@ impl Taken {
 
 impl State {
     /// Whether this node started so recently that members which were dead then are not forgotten yet.
-    pub(in crate::node) fn is_recent(&self, now: Instant) -> bool {
+    fn is_recent(&self, now: Instant) -> bool {
         now.since(self.started) < FORGET_AFTER
     }
 
@@ -56,7 +56,7 @@ impl State {
     }
 
     /// Adds members that another node misses.
-    pub(in crate::node) fn miss(&mut self, places: Vec<Place>, (name, address): (&NodeName, SocketAddr)) {
+    pub(super) fn miss(&mut self, places: Vec<Place>, (name, address): (&NodeName, SocketAddr)) {
         let room = MAX_REMEMBERED.saturating_sub(self.unseen.len());
         // A member at the address of a missing one is that node under a new name, unless it was also known by its own
         // name.
@@ -92,7 +92,7 @@ impl Peers {
 
     /// Which generation was last at each address. This goes through all members, so call it only if a member is
     /// missing.
-    pub(in crate::node) fn taken(known: &Known) -> Taken {
+    pub(super) fn taken(known: &Known) -> Taken {
         let mut taken = BTreeMap::from([(known.membership.identity().address, u64::MAX)]);
         for (identity, standing) in known.membership.members() {
             let has_left = known.records.has_left(identity);
@@ -106,7 +106,7 @@ impl Peers {
 
     /// The members that this node misses, for other nodes. A node that sees a majority does without them, and so may
     /// others.
-    pub(in crate::node) fn missed(&self, known: &Known) -> Vec<Place> {
+    pub(super) fn missed(&self, known: &Known) -> Vec<Place> {
         if known.sees_majority() {
             return Vec::new();
         }
@@ -122,13 +122,7 @@ impl Peers {
 
     /// Adds to the `size` of the cluster the members that are not there, and are known by their names or addresses alone.
     /// `gone` are the members that have another name now.
-    pub(in crate::node) fn count_missing(
-        &mut self,
-        known: &Known,
-        now: Instant,
-        size: usize,
-        gone: &BTreeSet<NodeName>,
-    ) -> usize {
+    fn count_missing(&mut self, known: &Known, now: Instant, size: usize, gone: &BTreeSet<NodeName>) -> usize {
         let (members, remembered) = (known.view.members(), &known.settings.remembered);
         let exchange = &self.exchange;
         let mut at_seeds = BTreeMap::new();
@@ -138,8 +132,8 @@ impl Peers {
             // Another member may have taken the address of one that has left.
             at_seeds.entry(member.address).and_modify(|there| *there = state.min(*there)).or_insert(state);
         }
-        let is_gone = |name: &NodeName| known.records.get(name).is_some_and(|record| record.leaving.is_some());
-        let forgotten = exchange.unseen.iter().filter(|(name, _)| is_gone(name));
+
+        let forgotten = exchange.unseen.iter().filter(|(name, _)| known.is_forgotten(name));
         for (_, address) in forgotten.filter(|(_, address)| exchange.is_seed(address)) {
             at_seeds.entry(*address).or_insert(MemberState::Left);
         }
@@ -148,22 +142,23 @@ impl Peers {
             !remembered.is_empty() && members.iter().any(|(name, it)| it.address == *address && !is_known(name))
         };
         // A new member at the address of a missing one is that node under a new name.
-        let is_known = |(name, address): &Place| members.contains_key(name) || is_gone(name) || is_new(address);
-        let (hidden, has_majority) = (self.count_hidden(known, now), known.sees_majority());
+        let is_known =
+            |(name, address): &Place| members.contains_key(name) || known.is_forgotten(name) || is_new(address);
+        let (hidden, has_majority) = (self.hidden(known, now).len(), known.sees_majority());
         let exchange = &mut self.exchange;
         let seeds = exchange.count_seeds(known.settings.advertise, &at_seeds);
         let unseen = exchange.count_unseen(now, has_majority, is_known).max(hidden);
         (size + unseen).max(seeds + 1)
     }
 
-    /// How many members are known by their node state alone. A node in one part of a split cluster does not tell
+    /// The members that are known by their node state alone. A node in one part of a split cluster does not tell
     /// newcomers of members that it takes for dead, as it may be wrong. It does pass on their node states.
-    fn count_hidden(&self, known: &Known, now: Instant) -> usize {
+    fn hidden<'a>(&self, known: &'a Known, now: Instant) -> Vec<&'a NodeName> {
         if known.records.len() <= known.view.members().len() || !self.exchange.is_recent(now) {
-            return 0;
+            return Vec::new();
         }
         let hidden = |record: &&Record| record.leaving.is_none() && !known.view.has_seen(&record.node);
-        known.records.iter().filter(hidden).count()
+        known.records.iter().filter(hidden).map(|record| &record.node).collect()
     }
 
     /// Counts the members.
@@ -185,6 +180,8 @@ impl Peers {
             size += usize::from(state != MemberState::Left);
         }
         self.forget_heard(known.view.members());
-        Census { seen, listed: size, size: self.count_missing(known, now, size, &gone), renamed: gone }
+        let (listed, size) = (size, self.count_missing(known, now, size, &gone));
+        let unseen = self.exchange.unseen.iter().map(|(name, _)| name).chain(self.hidden(known, now));
+        Census { seen, listed, size, unseen: unseen.cloned().collect(), renamed: gone }
     }
 }

@@ -142,9 +142,7 @@ impl Peers {
             out: Outbox::default(),
         }
     }
-}
 
-impl Peers {
     /// When one of the owner's waits is over.
     pub(super) fn poll_timeout(&self, known: &Known) -> Option<Instant> {
         let contact = Some(self.exchange.next_contact()).filter(|_| !known.is_leaving);
@@ -153,6 +151,9 @@ impl Peers {
 
     /// The regular look at the members that do not answer well.
     pub(super) fn look_at_members(&mut self, known: &mut Known, now: Instant) {
+        if !self.is_reuniting() {
+            known.membership.give_up_on_silent(now);
+        }
         known.membership.look_at_suspects(now);
         self.note_losses(known, now);
         self.tell_suspects(known);

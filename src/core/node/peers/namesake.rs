@@ -275,14 +275,14 @@ impl Peers {
     }
 
     /// Takes a report that others know a later generation of this node.
-    pub(in crate::node) fn note_later_self(&mut self, known: &mut Known, now: Instant, generation: u64) {
+    pub(super) fn note_later_self(&mut self, known: &mut Known, now: Instant, generation: u64) {
         if generation > known.membership.identity().generation {
             self.start_new_boot(known, now, generation, 0, None);
         }
     }
 
     /// Takes a report of a member with this node's name. If it advertises another address, it may be another live node.
-    pub(in crate::node) fn note_own_name(&mut self, known: &mut Known, now: Instant, identity: &Identity) {
+    pub(super) fn note_own_name(&mut self, known: &mut Known, now: Instant, identity: &Identity) {
         if identity.address != known.settings.advertise && known.is_joined() && self.may_ask_namesake(now) {
             self.send_namesake(known, now, identity.address.into());
         }
@@ -326,7 +326,7 @@ impl Peers {
     }
 
     /// Starts a new boot above `latest`, because peers know that one and refuse the boot that runs.
-    pub(in crate::node) fn start_new_boot(
+    pub(super) fn start_new_boot(
         &mut self,
         known: &mut Known,
         now: Instant,

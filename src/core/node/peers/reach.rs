@@ -97,7 +97,7 @@ pub(in crate::node) struct State {
 
 impl State {
     /// Whether this seed ever answered a greeting.
-    pub(in crate::node) fn has_answered(&self, seed: &SocketAddr) -> bool {
+    pub(super) fn has_answered(&self, seed: &SocketAddr) -> bool {
         self.seeds.get(seed).is_some_and(|seed| seed.has_answered)
     }
 
@@ -179,7 +179,7 @@ impl Peers {
 
     /// Tests whether a member that has come up accepts connections, if this node is one of the few that follow it by
     /// name.
-    pub(in crate::node) fn dial_newcomer(&mut self, known: &Known, now: Instant, newcomer: &Identity) {
+    pub(super) fn dial_newcomer(&mut self, known: &Known, now: Instant, newcomer: &Identity) {
         let own = &known.settings.name;
         let follows = |name: &NodeName| (*name < newcomer.name, name.clone());
         let rank = follows(own);

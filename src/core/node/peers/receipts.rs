@@ -14,7 +14,7 @@ use crate::wire;
 
 impl Peers {
     /// Takes the receipts from when this node last ran, unless there are newer ones.
-    pub(in crate::node) fn recall_receipts(&mut self, known: &mut Known, now: Instant) {
+    pub(super) fn recall_receipts(&mut self, known: &mut Known, now: Instant) {
         let kept = std::mem::take(&mut known.settings.receipts);
         self.take_receipts(known, now, kept);
     }
@@ -28,7 +28,7 @@ impl Peers {
     }
 
     /// A peer has sent its receipts.
-    pub(in crate::node) fn on_receipts(
+    pub(super) fn on_receipts(
         &mut self,
         known: &mut Known,
         now: Instant,
@@ -45,7 +45,7 @@ impl Peers {
     }
 
     /// Takes receipts that other nodes have issued.
-    pub(in crate::node) fn take_receipts(&mut self, known: &mut Known, now: Instant, receipts: Vec<Receipt>) {
+    pub(super) fn take_receipts(&mut self, known: &mut Known, now: Instant, receipts: Vec<Receipt>) {
         for receipt in receipts.into_iter().filter(Receipt::is_sound) {
             known.membership.broadcast_receipt(now, &receipt);
             if !receipt.revision.is_empty() {
@@ -58,7 +58,7 @@ impl Peers {
     }
 
     /// Sends the receipts to a node that looks for its cluster or was away from it.
-    pub(in crate::node) fn send_receipts(&mut self, known: &Known, to: Route) {
+    pub(super) fn send_receipts(&mut self, known: &Known, to: Route) {
         let count = u16::try_from(known.receipts.len()).unwrap_or(u16::MAX);
         let mut rest = Some(Rest { known: count, unseen: self.missed(known) });
         let room = known.budget(to).saturating_sub(wire::size(&rest));
@@ -72,7 +72,7 @@ impl Peers {
     }
 
     /// Tells a newcomer what members have ever claimed.
-    pub(in crate::node) fn send_claims(&mut self, known: &Known, to: Route) {
+    pub(super) fn send_claims(&mut self, known: &Known, to: Route) {
         let claims = known.claims.iter();
         let claims = claims.flat_map(|(app, addresses)| addresses.iter().map(|(address, _)| (app.clone(), *address)));
         for claims in in_parts(claims, known.budget(to)) {

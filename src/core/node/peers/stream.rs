@@ -130,7 +130,7 @@ impl Peers {
 
     /// Starts to compare views with the node at `to`, and returns whether a connection could be tried. If the
     /// connection fails, datagrams are used.
-    pub(in crate::node) fn exchange_by_stream(&mut self, known: &Known, now: Instant, to: SocketAddr) -> bool {
+    pub(super) fn exchange_by_stream(&mut self, known: &Known, now: Instant, to: SocketAddr) -> bool {
         let route = self.dial(known, now, to, About::Exchange(Vec::new()));
         if let Some(route) = route {
             self.send_summary(known, route);
@@ -261,7 +261,7 @@ impl Peers {
     }
 
     /// Asks suspects over TCP before this node gives a verdict on them.
-    pub(in crate::node) fn ask_suspects(&mut self, known: &mut Known, now: Instant) {
+    pub(super) fn ask_suspects(&mut self, known: &mut Known, now: Instant) {
         for (identity, incarnation) in known.membership.take_questions() {
             let about = About::Verdict(identity.name.clone());
             let may_ask = known.defences.has(Defence::Question);
@@ -320,7 +320,7 @@ impl Peers {
     }
 
     /// Asks the members that answered over TCP again by datagram.
-    pub(in crate::node) fn look_at_degraded(&mut self, known: &mut Known) {
+    pub(super) fn look_at_degraded(&mut self, known: &mut Known) {
         if self.streams.by_stream.is_empty() {
             return;
         }

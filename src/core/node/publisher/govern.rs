@@ -33,7 +33,6 @@ impl Publisher {
         let doubts = self.doubted.values().map(|since| *since + Self::decided_within(known));
         let asked = self.unheard.values().filter_map(|it| it.asked);
         let asked = asked.map(|at| at + known.membership.probe_period());
-
         let doubts = doubts.filter(|at| *at > looked);
         [self.governor.poll_timeout(), doubts.min(), asked.min()].into_iter().flatten().min()
     }
@@ -126,7 +125,6 @@ impl Publisher {
         if part != Part::Leads {
             self.unheard.clear();
         }
-
         let is_given_up =
             |name: &NodeName| self.given_up.contains(name) || given_up.contains_key(&ShortDigest::of_node(name));
         let down = known.view.members().keys().filter(|name| part == Part::Leads && is_down(name));

@@ -36,7 +36,6 @@ struct Unheard {
 #[derive(Debug, Default)]
 pub(super) struct Publisher {
     governor: Governor,
-
     /// The members of each application that this node has met since it joined.
     met: BTreeMap<AppName, BTreeSet<NodeName>>,
     /// When the published sets were last looked at.
@@ -62,6 +61,11 @@ impl Publisher {
         &self.governor
     }
 
+    /// The members that are down, although no majority has said so yet.
+    pub(super) fn doubted(&self) -> impl Iterator<Item = &NodeName> {
+        self.doubted.keys()
+    }
+
     /// Forgets what was decided from an incomplete view. Nothing has been published by it.
     pub(super) fn start_over(&mut self) {
         (self.governor, self.met) = (Governor::default(), BTreeMap::new());
@@ -81,9 +85,7 @@ impl Publisher {
     pub(super) const fn begin_to_lead(&mut self, is_first: bool) {
         self.must_adopt = !is_first;
     }
-}
 
-impl Publisher {
     /// When the published sets may change, or are decided, although nothing happens.
     pub(super) fn poll_timeout(&self, known: &Known) -> Option<Instant> {
         [self.govern_timeout(known), self.decided_at(known)].into_iter().flatten().min()

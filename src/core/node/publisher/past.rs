@@ -7,6 +7,7 @@ use crate::claim::{AppStanding, Claim};
 use crate::governor::{Part, Past};
 use crate::name::{AppName, NodeName};
 use crate::node::known::Known;
+use crate::receipt::Members;
 use crate::record::ShortDigest;
 use crate::snapshot::Endpoint;
 use crate::time::{Now, Wall};
@@ -63,14 +64,28 @@ impl Publisher {
         let may_be_there = known.awaits_returns(time.at);
         let was_there =
             |it: &Endpoint| may_be_there && kept.into_iter().flatten().any(|(address, _)| *address == it.address);
+        let receipt = std::cell::LazyCell::new(|| known.newest_receipt(time, app));
+        let is_listed = |member: &NodeName| {
+            receipt.is_some_and(|(_, it)| matches!(it.published, Members::These(_)) && it.has_published(member))
+        };
+        // Voters that restart can forget why a member is out. If the leader left it out itself, it must answer first.
+        let must_answer = |member: &NodeName| {
+            let own = &known.settings.name;
+            let is_unheard = facts.part == Part::Leads && member != own && !facts.heard.contains_key(member);
+            is_unheard && receipt.is_some_and(|(_, it)| it.node == *own && !it.has_published(member))
+        };
         let past = |member: &NodeName| {
             let claim = &claims[member];
             let is_new = new.contains(member);
             if claim.standing == AppStanding::TakenOut || is_settled && !is_new {
                 return None;
             }
-            let is_in = published.contains(member) || is_told && claim.standing == AppStanding::Up;
+            // This node may be wrong about a failure, and must not remove a member that the leader keeps.
+            let is_kept = || claim.standing.has_failed() && is_listed(member);
+            let is_in = published.contains(member) || is_told && (claim.standing == AppStanding::Up || is_kept());
+
             match Self::past(known, facts, time, app, member) {
+                Past::Published if is_told && must_answer(member) => Some(Past::Out),
                 // A new address was never in the DNS record.
                 Past::Published => {
                     (is_in || is_new && claim.endpoints.iter().any(was_there)).then_some(Past::Published)

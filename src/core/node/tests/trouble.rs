@@ -478,7 +478,7 @@ fn a_refuted_suspicion_delays_no_handlers() {
     net.cut.clear();
     net.run_until("it has refuted", 10_000, |net| stands(net, "alive"));
     net.run(1);
-    assert!(net.node(0).may_start());
+    assert!(net.node(0).known.is_ready() && !net.node(0).peers.is_reuniting());
 }
 
 #[test]
@@ -573,7 +573,7 @@ fn the_old_address_of_a_rebuilt_server_is_known() {
         (settings.remembered, settings.receipts, settings.claimed) = Default::default();
         net.start_as(0, settings);
         net.run(300_000);
-        assert!(net.node(0).claimed(net.now().at, &www()).contains(&old), "a run on the new server removes it");
+        assert!(net.node(0).known.claimed(net.now().at, &www()).contains(&old), "a run on the new server removes it");
     }
 }
 

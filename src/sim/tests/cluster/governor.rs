@@ -15,6 +15,7 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use crate::setting::{are_in_time, nodes, nodes_of_two_releases, secs, seeds, settled};
+use crate::troubles::{Troubles, nothing_is_wrong, what_was_done};
 
 /// A member that fails repeatedly is kept out for at most ten minutes. The checks and a reconcile come on top.
 const HOLDS: u64 = 600 + 300 + 60;
@@ -29,117 +30,6 @@ const LEAVES_WITHIN: u64 = 25;
 
 /// A member from before a restart of all nodes has this many seconds to return, if it was not seen since.
 const RETURN_BY: u64 = 240;
-
-/// Faults of the machines and the network that have not ended yet.
-#[derive(Default)]
-struct Troubles {
-    /// Killed, or left.
-    killed: BTreeSet<usize>,
-    paused: BTreeSet<usize>,
-    cuts: Vec<picored_sim::CutId>,
-    /// Whether a machine has lost its disk. After a second one, perhaps no node knows whose address an old one was.
-    has_lost_disk: bool,
-}
-
-impl Troubles {
-    /// Causes a random fault, or ends one.
-    fn stir(&mut self, simulation: &mut Simulation) {
-        let count = simulation.len();
-        let machine = simulation.rng().random_range(0..count);
-        let other = (machine + simulation.rng().random_range(1..count)) % count;
-        let is_whole = !self.killed.contains(&machine) && !self.paused.contains(&machine);
-        match simulation.rng().random_range(0..16) {
-            10 => {
-                let loss = simulation.rng().random_range(0.0..0.2);
-                simulation.set_loss(loss);
-            }
-            11 => {
-                // Slower machines have tests of their own.
-                let late = simulation.rng().random_range(0..500);
-                simulation.network.slow.clear();
-                simulation.set_slow(machine, Duration::from_millis(late));
-            }
-            12 => simulation.set_clock_back(machine, secs(3600)),
-            13 if is_whole => {
-                simulation.leave(machine);
-                self.killed.insert(machine);
-            }
-            14 if is_whole => {
-                simulation.kill(machine);
-                let away = simulation.rng().random_range(100..2500);
-                simulation.run(Duration::from_millis(away));
-                simulation.start(machine);
-            }
-            15 if is_whole && !self.has_lost_disk => {
-                self.has_lost_disk = true;
-                simulation.kill(machine);
-                simulation.lose_disk(machine);
-                self.killed.insert(machine);
-            }
-            0 | 1 if is_whole => {
-                simulation.kill(machine);
-                self.killed.insert(machine);
-            }
-            2 if is_whole => {
-                simulation.pause(machine);
-                self.paused.insert(machine);
-            }
-            3 => self.cuts.extend(simulation.cut_off(machine)),
-            4 => self.cuts.push(simulation.cut_one_way(machine, other)),
-            5 => {
-                let groups: [Vec<usize>; 2] = {
-                    let sides: Vec<bool> = (0..count).map(|_| simulation.rng().random()).collect();
-                    [true, false].map(|side| (0..count).filter(|machine| sides[*machine] == side).collect())
-                };
-                self.cuts.extend(simulation.partition(&groups));
-            }
-            6 => simulation.mend(&std::mem::take(&mut self.cuts)),
-            7 if is_whole => {
-                let is_good = simulation.rng().random();
-                simulation.set_apps(machine, is_good);
-            }
-            _ => self.restart(simulation),
-        }
-    }
-
-    fn restart(&mut self, simulation: &mut Simulation) {
-        self.paused.pop_first().into_iter().for_each(|machine| simulation.resume(machine));
-        self.killed.pop_first().into_iter().for_each(|machine| simulation.start(machine));
-    }
-
-    /// Ends all faults. In half of the cases one is added that stays: a machine is down, or its application. Returns
-    /// the healthy members.
-    fn end(mut self, simulation: &mut Simulation) -> BTreeSet<NodeName> {
-        simulation.network.conditions.loss = 0.0;
-        simulation.network.slow.clear();
-        simulation.mend(&self.cuts);
-        while !self.paused.is_empty() || !self.killed.is_empty() {
-            self.restart(simulation);
-        }
-        let count = simulation.len();
-        (0..count).for_each(|machine| simulation.set_apps(machine, true));
-        let last = simulation.rng().random_range(0..count);
-        let (is_bad, is_dead) = simulation.rng().random();
-        match is_bad {
-            // One of two nodes is no majority.
-            true if is_dead && count > 2 => simulation.kill(last),
-            _ => simulation.set_apps(last, !is_bad),
-        }
-        (0..count).filter(|machine| !is_bad || *machine != last).map(node_name).collect()
-    }
-}
-
-fn what_was_done(simulation: &Simulation) -> String {
-    let faults = simulation.lines().filter(|line| matches!(line.what, What::Fault(_) | What::Wrong(_)));
-    faults.map(|line| format!("{line}\n")).collect()
-}
-
-fn nothing_is_wrong(simulation: &Simulation) {
-    let report = simulation.report();
-    let wrong = [report.wrong_removals, report.empty_records, report.dead_restored, report.double_outcomes];
-    assert_eq!(wrong, [0; 4], "{}", what_was_done(simulation));
-    assert_eq!(simulation.lost_deliveries(), [], "each ends, or waits");
-}
 
 /// Whether any node has seen this machine since that node started.
 fn is_known(simulation: &Simulation, machine: usize) -> bool {
@@ -514,14 +404,22 @@ fn the_record_is_soon_right_after_any_provider_fault() {
 
 /// For how many seconds each member has been missing from the DNS record although most nodes see it as up.
 #[derive(Default)]
-struct Missed(BTreeMap<NodeName, u64>);
+struct Missed {
+    seconds: BTreeMap<NodeName, u64>,
+    /// Machines that have left, and have met no leader since.
+    voteless: BTreeSet<usize>,
+}
 
 impl Missed {
     /// Lets time pass, and checks each second.
     fn watch(&mut self, simulation: &mut Simulation, app: &AppName, seconds: u64) {
         for _ in 0..seconds {
             simulation.run(secs(1));
-            let live = (0..simulation.len()).filter(|machine| simulation.goes_on(*machine));
+            self.voteless.retain(|machine| simulation.node(*machine).is_none_or(|node| !node.status().quorum));
+            self.voteless.extend((0..simulation.len()).filter(|machine| simulation.leaves(*machine)));
+            // Only one of them keeps its vote, so none of several can be relied on.
+            let votes = |machine: &usize| self.voteless.len() < 2 || !self.voteless.contains(machine);
+            let live = (0..simulation.len()).filter(|machine| simulation.goes_on(*machine) && votes(machine));
             let views: Vec<_> = live.map(|machine| simulation.node(machine).unwrap().status().members).collect();
             for name in (0..simulation.len()).map(node_name) {
                 let is_up = |member: &MemberStatus| {
@@ -531,10 +429,10 @@ impl Missed {
                 };
                 let holders = views.iter().filter(|members| members.iter().any(is_up)).count();
                 let is_published = simulation.record(app).is_some_and(|record| record.contains(&name));
-                let missed = self.0.entry(name).or_default();
+                let missed = self.seconds.entry(name).or_default();
                 // Fewer nodes could not act, however many are dead.
                 *missed = if holders * 2 > simulation.len() && !is_published { *missed + 1 } else { 0 };
-                assert!(*missed <= MISSED_AT_MOST, "{:?}\n{}", self.0, what_was_done(simulation));
+                assert!(*missed <= MISSED_AT_MOST, "{:?}\n{}", self.seconds, what_was_done(simulation));
             }
         }
     }

@@ -1,0 +1,121 @@
+//! Drawn faults, and what must never follow from them.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use picored_core::name::NodeName;
+use picored_sim::{Simulation, What, node_name};
+use rand::RngExt;
+
+use crate::setting::secs;
+
+/// Faults of the machines and the network that have not ended yet.
+#[derive(Default)]
+pub(crate) struct Troubles {
+    /// Killed, or left.
+    killed: BTreeSet<usize>,
+    paused: BTreeSet<usize>,
+    cuts: Vec<picored_sim::CutId>,
+    /// Whether a machine has lost its disk. After a second one, perhaps no node knows whose address an old one was.
+    has_lost_disk: bool,
+}
+
+impl Troubles {
+    /// Causes a random fault, or ends one.
+    pub(crate) fn stir(&mut self, simulation: &mut Simulation) {
+        let count = simulation.len();
+        let machine = simulation.rng().random_range(0..count);
+        let other = (machine + simulation.rng().random_range(1..count)) % count;
+        let is_whole = !self.killed.contains(&machine) && !self.paused.contains(&machine);
+        match simulation.rng().random_range(0..16) {
+            10 => {
+                let loss = simulation.rng().random_range(0.0..0.2);
+                simulation.set_loss(loss);
+            }
+            11 => {
+                // Slower machines have tests of their own.
+                let late = simulation.rng().random_range(0..500);
+                simulation.network.slow.clear();
+                simulation.set_slow(machine, Duration::from_millis(late));
+            }
+            12 => simulation.set_clock_back(machine, secs(3600)),
+            13 if is_whole => {
+                simulation.leave(machine);
+                self.killed.insert(machine);
+            }
+            14 if is_whole => {
+                simulation.kill(machine);
+                let away = simulation.rng().random_range(100..2500);
+                simulation.run(Duration::from_millis(away));
+                simulation.start(machine);
+            }
+            15 if is_whole && !self.has_lost_disk => {
+                self.has_lost_disk = true;
+                simulation.kill(machine);
+                simulation.lose_disk(machine);
+                self.killed.insert(machine);
+            }
+            0 | 1 if is_whole => {
+                simulation.kill(machine);
+                self.killed.insert(machine);
+            }
+            2 if is_whole => {
+                simulation.pause(machine);
+                self.paused.insert(machine);
+            }
+            3 => self.cuts.extend(simulation.cut_off(machine)),
+            4 => self.cuts.push(simulation.cut_one_way(machine, other)),
+            5 => {
+                let groups: [Vec<usize>; 2] = {
+                    let sides: Vec<bool> = (0..count).map(|_| simulation.rng().random()).collect();
+                    [true, false].map(|side| (0..count).filter(|machine| sides[*machine] == side).collect())
+                };
+                self.cuts.extend(simulation.partition(&groups));
+            }
+            6 => simulation.mend(&std::mem::take(&mut self.cuts)),
+            7 if is_whole => {
+                let is_good = simulation.rng().random();
+                simulation.set_apps(machine, is_good);
+            }
+            _ => self.restart(simulation),
+        }
+    }
+
+    fn restart(&mut self, simulation: &mut Simulation) {
+        self.paused.pop_first().into_iter().for_each(|machine| simulation.resume(machine));
+        self.killed.pop_first().into_iter().for_each(|machine| simulation.start(machine));
+    }
+
+    /// Ends all faults. In half of the cases one is added that stays: a machine is down, or its application. Returns
+    /// the healthy members.
+    pub(crate) fn end(mut self, simulation: &mut Simulation) -> BTreeSet<NodeName> {
+        simulation.network.conditions.loss = 0.0;
+        simulation.network.slow.clear();
+        simulation.mend(&self.cuts);
+        while !self.paused.is_empty() || !self.killed.is_empty() {
+            self.restart(simulation);
+        }
+        let count = simulation.len();
+        (0..count).for_each(|machine| simulation.set_apps(machine, true));
+        let last = simulation.rng().random_range(0..count);
+        let (is_bad, is_dead) = simulation.rng().random();
+        match is_bad {
+            // One of two nodes is no majority.
+            true if is_dead && count > 2 => simulation.kill(last),
+            _ => simulation.set_apps(last, !is_bad),
+        }
+        (0..count).filter(|machine| !is_bad || *machine != last).map(node_name).collect()
+    }
+}
+
+pub(crate) fn what_was_done(simulation: &Simulation) -> String {
+    let faults = simulation.lines().filter(|line| matches!(line.what, What::Fault(_) | What::Wrong(_)));
+    faults.map(|line| format!("{line}\n")).collect()
+}
+
+pub(crate) fn nothing_is_wrong(simulation: &Simulation) {
+    let report = simulation.report();
+    let wrong = [report.wrong_removals, report.empty_records, report.dead_restored, report.double_outcomes];
+    assert_eq!(wrong, [0; 4], "{}", what_was_done(simulation));
+    assert_eq!(simulation.lost_deliveries(), [], "each ends, or waits");
+}
