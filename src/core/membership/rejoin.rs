@@ -85,13 +85,13 @@ impl Membership {
 
     /// Stops waiting: members that nothing was heard of are down.
     pub fn give_up_on_silent(&mut self, now: Instant) {
-        if self.unsure.is_empty() {
-            return;
+        if !self.unsure.is_empty() {
+            self.changes.members = Stale::All;
         }
         let down: Vec<_> = self.unsure().cloned().map(|identity| Member::new(identity, 0, State::Down)).collect();
         self.unsure.clear();
+        // Also if there are none: under a new identity foca probes nobody until it is told something.
         let _ = self.foca.apply_many(down.into_iter(), false, &mut self.runtime);
-        self.changes.members = Stale::All;
         self.collect(now);
     }
 }

@@ -125,7 +125,7 @@ impl Election {
     pub(in crate::node) fn given_up(&self, known: &Known, facts: &Facts<'_>, now: Instant) -> GivenUp {
         if self.known_size(known) > MOST_VOTERS {
             let Some(since) = facts.doubts_since else { return GivenUp::new() };
-            let is_seen = |it: &Member| matches!(it.state, MemberState::Alive | MemberState::Degraded);
+
             let members = known.view.members().iter();
             let there = members.filter(|(name, it)| is_seen(it) && Self::was_heard(known, facts, name, since)).count();
             if there * 2 <= self.known_size(known) {
@@ -181,7 +181,7 @@ impl Election {
     /// Whether enough others are alive to elect another leader when this node has left.
     pub(in crate::node) fn can_be_replaced(&self, known: &Known) -> bool {
         let others = known.view.members().iter().filter(|(name, _)| **name != known.settings.name);
-        let alive = others.filter(|(name, it)| it.state.is_active() && self.can_vote(known, name)).count();
+        let alive = others.filter(|(name, it)| is_seen(it) && self.can_vote(known, name)).count();
         alive == 0 || alive * 2 > self.known_size(known) - 1
     }
 
@@ -217,4 +217,9 @@ impl Election {
         let is_its = |ballot: &Ballot| record.is_some_and(|record| (&ballot.node, ballot.boot) == (name, record.boot));
         self.attempts.resigned.as_ref().is_some_and(is_its)
     }
+}
+
+/// Whether a member answers.
+fn is_seen(member: &Member) -> bool {
+    matches!(member.state, MemberState::Alive | MemberState::Degraded)
 }

@@ -99,9 +99,11 @@ impl Troubles {
         (0..count).for_each(|machine| simulation.set_apps(machine, true));
         let last = simulation.rng().random_range(0..count);
         let (is_bad, is_dead) = simulation.rng().random();
+        // One of two nodes is no majority. A third one that had left counts only when the leader has met it again.
+        let mut statuses = (0..count).filter_map(|machine| simulation.node(machine)).map(|node| node.status());
+        let are_two = count == 2 || statuses.any(|status| status.quorum && status.known_size <= 2);
         match is_bad {
-            // One of two nodes is no majority.
-            true if is_dead && count > 2 => simulation.kill(last),
+            true if is_dead && !are_two => simulation.kill(last),
             _ => simulation.set_apps(last, !is_bad),
         }
         (0..count).filter(|machine| !is_bad || *machine != last).map(node_name).collect()
