@@ -288,6 +288,14 @@ impl Election {
         }
     }
 
+    /// Whether this node would be a better leader than a candidate that asks over TCP: it exchanges datagrams with a
+    /// majority. A leader without gossip would learn of failures late.
+    fn hears_better(&self, known: &Known, candidate: &NodeName) -> bool {
+        let others = known.view.members().iter().filter(|(name, _)| *name != candidate);
+        let heard = others.filter(|(name, it)| it.state == MemberState::Alive && self.can_vote(known, name));
+        known.is_ready() && heard.count() > self.lead.needed()
+    }
+
     pub(in crate::node) fn on_ask(
         &mut self,
         known: &Known,
@@ -298,6 +306,9 @@ impl Election {
         ask: &Ask,
     ) {
         if !known.is_joined() || ask.ballot.node != *sender || *sender == known.settings.name {
+            return;
+        }
+        if matches!(ask.wish, Wish::Promise(_)) && from.connection().is_some() && self.hears_better(known, sender) {
             return;
         }
         let before = self.lead.stamp();

@@ -14,6 +14,7 @@ use crate::node::Notice;
 use crate::node::effect::Effect;
 use crate::node::known::{Known, PERIOD};
 use crate::route::Route;
+use crate::snapshot::MemberState;
 use crate::status::LeaderStatus;
 use crate::time::{Instant, Now, Wall};
 use crate::view::Member;
@@ -95,7 +96,7 @@ impl Election {
             && self.follow.heard.is_none_or(|told| known.seen.at.since(told) >= self.patience(known) * 3)
     }
 
-    /// When this node asks the leader whether it may act: if something is due or runs, or if it has no vote.
+    /// When this node asks the leader whether it may act: if something is due or runs, or if the leader does not ask it.
     pub(super) fn follow_timeout(&self, known: &Known, facts: &Facts<'_>) -> Option<Instant> {
         if !self.follows(known) || known.is_leaving {
             return None;
@@ -105,7 +106,9 @@ impl Election {
         if facts.is_busy {
             Some(if self.is_accepted() { again.max(self.follow.permit.before(lease / 4)) } else { again })
         } else if self.lead.is_voter(&known.settings.name) {
-            None
+            // The leader renews its lease with the voters that get datagrams.
+            let is_degraded = known.view.members().get(self.leader(known)?)?.state == MemberState::Degraded;
+            is_degraded.then(|| self.follow.heard.map_or(again, |told| again.max(told + lease)))
         } else {
             Some(self.follow.heard.map_or(again, |told| again.max(told + PERIOD)))
         }
