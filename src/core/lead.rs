@@ -135,6 +135,11 @@ impl Lead {
         })
     }
 
+    /// Whether this node has a vote and still exists.
+    pub fn counts(&self, node: &NodeName) -> bool {
+        self.is_voter(node) && !self.gone.contains(node)
+    }
+
     /// The voters, once the first leader has named them. During a change, some come twice.
     pub fn named_voters(&self) -> impl Iterator<Item = &NodeName> {
         self.electorates()

@@ -134,7 +134,7 @@ impl Election {
         }
         let own = self.silent(known, facts, now);
         let is_recent = |said: Instant| now.since(said) < self.lead.lease() * 2;
-        let others = self.silent.iter().filter(|(name, (said, _))| is_recent(*said) && self.lead.is_voter(name));
+        let others = self.silent.iter().filter(|(name, (said, _))| is_recent(*said) && self.lead.counts(name));
         let others = others.map(|(name, (_, silent))| (name, silent));
         let mut votes = GivenUp::new();
         for (voter, silent) in [(&known.settings.name, &own)].into_iter().chain(others) {
@@ -181,8 +181,9 @@ impl Election {
     /// Whether enough others are alive to elect another leader when this node has left.
     pub(in crate::node) fn can_be_replaced(&self, known: &Known) -> bool {
         let others = known.view.members().iter().filter(|(name, _)| **name != known.settings.name);
-        let alive = others.filter(|(name, it)| is_seen(it) && self.can_vote(known, name)).count();
-        alive == 0 || alive * 2 > self.known_size(known) - 1
+        let mut voters = others.filter(|(name, it)| it.state.is_active() && self.can_vote(known, name));
+        let alive = voters.clone().filter(|(_, it)| is_seen(it)).count();
+        voters.next().is_none() || alive * 2 > self.known_size(known) - 1
     }
 
     /// Whether there is a leader now, but none without this node.

@@ -123,7 +123,8 @@ impl Peers {
         } else if !known.is_joined() {
             let matched = (!behind).then(|| (digest.from.clone(), digest.to.clone()));
             self.note_view(known, now, sender, from.peer(), digest.joined, matched);
-        } else if !behind {
+        } else if !behind && (digest.joined || !self.heal.stood_still()) {
+            // Of two nodes that stood still, neither can bring the other up to date.
             self.note_match(known, now, sender, (digest.from.clone(), digest.to.clone()));
         }
         if !digest.reply {

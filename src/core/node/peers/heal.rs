@@ -101,6 +101,11 @@ impl State {
         self.reunion.iter_mut().for_each(|reunion| reunion.stood_still = true);
     }
 
+    /// Whether this node stood still, and does not know yet what the others hold.
+    pub(super) fn stood_still(&self) -> bool {
+        self.reunion.as_ref().is_some_and(|reunion| reunion.stood_still)
+    }
+
     /// How long to wait before the next look for missing members. `None` if most members are there.
     pub(super) fn look_after(&self, now: Instant) -> Option<Duration> {
         self.cut_off_since.map(|since| RETRY.max(now.since(since) / LOOK_AFTER_PART))
@@ -207,7 +212,7 @@ impl Peers {
         let until = now + REUNION_AT_MOST;
         let (peer, ask_again) = (peer.clone(), now + ASK_AGAIN);
         // A node that stood still has still done so when it learns that it was given up.
-        let stood_still = self.heal.reunion.as_ref().is_some_and(|reunion| reunion.stood_still);
+        let stood_still = self.heal.stood_still();
         self.heal.reunion = Some(Reunion { peer, address, until, ask_again, stood_still, told: Told::default() });
         self.send_digest(known, address, None, None, true);
     }

@@ -443,7 +443,8 @@ impl Missed {
 #[test]
 fn the_record_follows_the_majority_and_is_soon_right() {
     let www = AppName::new("www").unwrap();
-    for seed in seeds(40) {
+    // In the last one, two nodes that stood still compare their old views with each other.
+    for seed in seeds(40).into_iter().chain([9_171_802_794_926_648_025]) {
         let count = 2 + (seed % 6) as usize;
         let mut simulation = settled(seed, System::Picored, without_holds(), count);
         let (mut troubles, mut missed) = (Troubles::default(), Missed::default());

@@ -96,9 +96,9 @@ fn a_leader_without_datagrams_delays_no_removal() {
         let leader = (0..5).find(|machine| node_name(*machine).as_str() == leader).unwrap();
         simulation.network.no_datagrams = [leader].into();
         simulation.run(secs(40));
-        let status = simulation.node(leader).unwrap().status();
-assert!(status.leader.is_none_or(|it| it.name != status.node), "another node has taken over");
-let dead = (leader + simulation.rng().random_range(1..5)) % 5;
+        let status = simulation.node((leader + 1) % 5).unwrap().status();
+        assert!(status.leader.is_some_and(|it| it.name != node_name(leader).as_str()), "another node has taken over");
+        let dead = (leader + simulation.rng().random_range(1..5)) % 5;
         let start = simulation.elapsed();
         simulation.kill(dead);
         publishes(&mut simulation, &(0..5).filter(|it| *it != dead).collect::<Vec<_>>(), 60);

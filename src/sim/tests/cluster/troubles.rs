@@ -18,6 +18,8 @@ pub(crate) struct Troubles {
     cuts: Vec<picored_sim::CutId>,
     /// Whether a machine has lost its disk. After a second one, perhaps no node knows whose address an old one was.
     has_lost_disk: bool,
+    /// Whether a machine has ever left.
+    has_left: bool,
 }
 
 impl Troubles {
@@ -41,6 +43,7 @@ impl Troubles {
             12 => simulation.set_clock_back(machine, secs(3600)),
             13 if is_whole => {
                 simulation.leave(machine);
+                self.has_left = true;
                 self.killed.insert(machine);
             }
             14 if is_whole => {
@@ -101,7 +104,7 @@ impl Troubles {
         let (is_bad, is_dead) = simulation.rng().random();
         // One of two nodes is no majority. A third one that had left counts only when the leader has met it again.
         let mut statuses = (0..count).filter_map(|machine| simulation.node(machine)).map(|node| node.status());
-        let are_two = count == 2 || statuses.any(|status| status.quorum && status.known_size <= 2);
+        let are_two = count == 2 || self.has_left && statuses.any(|status| status.quorum && status.known_size <= 2);
         match is_bad {
             true if is_dead && !are_two => simulation.kill(last),
             _ => simulation.set_apps(last, !is_bad),
