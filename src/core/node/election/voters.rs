@@ -77,9 +77,9 @@ impl Election {
         // Nodes of an earlier release cannot answer yet. They will when they are upgraded.
         let can_vote = |name: &NodeName| known.records.get(name).is_some();
         let is_new = |name: &NodeName| !self.lead.is_voter(name);
-        // A dead member keeps its vote, but gets no new one.
+        // A voter keeps its vote while it is dead, and while its node state is still on the way.
         let members = known.view.members().iter();
-        let members = members.filter(|(name, it)| can_vote(name) && (it.state != MemberState::Down || !is_new(name)));
+        let members = members.filter(|(name, it)| !is_new(name) || can_vote(name) && it.state != MemberState::Down);
         let (left, there): (Vec<_>, Vec<_>) = members.partition(|(_, member)| member.state == MemberState::Left);
         let mut there: Vec<_> = there
             .into_iter()
