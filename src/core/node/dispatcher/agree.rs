@@ -76,9 +76,8 @@ impl Dispatcher {
                 let own = claims.iter().find(|claim| *claim.node == known.settings.name);
                 // This node's runs wait while it has only just started, or while the component is being loaded. No
                 // other node would do them.
-                let is_loading = || self.books.get(&key.handler).is_some_and(|book| book.state.is_empty());
                 let may_run = |own: &&Claim<'_>| {
-                    agreed.includes(own.tag) || (agreed.difference(own.tag).is_none() && is_loading())
+                    agreed.includes(own.tag) || (agreed.difference(own.tag).is_none() && self.is_loading(&key.handler))
                 };
                 own.filter(may_run).map(|own| own.node)
             }

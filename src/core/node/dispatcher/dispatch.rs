@@ -18,23 +18,24 @@ use crate::status::LastRun;
 use crate::time::{Instant, Now};
 
 impl Dispatcher {
-    /// Whether a run can wait no longer for the leader's decisions, or does not depend on them.
-    fn is_decided_for(known: &Known, facts: &Facts<'_>) -> impl Fn(&ScopeKey) -> bool + use<> {
-        let is_decided = facts.is_decided;
-        let keeper = |handler: &&Handler| handler.on.contains(&EventKind::Reconcile);
-        let keepers: BTreeSet<_> = known.settings.handlers.iter().filter(keeper).map(|it| it.name.clone()).collect();
-        move |key| is_decided || !keepers.contains(&key.handler)
+    /// The scopes whose runs need not wait. A handler that keeps a DNS record waits for the leader's decisions. If other
+    /// nodes may write that record, it also waits for its component: the set would be old when that is compiled.
+    fn may_start(&self, known: &Known, facts: &Facts<'_>) -> impl Fn(&ScopeKey) -> bool + use<> {
+        let keepers = known.settings.handlers.iter().filter(|it| it.on.contains(&EventKind::Reconcile));
+        let waiting = keepers.filter(|it| !facts.is_decided || it.run_on == RunOn::One && self.is_loading(&it.name));
+        let waiting: BTreeSet<_> = waiting.map(|it| it.name.clone()).collect();
+        move |key| !waiting.contains(&key.handler)
     }
 
     /// When the next run can start.
     pub(in crate::node) fn next_delivery(&self, known: &Known, facts: &Facts<'_>) -> Option<Instant> {
-        self.ledger.poll_timeout(Self::is_decided_for(known, facts)).filter(|_| facts.may_start)
+        self.ledger.poll_timeout(self.may_start(known, facts)).filter(|_| facts.may_start)
     }
 
     /// Starts the runs that are due.
     pub(in crate::node) fn dispatch(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
         while self.next_delivery(known, facts).is_some_and(|at| at <= now.at) {
-            let may_start = Self::is_decided_for(known, facts);
+            let may_start = self.may_start(known, facts);
             let Some(delivery) = self.ledger.start(now.at, may_start) else { return };
             // The members may have changed since the delivery was queued. Then the new runner has taken the scope over
             // and reconciles it. But a handler that hears of single events only would miss this one, so it runs here.

@@ -137,6 +137,11 @@ impl Dispatcher {
         self.own_scopes.clear();
     }
 
+    /// Whether the first attempt to load a handler has not ended yet.
+    fn is_loading(&self, handler: &HandlerName) -> bool {
+        self.books.get(handler).is_some_and(|book| book.state.is_empty())
+    }
+
     /// Whether no event waits and nothing runs, as nearly always.
     pub(super) fn is_idle(&self) -> bool {
         self.untold.is_empty() && self.ledger.all_pending().next().is_none()

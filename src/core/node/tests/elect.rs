@@ -297,3 +297,19 @@ fn two_clusters_become_one_when_one_gets_a_seed() {
         assert!((0..4).all(|slot| net.node(slot).status().leader.is_some_and(|leader| leader.voters.len() == 4)));
     }
 }
+
+#[test]
+fn a_run_reads_the_set_only_after_its_handler_is_compiled() {
+    let mut net = Net::new(1);
+    net.components = (0..3).map(|slot| (slot, u8::MAX)).collect();
+    (0..3).for_each(|slot| net.start(slot));
+    net.run(20_000);
+    net.set_app(2, false);
+    net.run(30_000);
+    assert!(net.runs().is_empty());
+    net.components.clear();
+    let dns = net.settings(0).handlers.remove(0).name;
+    net.load(leader(&net), dns);
+    net.run(1000);
+    assert_eq!(super::net::wanted(net.runs()[0].2), names(0..2));
+}
