@@ -217,11 +217,20 @@ async fn a_failing_version_is_rolled_back() {
 async fn the_next_version_keeps_the_handlers_data() {
     let site = Site::new();
     let node = site.start(&setup(&site, &variant("state", 1), ""));
-    said(&node, "run 1").await;
+    // The handler has counted every run. On a slow machine the node reconciles once more in between.
+    let counts = async |at_least: u64| {
+        node.shows_handler("told", "all its runs", |shown| {
+            let done = shown.outcomes.get("done").copied().unwrap_or_default();
+            let is_counted = shown.last.as_ref().is_some_and(|last| last.text == format!("run {done}"));
+            done >= at_least && shown.pending == 0 && is_counted
+        })
+        .await;
+    };
+    counts(1).await;
     upgrade(&node, "told", variant("state", 2)).await.unwrap();
-    said(&node, "run 2").await;
+    counts(2).await;
     rollback(&node, "told").await.unwrap();
-    said(&node, "run 3").await;
+    counts(3).await;
     stop(node).await;
 }
 
