@@ -240,6 +240,21 @@ impl Lead {
         }
     }
 
+    /// Answers a question without granting anything. A voter may always do so.
+    pub fn refuse(&self, ask: &Ask) -> Answer {
+        let (ballot, promised) = (ask.ballot.clone(), self.promised.clone().filter(|it| *it != ask.ballot));
+        Answer {
+            ballot,
+            sent: ask.sent,
+            granted: false,
+            step: 0,
+            promised,
+            newer: None,
+            state: None,
+            silent: Vec::new(),
+        }
+    }
+
     /// Takes a voter's answer. Returns whether this node is elected by it.
     pub fn on_answer(&mut self, from: &NodeName, answer: &Answer) -> bool {
         answer.state.iter().for_each(|state| self.learn(state.clone()));

@@ -308,12 +308,11 @@ impl Election {
         if !known.is_joined() || ask.ballot.node != *sender || *sender == known.settings.name {
             return;
         }
-        if matches!(ask.wish, Wish::Promise(_)) && from.connection().is_some() && self.hears_better(known, sender) {
-            return;
-        }
+        let is_unfit =
+            matches!(ask.wish, Wish::Promise(_)) && from.connection().is_some() && self.hears_better(known, sender);
         let before = self.lead.stamp();
         let is_new = self.lead.promised() != Some(&ask.ballot);
-        let mut answer = self.lead.on_ask(now.at, ask);
+        let mut answer = if is_unfit { self.lead.refuse(ask) } else { self.lead.on_ask(now.at, ask) };
         // A candidate that is not heard repeats its question. That must not keep others from trying.
         if answer.granted && (is_new || matches!(ask.wish, Wish::Lease(..))) {
             let is_over = ask.lease.is_zero();
