@@ -173,9 +173,13 @@ pub(in crate::node) fn one_way_each(own: SocketAddr, mut addresses: Vec<SocketAd
 }
 
 impl Peers {
-    /// Records how many receipts a peer has, and which members it misses, while this node joins.
+    /// Records how many receipts a peer has, and which members it misses. This may come just after this node has
+    /// joined, and the missing members count all the same.
     pub(super) fn note_rest(&mut self, known: &mut Known, now: Instant, peer: &NodeName, rest: Rest) {
         self.exchange.miss(rest.unseen, (&known.settings.name, known.settings.advertise));
+        if known.is_joined() {
+            return self.out.push(Effect::Govern);
+        }
         self.exchange.peers.entry(peer.clone()).or_default().receipts = Some(rest.known);
         self.consider_joined(known, now);
     }

@@ -39,7 +39,7 @@ impl Peers {
         let count = told.len();
         self.take_receipts(known, now, told);
         self.note_receipts(known, now, sender, count, rest.as_ref().map(|rest| rest.known));
-        if let Some(rest) = rest.filter(|_| !known.is_joined()) {
+        if let Some(rest) = rest.filter(|_| !known.has_settled_in) {
             self.note_rest(known, now, sender, rest);
         }
     }

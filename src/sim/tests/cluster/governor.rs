@@ -443,8 +443,9 @@ impl Missed {
 #[test]
 fn the_record_follows_the_majority_and_is_soon_right() {
     let www = AppName::new("www").unwrap();
-    // Two nodes that stood still compare their old views; a voter returns sooner than its node state.
-    let rare = [9_171_802_794_926_648_025, 1_749_381_789_122_615_203];
+    // Two nodes that stood still compare their old views; a voter returns sooner than its node state; a node
+    // without a disk joins before it hears who is missing.
+    let rare = [9_171_802_794_926_648_025, 1_749_381_789_122_615_203, 15_979_230_652_881_914_018];
     for seed in seeds(40).into_iter().chain(rare) {
         let count = 2 + (seed % 6) as usize;
         let mut simulation = settled(seed, System::Picored, without_holds(), count);
