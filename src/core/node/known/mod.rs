@@ -38,7 +38,7 @@ pub(super) struct Known {
     pub(super) defences: Defences,
     /// What this node says besides all that this release can read.
     pub(super) later: Later,
-    /// Who is there, what each node says of itself, and what follows from both.
+    /// The members, their node states, and the view that follows from both.
     pub(super) membership: Membership,
     pub(super) records: Records,
     pub(super) view: View,
