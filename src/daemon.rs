@@ -164,6 +164,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         held_by_clock: holds.by_clock,
         handlers: handlers.clone(),
         letters,
+        restart_note: state.take_note(),
         random,
     };
     #[cfg_attr(not(debug_assertions), expect(unused_mut, reason = "only tests change it"))]

@@ -24,6 +24,7 @@ use picored_core::config::{Config, Handler};
 use picored_core::event::DeliveryId;
 use picored_core::name::HandlerName;
 use picored_core::node::{Input, Node, Notice, Output};
+use picored_core::restart::RestartNote;
 use picored_core::time::{Instant, Now, Wall};
 use picored_core::versions::Takeover;
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -159,6 +160,8 @@ pub struct Driver {
     service: Service,
     /// When the service manager last got a sign that the loop runs.
     told_alive: Instant,
+    /// What the node has left for its next start, if it ended for a restart.
+    restart_note: Option<RestartNote>,
     /// The checks that run, by number.
     checks: HashMap<u64, AbortHandle>,
     /// Callers that wait for the end of a delivery.
@@ -209,6 +212,7 @@ impl Driver {
             events,
             service,
             told_alive: Instant::default(),
+            restart_note: None,
             checks: HashMap::new(),
             asked: HashMap::new(),
             dry_runs: Arc::new(Semaphore::new(1)),
@@ -270,7 +274,7 @@ impl Driver {
                     Asked::Reload => self.reload(Request { dry_run: false, reply: None }),
                     Asked::End => {
                         self.service.stopping();
-                        self.node.hand_over(self.clock.now().at);
+                        self.restart_note = Some(self.node.end_for_restart(self.clock.now()));
                         self.do_outputs();
                         tracing::info!(target: "picored::node", "ending without leaving");
                         return Ok(());
@@ -296,6 +300,9 @@ impl Driver {
     /// Waits until the disk has everything, unless that takes too long. Then sends the reports that waited for it.
     pub async fn finish(&mut self) {
         let written = async {
+            if let Some(note) = self.restart_note.take() {
+                self.state.leave_note(note).await;
+            }
             self.kept.all_written().await;
             self.state.written().await;
         };

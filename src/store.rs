@@ -15,6 +15,7 @@ mod generation;
 mod inventory;
 mod key;
 mod members;
+mod restart;
 mod terms;
 mod writer;
 

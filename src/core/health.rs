@@ -14,6 +14,7 @@ use rand::RngExt;
 
 use crate::config::{App, Check, Spoken};
 use crate::record::AppState;
+use crate::restart::Checked;
 use crate::time::Instant;
 
 /// If this node looks for a beat this much too late, it was asleep itself, and may not have read the beat yet.
@@ -67,6 +68,27 @@ impl Health {
             started: now,
             turn: Turn::first(now, check),
         }
+    }
+
+    /// The results so far, for the next life of this node.
+    pub fn checked(&self, app: &App) -> Checked {
+        Checked {
+            config: fingerprint(app),
+            is_up: (self.state != AppState::Unknown).then_some(self.state == AppState::Up),
+            failures: if self.last_was_good == Some(false) { self.in_a_row } else { 0 },
+            reason: self.reason.clone(),
+        }
+    }
+
+    /// Goes on with the results from before a restart. `None` if they are of another application or config.
+    pub fn resumed(now: Instant, app: &App, checked: &Checked) -> Option<Self> {
+        (checked.config == fingerprint(app)).then(|| Self {
+            state: checked.is_up.map_or(AppState::Unknown, |is_up| if is_up { AppState::Up } else { AppState::Down }),
+            in_a_row: checked.failures,
+            last_was_good: Some(false),
+            reason: checked.reason.clone(),
+            ..Self::new(now, &app.check)
+        })
     }
 
     /// Starts over with another check, due as with [`Self::new`]. The state stays until the new check has enough
@@ -177,6 +199,11 @@ impl Health {
         }
         changed
     }
+}
+
+/// A hash of all that the config says of an application. Another release may compute another one, and then checks again.
+fn fingerprint(app: &App) -> u64 {
+    crate::wire::short_hash(format!("{app:?}").as_bytes())
 }
 
 #[cfg(test)]

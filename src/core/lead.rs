@@ -10,14 +10,15 @@
 //! had accepted. This is Paxos for one value, with leases as in PaxosLease (Trencseni, Gazso and Reinhardt, 2012). To
 //! change the voters, the leader first needs a majority of the old and of the new ones, as in Raft (Ongaro, 2014).
 //!
-//! Nothing of this is on the disk. So a voter that has just started grants nothing for one lease. As soon as it
-//! has joined its cluster, it asks a member for the newest state. A node that does not even know whether it was a member
-//! before learns that from the first state.
+//! No vote waits for the disk. So a voter that has just started grants nothing for one lease, unless its last life has
+//! told it what was granted. As soon as it has joined its cluster, it asks a member for the newest state. A node that does
+//! not even know whether it was a member before learns that from the first state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::name::NodeName;
+use crate::restart::Lease;
 use crate::time::{Instant, Wall};
 use crate::vote::{Answer, Ask, Ballot, Stamp, State, Voters, Wish};
 
@@ -88,6 +89,21 @@ impl Lead {
     #[must_use]
     pub fn without_memory(self) -> Self {
         Self { is_unsure: true, ..self }
+    }
+
+    /// What will bind the next life of this voter, if this one ends now. A lease for this life itself ends with it.
+    pub fn granted(&self, now: Instant) -> Lease {
+        match self.bound_until() {
+            _ if self.is_unsure => Lease { promised: None, remains: self.lease },
+            Some(until) => Lease { promised: self.promised.clone(), remains: until.since(now) },
+            None => Lease::default(),
+        }
+    }
+
+    /// This node knows what its last life has granted, so it is bound by nothing else.
+    #[must_use]
+    pub fn bound_by(self, now: Instant, lease: &Lease) -> Self {
+        Self { promised: lease.promised.clone(), until: now + lease.remains.min(LONGEST), ..self }
     }
 
     /// The newest state that this node knows.

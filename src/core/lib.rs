@@ -37,6 +37,7 @@ pub mod policy;
 pub mod receipt;
 pub mod record;
 pub mod reload;
+pub mod restart;
 pub mod route;
 #[cfg(test)]
 mod seeds;

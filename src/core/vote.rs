@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use crate::name::NodeName;
 use crate::record::ShortDigest;
 
 /// One attempt to lead. A later one is higher, and no two are equal.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ballot {
     /// When it started, in milliseconds of the wall clock, or one more than the highest time known until then. At most
     /// [`LATEST`].

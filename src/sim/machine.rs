@@ -8,6 +8,7 @@ use picored_core::identity::Place;
 use picored_core::name::NodeName;
 use picored_core::node::{Claimed, Input, Invocation};
 use picored_core::receipt::Receipt;
+use picored_core::restart::RestartNote;
 use picored_core::time::Instant;
 
 use crate::network::{BEARABLE, GRACE, UNNOTICED};
@@ -80,6 +81,10 @@ pub(crate) struct Machine {
     pub(crate) receipts: Vec<Receipt>,
     /// The claims that its disk keeps.
     pub(crate) claimed: Claimed,
+    /// The note that its last program has left for the next one.
+    pub(crate) restart_note: Option<RestartNote>,
+    /// When a program on it last ended for a restart.
+    pub(crate) handed_over: Option<Instant>,
     /// How far its wall clock is behind.
     pub(crate) clock_behind: Duration,
     /// The datagrams that its program has not read yet.
@@ -117,6 +122,8 @@ impl Machine {
             remembered: Vec::new(),
             receipts: Vec::new(),
             claimed: Claimed::new(),
+            restart_note: None,
+            handed_over: None,
             clock_behind: Duration::ZERO,
             unread: Vec::new(),
             held: None,
@@ -150,6 +157,11 @@ impl Machine {
     /// Whether a program runs on it and does not stand still.
     pub(crate) fn is_there(&self) -> bool {
         self.runs() && self.held.is_none()
+    }
+
+    /// Whether other nodes may not have heard yet that it gave up the lead.
+    pub(crate) fn hands_over(&self, now: Instant) -> bool {
+        self.leaves || self.handed_over.is_some_and(|ended| now.since(ended) <= UNNOTICED)
     }
 
     /// Whether its node is up and does not leave.

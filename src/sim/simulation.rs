@@ -147,6 +147,11 @@ impl Simulation {
         self.machines.get_mut(machine)?.program.as_mut()?.node_mut()
     }
 
+    /// The machine whose node leads.
+    pub fn leader(&self) -> Option<usize> {
+        self.leaders.iter().copied().find(|machine| self.node(*machine).is_some_and(|node| node.leads(self.now)))
+    }
+
     /// Whether a program runs on the machine.
     pub fn runs(&self, machine: usize) -> bool {
         self.machines[machine].runs()
@@ -416,9 +421,10 @@ impl Simulation {
             let may_be_two = self.template.two_node == TwoNode::TrustSurvivor || self.template.witness.is_some();
             assert!(leaders.len() == 1 || may_be_two, "{leaders:?} lead");
             self.leaders = leaders;
-            // Nodes that still act by the word of the leader before this one. If that one leaves, it waits for none of
+            // Nodes that still act by the word of the leader before this one. If that one ends, it waits for none of
             // them, and its word that it hands over may still be on its way.
-            let has_left = |name: &String| self.machines.iter().any(|it| it.leaves && it.name.as_str() == name);
+            let has_left =
+                |name: &String| self.machines.iter().any(|it| it.hands_over(self.now) && it.name.as_str() == name);
             let is_late = |other: &usize| {
                 let led_by = |node: &Node| node.status().leader.map(|leader| leader.name);
                 let (new, other) = (self.node(machine), self.node(*other));

@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use super::*;
 use picored_core::name::NodeName;
 use picored_core::node::MAX_REMEMBERED;
+use picored_core::restart::RestartNote;
+use picored_core::time::Wall;
 
 /// A place for a state directory, and what keeps it alive.
 pub(super) fn place() -> (tempfile::TempDir, PathBuf) {
@@ -217,4 +219,21 @@ async fn what_a_daemon_without_an_inventory_wrote_opens_whole() {
     let damaged =
         fs::read_dir(&path).unwrap().flatten().filter(|it| it.path().extension().is_some_and(|it| it == "damaged"));
     assert_eq!(damaged.count(), 0);
+}
+
+#[tokio::test]
+async fn a_restart_note_is_given_once_and_only_whole() {
+    let (_dir, path) = place();
+    let state = StateDir::open(&path).unwrap();
+    let (node, lease) = (NodeName::new("web1").unwrap(), Default::default());
+    let note =
+        RestartNote { node, ended: Wall(1), lease, silent: Vec::new(), checks: Vec::new(), observed: Vec::new() };
+    state.leave_note(note.clone()).await;
+    let bytes = fs::read(path.join("restart")).unwrap();
+    assert_eq!([state.take_note(), state.take_note()], [Some(note), None]);
+    for length in 0..bytes.len() {
+        fs::write(path.join("restart"), &bytes[..length]).unwrap();
+        assert_eq!(state.take_note(), None);
+        assert!(!path.join("restart").exists());
+    }
 }

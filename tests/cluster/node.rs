@@ -230,3 +230,10 @@ pub(crate) async fn holds(node: &Node<'_>, members: &[&str]) {
     })
     .await;
 }
+
+/// The program, unable to let any file grow. A write fails, and does not kill the process.
+pub(crate) fn on_a_full_disk() -> Command {
+    let mut command = Command::new("sh");
+    command.args(["-c", "trap '' XFSZ; ulimit -f 0; exec \"$0\" \"$@\""]).arg(program());
+    command
+}

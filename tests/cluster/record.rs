@@ -19,7 +19,7 @@ use rustix::process::Signal;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-use crate::node::{Line, is};
+use crate::node::{Line, holds, is, on_a_full_disk};
 use crate::site::{Setup, Site, fixture, free_address};
 use crate::website::Website;
 
@@ -274,4 +274,32 @@ async fn a_node_with_another_config_never_writes_the_record() {
     holds("the first has left", &["192.0.2.2"]).await;
     let alone = [("ready", vec![]), ("ready", vec![])];
     n2.shows("that no node is odd", |status| (shown(status) == alone).then_some(())).await;
+}
+
+#[tokio::test]
+async fn a_dead_leader_leaves_dns_although_all_disks_are_full() {
+    let (site, (zone, url), (website, _is_up)) = (Site::new(), provider().await, Website::switched().await);
+    let key = secret(&site, "pdns.key", KEY);
+    let addresses = [1, 2, 3].map(|number| free_address(&format!("127.0.8.{number}")));
+    let setups = [0, 1, 2].map(|index| {
+        let setup = site.setup(&format!("n{index}"), addresses[index]).seed(addresses[(index + 1) % 3]);
+        handlers(setup.app(&website, &format!("192.0.2.1{index}"), APP), &url, &key, 60, "ok")
+    });
+    let mut nodes: Vec<_> = setups.iter().map(|setup| site.start(setup)).collect();
+    let mut names = vec!["n0", "n1", "n2"];
+    for setup in &setups {
+        let node = nodes.remove(0);
+        holds(&node, &names).await;
+        node.shows_handler("dns", "compiled", |handler| handler.state == "ready").await;
+        node.signal(Signal::USR1);
+        node.end().await;
+        nodes.push(site.start_by(on_a_full_disk(), setup));
+        nodes[2].sees(&names).await;
+    }
+    let leader = nodes[2].shows("a leader", |status| status.leader.clone()).await;
+    let dead = names.iter().position(|name| *name == leader.name).unwrap();
+    nodes.remove(dead).signal(Signal::KILL);
+    names.remove(dead);
+    holds(&nodes[0], &names).await;
+    assert_eq!(zone.subscribe().borrow().addresses(&absolute(RECORD).unwrap()).len(), 2);
 }

@@ -7,7 +7,7 @@ use std::process::Command;
 use picored_core::status::Status;
 use rustix::process::Signal;
 
-use crate::node::{Line, alive, is, is_event, program};
+use crate::node::{Line, alive, is, is_event, on_a_full_disk};
 use crate::site::{Setup, Site, fixture};
 use crate::upgrade::stop;
 
@@ -39,16 +39,32 @@ async fn a_restart_is_no_leave() {
 }
 
 #[tokio::test]
+async fn checks_outlast_a_restart_but_no_crash_or_change() {
+    let site = Site::new();
+    let setup = |ttl: &str| site.setup("n1", "127.0.0.1:0").app_checked(&format!("{{ ttl = \"{ttl}\" }}"), "rise = 1");
+    let state = |status: &Status| Some(status.members.first()?.apps.first()?.state.clone());
+    let mut node = site.start(&setup("10m"));
+    node.sees(&["n1"]).await;
+    for (signal, ttl, expected) in
+        [(Signal::USR1, "10m", "up"), (Signal::KILL, "10m", "unknown"), (Signal::USR1, "20m", "unknown")]
+    {
+        assert_eq!(node.told(&["beat", "www"]).await.0, Some(0));
+        node.shows("www as up", |status| state(status).filter(|state| state == "up")).await;
+        node.signal(signal);
+        node.end().await;
+        node = site.start(&setup(ttl));
+        assert_eq!(node.shows("www", state).await, expected);
+    }
+}
+
+#[tokio::test]
 async fn a_node_starts_on_a_full_disk() {
     let site = Site::new();
     let setup = lived(&site).await;
     // The generation is from long ago.
     let generation = site.path("n1.state/generation");
     fs::write(&generation, "1\n").unwrap();
-    // No file may grow. A write must fail, not kill the process.
-    let mut command = Command::new("sh");
-    command.args(["-c", "trap '' XFSZ; ulimit -f 0; exec \"$0\" \"$@\""]).arg(program());
-    let node = site.start_by(command, &setup);
+    let node = site.start_by(on_a_full_disk(), &setup);
     node.sees(&["n1"]).await;
     let names = |line: &Line, file: &str| line["error"].as_str().is_some_and(|error| error.contains(file));
     for file in ["n1.state/lock", "n1.state/generation"] {

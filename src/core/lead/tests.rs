@@ -78,6 +78,19 @@ fn a_voter_that_has_just_started_grants_nothing() {
 }
 
 #[test]
+fn a_voter_that_knows_its_last_lease_keeps_to_it() {
+    let mut nodes = nodes(3);
+    assert!(elect(&mut nodes, 0, &[0, 1], 0));
+    nodes[1] = Lead::new(at(100) + LEASE, name(1), 2, LEASE).bound_by(at(100), &nodes[1].granted(at(100)));
+    assert!(!elect(&mut nodes, 2, &[1, 2], 200));
+    let state = nodes[0].state().clone();
+    nodes[1].learn(state);
+    ask(&mut nodes, 0, &[0, 1], 3000);
+    assert!(nodes[0].leads(at(6000)), "it renews the lease without a pause");
+    assert_eq!(nodes[0].granted(at(3000)), Lease::default(), "a leader's own lease ends with it");
+}
+
+#[test]
 fn a_voter_that_has_lost_its_memory_elects_nobody_beside_the_leader() {
     let mut nodes = nodes(3);
     assert!(elect(&mut nodes, 0, &[0, 1, 2], 0));

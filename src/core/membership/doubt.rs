@@ -231,10 +231,15 @@ impl Membership {
         let is_rested = self.alarmed.is_none_or(|alarmed| now.since(alarmed) >= QUICK_PAUSE);
         if self.suspicions.raise_alarm(now.before(self.tempo.probe_rtt)) && is_rested {
             self.alarmed = Some(now);
-            self.quick_probes = self.active().count().min(QUICK_PROBES);
-            if self.under_way.as_ref().is_some_and(|probe| probe.ask_others.is_none() && probe.asked == 0) {
-                self.end_probe_soon(now);
-            }
+            self.probe_quickly(now);
+        }
+    }
+
+    /// Probes several members one right after the other.
+    pub(super) fn probe_quickly(&mut self, now: Instant) {
+        self.quick_probes = self.active().count().min(QUICK_PROBES);
+        if self.under_way.as_ref().is_none_or(|probe| probe.ask_others.is_none() && probe.asked == 0) {
+            self.end_probe_soon(now);
         }
     }
 

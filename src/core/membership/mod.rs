@@ -13,6 +13,7 @@
 mod doubt;
 mod local_health;
 mod rejoin;
+mod restart;
 mod suspicion;
 mod tempo;
 #[cfg(test)]

@@ -11,6 +11,7 @@ use std::time::Duration;
 use crate::broadcast::{Accusation, MAX_ACCUSERS, Probe};
 use crate::identity::Identity;
 use crate::name::NodeName;
+use crate::restart::Silence;
 use crate::time::Instant;
 
 /// An unconfirmed suspicion waits this many times the shortest wait.
@@ -77,6 +78,38 @@ enum Question {
 }
 
 impl Suspicion {
+    fn new(since: Instant, identity: &Identity, incarnation: u16) -> Self {
+        Self {
+            identity: identity.clone(),
+            incarnation,
+            since,
+            waits_since: since,
+            heard: None,
+            accusers: Vec::new(),
+            question: Question::Due,
+            has_alarmed: false,
+            answered_otherwise: false,
+        }
+    }
+
+    /// What the next life of this node needs to go on with it.
+    pub(super) fn silence(&self, now: Instant, awake_since: Instant) -> Silence {
+        Silence {
+            member: self.identity.clone(),
+            incarnation: self.incarnation,
+            lasted: now.since(self.waits_since.max(awake_since)),
+            accusers: self.accusers.iter().map(|it| (it.name.clone(), it.probe.asked)).collect(),
+        }
+    }
+
+    /// A suspicion from before a restart. The time in which this node did not listen does not count.
+    pub(super) fn recalled(now: Instant, silence: &Silence) -> Self {
+        let since = now.before(silence.lasted);
+        let accusers =
+            silence.accusers.iter().cloned().map(|(name, asked)| Accuser { name, since, probe: Probe { asked } });
+        Self { accusers: accusers.collect(), ..Self::new(since, &silence.member, silence.incarnation) }
+    }
+
     fn is_of(&self, identity: &Identity, incarnation: u16) -> bool {
         self.identity == *identity && self.incarnation == incarnation
     }
@@ -107,22 +140,20 @@ pub(super) struct Suspicions {
 impl Suspicions {
     /// Notes that a member is suspected, if that is new.
     pub(super) fn hold(&mut self, now: Instant, identity: &Identity, incarnation: u16) -> &mut Suspicion {
-        let new = || Suspicion {
-            identity: identity.clone(),
-            incarnation,
-            since: now,
-            waits_since: now,
-            heard: None,
-            accusers: Vec::new(),
-            question: Question::Due,
-            has_alarmed: false,
-            answered_otherwise: false,
-        };
+        let new = || Suspicion::new(now, identity, incarnation);
         let held = self.by_name.entry(identity.name.clone()).or_insert_with(new);
         if !held.is_of(identity, incarnation) {
             *held = new();
         }
         held
+    }
+
+    /// Replaces a suspicion by the same one from before a restart, unless the suspect was heard since.
+    pub(super) fn recall(&mut self, now: Instant, silence: &Silence) {
+        let held = self.by_name.get_mut(&silence.member.name);
+        if let Some(held) = held.filter(|it| it.is_of(&silence.member, silence.incarnation) && it.heard.is_none()) {
+            *held = Suspicion::recalled(now, silence);
+        }
     }
 
     /// Adds an accuser. Returns whether it is new.

@@ -21,6 +21,7 @@ use crate::letter::Letter;
 use crate::name::{AppName, ClusterName, HandlerName, HoldName, NodeName};
 use crate::receipt::Receipt;
 use crate::record::{AppState, MAX_RECORD};
+use crate::restart::RestartNote;
 use crate::route::Connection;
 use crate::snapshot::Snapshot;
 use crate::status::{
@@ -83,6 +84,8 @@ pub struct Settings {
     /// Deliveries left over from the last run of the process: those of [`Output::Keep`] without those of
     /// [`Output::Settled`].
     pub letters: Vec<Letter>,
+    /// The note of the life right before this one, as [`super::Node::end_for_restart`] gave it.
+    pub restart_note: Option<RestartNote>,
     /// The seed of all its randomness.
     pub random: [u8; 32],
 }

@@ -27,6 +27,7 @@ mod orders;
 mod peers;
 mod publisher;
 mod reconfigure;
+mod restart;
 mod settle;
 mod status;
 #[cfg(test)]
@@ -70,6 +71,7 @@ impl Node {
     /// Creates a node that starts to look for its cluster at once.
     pub fn new(now: Now, mut settings: Settings) -> Result<Self, SettingsError> {
         let letters = std::mem::take(&mut settings.letters);
+        settings.restart_note.take_if(|note| !note.is_for(&settings.name, now.wall));
         let mut seeds = StdRng::from_seed(settings.random);
         let mut rng = || StdRng::from_rng(&mut seeds);
         let known = Known::new(now, settings, rng());
@@ -83,6 +85,7 @@ impl Node {
             outputs: VecDeque::new(),
             known,
         };
+        node.cluster.resume_checks(&node.known, now.at);
         let record = node.own_record(1);
         cluster::record_fits(&record)?;
         node.known.membership.broadcast(now.at, &record);

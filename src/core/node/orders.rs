@@ -13,7 +13,7 @@ use crate::ledger::ScopeKey;
 use crate::name::{AppName, HandlerName, HoldName, NodeName};
 use crate::record::AppState;
 use crate::snapshot::Snapshot;
-use crate::time::{Instant, Now};
+use crate::time::Now;
 
 impl Node {
     /// Takes a report of `app` that it is well, or why not, and returns its state from now on.
@@ -122,11 +122,5 @@ impl Node {
         app: Option<&AppName>,
     ) -> Result<(Event, Arc<Snapshot>), ManualError> {
         self.dispatcher(now, |it, known, facts| it.dry_run(known, facts, now, handler, kind, app))
-    }
-
-    /// Gives up the lead, so that another node can have it at once. The process is about to end.
-    pub fn hand_over(&mut self, at: Instant) {
-        let now = Now { at, ..self.known.seen };
-        self.election(now, |it, known, _| it.hand_over(known, at));
     }
 }

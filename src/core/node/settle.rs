@@ -101,7 +101,7 @@ impl Node {
         let Some(until) = self.cluster.leaves_by() else { return };
         let runs = self.dispatcher.is_running();
         if !runs || now.at >= until {
-            self.hand_over(now.at);
+            self.election(now, |it, known, _| it.hand_over(known, now.at));
         }
         let is_needed =
             runs || self.election.awaits_successor(&self.known) && self.election.can_be_replaced(&self.known);

@@ -116,6 +116,7 @@ impl Node {
             Effect::Met(member) => self.dispatcher(now, |it, known, _| it.tell_foreign(known, &member)),
             Effect::Written(scope) => self.dispatcher.note_written(&scope),
             Effect::Joined => {
+                self.recall_silences(now.at);
                 self.publisher.start_over();
                 self.election(now, |it, known, _| it.ask_for_decisions(known, now.at));
             }

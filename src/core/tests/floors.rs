@@ -41,6 +41,7 @@ const CORE: Layers = Layers {
                 "name",
                 "policy",
                 "receipt",
+                "restart",
                 "record",
                 "route",
                 "snapshot",

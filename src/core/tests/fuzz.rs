@@ -118,6 +118,7 @@ fn settings(text: &str, port: u16) -> Settings {
         maintained_by_clock: false,
         held_by_clock: false,
         letters: Vec::new(),
+        restart_note: None,
         handlers: vec![handler],
         random: [port as u8; 32],
     }

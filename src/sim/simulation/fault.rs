@@ -52,6 +52,7 @@ impl Simulation {
             held_by_clock: false,
             held: Default::default(),
             letters: Vec::new(),
+            restart_note: self.machines[machine].restart_note.clone(),
             handlers: self.template.handlers.clone(),
             random: self.rng.random(),
         }
@@ -77,7 +78,7 @@ impl Simulation {
         (state.durable_generation, state.address) = (settings.boot, settings.advertise);
         state.turn(at, true);
         state.life += 1;
-        (state.held, state.leaves) = (None, false);
+        (state.held, state.leaves, state.restart_note) = (None, false, None);
         state.program = Some(Program::start(self.system, now, settings, self.size));
         #[cfg(feature = "controls")]
         if let Some(node) = self.node_mut(machine) {
@@ -98,6 +99,19 @@ impl Simulation {
             let version = Digest::new([1; 32]);
             self.tell(machine, Input::HandlerReady { handler, version, takeover: Takeover::Load });
         }
+    }
+
+    /// SIGUSR1: the program ends without leaving, as it is about to be started again.
+    pub fn stop_for_restart(&mut self, machine: usize) {
+        self.fault(Some(machine), "ends for a restart");
+        let now = self.now_on(machine);
+        let state = &mut self.machines[machine];
+        if let Some(node) = state.program.as_mut().and_then(Program::node_mut) {
+            state.restart_note = Some(node.end_for_restart(now));
+            state.handed_over = Some(now.at);
+            self.after(machine);
+        }
+        self.end(machine, true);
     }
 
     /// SIGKILL.
@@ -133,7 +147,7 @@ impl Simulation {
     pub fn lose_disk(&mut self, machine: usize) {
         self.fault(Some(machine), "loses its disk");
         let state = &mut self.machines[machine];
-        (state.remembered, state.receipts, state.claimed) = Default::default();
+        (state.remembered, state.receipts, state.claimed, state.restart_note) = Default::default();
     }
 
     /// SIGSTOP: the program stands still, and what arrives waits while there is room.

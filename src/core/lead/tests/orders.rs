@@ -49,6 +49,8 @@ struct Cluster {
     restarts: u8,
     decisions: u64,
     is_drifting: bool,
+    /// Whether a node that restarts knows what it has granted.
+    has_notes: bool,
 }
 
 fn number(node: &NodeName) -> usize {
@@ -196,6 +198,9 @@ impl Model for Cluster {
             Action::Restart(id, other) => {
                 let before = &world.nodes[id];
                 let mut node = Lead::new(NOW + before.lease, name(id), before.boot + 1, before.lease);
+                if self.has_notes {
+                    node = node.bound_by(NOW, &before.granted(NOW));
+                }
                 node.trusted = before.trusted;
                 node.expect(VOTERS);
                 node.learn(world.nodes[other].state.clone());
@@ -235,4 +240,5 @@ fn there_are_never_two_leaders() {
     check(Cluster { ballots: 2, is_drifting: true, ..Cluster::default() }, 7);
     check(Cluster { ballots: 2, decisions: 1, ..Cluster::default() }, 7);
     check(Cluster { ballots: 2, restarts: 1, ..Cluster::default() }, 6);
+    check(Cluster { ballots: 2, restarts: 1, has_notes: true, ..Cluster::default() }, 6);
 }

@@ -183,6 +183,11 @@ impl Sim {
         let state = self.machines[other].node.state.clone();
         let machine = &mut self.machines[id];
         let mut node = Lead::new(machine.clock(self.now) + LEASE, name(id), machine.node.boot + 1, LEASE);
+        // Every second end of a node is in order, and leaves a note.
+        if self.broken.is_none() && machine.node.boot.is_multiple_of(2) {
+            let now = machine.clock(self.now);
+            node = node.bound_by(now, &machine.node.granted(now));
+        }
         node.expect(NODES);
         node.learn(state);
         (machine.is_up, machine.stalled_until) = (true, self.now);

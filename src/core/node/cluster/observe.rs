@@ -21,6 +21,7 @@ use crate::node::known::Known;
 use crate::node::{Notice, Output};
 use crate::plan;
 use crate::record::{AppState, MAX_SEES_DOWN, Record, ShortDigest, Version};
+use crate::restart::Checked;
 use crate::stale::Stale;
 use crate::time::Instant;
 use crate::view::Member;
@@ -46,6 +47,8 @@ pub(in crate::node) struct State {
     sights: BTreeMap<(AppName, NodeName), Sight>,
     /// The observers from which this node's share was chosen.
     chosen_from: BTreeMap<AppName, Observers>,
+    /// The results from before a restart. They stand until this node has joined, and knows what it observes.
+    pub(super) recalled: BTreeMap<(AppName, NodeName), Checked>,
 }
 
 impl State {
@@ -64,7 +67,7 @@ impl Cluster {
     /// Chooses what this node observes, from the members as they are now.
     pub(super) fn choose_observed(&mut self, known: &Known, now: Instant) {
         let is_observed = known.settings.apps.iter().any(|app| app.observe.is_some());
-        if !is_observed && self.observe.sights.is_empty() {
+        if !is_observed && self.observe.sights.is_empty() && self.observe.recalled.is_empty() {
             return;
         }
         let active = || known.view.members().iter().filter(|(_, member)| member.state.is_active());
@@ -105,6 +108,9 @@ impl Cluster {
             // At a new address nothing is known yet.
             let sight = before.extract_if(.., |it, sight| *it == key && sight.app == app).next();
             let sight = sight.map(|(_, sight)| sight).unwrap_or_else(|| {
+                if let Some(health) = self.observe.recalled.get(&key).and_then(|it| Health::resumed(now, &app, it)) {
+                    return Sight { app, health, was_up: true };
+                }
                 let health = Health::new(now, &app.check);
                 // If another observer has reached it once, an observer that takes its place, or has just started, need
                 // not do so itself.
@@ -115,6 +121,9 @@ impl Cluster {
             (key, sight)
         });
         self.observe.sights = sights.collect();
+        if known.is_joined() {
+            self.observe.recalled.clear();
+        }
         let unwanted = before.values().filter_map(|sight| sight.health.running());
         self.out.outputs(unwanted.map(|number| Output::EndCheck { number }));
         self.tell_sights(known);
@@ -157,7 +166,15 @@ impl Cluster {
     pub(super) fn sees_down_tags(&self) -> Vec<ShortDigest> {
         let sights = self.observe.sights.iter();
         let down = sights.filter(|(_, sight)| sight.was_up && sight.health.state() == AppState::Down);
-        down.map(|((app, member), _)| ShortDigest::of_sight(app, member)).take(MAX_SEES_DOWN).collect()
+        let recalled = self.observe.recalled.iter().filter(|(_, checked)| checked.is_up == Some(false));
+        let down: BTreeSet<_> = down.map(|(key, _)| key).chain(recalled.map(|(key, _)| key)).collect();
+        down.into_iter().map(|(app, member)| ShortDigest::of_sight(app, member)).take(MAX_SEES_DOWN).collect()
+    }
+
+    /// What this node has found as an observer, for its next life.
+    pub(in crate::node) fn observed(&self) -> Vec<((AppName, NodeName), Checked)> {
+        let reached = self.observe.sights.iter().filter(|(_, sight)| sight.was_up);
+        reached.map(|(key, sight)| (key.clone(), sight.health.checked(&sight.app))).collect()
     }
 
     /// The applications that their observers call down, from the current members and node states, each with the newest

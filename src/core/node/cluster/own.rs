@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use super::Cluster;
 use crate::config::App;
 use crate::health::Health;
+
 use crate::node::effect::Effect;
 use crate::node::known::Known;
 use crate::node::{Notice, Output, SettingsError};
 use crate::record::{AppRecord, AppState, MAX_RECORD, Record, Release};
+use crate::restart::Checked;
 use crate::time::Instant;
 use crate::wire::{self, Report};
 
@@ -70,6 +72,25 @@ impl Cluster {
             sees_down: self.sees_down_tags(),
             release: Release::OWN,
             later: known.later.clone(),
+        }
+    }
+
+    /// What the checks have found so far.
+    pub(in crate::node) fn checked(&self, known: &Known) -> Vec<Checked> {
+        known.settings.apps.iter().zip(&self.health).map(|(app, health)| health.checked(app)).collect()
+    }
+
+    /// Goes on with what the checks had found before a restart.
+    pub(in crate::node) fn resume_checks(&mut self, known: &Known, now: Instant) {
+        let Some(note) = &known.settings.restart_note else { return };
+        self.observe.recalled = note.observed.iter().cloned().collect();
+        for (index, app) in known.settings.apps.iter().enumerate() {
+            if let Some(health) = note.checks.iter().find_map(|checked| Health::resumed(now, app, checked)) {
+                self.health[index] = health;
+            }
+            if self.health[index].state() != AppState::Unknown {
+                self.verdict_changed(known, index);
+            }
         }
     }
 

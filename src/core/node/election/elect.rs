@@ -41,7 +41,11 @@ const fn lease(profile: Profile) -> Duration {
 pub(super) fn lead(now: Instant, settings: &Settings) -> Lead {
     let lease = lease(settings.profile);
     let lead = |until| Lead::new(until, settings.name.clone(), settings.boot, lease);
-    if settings.remembered.is_empty() { lead(now).without_memory() } else { lead(now + lease) }
+    let lead = if settings.remembered.is_empty() { lead(now).without_memory() } else { lead(now + lease) };
+    match &settings.restart_note {
+        Some(note) => lead.bound_by(now, &note.lease),
+        None => lead,
+    }
 }
 
 #[derive(Debug, Default)]
@@ -109,7 +113,14 @@ impl Election {
         let is_there =
             |leader: &NodeName| known.view.members().get(leader).is_some_and(|it| it.state != MemberState::Suspect);
         let leader = self.leader(known).filter(|leader| *leader != own && is_there(leader));
-        let led_until = leader.and(self.follow.heard).map(|told| told + self.lead.lease() * 2);
+        let led_until = match self.follow.heard {
+            Some(told) => leader.map(|_| told + self.lead.lease() * 2),
+            None if known.settings.remembered.len() < 2 || self.attempts.resigned.is_some() => None,
+            // A node that has restarted must not disturb a leader that it has not heard yet.
+            None if leader.is_some() || !self.has_had_leader() => Some(known.started + self.lead.lease()),
+            // It lets the others try first, as they know what has happened in the meantime.
+            None => Some(known.started + self.lead.lease() / 4),
+        };
         let free_at = [Some(self.attempts.next_try), self.lead.bound_until(), led_until].into_iter().flatten().max()?;
         Some(free_at + self.lead.lease() / AGAIN * rank)
     }
@@ -305,7 +316,9 @@ impl Election {
         sender: &NodeName,
         ask: &Ask,
     ) {
-        if !known.is_joined() || ask.ballot.node != *sender || *sender == known.settings.name {
+        // The hand-over may have overtaken the last question for a lease.
+        let is_late = self.attempts.resigned.as_ref() == Some(&ask.ballot);
+        if is_late || !known.is_joined() || ask.ballot.node != *sender || *sender == known.settings.name {
             return;
         }
         let is_unfit =
@@ -379,7 +392,9 @@ impl Election {
         }
         self.out.push(Effect::Close(from));
         let leads = self.lead.leads(now.at);
-        if !leads && !answer.granted && answer.promised.is_some() {
+        // A hand-over reaches the voters at different times, so at first a bound voter is asked again.
+        let is_early = now.at.since(self.attempts.round) < self.lead.lease() / AGAIN;
+        if !leads && answer.promised.as_ref().is_some_and(|promised| *promised > answer.ballot || !is_early) {
             self.lead.give_up();
         }
         if was_candidate && !self.lead.is_candidate() {

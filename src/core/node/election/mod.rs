@@ -15,6 +15,7 @@ use super::known::Known;
 use crate::lead::Lead;
 use crate::name::NodeName;
 use crate::record::ShortDigest;
+use crate::restart::Lease;
 use crate::time::Instant;
 use crate::vote::State;
 
@@ -90,6 +91,11 @@ impl Election {
     /// Lets this node vote for others only: it is about to leave.
     pub(super) fn retire(&mut self) {
         self.lead.retire();
+    }
+
+    /// What binds this voter beyond its end.
+    pub(super) fn granted(&self, now: Instant) -> Lease {
+        self.lead.granted(now)
     }
 
     /// When to look again at the election, or to ask the leader.

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use picored_core::config::{CheckMethod, GovernorRules, HttpCheck, Observe};
+use picored_core::config::GovernorRules;
 use picored_core::event::RunEnd;
 use picored_core::governor::Gate;
 use picored_core::name::{AppName, NodeName};
@@ -14,7 +14,7 @@ use picored_sim::{LATE_AT_MOST, Mood, RUN_TIMEOUT, Simulation, System, Template,
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
-use crate::setting::{are_in_time, nodes, nodes_of_two_releases, secs, seeds, settled};
+use crate::setting::{are_in_time, nodes, nodes_of_two_releases, secs, seeds, settled, with_observers};
 use crate::troubles::{Troubles, nothing_is_wrong, what_was_done};
 
 /// A member that fails repeatedly is kept out for at most ten minutes. The checks and a reconcile come on top.
@@ -70,21 +70,6 @@ fn no_removal_without_a_majority_and_all_come_back() {
         simulation.run(secs(60));
         assert!(before.is_disjoint(&pending(&simulation)), "each delivery ends: {before:?}");
     }
-}
-
-/// A website whose servers probe each other from outside.
-fn with_observers() -> Template {
-    let mut template = Template::website();
-    let check = HttpCheck {
-        url: "http://www.example.org/".parse().unwrap(),
-        method: CheckMethod::Get,
-        headers: Vec::new(),
-        expect_status: vec![(200, 399)],
-        expect_body: None,
-        tls: None,
-    };
-    template.apps[0].observe = Some(Observe { observers: 3, check });
-    template
 }
 
 /// Members that left the DNS record within one second, by reason.
@@ -443,8 +428,7 @@ impl Missed {
 #[test]
 fn the_record_follows_the_majority_and_is_soon_right() {
     let www = AppName::new("www").unwrap();
-    // Two nodes that stood still compare their old views; a voter returns sooner than its node state; a node
-    // without a disk joins before it hears who is missing.
+    // Each of these seeds once showed a rare fault.
     let rare = [9_171_802_794_926_648_025, 1_749_381_789_122_615_203, 15_979_230_652_881_914_018];
     for seed in seeds(40).into_iter().chain(rare) {
         let count = 2 + (seed % 6) as usize;

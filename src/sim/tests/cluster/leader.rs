@@ -92,8 +92,7 @@ fn a_leader_without_datagrams_delays_no_removal() {
     let mut times = Vec::new();
     for seed in seeds(20) {
         let mut simulation = nodes(seed, 5);
-        let leader = simulation.node(0).unwrap().status().leader.unwrap().name;
-        let leader = (0..5).find(|machine| node_name(*machine).as_str() == leader).unwrap();
+        let leader = simulation.leader().unwrap();
         simulation.network.no_datagrams = [leader].into();
         simulation.run(secs(40));
         let status = simulation.node((leader + 1) % 5).unwrap().status();

@@ -12,6 +12,7 @@ mod governor;
 mod healing;
 mod leader;
 mod releases;
+mod restart;
 mod scale;
 mod setting;
 mod troubles;

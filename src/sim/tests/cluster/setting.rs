@@ -3,6 +3,7 @@
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::Duration;
 
+use picored_core::config::{CheckMethod, HttpCheck, Observe};
 use picored_sim::{Conditions, Simulation, System, Template};
 
 pub(crate) fn number(name: &str) -> Option<u64> {
@@ -64,8 +65,26 @@ pub(crate) fn nodes_of_two_releases(seed: u64, count: usize) -> Simulation {
 }
 
 /// Asserts that at most one of a hundred times is longer than `limit`. Each time comes with its seed.
+#[expect(clippy::print_stdout, reason = "`--nocapture` shows the figures")]
 pub(crate) fn are_in_time(mut times: Vec<(Duration, u64)>, limit: Duration) {
     times.sort();
-    let late = times[(times.len() * 99).div_ceil(100) - 1].0;
-    assert!(late <= limit, "{late:?}; times and seeds: {times:?}");
+    let [median, late, longest] = [50, 99, 100].map(|part| times[(times.len() * part).div_ceil(100) - 1]);
+    let too_late = times.iter().filter(|(took, _)| *took > limit).count();
+    println!("{too_late} of {} over {limit:?}; median {median:?}, 99% {late:?}, longest {longest:?}", times.len());
+    assert!(late.0 <= limit, "time and seed: {late:?}");
+}
+
+/// A website whose servers probe each other from outside.
+pub(crate) fn with_observers() -> Template {
+    let mut template = Template::website();
+    let check = HttpCheck {
+        url: "http://www.example.org/".parse().unwrap(),
+        method: CheckMethod::Get,
+        headers: Vec::new(),
+        expect_status: vec![(200, 399)],
+        expect_body: None,
+        tls: None,
+    };
+    template.apps[0].observe = Some(Observe { observers: 3, check });
+    template
 }

@@ -47,8 +47,12 @@ impl Troubles {
                 self.killed.insert(machine);
             }
             14 if is_whole => {
-                simulation.kill(machine);
                 let away = simulation.rng().random_range(100..2500);
+                if away % 3 == 0 {
+                    simulation.kill(machine);
+                } else {
+                    simulation.stop_for_restart(machine);
+                }
                 simulation.run(Duration::from_millis(away));
                 simulation.start(machine);
             }

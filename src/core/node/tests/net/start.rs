@@ -97,6 +97,7 @@ impl Net {
                 config: BTreeMap::new(),
                 http: Vec::new(),
             }],
+            restart_note: None,
             letters: self.letters.get(&slot).into_iter().flat_map(BTreeMap::values).cloned().collect(),
             random: self.rng.random(),
         }
