@@ -35,6 +35,8 @@ pub(super) const RETRY: Duration = Duration::from_secs(1);
 
 /// How often a member looks for missing members.
 const LOOK_FOR_MISSING: Duration = Duration::from_secs(30);
+/// A member greets a seed that it has never met at this fraction of its own age, if that is sooner.
+const LOOK_FOR_SEEDS_PART: u32 = 10;
 /// How often a member looks up the names of its seeds.
 const RESOLVE_AGAIN: Duration = Duration::from_secs(300);
 /// How many missing members are greeted at a time.
@@ -207,6 +209,7 @@ impl Peers {
         });
         let missing: Vec<_> = missing.map(|(identity, _)| identity.address).collect();
         addresses.extend(missing.into_iter().sample(&mut self.rng, MISSING_AT_ONCE));
+        addresses.extend(self.unmet_seeds(known).filter(|_| joined));
         addresses.sort_unstable();
         addresses.dedup();
         // Members from the last run may start after this node, and know nothing of it.
@@ -238,9 +241,21 @@ impl Peers {
             self.greet_by_stream(known, now, seed_addresses.iter().copied().collect());
             self.greet_by_stream(known, now, unseen);
         }
-        let wait = if known.is_ready() { self.jittered(LOOK_FOR_MISSING) } else { RETRY };
+        let mut wait = if known.is_ready() { self.jittered(LOOK_FOR_MISSING) } else { RETRY };
+        if self.unmet_seeds(known).next().is_some() {
+            // That seed may be about to start, and to form a second cluster with its own seeds.
+            wait = wait.min(RETRY.max(now.since(self.exchange.started) / LOOK_FOR_SEEDS_PART));
+        }
         let wait = self.heal.look_after(now).map_or(wait, |soon| soon.min(wait));
         self.exchange.next_contact = now + wait;
+    }
+
+    /// Seeds that have never answered since this node started to look for them, and whose address no member has.
+    pub(super) fn unmet_seeds(&self, known: &Known) -> impl Iterator<Item = SocketAddr> {
+        let is_member = |seed: &SocketAddr| known.view.members().values().any(|member| member.address == *seed);
+        self.exchange
+            .seeds()
+            .filter(move |seed| *seed != known.settings.advertise && !self.reach.has_answered(seed) && !is_member(seed))
     }
 
     pub(in crate::node) fn on_resolved(

@@ -4,7 +4,7 @@
 //! Each rule below names what does not answer, over which protocol, and what to check. None relies on the word of a
 //! stranger alone, and none sends anything.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -35,6 +35,7 @@ enum Subject {
     Tcp,
     Strangers,
     Handler(Option<HandlerName>),
+    NoHandler,
 }
 
 impl Subject {
@@ -45,6 +46,7 @@ impl Subject {
             Self::Tcp => "tcp",
             Self::Strangers => "strangers",
             Self::Handler(_) => "one-handler",
+            Self::NoHandler => "no-handler",
         }
     }
 
@@ -129,12 +131,8 @@ impl Peers {
         found
     }
 
-    /// Seeds that have never answered since this node started to look for them, and whose address no member has.
     fn silent_seeds(&self, known: &Known) -> Vec<(Subject, Words)> {
-        let members: BTreeSet<_> = known.view.members().values().map(|member| member.address).collect();
-        let own = known.settings.advertise;
-        let is_silent = |seed: &SocketAddr| *seed != own && !members.contains(seed) && !self.reach.has_answered(seed);
-        let silent = self.exchange.seeds().filter(is_silent);
+        let silent = self.unmet_seeds(known);
         let mut found: Vec<_> = silent.map(|seed| (Subject::Seed(seed), self.silent_seed(seed))).collect();
         found.extend(self.exchange.unresolved().map(|(name, port)| {
             let text = format!("no address was found for the seed {name}:{port}");
@@ -185,7 +183,7 @@ impl Peers {
         Some((text, format!("If it belongs to this cluster: {remedy}.")))
     }
 
-    /// Handlers that only one server has.
+    /// Handlers that only one server has, or only dead ones.
     fn lone_handlers(known: &Known) -> Vec<(Subject, Words)> {
         let own = &known.settings.name;
         if !known.is_joined() || known.membership.active().next().is_none() {
@@ -199,9 +197,14 @@ impl Peers {
         };
         if known.settings.handlers.is_empty() {
             let has_some = |name: &&NodeName| known.records.get(name).is_some_and(|record| !record.handlers.is_empty());
-            let mut holders = members().map(|(name, _)| name).filter(has_some);
-            return match (holders.next(), holders.next()) {
-                (Some(holder), None) => {
+            let holders: Vec<_> = members().filter(|(name, _)| has_some(name)).collect();
+            return match holders[..] {
+                [(holder, _), ..] if holders.iter().all(|(_, member)| member.state == MemberState::Down) => {
+                    let text = "all servers with handlers are down: nothing updates the DNS record".to_owned();
+                    let remedy = format!("Repair {holder}, or give this server its [[handler]] sections and reload.");
+                    vec![(Subject::NoHandler, (text, remedy))]
+                }
+                [(holder, _)] => {
                     let text = format!("only {holder} has handlers: if it dies, nothing updates the DNS record");
                     vec![(Subject::Handler(None), (text, remedy("")))]
                 }

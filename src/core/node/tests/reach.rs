@@ -162,6 +162,20 @@ fn a_handler_on_only_one_node_is_reported_by_all() {
 }
 
 #[test]
+fn the_death_of_all_nodes_with_handlers_is_reported() {
+    let mut net = Net::new(1);
+    for slot in 0..5 {
+        let mut settings = net.settings(slot);
+        settings.handlers.retain(|_| slot > 2);
+        net.start_as(slot, settings);
+    }
+    net.run(30_000);
+    (3..5).for_each(|slot| net.kill(slot));
+    net.run(30_000);
+    assert_eq!(kinds(&net, 0), ["no-handler"]);
+}
+
+#[test]
 fn loss_restarts_and_upgrades_are_no_problem() {
     for seed in seeds(2) {
         for count in [2, 5] {

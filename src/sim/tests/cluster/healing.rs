@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use picored_core::config::{Seed, TwoNode};
 use picored_core::node::Settings;
-use picored_sim::Simulation;
+use picored_sim::{Simulation, System, Template};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
@@ -116,5 +117,27 @@ fn a_restart_of_all_nodes_leaves_no_false_member() {
         assert!(simulation.all_see_each_other());
         let report = simulation.report();
         assert_eq!((report.false_downs(), report.wrong_removals), (0, 0), "{report:?}");
+    }
+}
+
+/// Each server names only the one before it, and the last one starts first. Some of them elect a leader of their own.
+#[test]
+fn a_chain_of_seeds_started_backwards_is_soon_one_cluster() {
+    for seed in seeds(5) {
+        // This lets the simulation tolerate two leaders.
+        let template = Template { two_node: TwoNode::TrustSurvivor, ..Template::website() };
+        let mut simulation = Simulation::new(seed, System::Picored, template, 5);
+        for _ in 0..5 {
+            let machine = simulation.add();
+            simulation.kill(machine);
+        }
+        for machine in (0..5_usize).rev() {
+            simulation.run(secs(4));
+            let before = machine.checked_sub(1).map(|before| Seed::Address(simulation.settings(before).advertise));
+            let seeds = before.into_iter().collect();
+            let settings = Settings { seeds, two_node: Template::website().two_node, ..simulation.settings(machine) };
+            simulation.start_as(machine, settings);
+        }
+        simulation.settle(secs(10)).expect("they find each other");
     }
 }
