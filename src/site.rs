@@ -93,7 +93,7 @@ pub(crate) struct Site<'a> {
     cluster: &'a str,
     node: &'a str,
     quorum: bool,
-    /// Which node leads, with which others.
+    /// Which node leads, with which others, and since when.
     leader: Option<String>,
     /// Why this node changes nothing.
     cut_off: Option<String>,
@@ -111,7 +111,7 @@ impl<'a> Site<'a> {
             cluster: &status.cluster,
             node: &status.node,
             quorum: status.quorum,
-            leader: status.leader.as_ref().map(ToString::to_string),
+            leader: status.leader.as_ref().map(|it| format!("{it}, since {}", moment(&it.since, now))),
             cut_off: cut_off(status),
             apps: apps(status).into_iter().map(|app| Application::of(status, app, now)).collect(),
             attention: attention::of(status, &Deliveries::of(status), now),
@@ -234,7 +234,8 @@ fn forget(Status { members, unseen, .. }: &Status) -> String {
     let dead = members.iter().filter(|it| it.state == "down").map(|it| it.name.as_str());
     let dead: Vec<_> = dead.chain(unseen.iter().map(String::as_str)).collect();
     if dead.is_empty() {
-        "`picored forget` with their names".into()
+        // Only the config says that there are more.
+        "`picored reload` after you have lowered `expect` and removed them from `seeds` in [cluster]".into()
     } else {
         format!("`picored forget {}`", dead.join(" "))
     }
@@ -310,7 +311,7 @@ www (www.example.org): 2 of 4 servers in DNS
   last written by web4 at 11:50:00 UTC (10 min ago)
   www.example.org also has 198.51.100.9, which belongs to no member. picored never removes it: if visitors must not be \
              sent there, delete it at the DNS provider. If picored runs there, join the two \
-             clusters: use one name and key, and add that server to cluster.seeds
+             clusters: use one name and key, add that server to cluster.seeds, and restart
 "
         );
     }
@@ -382,6 +383,20 @@ www (www.example.org): 38 of 40 servers in DNS
 "
         );
         assert_eq!(text(&status, "www", true, noon()).lines().count(), 42);
+    }
+
+    #[test]
+    fn members_that_only_the_config_counts_cannot_be_forgotten() {
+        let mut status = Status { quorum: false, ..site() };
+        status.members.truncate(2);
+        assert!(cut_off(&status).unwrap().contains("run `picored reload` after you have lowered `expect`"));
+    }
+
+    #[test]
+    fn members_that_have_not_returned_from_a_power_cut_are_named() {
+        let status = Status { unseen: vec!["web7".into()], ..site() };
+        let found = Site::of(&status, noon()).attention;
+        assert!(found.iter().any(|(text, _)| text.starts_with("web1 has not seen web7 since it started")), "{found:?}");
     }
 
     #[test]

@@ -12,6 +12,8 @@ use crate::admin::client::{self, ClientError};
 /// A member that is down still counts when the cluster decides whether a majority is alive, and without a majority
 /// nothing is removed from DNS. It is forgotten by itself after 72 hours, except where at least half of all members are
 /// down. This command forgets it now, and its addresses leave DNS at once. If the member comes back, it joins again.
+///
+/// Also remove it from `seeds` and lower `expect` in the configs. Otherwise it counts again after a power cut.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  picored members && picored forget web3 web4")]
 pub(super) struct Args {

@@ -178,7 +178,8 @@ pub struct WitnessStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProblemStatus {
     /// `seed` (a seed does not answer), `udp` or `tcp` (members cannot reach this node at its `advertise` address that
-    /// way), `strangers` (only nodes of another cluster speak to this one) or `one-handler` (a handler is on one node
+    /// way), `strangers` (only nodes of another cluster speak to this one), `no-handler` (all nodes with handlers are
+    /// down) or `one-handler` (a handler is on one node
     /// alone); expect others.
     pub kind: String,
     /// Since when this node reports it: RFC 3339, UTC.
@@ -227,7 +228,7 @@ impl fmt::Display for ForeignStatus {
         write!(f, "{record} also has {list}, which {belongs} to no member. picored never removes {them}: ")?;
         write!(f, "if visitors must not be sent there, delete {them} at the DNS provider. ")?;
         f.write_str(
-            "If picored runs there, join the two clusters: use one name and key, and add that server to cluster.seeds",
+            "If picored runs there, join the two clusters: use one name and key, add that server to cluster.seeds, and restart",
         )
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use picored_core::status::{
     CertificateStatus, DeliveryStatus, FailingStatus, HandlerStatus, MemberStatus, MismatchStatus, OperatorHoldStatus,
-    ProblemStatus, Status,
+    ProblemStatus, Status, all,
 };
 use picored_core::time::Wall;
 
@@ -22,6 +22,7 @@ pub(crate) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Fin
         (format!("since {}: {text}", moment(since, now)), remedy.clone())
     }));
     found.extend(last_majority(status));
+    found.extend(not_returned(status));
     found.extend(status.witness.iter().filter(|witness| witness.state == "down").map(|witness| {
         let text = format!(
             "the witness {} does not answer: if one of the two servers fails now, nothing changes",
@@ -48,6 +49,13 @@ fn last_majority(status: &Status) -> Option<Finding> {
         format!("only {seen} of {} are there: if one more dies now, it stays in DNS", super::plural(size, "server"));
     let remedy = format!("Repair the others. If they are gone for good, run {}.", super::forget(status));
     is_last.then_some((text, remedy))
+}
+
+/// Members from before a power cut. No list of servers has them, as nothing but their names is known.
+fn not_returned(Status { node, state, unseen, .. }: &Status) -> Option<Finding> {
+    let text = format!("{node} has not seen {} since it started: such servers may still be in DNS", all(unseen));
+    let remedy = format!("Start them. If they are gone for good, run `picored forget {}`.", unseen.join(" "));
+    (state == "joined" && !unseen.is_empty()).then_some((text, remedy))
 }
 
 /// A node whose handler differs from most others'. In an upgrade, the config of the first servers seems to differ.

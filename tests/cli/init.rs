@@ -209,6 +209,7 @@ fn a_terminal_is_asked_again_after_a_wrong_answer() {
             ("This node's name", "web 1"),
             ("This node's name", "web1"),
             ("runs picored already", "::1:7946"),
+            ("runs picored already", "No"),
             ("runs picored already", ""),
             ("a URL, or HOST:PORT", "ping"),
             ("a URL, or HOST:PORT", &silent),

@@ -82,7 +82,7 @@ www: 1 of 1 server up; no node has reported a DNS record
   web1  up  203.0.113.5 2001:db8::5
   the DNS record of www also has 198.51.100.9 2001:db8::9, which belong to no member. picored never removes them: if \
          visitors must not be sent there, delete them at the DNS provider. If picored runs there, join the two \
-         clusters: use one name and key, and add that server to cluster.seeds
+         clusters: use one name and key, add that server to cluster.seeds, and restart
 
 Needs attention:
 - since 2026-01-31 12:00 UTC (";

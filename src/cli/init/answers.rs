@@ -83,6 +83,9 @@ pub(super) fn seeds(text: &str) -> Result<Vec<String>, String> {
     if text == NONE {
         return Ok(Vec::new());
     }
+    if ["y", "yes", "n", "no"].contains(&&*text.to_lowercase()) {
+        return Err(format!("`{text}` is no server: give its address, or `{NONE}` if this is the first server"));
+    }
     text.split_whitespace().map(with_port).collect()
 }
 

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use super::elect::AGAIN;
+use super::voters::is_seen;
 use super::{Election, Facts};
 use crate::governor::Part;
 use crate::message::Message;
@@ -214,7 +215,8 @@ impl Election {
     /// The leader and its voters, for people.
     pub(in crate::node) fn leader_status(&self, known: &Known) -> Option<LeaderStatus> {
         let leader = self.leader(known).filter(|_| self.has_quorum(known, known.seen.at))?;
-        let is_there = |(name, member): &(&NodeName, &Member)| member.state.is_active() && self.lead.is_voter(name);
+        let is_there =
+            |(name, member): &(&NodeName, &Member)| is_seen(member) && self.lead.is_voter(name) || *name == leader;
         let voters = known.view.members().iter().filter(is_there).map(|(name, _)| name.to_string());
         let since = self.lead.state().ballot.as_ref().map_or(0, |ballot| ballot.time);
         Some(LeaderStatus { name: leader.to_string(), since: Wall(since).rfc3339(), voters: voters.collect() })

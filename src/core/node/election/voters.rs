@@ -221,6 +221,6 @@ impl Election {
 }
 
 /// Whether a member answers.
-fn is_seen(member: &Member) -> bool {
+pub(super) fn is_seen(member: &Member) -> bool {
     matches!(member.state, MemberState::Alive | MemberState::Degraded)
 }
