@@ -235,7 +235,7 @@ fn forget(Status { members, unseen, .. }: &Status) -> String {
     let dead: Vec<_> = dead.chain(unseen.iter().map(String::as_str)).collect();
     if dead.is_empty() {
         // Only the config says that there are more.
-        "`picored reload` after you have lowered `expect` and removed them from `seeds` in [cluster]".into()
+        "`picored reload` with a lower `expect` and without their addresses in `seeds`".into()
     } else {
         format!("`picored forget {}`", dead.join(" "))
     }
@@ -389,7 +389,7 @@ www (www.example.org): 38 of 40 servers in DNS
     fn members_that_only_the_config_counts_cannot_be_forgotten() {
         let mut status = Status { quorum: false, ..site() };
         status.members.truncate(2);
-        assert!(cut_off(&status).unwrap().contains("run `picored reload` after you have lowered `expect`"));
+        assert!(cut_off(&status).unwrap().contains("run `picored reload` with a lower `expect`"));
     }
 
     #[test]

@@ -201,9 +201,9 @@ impl Health {
     }
 }
 
-/// A hash of all that the config says of an application. Another release may compute another one, and then checks again.
+/// A hash of what is checked and published. Another release may compute another one, and then checks again.
 fn fingerprint(app: &App) -> u64 {
-    crate::wire::short_hash(format!("{app:?}").as_bytes())
+    crate::wire::short_hash(format!("{:?}", (&app.name, &app.publish, &app.check)).as_bytes())
 }
 
 #[cfg(test)]

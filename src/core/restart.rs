@@ -1,7 +1,7 @@
 //! What a node that ends for a restart tells its next life, so that the restart delays no decision.
 //!
-//! A node without such a note is safe too, but slower: it votes only after one lease, and counts failed checks and the
-//! silence of suspects from the start.
+//! A node without such a note starts as after a crash. It votes only after one lease, counts failed checks and silence
+//! from the start, and does not know which applications it had reached as an observer.
 
 use std::time::Duration;
 

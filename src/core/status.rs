@@ -179,8 +179,7 @@ pub struct WitnessStatus {
 pub struct ProblemStatus {
     /// `seed` (a seed does not answer), `udp` or `tcp` (members cannot reach this node at its `advertise` address that
     /// way), `strangers` (only nodes of another cluster speak to this one), `no-handler` (all nodes with handlers are
-    /// down) or `one-handler` (a handler is on one node
-    /// alone); expect others.
+    /// down) or `one-handler` (a handler is on one node alone); expect others.
     pub kind: String,
     /// Since when this node reports it: RFC 3339, UTC.
     pub since: String,

@@ -1,6 +1,6 @@
 //! The note that a daemon leaves for its next start when it ends for a restart. Part of the state directory.
 //!
-//! The note only saves time, and is worthless after seconds. So it is not synced, and losing it is no error.
+//! The note is worthless after seconds, so it is not synced. Without it the node starts as after a crash.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};

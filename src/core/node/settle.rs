@@ -1,7 +1,7 @@
 //! The way of a change through the owners, after each input.
 
 use super::effect::{Effect, GivenUp};
-use super::known::SETTLE_AT_MOST;
+use super::known::{PERIOD, SETTLE_AT_MOST};
 use super::{Node, publisher};
 use crate::event::Event;
 use crate::governor::Part;
@@ -65,7 +65,9 @@ impl Node {
         });
         self.cluster.need_witness(now.at, self.election.is_one_of_two(&self.known));
         let (decisions, heard) = (self.election.decisions(), self.peers.heard_at());
-        let facts = &publisher::Facts { part, decisions, given_up: &given_up, heard };
+        let awake = self.peers.awake_since();
+        let was_away = awake > self.known.started && now.at.since(awake) < PERIOD;
+        let facts = &publisher::Facts { part, was_away, decisions, given_up: &given_up, heard };
         let changed = self.publisher.govern(&self.known, facts, now);
         self.publisher.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
         changed

@@ -47,7 +47,7 @@ pub(in crate::node) struct State {
     sights: BTreeMap<(AppName, NodeName), Sight>,
     /// The observers from which this node's share was chosen.
     chosen_from: BTreeMap<AppName, Observers>,
-    /// The results from before a restart. They stand until this node has joined, and knows what it observes.
+    /// The results from before a restart. Each stands until this node has joined, and knows the member again.
     pub(super) recalled: BTreeMap<(AppName, NodeName), Checked>,
 }
 
@@ -122,7 +122,9 @@ impl Cluster {
         });
         self.observe.sights = sights.collect();
         if known.is_joined() {
-            self.observe.recalled.clear();
+            let is_awaited =
+                |member: &NodeName| known.view.members().get(member).is_none_or(|it| it.handlers.is_none());
+            self.observe.recalled.retain(|(_, member), _| is_awaited(member));
         }
         let unwanted = before.values().filter_map(|sight| sight.health.running());
         self.out.outputs(unwanted.map(|number| Output::EndCheck { number }));
@@ -174,7 +176,10 @@ impl Cluster {
     /// What this node has found as an observer, for its next life.
     pub(in crate::node) fn observed(&self) -> Vec<((AppName, NodeName), Checked)> {
         let reached = self.observe.sights.iter().filter(|(_, sight)| sight.was_up);
-        reached.map(|(key, sight)| (key.clone(), sight.health.checked(&sight.app))).collect()
+        reached
+            .map(|(key, sight)| (key.clone(), sight.health.checked(&sight.app)))
+            .chain(self.observe.recalled.clone())
+            .collect()
     }
 
     /// The applications that their observers call down, from the current members and node states, each with the newest

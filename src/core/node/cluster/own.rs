@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use super::Cluster;
 use crate::config::App;
 use crate::health::Health;
-
 use crate::node::effect::Effect;
 use crate::node::known::Known;
 use crate::node::{Notice, Output, SettingsError};

@@ -18,6 +18,8 @@ pub(super) struct Facts<'a> {
     pub(super) decisions: &'a crate::vote::State,
     /// The members that a majority does not hear. Only the leader knows them.
     pub(super) given_up: &'a GivenUp,
+    /// Whether this node stood still or was cut off within the last exchange of views.
+    pub(super) was_away: bool,
     /// When this node last heard each member itself.
     pub(super) heard: &'a BTreeMap<NodeName, Instant>,
 }

@@ -68,11 +68,13 @@ impl Publisher {
         let is_listed = |member: &NodeName| {
             receipt.is_some_and(|(_, it)| matches!(it.published, Members::These(_)) && it.has_published(member))
         };
-        // Voters that restart can forget why a member is out. If the leader left it out itself, it must answer first.
+        // Voters that restart can forget why a member is out. The receipt knows better if the leader wrote it, or was away.
+        // Then the member must answer first.
         let must_answer = |member: &NodeName| {
             let own = &known.settings.name;
             let is_unheard = facts.part == Part::Leads && member != own && !facts.heard.contains_key(member);
-            is_unheard && receipt.is_some_and(|(_, it)| it.node == *own && !it.has_published(member))
+            is_unheard
+                && receipt.is_some_and(|(_, it)| (it.node == *own || facts.was_away) && !it.has_published(member))
         };
         let past = |member: &NodeName| {
             let claim = &claims[member];

@@ -429,7 +429,8 @@ impl Missed {
 fn the_record_follows_the_majority_and_is_soon_right() {
     let www = AppName::new("www").unwrap();
     // Each of these seeds once showed a rare fault.
-    let rare = [9_171_802_794_926_648_025, 1_749_381_789_122_615_203, 15_979_230_652_881_914_018];
+    let rare =
+        [9_171_802_794_926_648_025, 1_749_381_789_122_615_203, 15_979_230_652_881_914_018, 11_857_298_719_830_260_827];
     for seed in seeds(40).into_iter().chain(rare) {
         let count = 2 + (seed % 6) as usize;
         let mut simulation = settled(seed, System::Picored, without_holds(), count);

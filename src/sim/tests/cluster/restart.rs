@@ -84,6 +84,24 @@ fn restarts_in_turn_change_nothing_in_dns() {
 }
 
 #[test]
+fn an_unreached_server_stays_out_when_all_restart_at_once() {
+    for seed in seeds(10) {
+        let (mut simulation, order) = cluster(seed);
+        simulation.set_hidden(2, true);
+        simulation.run(secs(15));
+        let writes = simulation.report().writes;
+        order.iter().for_each(|machine| simulation.stop_for_restart(*machine));
+        for machine in order {
+            simulation.run(AWAY);
+            simulation.start(machine);
+        }
+        simulation.run(secs(15));
+        assert!(simulation.leader().is_some());
+        assert_eq!(simulation.report().writes, writes);
+    }
+}
+
+#[test]
 fn a_leader_that_ends_hands_over_within_a_second() {
     let mut times = Vec::new();
     for seed in seeds(30) {

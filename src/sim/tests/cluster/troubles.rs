@@ -89,6 +89,10 @@ impl Troubles {
     }
 
     fn restart(&mut self, simulation: &mut Simulation) {
+        // As `docs/majority.md` demands: on their own, so many stopped servers may elect a second leader.
+        if self.killed.iter().filter(|machine| simulation.leaves(**machine)).count() * 2 >= simulation.len() {
+            simulation.mend(&std::mem::take(&mut self.cuts));
+        }
         self.paused.pop_first().into_iter().for_each(|machine| simulation.resume(machine));
         self.killed.pop_first().into_iter().for_each(|machine| simulation.start(machine));
     }
@@ -98,7 +102,7 @@ impl Troubles {
     pub(crate) fn end(mut self, simulation: &mut Simulation) -> BTreeSet<NodeName> {
         simulation.network.conditions.loss = 0.0;
         simulation.network.slow.clear();
-        simulation.mend(&self.cuts);
+        simulation.mend(&std::mem::take(&mut self.cuts));
         while !self.paused.is_empty() || !self.killed.is_empty() {
             self.restart(simulation);
         }
