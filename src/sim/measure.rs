@@ -101,6 +101,13 @@ impl Truth<'_> {
             && !self.network.excuses(self.now, observer, subject)
     }
 
+    /// Whether more than half of the machines had a reason to call `subject` down. Then a runner carries out their
+    /// decision, even if it has heard `subject` all the time, or is `subject`.
+    fn was_lost_to_most(&self, subject: usize) -> bool {
+        let lost_to = (0..self.machines.len()).filter(|observer| !self.is_false(*observer, subject));
+        lost_to.count() * 2 > self.machines.len()
+    }
+
     /// Whether `machine` and more than half of the cluster reach each other, directly or through others. Each direction
     /// may take its own way, as a way can be open in one direction only. A way that was lost a moment ago still counts,
     /// as no node can know better.
@@ -290,7 +297,8 @@ impl Measures {
                 let is_news = verdict.is_some_and(|it| truth.now.since(it.news.since) < NEWS_TRAVELS);
                 is_there && !is_news && is_removed(machine)
             });
-            let missing = missing.filter(|(subject, _)| truth.is_false(runner, *subject));
+            let missing =
+                missing.filter(|(subject, _)| truth.is_false(runner, *subject) && !truth.was_lost_to_most(*subject));
             wrong.extend(missing.map(|(_, machine)| format!("{app} on {}", machine.name)));
         }
         self.wrong_removals += u64::from(!wrong.is_empty());
