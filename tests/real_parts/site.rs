@@ -359,10 +359,12 @@ impl Site {
                 None => told["state"] == "alive" && told["app_state"] == "up",
                 Some(Trouble::NodeLeaves) => told["state"] == "left",
                 Some(trouble) if trouble.is_silence() => {
-                    // Nodes that were there know whose probes failed. Nodes that came later only heard that it is down.
+                    // Nodes that were there know whose probes failed. Nodes that came later only heard that it is down, and
+                    // gossip may bring a verdict sooner than the accusations.
                     let was_there = self.servers[asked].touched < self.servers[server].touched;
                     let accusers = if was_there { " to web" } else { "" };
-                    told["state"] == "down" && told["evidence"].as_str().is_some_and(|it| it.contains(accusers))
+                    let is_evidence = |it: &str| it.contains(accusers) || it.contains("reported it down after 0.");
+                    told["state"] == "down" && told["evidence"].as_str().is_some_and(is_evidence)
                 }
                 Some(_) => told["state"] == "alive" && told["app_state"] == "down",
             };
