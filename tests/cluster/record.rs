@@ -286,7 +286,7 @@ async fn a_dead_leader_leaves_dns_although_all_disks_are_full() {
         handlers(setup.app(&website, &format!("192.0.2.1{index}"), APP), &url, &key, 60, "ok")
     });
     let mut nodes: Vec<_> = setups.iter().map(|setup| site.start(setup)).collect();
-    let mut names = vec!["n0", "n1", "n2"];
+    let names = ["n0", "n1", "n2"];
     for setup in &setups {
         let node = nodes.remove(0);
         holds(&node, &names).await;
@@ -299,7 +299,9 @@ async fn a_dead_leader_leaves_dns_although_all_disks_are_full() {
     let leader = nodes[2].shows("a leader", |status| status.leader.clone()).await;
     let dead = names.iter().position(|name| *name == leader.name).unwrap();
     nodes.remove(dead).signal(Signal::KILL);
-    names.remove(dead);
-    holds(&nodes[0], &names).await;
-    assert_eq!(zone.subscribe().borrow().addresses(&absolute(RECORD).unwrap()).len(), 2);
+    let (name, gone) = (absolute(RECORD).unwrap(), format!("192.0.2.1{dead}"));
+    let mut changes = zone.subscribe();
+    let is_out = changes
+        .wait_for(|it| it.addresses(&name).len() == 2 && it.addresses(&name).iter().all(|it| it.to_string() != gone));
+    site.until("the dead leader leaves DNS", is_out).await.unwrap();
 }
