@@ -17,6 +17,8 @@ async fn three<'s>(site: &'s Site, prepare: impl Fn(Setup) -> Setup) -> [Node<'s
     let [second, third] = ["n2", "n3"].map(|name| site.start(&prepare(site.setup(name, "127.0.0.1:0")).seed(seed)));
     for node in [&first, &second, &third] {
         node.sees(&["n1", "n2", "n3"]).await;
+        // The first two may elect a leader, which gives the third one its vote a moment later.
+        node.shows("three voters", |status| status.leader.as_ref().filter(|it| it.voters.len() == 3).map(drop)).await;
     }
     [first, second, third]
 }
