@@ -14,8 +14,10 @@ use crate::membership::FORGET_AFTER;
 use crate::snapshot::MemberState;
 use crate::time::Instant;
 
-/// Suspects are asked every 50 ms before a verdict. So after a reconnection, all have an answer by then.
+/// How soon after a reconnection a node is heard, if it has noticed that it is cut off.
 const FIRST_ANSWER_MS: u64 = 100;
+/// Before it notices, the others ask it once in this time.
+const PROBE_PERIOD_MS: u64 = 1_000;
 
 /// The members that the nodes `by` reported down since the trace was last cleared.
 fn downs(net: &Net, by: impl Fn(usize) -> bool) -> Vec<(usize, String)> {
@@ -32,6 +34,7 @@ fn a_reconnected_node_removes_nobody() {
         net.run_ends.insert(slot, RunEnd::Retry("unreachable".into()));
         let out_for = net.rng.random_range(4_000..20_000);
         net.run(out_for);
+        let has_noticed = !downs(&net, |node| node == slot).is_empty();
         net.trace.clear();
         net.cut.clear();
         net.run_ends.remove(&slot);
@@ -47,7 +50,8 @@ fn a_reconnected_node_removes_nobody() {
             assert_eq!(wanted(run).len(), nodes, "{} at {at_ms} for {event}, back at {back}", node_name(node));
         }
         // If a verdict was due at that very moment, it comes before any answer can.
-        let (early, rest) = net.trace.drain(..).partition(|line| line.at_ms <= back + FIRST_ANSWER_MS);
+        let grace = |node| if has_noticed || node == slot { FIRST_ANSWER_MS } else { PROBE_PERIOD_MS };
+        let (early, rest) = net.trace.drain(..).partition(|line| line.at_ms <= back + grace(line.node));
         net.trace = early;
         let had_verdict = !downs(&net, |_| true).is_empty();
         net.trace = rest;

@@ -69,8 +69,11 @@ fn a_copy_is_refused_without_harm_to_the_original() {
             start_copy(&mut net);
             net.run_until("the copy learns both addresses", 5000, |net| {
                 is_told(net, COPY, |notice| {
-                    let places = (address(ORIGINAL), Some(address(COPY)));
-                    matches!(notice, Notice::NameTaken { holder, own, joined: false, ends: true } if (*holder, *own) == places)
+                    // Over TCP, the others see another port of the copy.
+                    let Notice::NameTaken { holder, own: Some(own), joined: false, ends: true } = notice else {
+                        return false;
+                    };
+                    (*holder, own.ip()) == (address(ORIGINAL), address(COPY).ip())
                 })
             });
             if round == 0 {

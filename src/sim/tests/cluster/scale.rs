@@ -6,12 +6,12 @@ use picored_core::config::{App, MAX_APPS};
 use picored_core::name::AppName;
 use picored_sim::{Report, Scenario, Simulation, System, Template};
 
-use crate::setting::{lossy, number, secs};
+use crate::setting::{lossy, number, secs, seeds};
 
 /// Starts `count` machines, lets them run for a while, and kills one. Returns the bytes that a node sends per second,
 /// and the report.
-fn grown(template: Template, count: usize) -> (f64, Report) {
-    let mut simulation = Simulation::new(1, System::Picored, template, count);
+fn grown(seed: u64, template: Template, count: usize) -> (f64, Report) {
+    let mut simulation = Simulation::new(seed, System::Picored, template, count);
     for _ in 0..count {
         simulation.add();
         simulation.run(Duration::from_millis(20));
@@ -29,55 +29,63 @@ fn grown(template: Template, count: usize) -> (f64, Report) {
 
 #[test]
 fn a_node_sends_no_more_in_a_large_cluster() {
-    let many = number("PICORED_NODES").map_or(120, |nodes| nodes as usize);
-    let (few_bytes, _) = grown(Template::membership(), many.min(100));
-    let (many_bytes, report) = grown(Template::membership(), many);
-    let second = |share| Report::quantile(&report.detections, share).unwrap().as_secs_f64();
-    let figures = format!(
-        "{many} nodes: {many_bytes:.0} bytes a node and second ({few_bytes:.0} with 100); a crash is known to the first \
-         after {:.1} s, to half after {:.1} s, to all after {:.1} s",
-        second(0.0),
-        second(0.5),
-        second(1.0)
-    );
-    std::io::Write::write_all(&mut std::io::stderr(), (figures.clone() + "\n").as_bytes()).unwrap();
-    assert!(many_bytes <= few_bytes * 1.5, "{figures}");
-    assert_eq!(report.false_downs(), 0, "{figures}");
+    for seed in seeds(1) {
+        let many = number("PICORED_NODES").map_or(120, |nodes| nodes as usize);
+        let (few_bytes, _) = grown(seed, Template::membership(), many.min(100));
+        let (many_bytes, report) = grown(seed, Template::membership(), many);
+        let second = |share| Report::quantile(&report.detections, share).unwrap().as_secs_f64();
+        let figures = format!(
+            "seed {seed}, {many} nodes: {many_bytes:.0} bytes a node and second ({few_bytes:.0} with 100); a crash is \
+             known to the first after {:.1} s, to half after {:.1} s, to all after {:.1} s",
+            second(0.0),
+            second(0.5),
+            second(1.0)
+        );
+        std::io::Write::write_all(&mut std::io::stderr(), (figures.clone() + "\n").as_bytes()).unwrap();
+        assert!(many_bytes <= few_bytes * 1.5, "{figures}");
+        assert_eq!(report.false_downs(), 0, "{figures}");
+    }
 }
 
 #[test]
 fn an_idle_node_sends_no_more_with_the_most_applications() {
-    let site = Template { handlers: Vec::new(), ..Template::website() };
-    let first = App { publish: vec![site.apps[0].publish[0]; 8], ..site.apps[0].clone() };
-    let app = |index| App { name: AppName::new(&format!("application{index}")).unwrap(), ..first.clone() };
-    let large = Template { apps: (0..MAX_APPS).map(app).collect(), ..site.clone() };
-    let (few, many) = (grown(site, 10).0, grown(large, 10).0);
-    assert!(many <= few * 1.2, "{many:.0} bytes a second, and {few:.0} with one application");
+    for seed in seeds(1) {
+        let site = Template { handlers: Vec::new(), ..Template::website() };
+        let first = App { publish: vec![site.apps[0].publish[0]; 8], ..site.apps[0].clone() };
+        let app = |index| App { name: AppName::new(&format!("application{index}")).unwrap(), ..first.clone() };
+        let large = Template { apps: (0..MAX_APPS).map(app).collect(), ..site.clone() };
+        let (few, many) = (grown(seed, site, 10).0, grown(seed, large, 10).0);
+        assert!(many <= few * 1.2, "seed {seed}: {many:.0} bytes a second, and {few:.0} with one application");
+    }
 }
 
 #[test]
 fn a_hundred_nodes_tolerate_loss() {
-    let scenario = Scenario {
-        seed: 1,
-        system: System::Picored,
-        template: Template::membership(),
-        nodes: 100,
-        stagger: Duration::from_millis(100),
-        conditions: lossy(0.05),
-        length: secs(300),
-        faults: Vec::new(),
-    };
-    let (report, simulation) = scenario.run(|_| {}).unwrap();
-    assert_eq!((report.false_downs(), report.renewals), (0, 0), "{report:?}");
-    assert!(simulation.all_see_each_other());
+    for seed in seeds(1) {
+        let scenario = Scenario {
+            seed,
+            system: System::Picored,
+            template: Template::membership(),
+            nodes: 100,
+            stagger: Duration::from_millis(100),
+            conditions: lossy(0.05),
+            length: secs(300),
+            faults: Vec::new(),
+        };
+        let (report, simulation) = scenario.run(|_| {}).unwrap();
+        assert_eq!((report.false_downs(), report.renewals), (0, 0), "{report:?}");
+        assert!(simulation.all_see_each_other());
+    }
 }
 
 #[test]
 fn a_cold_start_of_a_hundred_is_complete_in_twelve_seconds() {
-    let mut simulation = Simulation::new(1, System::Picored, Template::membership(), 100);
-    for _ in 0..100 {
-        simulation.add();
-        simulation.run(Duration::from_millis(100));
+    for seed in seeds(1) {
+        let mut simulation = Simulation::new(seed, System::Picored, Template::membership(), 100);
+        for _ in 0..100 {
+            simulation.add();
+            simulation.run(Duration::from_millis(100));
+        }
+        simulation.settle(secs(2)).expect("all see each other two seconds after the last start");
     }
-    simulation.settle(secs(2)).expect("all see each other two seconds after the last start");
 }

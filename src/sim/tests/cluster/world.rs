@@ -133,11 +133,11 @@ fn a_node_with_another_key_cannot_join() {
 fn a_paused_program_does_nothing_and_loses_datagrams() {
     let mut simulation = nodes(1, 3);
     simulation.pause(2);
-    let before = simulation.report().packets;
-    simulation.run(secs(600));
+    let (paused, before) = (simulation.elapsed(), simulation.report().packets);
+    simulation.run(secs(3 * 3600));
     let after = simulation.report().packets;
-    assert!(simulation.lines().all(|line| line.machine != Some(2) || line.at.since_origin() <= simulation.elapsed()));
-    assert_eq!(after.offered - before.offered > 0, after.dropped >= before.dropped);
+    assert!(simulation.lines().all(|line| line.machine != Some(2) || line.at.since_origin() <= paused));
+    assert!(after.dropped > before.dropped, "its socket overflows: {before:?}, {after:?}");
     let seen: Vec<_> = simulation.node(0).unwrap().status().members.into_iter().map(|member| member.state).collect();
     assert_eq!(seen, ["alive", "alive", "down"]);
 }
