@@ -2,11 +2,11 @@
 
 use std::cmp::Ordering;
 use std::fmt;
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{Hash, Hasher};
 use std::ops::Deref;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// The maximum length of a name, as of a DNS label, so that a name can be used like a host name. A name has ASCII
 /// letters, digits, `-`, `_` and `.`, and starts and ends with a letter or digit.
@@ -52,9 +52,9 @@ impl From<&str> for Keyed {
     fn from(text: &str) -> Self {
         let mut bytes = text.bytes();
         let head = u64::from_be_bytes(std::array::from_fn(|_| bytes.next().unwrap_or(0)));
-        let mut hasher = DefaultHasher::new();
-        text.hash(&mut hasher);
-        Self { head, key: hasher.finish(), text: text.into() }
+        // FNV-1a: a packet has several names, and only holders of the cluster's key choose the names of members.
+        let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+        Self { head, key: text.bytes().fold(0xcbf2_9ce4_8422_2325, mix), text: text.into() }
     }
 }
 
@@ -79,8 +79,8 @@ impl PartialOrd for Keyed {
 }
 impl Ord for Keyed {
     fn cmp(&self, other: &Self) -> Ordering {
-        let is_short = self.len().max(other.len()) <= size_of_val(&self.head);
-        self.head.cmp(&other.head).then_with(|| if is_short { Ordering::Equal } else { self.text.cmp(&other.text) })
+        let is_short = || self.len().max(other.len()) <= size_of_val(&self.head);
+        self.head.cmp(&other.head).then_with(|| if is_short() { Ordering::Equal } else { self.text.cmp(&other.text) })
     }
 }
 
@@ -91,11 +91,25 @@ impl Hash for Keyed {
     }
 }
 
+/// Reads a name without a copy of its text.
+struct NameVisitor<T>(fn(&str) -> Result<T, NameError>);
+
+impl<T> de::Visitor<'_> for NameVisitor<T> {
+    type Value = T;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a string")
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<T, E> {
+        self.0(text).map_err(E::custom)
+    }
+}
+
 macro_rules! name {
     ($(#[$doc:meta])* $type:ident($text:ty)) => {
         $(#[$doc])*
-        #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-        #[serde(try_from = "String", into = "String")]
+        #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub struct $type($text);
 
         impl $type {
@@ -127,10 +141,14 @@ macro_rules! name {
                 Self::new(text)
             }
         }
-        impl TryFrom<String> for $type {
-            type Error = NameError;
-            fn try_from(text: String) -> Result<Self, NameError> {
-                Self::new(&text)
+        impl Serialize for $type {
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.serialize_str(&self.0)
+            }
+        }
+        impl<'de> Deserialize<'de> for $type {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                deserializer.deserialize_str(NameVisitor(Self::new))
             }
         }
         impl From<$type> for String {

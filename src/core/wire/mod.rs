@@ -34,6 +34,17 @@ pub(crate) trait Wire: Sized {
     fn write(&self, to: &mut Vec<u8>);
     /// Takes its bytes from the front.
     fn read(from: &mut &[u8]) -> Option<Self>;
+
+    /// Appends the bytes of several values.
+    fn write_all(items: &[Self], to: &mut Vec<u8>) {
+        items.iter().for_each(|item| item.write(to));
+    }
+
+    /// Takes several values from the front. A wrong `count` reserves no memory.
+    fn read_all(count: u64, from: &mut &[u8]) -> Option<Vec<Self>> {
+        // Each item has a byte at least, also one whose fields may all be missing.
+        (0..count).map(|_| if from.is_empty() { None } else { Self::read(from) }).collect()
+    }
 }
 
 /// The size of a value in bytes.
@@ -113,6 +124,14 @@ impl Wire for u8 {
     fn read(from: &mut &[u8]) -> Option<Self> {
         from.split_off_first().copied()
     }
+
+    fn write_all(items: &[Self], to: &mut Vec<u8>) {
+        to.extend_from_slice(items);
+    }
+
+    fn read_all(count: u64, from: &mut &[u8]) -> Option<Vec<Self>> {
+        from.split_off(..usize::try_from(count).ok()?).map(<[u8]>::to_vec)
+    }
 }
 
 /// A value, or nothing. At the end of a message it may be missing: then its sender does not know the field yet.
@@ -127,17 +146,16 @@ impl<T: Wire> Wire for Option<T> {
     }
 }
 
-/// A list starts with its length. A wrong length reserves no memory. A list may be missing like an [`Option`].
+/// A list starts with its length. It may be missing like an [`Option`].
 impl<T: Wire> Wire for Vec<T> {
     fn write(&self, to: &mut Vec<u8>) {
         (self.len() as u64).write(to);
-        self.iter().for_each(|item| item.write(to));
+        T::write_all(self, to);
     }
 
     fn read(from: &mut &[u8]) -> Option<Self> {
         let length = if from.is_empty() { 0 } else { u64::read(from)? };
-        // Each item has a byte at least, also one whose fields may all be missing.
-        (0..length).map(|_| if from.is_empty() { None } else { T::read(from) }).collect()
+        T::read_all(length, from)
     }
 }
 
