@@ -200,6 +200,10 @@ impl Suspicions {
         forgotten.filter(|_| held.accusers.is_empty()).map_or(&held.accusers, |it| &it.accusers)
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.by_name.is_empty()
+    }
+
     pub(super) fn get(&self, name: &NodeName) -> Option<&Suspicion> {
         self.by_name.get(name)
     }
