@@ -52,7 +52,7 @@ pub struct Lead {
     /// This node's ballot while it wants to lead, or leads.
     ballot: Option<Ballot>,
     grants: BTreeMap<NodeName, Grant>,
-    /// The highest time of any ballot heard of.
+    /// The highest time of any ballot in a question or an answer.
     latest: u64,
     /// Voters that do not exist any more. They do not count.
     gone: BTreeSet<NodeName>,
@@ -178,7 +178,8 @@ impl Lead {
 
     /// Starts an attempt to lead, with a ballot that is higher than all known ones.
     pub fn campaign(&mut self, now: Wall) {
-        self.latest = self.latest.saturating_add(1).max(now.0);
+        let known = self.state.ballot.iter().chain(&self.promised).map(|ballot| ballot.time);
+        self.latest = known.fold(self.latest, u64::max).saturating_add(1).max(now.0);
         self.ballot = Some(Ballot { time: self.latest, node: self.node.clone(), boot: self.boot });
         self.grants.clear();
     }
@@ -291,7 +292,7 @@ impl Lead {
             let sent = Instant::from_origin(answer.sent);
             let grant = self.grants.entry(from.clone()).or_insert(Grant { sent, step: answer.step });
             *grant = Grant { sent: grant.sent.max(sent), step: grant.step.max(answer.step) };
-            if !was_elected && self.common(|_| ()).is_some() {
+            if !was_elected && self.has_majority(|_| true) {
                 // It has read the newest state from a majority, and writes that state before anything else.
                 (self.state.ballot, self.state.step) = (self.ballot.clone(), 1);
                 self.grants.clear();
@@ -311,51 +312,43 @@ impl Lead {
         }
     }
 
-    /// The highest value that a majority reaches, of each group of voters that must agree.
-    fn common<T: Ord>(&self, value: impl Fn(&Grant) -> T) -> Option<T> {
-        let reached = |voters: &Voters| {
-            let (size, mut values): (usize, Vec<T>) = match voters {
-                Voters::Any(size) if self.grants.len() >= self.wanted => {
-                    (usize::try_from(*size).ok()?, self.grants.values().map(&value).collect())
-                }
-                Voters::Any(_) => return None,
-                Voters::These(names) => {
-                    let names = names.iter().filter(|name| !self.gone.contains(*name));
-                    let mut values = Vec::with_capacity(self.grants.len());
-                    values.extend(names.clone().filter_map(|name| self.grants.get(name)).map(&value));
-                    (names.count(), values)
-                }
-            };
-            values.sort_unstable_by(|one, other| other.cmp(one));
-            values.into_iter().nth(size / 2)
+    /// Whether more than half of the voters have given such a grant, in each group of voters that must agree.
+    fn has_majority(&self, is_good: impl Fn(&Grant) -> bool) -> bool {
+        let count = |voters: &Voters| match voters {
+            Voters::Any(_) if self.grants.len() < self.wanted => Some((0, 0)),
+            Voters::Any(size) => Some((self.grants.values().filter(|grant| is_good(grant)).count() as u64, *size)),
+            Voters::These(names) => {
+                let good = names.iter().filter(|name| !self.gone.contains(*name));
+                let good = good.map(|name| u64::from(self.grants.get(name).is_some_and(&is_good)));
+                // A group whose voters are all gone has no say any more.
+                Some(good.fold((0, 0), |(sum, size), good| (sum + good, size + 1))).filter(|(_, size)| *size > 0)
+            }
         };
-        // A group whose voters are all gone has no say any more.
-        let has_say = |voters: &&Voters| match voters {
-            Voters::Any(_) => true,
-            Voters::These(names) => !names.is_subset(&self.gone),
-        };
-        self.electorates().filter(has_say).map(reached).reduce(|one, other| Some(one?.min(other?)))?
+        self.electorates().filter_map(count).map(|(good, size)| good > size / 2).min().unwrap_or(false)
     }
 
     /// Until when this node leads if no voter answers any more. `None` if it does not lead.
     pub fn leads_until(&self, now: Instant) -> Option<Instant> {
-        let asked = self.is_elected().then(|| self.common(|grant| grant.sent))??;
-        Some(asked + self.trusted).filter(|until| now < *until)
+        let mut asked: Vec<_> = self.leads(now).then(|| self.grants.values().map(|grant| grant.sent).collect())?;
+        asked.sort_unstable();
+        let answered = asked.partition_point(|since| self.has_majority(|grant| grant.sent >= *since));
+        asked[..answered].last().map(|since| *since + self.trusted)
     }
 
     /// Whether this node leads.
     pub fn leads(&self, now: Instant) -> bool {
-        self.leads_until(now).is_some()
+        self.is_elected() && self.has_majority(|grant| now < grant.sent + self.trusted)
     }
 
     /// Whether a majority has answered what was asked since then.
     pub fn is_answered(&self, since: Instant) -> bool {
-        self.common(|grant| grant.sent).is_some_and(|sent| sent.since_origin() >= whole_ms(since))
+        let since = Instant::from_origin(whole_ms(since));
+        self.has_majority(|grant| grant.sent >= since)
     }
 
     /// Whether a majority has this node's state as it is. Nothing follows from a decision before.
     pub fn is_accepted(&self) -> bool {
-        self.is_elected() && self.common(|grant| grant.step) == Some(self.state.step)
+        self.is_elected() && self.has_majority(|grant| grant.step == self.state.step)
     }
 
     /// How many other voters must agree with this node for a majority. It is 0 if this node decides alone.

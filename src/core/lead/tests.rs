@@ -162,6 +162,17 @@ fn of_two_nodes_that_went_on_alone_the_later_ballot_counts() {
 }
 
 #[test]
+fn a_clock_that_is_behind_gives_no_lower_ballot() {
+    let mut nodes = nodes(2);
+    nodes[0].force(Wall(3_600_000), these(&[0]));
+    let before = nodes[0].state().clone();
+    nodes[0] = Lead::new(at(0), name(0), 2, LEASE);
+    nodes[0].learn(before.clone());
+    assert!(elect(&mut nodes, 0, &[0], 100));
+    assert!(nodes[0].stamp() > before.stamp());
+}
+
+#[test]
 fn a_group_whose_voters_have_all_left_has_no_say() {
     let mut nodes = nodes(2);
     assert!(elect(&mut nodes, 0, &[0, 1], 0));
