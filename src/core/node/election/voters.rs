@@ -79,7 +79,8 @@ impl Election {
         let is_new = |name: &NodeName| !self.lead.is_voter(name);
         // A voter keeps its vote while it is dead, and while its node state is still on the way.
         let members = known.view.members().iter();
-        let members = members.filter(|(name, it)| !is_new(name) || can_vote(name) && it.state != MemberState::Down);
+        let is_silent = |member: &Member| matches!(member.state, MemberState::Suspect | MemberState::Down);
+        let members = members.filter(|(name, it)| !is_new(name) || can_vote(name) && !is_silent(it));
         let (left, there): (Vec<_>, Vec<_>) = members.partition(|(_, member)| member.state == MemberState::Left);
         let mut there: Vec<_> = there
             .into_iter()
