@@ -195,23 +195,12 @@ impl Node {
         self.peers(now, |it, known| it.note_standstill(known, now));
         self.cluster(now, |it, known| it.follow_clock(known, now));
         self.known.membership.handle_timeout(now.at, &self.known.records);
-        if !self.known.is_leaving {
-            self.cluster(now, |it, known| {
-                it.start_checks(known, now.at);
-                it.ask_witness(now.at);
-                it.start_observing(now.at);
-                it.look_for_beats(known, now.at);
-            });
-            self.peers(now, |it, known| it.contact_due(known, now.at));
-        }
-        self.peers(now, |it, known| it.heal_due(known, now.at));
-        self.cluster(now, |it, known| it.maintenance_due(known, now));
-        self.cluster(now, |it, known| it.holds_due(known, now));
+        self.cluster(now, |it, known| it.handle_timeout(known, now));
+        self.peers(now, |it, known| it.handle_timeout(known, now.at));
         if self.dispatcher.reconcile_at().is_some_and(|at| at <= now.at) {
             self.dispatcher(now, |it, known, facts| it.reconcile_due(known, facts, now));
         }
-        self.election(now, |it, known, facts| it.elect_due(known, facts, now));
-        self.election(now, |it, known, facts| it.follow_due(known, facts, now.at));
+        self.election(now, |it, known, facts| it.handle_timeout(known, facts, now));
         while let Some(tick) = self.timers.pop_due(now.at) {
             match tick {
                 Tick::Look => self.look_around(now),
@@ -237,18 +226,13 @@ impl Node {
     }
 
     fn look_around(&mut self, now: Now) {
-        self.peers(now, |it, known| it.look_at_members(known, now.at));
+        self.peers(now, |it, known| it.look_around(known, now));
         self.dispatcher(now, |it, known, _| it.retry_after_all_failed(known, now.at));
         self.election(now, |it, known, _| it.tend_voters(known, now));
         self.cluster(now, |it, known| it.keep_claimed(known, now));
-        self.peers(now, |it, known| it.look_at_reach(known, now.at));
-        self.peers(now, |it, known| it.look_for_problems(known, now));
         if self.known.records.get(&self.known.settings.name).is_some_and(|own| own.ready != self.says_ready()) {
             self.carry_out(now, Effect::Announce);
         }
-        self.peers(now, |it, known| it.ask_again(known, now.at));
-        #[cfg(any(feature = "controls", debug_assertions))]
-        self.peers(now, |it, known| it.speak_of_tomorrow(known, now.at));
         // Before this node runs handlers, it waits for a time that may come without any change.
         if !self.known.has_settled_in {
             self.known.stale = Stale::All;

@@ -41,7 +41,7 @@ impl Cluster {
     }
 
     /// Finds the applications whose beat is late.
-    pub(in crate::node) fn look_for_beats(&mut self, known: &Known, now: Instant) {
+    pub(super) fn look_for_beats(&mut self, known: &Known, now: Instant) {
         for index in 0..self.health.len() {
             let app = &known.settings.apps[index];
             if let Check::Ttl(ttl) = app.check

@@ -97,7 +97,7 @@ impl Cluster {
         Self::in_at_most_a_minute(known, known.settings.held.values())
     }
 
-    pub(in crate::node) fn holds_due(&mut self, known: &mut Known, now: Now) {
+    pub(super) fn holds_due(&mut self, known: &mut Known, now: Now) {
         let before = known.settings.held.len();
         known.settings.held.retain(|_, until| until.is_none_or(|until| until > now.wall));
         if known.settings.held.len() != before {

@@ -76,7 +76,7 @@ impl Cluster {
         Some(known.seen.at + next.since(known.seen.wall).min(Duration::from_secs(60)))
     }
 
-    pub(in crate::node) fn maintenance_due(&mut self, known: &mut Known, now: Now) {
+    pub(super) fn maintenance_due(&mut self, known: &mut Known, now: Now) {
         let before = known.settings.maintained.len();
         known.settings.maintained.retain(|_, until| until.is_none_or(|until| until > now.wall));
         if known.settings.maintained.len() != before {

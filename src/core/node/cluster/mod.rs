@@ -63,6 +63,18 @@ impl Cluster {
         }
     }
 
+    /// Starts the checks that are due, and ends the orders whose time is over.
+    pub(super) fn handle_timeout(&mut self, known: &mut Known, now: Now) {
+        if !known.is_leaving {
+            self.start_checks(known, now.at);
+            self.ask_witness(now.at);
+            self.start_observing(now.at);
+            self.look_for_beats(known, now.at);
+        }
+        self.maintenance_due(known, now);
+        self.holds_due(known, now);
+    }
+
     /// When a check is due, or an order of an operator ends.
     pub(super) fn poll_timeout(&self, known: &Known) -> Option<Instant> {
         let orders = [Self::maintenance_ends(known), Self::hold_ends(known), self.drain_ends(known)];

@@ -131,7 +131,7 @@ impl Cluster {
         self.tell_sights(known);
     }
 
-    pub(in crate::node) fn start_observing(&mut self, now: Instant) {
+    pub(super) fn start_observing(&mut self, now: Instant) {
         for sight in self.observe.sights.values_mut() {
             let number = self.checks_started + 1;
             if sight.health.start_check(now, number) {

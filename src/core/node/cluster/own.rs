@@ -14,7 +14,7 @@ use crate::time::Instant;
 use crate::wire::{self, Report};
 
 impl Cluster {
-    pub(in crate::node) fn start_checks(&mut self, known: &Known, now: Instant) {
+    pub(super) fn start_checks(&mut self, known: &Known, now: Instant) {
         for (app, health) in known.settings.apps.iter().zip(&mut self.health) {
             let number = self.checks_started + 1;
             if health.start_check(now, number) {

@@ -99,7 +99,7 @@ impl Cluster {
         }
     }
 
-    pub(in crate::node) fn ask_witness(&mut self, now: Instant) {
+    pub(super) fn ask_witness(&mut self, now: Instant) {
         let Some(witness) = &mut self.witness else { return };
         let number = self.checks_started + 1;
         if witness.health.start_check(now, number) {

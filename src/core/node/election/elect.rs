@@ -136,7 +136,7 @@ impl Election {
     }
 
     /// Does what is due for the election.
-    pub(in crate::node) fn elect_due(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+    pub(super) fn elect_due(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
         if self.elect_timeout(known, facts).is_none_or(|at| at > now.at) {
             return;
         }
@@ -247,7 +247,7 @@ impl Election {
     }
 
     /// This node has been elected: it writes the state that it has read, before anything else.
-    pub(in crate::node) fn begin_to_lead(&mut self, known: &Known, now: Now) {
+    pub(super) fn begin_to_lead(&mut self, known: &Known, now: Now) {
         (self.attempts.round, self.attempts.led) = (now.at, now.at);
         self.attempts.failed = 0;
         self.lead.want(0);

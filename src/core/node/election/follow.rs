@@ -69,8 +69,12 @@ impl Election {
     /// Until when this node may act for the cluster: as the leader, or by the leader's last answer. No other node leads
     /// before.
     pub(in crate::node) fn acts_until(&self, known: &Known, now: Instant) -> Option<Instant> {
-        let permit = Some(self.follow.permit).filter(|until| now < *until && self.follows(known));
-        self.lead.leads_until(now).or(permit)
+        self.lead.leads_until(now).or_else(|| self.may_act(known, now).then_some(self.follow.permit))
+    }
+
+    /// Whether this node may act for the cluster now.
+    pub(in crate::node) fn may_act(&self, known: &Known, now: Instant) -> bool {
+        self.leads(now) || now < self.follow.permit && self.follows(known)
     }
 
     /// Whether a majority has the leader's decisions as this node knows them, so that a handler may write them.
@@ -116,7 +120,7 @@ impl Election {
     }
 
     /// Asks the leader whether it leads, and what it has decided, if that is due.
-    pub(in crate::node) fn follow_due(&mut self, known: &Known, facts: &Facts<'_>, now: Instant) {
+    pub(super) fn follow_due(&mut self, known: &Known, facts: &Facts<'_>, now: Instant) {
         if self.follow_timeout(known, facts).is_none_or(|at| at > now) {
             return;
         }

@@ -16,7 +16,7 @@ use crate::lead::Lead;
 use crate::name::NodeName;
 use crate::record::ShortDigest;
 use crate::restart::Lease;
-use crate::time::Instant;
+use crate::time::{Instant, Now};
 use crate::vote::State;
 
 /// What the election needs from the other owners.
@@ -96,6 +96,12 @@ impl Election {
     /// What binds this voter beyond its end.
     pub(super) fn granted(&self, now: Instant) -> Lease {
         self.lead.granted(now)
+    }
+
+    /// Asks the voters or the leader, if that is due.
+    pub(super) fn handle_timeout(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+        self.elect_due(known, facts, now);
+        self.follow_due(known, facts, now.at);
     }
 
     /// When to look again at the election, or to ask the leader.

@@ -75,6 +75,8 @@ pub(in crate::node) struct State {
     deserted: BTreeSet<SocketAddr>,
     /// The members as they were last kept for the next start.
     pub(super) remembered: BTreeSet<Place>,
+    /// Whether a member has changed since then.
+    pub(super) has_news: bool,
     /// Remembered members that were not seen since this node started. Some were remembered by this node, others by the
     /// nodes that told it. A place is dropped when any member is seen at its address.
     pub(super) unseen: BTreeSet<Place>,
@@ -187,7 +189,7 @@ impl Peers {
     }
 
     /// Looks for the cluster, or for missing members, if that is due.
-    pub(in crate::node) fn contact_due(&mut self, known: &mut Known, now: Instant) {
+    pub(super) fn contact_due(&mut self, known: &mut Known, now: Instant) {
         if self.exchange.next_contact() <= now {
             self.contact(known, now);
         }

@@ -279,7 +279,7 @@ impl Peers {
     }
 
     /// Asks again, and ends the waits whose time is over.
-    pub(in crate::node) fn heal_due(&mut self, known: &mut Known, now: Instant) {
+    pub(super) fn heal_due(&mut self, known: &mut Known, now: Instant) {
         let Some(mut reunion) = self.heal.reunion.take_if(|it| it.until.min(it.ask_again) <= now) else { return };
         if reunion.until <= now {
             self.end_reunion(known, now);

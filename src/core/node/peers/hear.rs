@@ -55,7 +55,7 @@ impl Peers {
     }
 
     /// Asks somebody for the node states that this node still lacks.
-    pub(in crate::node) fn ask_again(&mut self, known: &Known, now: Instant) {
+    pub(super) fn ask_again(&mut self, known: &Known, now: Instant) {
         let records = &known.records;
         self.lacking.retain(|node, (version, _)| records.get(node).is_none_or(|held| held.version() < *version));
         let due = self.lacking.values_mut().filter(|(_, asked)| now.since(*asked) >= ASK_AGAIN).take(AT_ONCE);
@@ -81,6 +81,7 @@ impl Peers {
         if !changes.members.is_empty() {
             self.note_losses(known, now.at);
             known.stale.join(changes.members);
+            self.exchange.has_news = true;
         }
         if changes.rejoined {
             let generation = known.membership.identity().generation;

@@ -30,7 +30,7 @@ pub(super) struct State {
 }
 
 impl Peers {
-    pub(in crate::node) fn note_heard(&mut self, known: &Known, now: Instant, member: &NodeName) {
+    pub(super) fn note_heard(&mut self, known: &Known, now: Instant, member: &NodeName) {
         // A node may be its own seed and hear itself. Frames that have waited are old news too.
         if *member == known.settings.name || self.is_old_news(now) {
             return;

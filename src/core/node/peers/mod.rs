@@ -35,7 +35,7 @@ use crate::contacts::Contacts;
 use crate::envelope::{Cluster, Refusal, Sealer};
 use crate::identity::{Identity, Place};
 use crate::name::NodeName;
-use crate::time::Instant;
+use crate::time::{Instant, Now};
 use crate::view::Member;
 
 pub use self::missing::MAX_REMEMBERED;
@@ -149,8 +149,25 @@ impl Peers {
         [contact, self.heal.poll_timeout()].into_iter().flatten().min()
     }
 
-    /// The regular look at the members that do not answer well.
-    pub(super) fn look_at_members(&mut self, known: &mut Known, now: Instant) {
+    /// Does what is due.
+    pub(super) fn handle_timeout(&mut self, known: &mut Known, now: Instant) {
+        if !known.is_leaving {
+            self.contact_due(known, now);
+        }
+        self.heal_due(known, now);
+    }
+
+    /// The regular look at everything that no message reports.
+    pub(super) fn look_around(&mut self, known: &mut Known, now: Now) {
+        self.look_at_members(known, now.at);
+        self.look_at_reach(known, now.at);
+        self.look_for_problems(known, now);
+        self.ask_again(known, now.at);
+        #[cfg(any(feature = "controls", debug_assertions))]
+        self.speak_of_tomorrow(known, now.at);
+    }
+
+    fn look_at_members(&mut self, known: &mut Known, now: Instant) {
         if !self.is_reuniting() {
             known.membership.give_up_on_silent(now);
         }
@@ -161,6 +178,10 @@ impl Peers {
             self.note_own_name(known, now, &identity);
         }
         self.look_at_degraded(known);
+        // After a power cut, a member that is not on the disk would count for no majority.
+        if known.has_settled_in && std::mem::take(&mut self.exchange.has_news) {
+            self.remember(known, now);
+        }
     }
 
     fn jittered(&mut self, period: Duration) -> Duration {

@@ -90,7 +90,7 @@ pub(in crate::node) struct State {
 
 impl Peers {
     /// Looks for problems, and reports those that have started or ended.
-    pub(in crate::node) fn look_for_problems(&mut self, known: &Known, now: Now) {
+    pub(super) fn look_for_problems(&mut self, known: &Known, now: Now) {
         let is_quiet = self.problems.found.is_empty() && known.is_joined() && !self.is_hard_to_reach();
         let wait = if is_quiet { AT_REST } else { Duration::ZERO };
         if known.is_leaving || self.problems.looked.is_some_and(|looked| now.at.since(looked) < wait) {

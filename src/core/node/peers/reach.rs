@@ -223,7 +223,7 @@ impl Peers {
     }
 
     /// Dials members that have not answered yet.
-    pub(in crate::node) fn look_at_reach(&mut self, known: &Known, now: Instant) {
+    pub(super) fn look_at_reach(&mut self, known: &Known, now: Instant) {
         let looked = self.reach.looked.replace(now);
         let stood_still = looked.is_some_and(|looked| now.since(looked) >= STOOD_STILL);
         self.reach.heard.take_if(|(_, last)| stood_still || now.since(*last) >= FORGET);

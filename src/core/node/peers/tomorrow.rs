@@ -22,7 +22,7 @@ impl Peers {
     }
 
     /// Sends a message and a broadcast that this release does not know.
-    pub(in crate::node) fn speak_of_tomorrow(&mut self, known: &mut Known, now: Instant) {
+    pub(super) fn speak_of_tomorrow(&mut self, known: &mut Known, now: Instant) {
         if known.later == Later::default() {
             return;
         }
