@@ -9,12 +9,12 @@ use picored_core::name::NodeName;
 use picored_core::node::{Claimed, Input, Invocation};
 use picored_core::receipt::Receipt;
 use picored_core::restart::RestartNote;
-use picored_core::time::Instant;
+use picored_core::time::{Instant, Wall};
 
 use crate::network::{BEARABLE, GRACE, UNNOTICED};
 use crate::program::Program;
 use crate::provider::{Answer, Asked};
-use crate::simulation::Turn;
+use crate::simulation::{EPOCH_MS, Turn};
 use crate::template::{address, node_name};
 
 /// How many datagrams wait for a program that stands still, as in a socket's buffer.
@@ -85,8 +85,8 @@ pub(crate) struct Machine {
     pub(crate) restart_note: Option<RestartNote>,
     /// When a program on it last ended for a restart.
     pub(crate) handed_over: Option<Instant>,
-    /// How far its wall clock is behind.
-    pub(crate) clock_behind: Duration,
+    /// When the simulation started, by its wall clock.
+    pub(crate) epoch: Wall,
     /// The datagrams that its program has not read yet.
     pub(crate) unread: Vec<(SocketAddr, Vec<u8>)>,
     /// Everything that waits while the program stands still. `None` while it does not.
@@ -95,6 +95,10 @@ pub(crate) struct Machine {
     pub(crate) app_answers: bool,
     /// Whether its applications are out of reach for all others.
     pub(crate) is_hidden: bool,
+    /// When an observer last found that its applications do not answer.
+    pub(crate) seen_failing: Option<Instant>,
+    /// When it last got its datagrams back.
+    pub(crate) unbarred: Option<Instant>,
     /// Whether its last verdict on its own applications was `down`, even if that was before a restart.
     pub(crate) calls_app_down: bool,
     pub(crate) leaves: bool,
@@ -124,11 +128,13 @@ impl Machine {
             claimed: Claimed::new(),
             restart_note: None,
             handed_over: None,
-            clock_behind: Duration::ZERO,
+            epoch: Wall(EPOCH_MS),
             unread: Vec::new(),
             held: None,
             app_answers: true,
             is_hidden: false,
+            seen_failing: None,
+            unbarred: None,
             calls_app_down: false,
             leaves: false,
             met_by: None,

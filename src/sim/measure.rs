@@ -22,6 +22,9 @@ const NEWS_TRAVELS: Duration = Duration::from_secs(1);
 /// A healthy application is known to be up this long after the start of its node, at the latest.
 const FIRST_CHECK: Duration = Duration::from_secs(5);
 
+/// An observer has had two good checks this long after its last failed one.
+const SEEN_AGAIN: Duration = Duration::from_secs(10);
+
 /// A member that has been away for this long is known to be down wherever there is a majority.
 const KNOWN_DEAD: Duration = Duration::from_secs(60);
 
@@ -99,6 +102,13 @@ impl Truth<'_> {
         self.is_up(subject)
             && !self.machines[subject].was_away(self.now, until_heard)
             && !self.network.excuses(self.now, observer, subject)
+    }
+
+    /// Whether a machine depends on TCP alone, or did lately. One question then decides about a suspicion, and any
+    /// further fault may delay the answer for too long.
+    fn lacks_datagrams(&self, machine: usize) -> bool {
+        let is_recent = |unbarred: Instant| self.now.since(unbarred) <= GRACE;
+        self.network.no_datagrams.contains(&machine) || self.machines[machine].unbarred.is_some_and(is_recent)
     }
 
     /// Whether more than half of the machines had a reason to call `subject` down. Then a runner carries out their
@@ -295,7 +305,8 @@ impl Measures {
                 let is_there = machine.is_reached() && !machine.calls_app_down && !is_new;
                 let verdict = self.changes.get(&(*subject, app.clone()));
                 let is_news = verdict.is_some_and(|it| truth.now.since(it.news.since) < NEWS_TRAVELS);
-                is_there && !is_news && is_removed(machine)
+                let was_failing = machine.seen_failing.is_some_and(|seen| truth.now.since(seen) < SEEN_AGAIN);
+                is_there && !is_news && !was_failing && !truth.lacks_datagrams(*subject) && is_removed(machine)
             });
             let missing =
                 missing.filter(|(subject, _)| truth.is_false(runner, *subject) && !truth.was_lost_to_most(*subject));

@@ -17,7 +17,7 @@ use picored_core::ledger::ScopeKey;
 use picored_core::name::{AppName, NodeName};
 use picored_core::node::{Input, Node, Notice, Output};
 use picored_core::record::AppState;
-use picored_core::time::{Instant, Now, TimerQueue, Wall};
+use picored_core::time::{Instant, Now, TimerQueue};
 use picored_core::versions::Takeover;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -46,7 +46,9 @@ const MOST_CALLS: usize = 4;
 /// One cluster with one seed, and so one history.
 pub struct Simulation {
     seed: u64,
+    /// The randomness of the network and the machines.
     rng: StdRng,
+    choices: StdRng,
     now: Instant,
     /// The network between the machines.
     pub network: Network,
@@ -56,7 +58,7 @@ pub struct Simulation {
     size: usize,
     machines: Vec<Machine>,
     names: HashMap<NodeName, usize>,
-    addresses: HashMap<SocketAddr, usize>,
+    addresses: BTreeMap<SocketAddr, usize>,
     arrivals: TimerQueue<Arrival>,
     streams: stream::Streams,
     wakes: BTreeSet<(Instant, usize)>,
@@ -68,6 +70,8 @@ pub struct Simulation {
     pub run_takes: Duration,
     /// How the runs on a machine end, if not as the provider says. Such runs write nothing.
     pub run_ends: BTreeMap<usize, RunEnd>,
+    /// The machines whose config has no handlers, from their next start on.
+    pub without_handlers: BTreeSet<usize>,
     /// The provider's moods. In half of its answers it has one of them. If there are none, it always works.
     pub moods: Vec<Mood>,
     /// The current or last run of each scope on each machine and in each life, and whether it is still in progress.
@@ -90,6 +94,7 @@ impl Simulation {
         Self {
             seed,
             rng: StdRng::seed_from_u64(seed),
+            choices: StdRng::seed_from_u64(!seed),
             now: Instant::default(),
             network: Network::default(),
             system,
@@ -97,7 +102,7 @@ impl Simulation {
             size,
             machines: Vec::new(),
             names: HashMap::new(),
-            addresses: HashMap::new(),
+            addresses: BTreeMap::new(),
             arrivals: TimerQueue::default(),
             streams: Default::default(),
             wakes: BTreeSet::new(),
@@ -106,6 +111,7 @@ impl Simulation {
             leaders: Vec::new(),
             run_takes: Duration::from_millis(20),
             run_ends: BTreeMap::new(),
+            without_handlers: BTreeSet::new(),
             moods: Vec::new(),
             runs: BTreeMap::new(),
             ended: BTreeSet::new(),
@@ -132,9 +138,10 @@ impl Simulation {
         self.machines.is_empty()
     }
 
-    /// The simulation's own randomness, so that a test's choices depend on the seed.
+    /// The randomness for a test's choices. Nothing else draws from it, so a seed keeps its faults when the nodes' code
+    /// changes.
     pub fn rng(&mut self) -> &mut StdRng {
-        &mut self.rng
+        &mut self.choices
     }
 
     /// The node on a machine, if a program of picored's runs there.
@@ -212,9 +219,7 @@ impl Simulation {
     }
 
     fn now_on(&self, machine: usize) -> Now {
-        let behind = self.machines[machine].clock_behind;
-        let wall = EPOCH_MS + self.now.since_origin().as_millis() as u64;
-        Now { at: self.now, wall: Wall(wall.saturating_sub(behind.as_millis() as u64)) }
+        Now { at: self.now, wall: self.machines[machine].epoch.after(self.now.since_origin()) }
     }
 
     fn note(&mut self, machine: Option<usize>, what: What) {
@@ -318,12 +323,12 @@ impl Simulation {
         let now = self.now_on(machine);
         if let Some(program) = &mut self.machines[machine].program {
             // This may make something else due, but not without end.
-            let is_done = (0..MOST_CALLS).any(|_| {
+            let wake = (0..MOST_CALLS).find_map(|_| {
                 program.handle_timeout(now);
-                program.poll_timeout().is_none_or(|at| at > now.at)
+                Some(program.poll_timeout()).filter(|wake| wake.is_none_or(|at| at > now.at))
             });
-            assert!(is_done, "what is due was done, and time moves on");
-            self.after(machine);
+            self.set_wake(machine, wake.expect("what is due was done, and time moves on"));
+            self.carry_out(machine);
         }
     }
 
@@ -406,17 +411,21 @@ impl Simulation {
 
     /// Carries out the effects that a program wants, and notes when to call it next.
     fn after(&mut self, machine: usize) {
+        self.rewake(machine);
+        self.carry_out(machine);
+    }
+
+    fn carry_out(&mut self, machine: usize) {
         self.look_at_leaders(machine);
         while let Some(output) = self.machines[machine].program.as_mut().and_then(Program::poll_output) {
             self.effect(machine, output);
         }
-        self.rewake(machine);
     }
 
     /// Asserts that there is one leader at most. Two nodes may each go on alone if their config says so.
     fn look_at_leaders(&mut self, machine: usize) {
         let leads = |other: usize| self.node(other).is_some_and(|node| node.leads(self.now));
-        if leads(machine) && !self.leaders.contains(&machine) {
+        if !self.leaders.contains(&machine) && leads(machine) {
             let leaders: Vec<_> = self.leaders.iter().copied().filter(|other| leads(*other)).chain([machine]).collect();
             let may_be_two = self.template.two_node == TwoNode::TrustSurvivor || self.template.witness.is_some();
             assert!(leaders.len() == 1 || may_be_two, "{leaders:?} lead");
@@ -437,8 +446,12 @@ impl Simulation {
     }
 
     fn rewake(&mut self, machine: usize) {
+        let state = &self.machines[machine];
+        self.set_wake(machine, state.program.as_ref().filter(|_| state.held.is_none()).and_then(Program::poll_timeout));
+    }
+
+    fn set_wake(&mut self, machine: usize, wake: Option<Instant>) {
         let state = &mut self.machines[machine];
-        let wake = state.program.as_ref().filter(|_| state.held.is_none()).and_then(Program::poll_timeout);
         if wake != state.wake {
             if let Some(before) = std::mem::replace(&mut state.wake, wake) {
                 self.wakes.remove(&(before, machine));
@@ -454,8 +467,9 @@ impl Simulation {
                 let target = self.addresses.get(&to).copied();
                 let arrivals =
                     self.network.carry(self.now, &mut self.rng, (machine, target), Kind::Datagram, data.len());
-                for at in arrivals.into_iter().flatten() {
-                    self.arrivals.push(at, Arrival::Datagram { to, from, data: data.clone() });
+                let copies = std::iter::repeat_n(data, arrivals.iter().flatten().count());
+                for (at, data) in arrivals.into_iter().flatten().zip(copies) {
+                    self.arrivals.push(at, Arrival::Datagram { to, from, data });
                 }
             }
             Output::Check { number, app } => {
@@ -470,6 +484,9 @@ impl Simulation {
             Output::Observe { number, app } => {
                 let subject = app.publish.first().and_then(publisher).and_then(|name| self.names.get(&name));
                 let good = subject.is_some_and(|subject| self.machines[*subject].is_reached());
+                if let Some(subject) = subject.map(|it| &mut self.machines[*it]).filter(|it| !it.app_answers) {
+                    subject.seen_failing = Some(self.now);
+                }
                 let took = if good { GOOD_CHECK } else { app.timeout };
                 self.arrivals.push(self.now + took, Arrival::CheckDone { machine, life, number, good });
             }

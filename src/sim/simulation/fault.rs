@@ -21,10 +21,17 @@ use crate::template::address;
 impl Simulation {
     /// Adds a machine and starts a program on it. Returns its number, which is 0 for the first one.
     pub fn add(&mut self) -> usize {
+        self.add_with(|_| {})
+    }
+
+    /// The same with settings of its own for the first start.
+    pub fn add_with(&mut self, change: impl FnOnce(&mut Settings)) -> usize {
         let machine = self.machines.len();
         self.machines.push(Machine::new(machine));
         self.names.insert(self.machines[machine].name.clone(), machine);
-        self.start(machine);
+        let mut settings = self.settings(machine);
+        change(&mut settings);
+        self.start_as(machine, settings);
         machine
     }
 
@@ -53,7 +60,11 @@ impl Simulation {
             held: Default::default(),
             letters: Vec::new(),
             restart_note: self.machines[machine].restart_note.clone(),
-            handlers: self.template.handlers.clone(),
+            handlers: if self.without_handlers.contains(&machine) {
+                Vec::new()
+            } else {
+                self.template.handlers.clone()
+            },
             random: self.rng.random(),
         }
     }
@@ -71,6 +82,7 @@ impl Simulation {
         }
         self.fault(Some(machine), format!("starts at {} as #{}", settings.advertise, settings.boot));
         let (now, at) = (self.now_on(machine), self.now);
+        let handlers: Vec<_> = settings.handlers.iter().map(|handler| handler.name.clone()).collect();
         #[cfg(feature = "controls")]
         let (defences, is_of_tomorrow) = (self.defences, self.of_tomorrow.contains(&machine));
         self.addresses.insert(settings.advertise, machine);
@@ -90,12 +102,7 @@ impl Simulation {
         self.measures.on_start(at, machine);
         self.note_dead();
         self.after(machine);
-        self.load_handlers(machine);
-    }
-
-    fn load_handlers(&mut self, machine: usize) {
-        let names: Vec<_> = self.template.handlers.iter().map(|handler| handler.name.clone()).collect();
-        for handler in names {
+        for handler in handlers {
             let version = Digest::new([1; 32]);
             self.tell(machine, Input::HandlerReady { handler, version, takeover: Takeover::Load });
         }
@@ -211,8 +218,17 @@ impl Simulation {
         self.network.slow.insert(machine, by);
     }
 
+    /// Lets only TCP through to this machine and from it, or lets datagrams through everywhere again.
+    pub fn bar_datagrams(&mut self, machine: Option<usize>) {
+        self.fault(machine, if machine.is_some() { "gets no datagrams" } else { "all machines get datagrams" });
+        for barred in std::mem::replace(&mut self.network.no_datagrams, machine.into_iter().collect()) {
+            self.machines[barred].unbarred = Some(self.now);
+        }
+    }
+
     /// Gives a machine another address. A running program keeps the old one until it is restarted.
     pub fn move_address(&mut self, machine: usize) {
+        self.fault(Some(machine), "gets another address");
         let state = &mut self.machines[machine];
         state.moves = state.moves.checked_add(1).expect("a machine moves at most 255 times");
         state.address = address(machine, state.moves);
@@ -221,7 +237,13 @@ impl Simulation {
     /// Sets the wall clock of a machine back.
     pub fn set_clock_back(&mut self, machine: usize, by: Duration) {
         self.fault(Some(machine), format!("its clock is set back by {by:?}"));
-        self.machines[machine].clock_behind += by;
+        self.machines[machine].epoch = self.machines[machine].epoch.before(by);
+    }
+
+    /// Sets the wall clock of a machine forward.
+    pub fn set_clock_forward(&mut self, machine: usize, by: Duration) {
+        self.fault(Some(machine), format!("its clock is set forward by {by:?}"));
+        self.machines[machine].epoch = self.machines[machine].epoch.after(by);
     }
 
     /// Splits the network into groups, until it is mended.

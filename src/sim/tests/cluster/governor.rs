@@ -4,21 +4,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use picored_core::config::GovernorRules;
 use picored_core::event::RunEnd;
 use picored_core::governor::Gate;
 use picored_core::name::{AppName, NodeName};
 use picored_core::node::Notice;
 use picored_core::status::MemberStatus;
-use picored_sim::{LATE_AT_MOST, Mood, RUN_TIMEOUT, Simulation, System, Template, What, node_name};
+use picored_sim::{LATE_AT_MOST, Mood, RUN_TIMEOUT, Simulation, System, What, node_name};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
-use crate::setting::{are_in_time, nodes, nodes_of_two_releases, secs, seeds, settled, with_observers};
+use crate::setting::{are_in_time, nodes, nodes_of_two_releases, secs, seeds, settled, with_observers, without_holds};
 use crate::troubles::{Troubles, nothing_is_wrong, what_was_done};
 
 /// A member that fails repeatedly is kept out for at most ten minutes. The checks and a reconcile come on top.
 const HOLDS: u64 = 600 + 300 + 60;
+
+/// A handler has reconciled within this many seconds.
+const RECONCILES: u64 = 340;
 
 /// A healthy member that no gate delays is in the DNS record after this many seconds. They cover a suspicion, as the
 /// runner may just have died, and the time after which a runner that too few members hear gives way.
@@ -38,6 +40,20 @@ fn is_known(simulation: &Simulation, machine: usize) -> bool {
     nodes.any(|node| node.status().members.iter().any(|member| member.name == name.as_str()))
 }
 
+/// Waits until the DNS record has these members, and keeps them through a regular reconcile.
+#[track_caller]
+fn comes_to_rest(simulation: &mut Simulation, members: &BTreeSet<NodeName>) {
+    let (www, end) = (AppName::new("www").unwrap(), simulation.elapsed() + secs(HOLDS));
+    let is_right = |simulation: &Simulation| simulation.record(&www) == Some(members);
+    loop {
+        let took = simulation.run_until(end.saturating_sub(simulation.elapsed()), is_right);
+        assert!(took.is_some(), "{:?} instead of {members:?}", simulation.record(&www));
+        if simulation.run_until(secs(RECONCILES), |simulation| !is_right(simulation)).is_none() {
+            return nothing_is_wrong(simulation);
+        }
+    }
+}
+
 /// The deliveries that run or wait, with their machines.
 fn pending(simulation: &Simulation) -> BTreeSet<(usize, String)> {
     let deliveries = |machine| simulation.node(machine).map(|node| node.status().deliveries).unwrap_or_default();
@@ -47,7 +63,6 @@ fn pending(simulation: &Simulation) -> BTreeSet<(usize, String)> {
 
 #[test]
 fn no_removal_without_a_majority_and_all_come_back() {
-    let www = AppName::new("www").unwrap();
     for seed in seeds(60) {
         let count = 2 + (seed % 6) as usize;
         // Nothing changes in a cluster of two releases.
@@ -63,9 +78,7 @@ fn no_removal_without_a_majority_and_all_come_back() {
         }
         let left = troubles.end(&mut simulation);
         simulation.moods.clear();
-        simulation.run(secs(HOLDS));
-        nothing_is_wrong(&simulation);
-        assert_eq!(simulation.record(&www), Some(&left), "{count} nodes");
+        comes_to_rest(&mut simulation, &left);
         let before = pending(&simulation);
         simulation.run(secs(60));
         assert!(before.is_disjoint(&pending(&simulation)), "each delivery ends: {before:?}");
@@ -250,9 +263,7 @@ fn a_deaf_node_is_removed_although_it_still_talks() {
         let others: BTreeSet<_> = (0..count).filter(|it| *it != deaf).map(node_name).collect();
         assert_eq!(simulation.record(&www), Some(&others), "{count} nodes");
         simulation.mend(&cuts);
-        simulation.run(secs(HOLDS));
-        assert_eq!(simulation.record(&www).map(BTreeSet::len), Some(count));
-        nothing_is_wrong(&simulation);
+        comes_to_rest(&mut simulation, &(0..count).map(node_name).collect());
     }
 }
 
@@ -272,8 +283,7 @@ fn a_node_that_is_not_heard_counts_for_no_majority() {
         simulation.run(secs(60));
         nothing_is_wrong(&simulation);
         simulation.mend(&[cut]);
-        simulation.run(secs(HOLDS));
-        assert_eq!(simulation.record(&AppName::new("www").unwrap()).map(BTreeSet::len), Some(2));
+        comes_to_rest(&mut simulation, &[0, 2].map(node_name).into());
     }
 }
 
@@ -295,12 +305,6 @@ fn a_node_resumed_after_a_split_removes_nobody() {
         simulation.run(secs(34));
         nothing_is_wrong(&simulation);
     }
-}
-
-/// A website without delays by the governor, so that each change must soon be in the DNS record.
-fn without_holds() -> Template {
-    let governor = GovernorRules { budget_ratio: 1.0, panic_ratio: 0.0, flap_hold: Duration::ZERO };
-    Template { governor, ..Template::website() }
 }
 
 /// A node cannot know what was published while it heard nothing, so it must not act on what it believed before.
@@ -428,10 +432,7 @@ impl Missed {
 #[test]
 fn the_record_follows_the_majority_and_is_soon_right() {
     let www = AppName::new("www").unwrap();
-    // Each of these seeds once showed a rare fault.
-    let rare =
-        [9_171_802_794_926_648_025, 1_749_381_789_122_615_203, 15_979_230_652_881_914_018, 11_857_298_719_830_260_827];
-    for seed in seeds(40).into_iter().chain(rare) {
+    for seed in seeds(44) {
         let count = 2 + (seed % 6) as usize;
         let mut simulation = settled(seed, System::Picored, without_holds(), count);
         let (mut troubles, mut missed) = (Troubles::default(), Missed::default());

@@ -3,21 +3,11 @@
 use std::time::Duration;
 
 use picored_core::event::RunEnd;
-use picored_core::name::AppName;
-use picored_sim::{Simulation, node_name};
+use picored_sim::{Conditions, System, Template, node_name};
 use rand::RngExt;
 
-use crate::setting::{are_in_time, nodes, secs, seeds};
-use crate::troubles::nothing_is_wrong;
-
-/// Waits until the DNS record has exactly these machines.
-#[track_caller]
-fn publishes(simulation: &mut Simulation, machines: &[usize], within: u64) {
-    let (www, names) = (AppName::new("www").unwrap(), machines.iter().copied().map(node_name).collect());
-    let took = simulation.run_until(secs(within), |simulation| simulation.record(&www) == Some(&names));
-    assert!(took.is_some(), "{:?} instead of {names:?}", simulation.record(&www));
-    nothing_is_wrong(simulation);
-}
+use crate::setting::{are_in_time, nodes, secs, seeds, settled, with_observers, without_holds};
+use crate::troubles::{Troubles, publishes};
 
 #[test]
 fn a_voter_that_the_leader_never_saw_keeps_its_vote() {
@@ -116,5 +106,31 @@ fn a_follower_that_the_majority_needs_leaves_dns_before_it_stops() {
         publishes(&mut simulation, &[0, 3], 20);
         simulation.leave(3);
         publishes(&mut simulation, &[0], 4);
+    }
+}
+
+/// Each fault comes before the one before is dealt with. Datagrams also overtake each other, and come twice.
+#[test]
+fn a_storm_of_faults_leaves_a_leader_that_can_act() {
+    for seed in seeds(40) {
+        let count = 3 + (seed % 3) as usize;
+        let apps = if seed % 4 == 0 { with_observers().apps } else { Template::website().apps };
+        let mut simulation = settled(seed, System::Picored, Template { apps, ..without_holds() }, count);
+        let mut troubles = Troubles::default();
+        simulation.network.conditions = Conditions { duplicate: 0.1, reorder: 0.2, ..Conditions::default() };
+        for _ in 0..simulation.rng().random_range(5..25) {
+            troubles.storm(&mut simulation);
+            let pause = simulation.rng().random_range(0..4000);
+            simulation.run(Duration::from_millis(pause));
+        }
+        troubles.mend(&mut simulation);
+        simulation.settle(secs(60)).expect("they meet again");
+        simulation.run(secs(15));
+        publishes(&mut simulation, &Vec::from_iter(0..count), 15);
+        // After a power cut, a lost node state delays the first election until the next exchange.
+        simulation.run_until(secs(30), |simulation| simulation.leader().is_some()).expect("one leads");
+        let leader = simulation.leader().unwrap();
+        simulation.kill(leader);
+        publishes(&mut simulation, &(0..count).filter(|machine| *machine != leader).collect::<Vec<_>>(), 25);
     }
 }

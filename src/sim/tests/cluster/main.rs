@@ -9,11 +9,14 @@
 mod accuracy;
 mod controls;
 mod governor;
+mod growth;
 mod healing;
 mod leader;
 mod releases;
 mod restart;
+mod runners;
 mod scale;
 mod setting;
 mod troubles;
+mod two;
 mod world;

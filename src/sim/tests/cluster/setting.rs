@@ -3,7 +3,7 @@
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::Duration;
 
-use picored_core::config::{CheckMethod, HttpCheck, Observe};
+use picored_core::config::{CheckMethod, GovernorRules, HttpCheck, Observe};
 use picored_sim::{Conditions, Simulation, System, Template};
 
 pub(crate) fn number(name: &str) -> Option<u64> {
@@ -42,7 +42,7 @@ pub(crate) fn settled(seed: u64, system: System, template: Template, count: usiz
     settle(Simulation::new(seed, system, template, count), count)
 }
 
-fn settle(mut simulation: Simulation, count: usize) -> Simulation {
+pub(crate) fn settle(mut simulation: Simulation, count: usize) -> Simulation {
     for _ in 0..count {
         simulation.add();
         simulation.run(Duration::from_millis(100));
@@ -72,6 +72,12 @@ pub(crate) fn are_in_time(mut times: Vec<(Duration, u64)>, limit: Duration) {
     let too_late = times.iter().filter(|(took, _)| *took > limit).count();
     println!("{too_late} of {} over {limit:?}; median {median:?}, 99% {late:?}, longest {longest:?}", times.len());
     assert!(late.0 <= limit, "time and seed: {late:?}");
+}
+
+/// A website without delays by the governor, so that each change must soon be in the DNS record.
+pub(crate) fn without_holds() -> Template {
+    let governor = GovernorRules { budget_ratio: 1.0, panic_ratio: 0.0, flap_hold: Duration::ZERO };
+    Template { governor, ..Template::website() }
 }
 
 /// A website whose servers probe each other from outside.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use picored_core::name::NodeName;
+use picored_core::name::{AppName, NodeName};
 use picored_sim::{Simulation, What, node_name};
 use rand::RngExt;
 
@@ -27,6 +27,32 @@ impl Troubles {
     pub(crate) fn stir(&mut self, simulation: &mut Simulation) {
         let count = simulation.len();
         let machine = simulation.rng().random_range(0..count);
+        self.stir_at(simulation, machine);
+    }
+
+    /// The same with further faults, and every second one hits the leader.
+    pub(crate) fn storm(&mut self, simulation: &mut Simulation) {
+        let count = simulation.len();
+        let (machine, hits_leader) = (simulation.rng().random_range(0..count), simulation.rng().random());
+        let machine = simulation.leader().filter(|_| hits_leader).unwrap_or(machine);
+        match simulation.rng().random_range(0..20) {
+            0 => simulation.bar_datagrams(Some(machine)),
+            1 => simulation.bar_datagrams(None),
+            2 => {
+                // A power cut. Most machines return at once.
+                (0..count).for_each(|machine| simulation.kill(machine));
+                self.killed.extend(0..count);
+                self.paused.clear();
+                (0..=count / 2).for_each(|_| self.restart(simulation));
+            }
+            // The first two machines are the seeds.
+            3 if machine >= 2 && self.killed.contains(&machine) => simulation.move_address(machine),
+            _ => self.stir_at(simulation, machine),
+        }
+    }
+
+    fn stir_at(&mut self, simulation: &mut Simulation, machine: usize) {
+        let count = simulation.len();
         let other = (machine + simulation.rng().random_range(1..count)) % count;
         let is_whole = !self.killed.contains(&machine) && !self.paused.contains(&machine);
         match simulation.rng().random_range(0..16) {
@@ -40,6 +66,7 @@ impl Troubles {
                 simulation.network.slow.clear();
                 simulation.set_slow(machine, Duration::from_millis(late));
             }
+            12 if simulation.rng().random() => simulation.set_clock_forward(machine, secs(3600)),
             12 => simulation.set_clock_back(machine, secs(3600)),
             13 if is_whole => {
                 simulation.leave(machine);
@@ -97,17 +124,23 @@ impl Troubles {
         self.killed.pop_first().into_iter().for_each(|machine| simulation.start(machine));
     }
 
-    /// Ends all faults. In half of the cases one is added that stays: a machine is down, or its application. Returns
-    /// the healthy members.
-    pub(crate) fn end(mut self, simulation: &mut Simulation) -> BTreeSet<NodeName> {
+    /// Ends all faults.
+    pub(crate) fn mend(&mut self, simulation: &mut Simulation) {
         simulation.network.conditions.loss = 0.0;
         simulation.network.slow.clear();
+        simulation.bar_datagrams(None);
         simulation.mend(&std::mem::take(&mut self.cuts));
         while !self.paused.is_empty() || !self.killed.is_empty() {
             self.restart(simulation);
         }
+        (0..simulation.len()).for_each(|machine| simulation.set_apps(machine, true));
+    }
+
+    /// Ends all faults. In half of the cases one is added that stays: a machine is down, or its application. Returns
+    /// the healthy members.
+    pub(crate) fn end(mut self, simulation: &mut Simulation) -> BTreeSet<NodeName> {
+        self.mend(simulation);
         let count = simulation.len();
-        (0..count).for_each(|machine| simulation.set_apps(machine, true));
         let last = simulation.rng().random_range(0..count);
         let (is_bad, is_dead) = simulation.rng().random();
         // One of two nodes is no majority. A third one that had left counts only when the leader has met it again.
@@ -131,4 +164,13 @@ pub(crate) fn nothing_is_wrong(simulation: &Simulation) {
     let wrong = [report.wrong_removals, report.empty_records, report.dead_restored, report.double_outcomes];
     assert_eq!(wrong, [0; 4], "{}", what_was_done(simulation));
     assert_eq!(simulation.lost_deliveries(), [], "each ends, or waits");
+}
+
+/// Waits until the DNS record has exactly these machines.
+#[track_caller]
+pub(crate) fn publishes(simulation: &mut Simulation, machines: &[usize], within: u64) {
+    let (www, names) = (AppName::new("www").unwrap(), machines.iter().copied().map(node_name).collect());
+    let took = simulation.run_until(secs(within), |simulation| simulation.record(&www) == Some(&names));
+    assert!(took.is_some(), "{:?} instead of {names:?}\n{}", simulation.record(&www), what_was_done(simulation));
+    nothing_is_wrong(simulation);
 }

@@ -1,0 +1,58 @@
+//! Two servers that may each act alone: with a witness, or with `trust-survivor`.
+
+use picored_core::config::{TcpCheck, TwoNode};
+use picored_core::name::AppName;
+use picored_core::node::Notice;
+use picored_sim::{System, Template, What, node_name};
+use rand::RngExt;
+
+use crate::setting::{secs, seeds, settled, without_holds};
+use crate::troubles::{Troubles, what_was_done};
+
+/// Nodes compare their views at least this often, in seconds.
+const EXCHANGE: u64 = 30;
+
+fn template(seed: u64) -> Template {
+    if seed % 2 == 0 {
+        Template { two_node: TwoNode::TrustSurvivor, ..without_holds() }
+    } else {
+        Template { witness: Some(TcpCheck { host: "192.0.2.1".into(), port: 443 }), ..without_holds() }
+    }
+}
+
+/// Each may have taken the other one out. Afterwards either of them still survives the other one.
+#[test]
+fn two_servers_that_acted_alone_are_soon_both_published() {
+    let www = AppName::new("www").unwrap();
+    for seed in seeds(60) {
+        let (mut simulation, mut troubles) = (settled(seed, System::Picored, template(seed), 2), Troubles::default());
+        for _ in 0..simulation.rng().random_range(2..10) {
+            troubles.stir(&mut simulation);
+            let pause = simulation.rng().random_range(1..40);
+            simulation.run(secs(pause));
+        }
+        troubles.mend(&mut simulation);
+        simulation.run(secs(EXCHANGE));
+        assert_eq!(simulation.record(&www).map(|record| record.len()), Some(2), "{}", what_was_done(&simulation));
+        let dead = simulation.rng().random_range(0..2);
+        simulation.kill(dead);
+        simulation.run(secs(25));
+        let survivor = [node_name(1 - dead)].into();
+        assert_eq!(simulation.record(&www), Some(&survivor), "{}", what_was_done(&simulation));
+        assert_eq!(simulation.report().empty_records, 0);
+    }
+}
+
+/// The suspect would get a vote that it does not use, and the survivor would take the lead again and again.
+#[test]
+fn a_survivor_gives_no_vote_to_a_suspect() {
+    for seed in seeds(10) {
+        let mut simulation = settled(seed, System::Picored, template(0), 2);
+        let (deaf, since) = (simulation.rng().random_range(0..2), simulation.elapsed());
+        simulation.cut_one_way(1 - deaf, deaf);
+        simulation.run(secs(20));
+        let lines = simulation.lines().filter(|line| line.at.since_origin() > since);
+        let leaders = lines.filter(|line| matches!(&line.what, What::Notice(it) if matches!(**it, Notice::Leader(_))));
+        assert!(leaders.count() <= 4);
+    }
+}
