@@ -89,8 +89,8 @@ pub(in crate::node) struct State {
     tests: BTreeMap<NodeName, Test>,
     told: Option<Told>,
     looked: Option<Instant>,
-    /// When members were first and last heard since the last gossip came by datagram.
-    heard: Option<(Instant, Instant)>,
+    /// For how long members have been heard since the last gossip came by datagram, and when they were last heard.
+    heard: Option<(Duration, Instant)>,
     /// When the last datagram without gossip came.
     datagram: Option<Instant>,
 }
@@ -151,8 +151,10 @@ impl Peers {
             Route::Stream { connection: Connection::Dialed(_), .. } => {}
         }
         let is_gossip = matches!((from, message), (Route::Datagram(_), Message::Gossip(_)));
-        let first = self.reach.heard.map_or(now, |(first, _)| first);
-        self.reach.heard = (!is_gossip).then_some((first, now));
+        // A long silence says nothing about UDP: the members may have been away.
+        let at_most = known.membership.probe_period() * NO_PROBES / 2;
+        let lasts = self.reach.heard.map_or(Duration::ZERO, |(lasts, last)| lasts + now.since(last).min(at_most));
+        self.reach.heard = (!is_gossip).then_some((lasts, now));
         let Some(test) = self.reach.tests.get_mut(sender) else { return };
         if std::mem::take(&mut test.owes_word) {
             let address = test.address;
@@ -254,7 +256,7 @@ impl Peers {
 
     /// How long members have been heard without any gossip from them.
     fn without_gossip(&self) -> Duration {
-        self.reach.heard.map_or(Duration::ZERO, |(first, last)| last.since(first))
+        self.reach.heard.map_or(Duration::ZERO, |(lasts, _)| lasts)
     }
 
     /// Whether there are signs of a problem with this node's own address.
