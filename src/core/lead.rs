@@ -136,10 +136,11 @@ impl Lead {
         self.gone = gone;
     }
 
-    /// The cluster has this many nodes, as far as this one knows. It matters until there is a first leader.
+    /// The cluster has this many nodes, as far as this one knows. They all vote while no named voter exists: before the
+    /// first leader, and when all voters are gone.
     pub fn expect(&mut self, size: usize) {
-        if self.state.ballot.is_none() {
-            self.state.voters = Voters::Any(size as u64);
+        if self.named_voters().all(|name| self.gone.contains(name)) {
+            (self.state.voters, self.state.before) = (Voters::Any(size as u64), None);
         }
     }
 

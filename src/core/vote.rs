@@ -26,7 +26,7 @@ pub const LATEST: u64 = 1 << 53;
 /// The nodes that elect the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Voters {
-    /// More than half of this many nodes, whichever they are. It is so until the first leader names the voters.
+    /// More than half of this many nodes, whichever they are. It is so until a leader names the voters.
     Any(u64),
     /// These nodes.
     These(BTreeSet<NodeName>),

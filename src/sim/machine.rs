@@ -97,8 +97,8 @@ pub(crate) struct Machine {
     pub(crate) is_hidden: bool,
     /// When an observer last found that its applications do not answer.
     pub(crate) seen_failing: Option<Instant>,
-    /// When it last got its datagrams back.
-    pub(crate) unbarred: Option<Instant>,
+    /// Until when its removal is no mistake, as it has no datagrams.
+    pub(crate) excused_until: Instant,
     /// Whether its last verdict on its own applications was `down`, even if that was before a restart.
     pub(crate) calls_app_down: bool,
     pub(crate) leaves: bool,
@@ -134,7 +134,7 @@ impl Machine {
             app_answers: true,
             is_hidden: false,
             seen_failing: None,
-            unbarred: None,
+            excused_until: Instant::default(),
             calls_app_down: false,
             leaves: false,
             met_by: None,

@@ -104,13 +104,6 @@ impl Truth<'_> {
             && !self.network.excuses(self.now, observer, subject)
     }
 
-    /// Whether a machine depends on TCP alone, or did lately. One question then decides about a suspicion, and any
-    /// further fault may delay the answer for too long.
-    fn lacks_datagrams(&self, machine: usize) -> bool {
-        let is_recent = |unbarred: Instant| self.now.since(unbarred) <= GRACE;
-        self.network.no_datagrams.contains(&machine) || self.machines[machine].unbarred.is_some_and(is_recent)
-    }
-
     /// Whether more than half of the machines had a reason to call `subject` down. Then a runner carries out their
     /// decision, even if it has heard `subject` all the time, or is `subject`.
     fn was_lost_to_most(&self, subject: usize) -> bool {
@@ -306,7 +299,7 @@ impl Measures {
                 let verdict = self.changes.get(&(*subject, app.clone()));
                 let is_news = verdict.is_some_and(|it| truth.now.since(it.news.since) < NEWS_TRAVELS);
                 let was_failing = machine.seen_failing.is_some_and(|seen| truth.now.since(seen) < SEEN_AGAIN);
-                is_there && !is_news && !was_failing && !truth.lacks_datagrams(*subject) && is_removed(machine)
+                is_there && !is_news && !was_failing && truth.now >= machine.excused_until && is_removed(machine)
             });
             let missing =
                 missing.filter(|(subject, _)| truth.is_false(runner, *subject) && !truth.was_lost_to_most(*subject));

@@ -24,7 +24,7 @@ use crate::time::Instant;
 /// A process that wakes up this late stood still, so all suspects get their whole time again. Half a suspicion timeout
 /// counts too, if that is less.
 const STALLED: Duration = Duration::from_secs(2);
-/// The members are looked at this often. While one is suspected, it is at least four times per suspicion timeout.
+/// The members are looked at this often at least: with each probe, and four times per timeout while one is suspected.
 const LOOK: Duration = Duration::from_secs(1);
 /// Up to this many members are probed quickly when a suspect stays silent.
 const QUICK_PROBES: usize = 8;
@@ -88,7 +88,8 @@ impl Membership {
     /// When to call [`Self::look_at_suspects`] again, and to tell the suspects that they are suspected. If the next probe
     /// comes early enough, one wake-up serves both.
     pub fn next_look(&self, now: Instant) -> Instant {
-        let every = if self.suspicions.is_empty() { LOOK } else { LOOK.min(suspicion(&self.tempo, 1) / 4) };
+        let at_rest = self.suspicions.is_empty();
+        let every = LOOK.min(if at_rest { self.tempo.probe_period } else { suspicion(&self.tempo, 1) / 4 });
         self.next_probe().filter(|at| *at > now).map_or(now + every, |probe| probe.min(now + every))
     }
 

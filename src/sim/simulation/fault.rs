@@ -7,14 +7,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use picored_core::digest::Digest;
-use picored_core::node::{Input, Settings};
+use picored_core::node::{ForgetError, Input, Settings};
 use picored_core::versions::Takeover;
 use rand::RngExt;
 
 use super::Simulation;
 use crate::machine::Machine;
 use crate::measure::Truth;
-use crate::network::CutId;
+use crate::network::{CutId, GRACE};
 use crate::program::Program;
 use crate::template::address;
 
@@ -194,6 +194,20 @@ impl Simulation {
         self.tell(machine, Input::Leave);
     }
 
+    /// Types `picored forget` on a machine, for another one that is gone for good.
+    ///
+    /// # Errors
+    /// The node's refusal.
+    pub fn forget(&mut self, machine: usize, gone: usize) -> Result<(), ForgetError> {
+        let (now, name) = (self.now_on(machine), self.machines[gone].name.clone());
+        self.fault(Some(machine), format!("is told to forget {name}"));
+        let Some(node) = self.machines[machine].program.as_mut().and_then(Program::node_mut) else { return Ok(()) };
+        node.forget(now, &name)?;
+        self.machines[gone].leaves = true;
+        self.after(machine);
+        Ok(())
+    }
+
     /// Sets whether the applications of a machine answer.
     pub fn set_apps(&mut self, machine: usize, answer: bool) {
         self.fault(Some(machine), if answer { "its applications answer" } else { "its applications fail" });
@@ -218,12 +232,14 @@ impl Simulation {
         self.network.slow.insert(machine, by);
     }
 
-    /// Lets only TCP through to this machine and from it, or lets datagrams through everywhere again.
+    /// Lets only TCP through to this machine and from it, or lets datagrams through everywhere again. One question
+    /// then decides about a suspicion, and any further fault may delay the answer. So its removal is no mistake.
     pub fn bar_datagrams(&mut self, machine: Option<usize>) {
         self.fault(machine, if machine.is_some() { "gets no datagrams" } else { "all machines get datagrams" });
         for barred in std::mem::replace(&mut self.network.no_datagrams, machine.into_iter().collect()) {
-            self.machines[barred].unbarred = Some(self.now);
+            self.machines[barred].excused_until = self.now + GRACE;
         }
+        machine.into_iter().for_each(|machine| self.machines[machine].excused_until = self.now + Duration::MAX);
     }
 
     /// Gives a machine another address. A running program keeps the old one until it is restarted.

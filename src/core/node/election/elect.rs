@@ -272,6 +272,7 @@ impl Election {
         if before.0 != stamp.0 {
             // What the leader before this one allowed is over.
             self.follow.end_permit();
+            self.follow.known_since = now.wall;
         }
         if before != (stamp.0, leads) {
             // Other nodes run the handlers now.

@@ -34,6 +34,8 @@ pub(in crate::node) struct State {
     told_until: Option<Instant>,
     /// When this node last asked the leader.
     questioned: Instant,
+    /// When this node first knew of the leader. The leader's ballot may come from a clock that was ahead.
+    pub(super) known_since: Wall,
     /// The leader that was reported last.
     reported: Option<NodeName>,
     /// Whether there was a leader at the last look. The published sets depend on it.
@@ -222,7 +224,7 @@ impl Election {
         let is_there =
             |(name, member): &(&NodeName, &Member)| is_seen(member) && self.lead.is_voter(name) || *name == leader;
         let voters = known.view.members().iter().filter(is_there).map(|(name, _)| name.to_string());
-        let since = self.lead.state().ballot.as_ref().map_or(0, |ballot| ballot.time);
+        let since = self.lead.state().ballot.as_ref().map_or(0, |ballot| ballot.time.min(self.follow.known_since.0));
         Some(LeaderStatus { name: leader.to_string(), since: Wall(since).rfc3339(), voters: voters.collect() })
     }
 

@@ -206,7 +206,8 @@ impl Election {
         }
         // The other one may lead, and be there after all.
         let is_free = self.lead.bound_until().is_none_or(|until| until <= now.at);
-        let needs_other = is_free && self.lead.needed() > 0 && !self.lead.leads(now.at);
+        let is_enough = self.lead.needed() == 0 && self.lead.is_voter(&known.settings.name);
+        let needs_other = is_free && !is_enough && !self.lead.leads(now.at);
         if needs_other && known.is_ready() && self.may_go_on_alone(known, facts) {
             self.lead.force(now.wall, [known.settings.name.clone()].into());
             self.begin_to_lead(known, now);

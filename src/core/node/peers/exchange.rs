@@ -75,8 +75,8 @@ pub(in crate::node) struct State {
     deserted: BTreeSet<SocketAddr>,
     /// The members as they were last kept for the next start.
     pub(super) remembered: BTreeSet<Place>,
-    /// Whether a member has changed since then.
-    pub(super) has_news: bool,
+    /// Whether a member has come up or moved since then.
+    pub(super) has_met: bool,
     /// Remembered members that were not seen since this node started. Some were remembered by this node, others by the
     /// nodes that told it. A place is dropped when any member is seen at its address.
     pub(super) unseen: BTreeSet<Place>,

@@ -81,7 +81,6 @@ impl Peers {
         if !changes.members.is_empty() {
             self.note_losses(known, now.at);
             known.stale.join(changes.members);
-            self.exchange.has_news = true;
         }
         if changes.rejoined {
             let generation = known.membership.identity().generation;
@@ -99,6 +98,7 @@ impl Peers {
         }
         changes.refuted.iter().for_each(|held| self.out.notice(known.refuted(now, held)));
         for identity in changes.returned {
+            self.exchange.has_met = true;
             self.meet(known, now.at, &identity);
             self.out.push(Effect::Met(identity.clone()));
             self.dial_newcomer(known, now.at, &identity);

@@ -179,7 +179,7 @@ impl Peers {
         }
         self.look_at_degraded(known);
         // After a power cut, a member that is not on the disk would count for no majority.
-        if known.has_settled_in && std::mem::take(&mut self.exchange.has_news) {
+        if known.has_settled_in && std::mem::take(&mut self.exchange.has_met) {
             self.remember(known, now);
         }
     }

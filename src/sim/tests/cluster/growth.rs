@@ -55,3 +55,19 @@ fn new_members_count_after_a_power_cut() {
         assert_eq!(simulation.leader(), None);
     }
 }
+
+/// The newcomer has arrived while there was no leader to give it a vote.
+#[test]
+fn a_newcomer_leads_when_all_voters_are_forgotten() {
+    for seed in seeds(10) {
+        let mut simulation = nodes(seed, 2);
+        simulation.kill(1);
+        simulation.run(secs(10));
+        simulation.add();
+        simulation.run(secs(10));
+        simulation.kill(0);
+        simulation.run(secs(40));
+        (0..2).for_each(|gone| simulation.forget(2, gone).unwrap());
+        publishes(&mut simulation, &[2], 10);
+    }
+}

@@ -39,7 +39,8 @@ fn two_servers_that_acted_alone_are_soon_both_published() {
         simulation.run(secs(25));
         let survivor = [node_name(1 - dead)].into();
         assert_eq!(simulation.record(&www), Some(&survivor), "{}", what_was_done(&simulation));
-        assert_eq!(simulation.report().empty_records, 0);
+        let report = simulation.report();
+        assert_eq!((report.empty_records, report.double_outcomes, simulation.lost_deliveries()), (0, 0, vec![]));
     }
 }
 
@@ -54,5 +55,21 @@ fn a_survivor_gives_no_vote_to_a_suspect() {
         let lines = simulation.lines().filter(|line| line.at.since_origin() > since);
         let leaders = lines.filter(|line| matches!(&line.what, What::Notice(it) if matches!(**it, Notice::Leader(_))));
         assert!(leaders.count() <= 4);
+    }
+}
+
+/// One server hears that the other one has gone on without it, and is not heard itself.
+#[test]
+fn a_survivor_without_a_vote_goes_on_alone() {
+    let www = AppName::new("www").unwrap();
+    for seed in seeds(10) {
+        let mut simulation = settled(seed, System::Picored, template(seed), 2);
+        let unheard = simulation.rng().random_range(0..2);
+        simulation.cut_one_way(unheard, 1 - unheard);
+        let pause = simulation.rng().random_range(0..20);
+        simulation.run(secs(pause));
+        simulation.kill(1 - unheard);
+        simulation.run(secs(60));
+        assert_eq!(simulation.record(&www), Some(&[node_name(unheard)].into()), "{}", what_was_done(&simulation));
     }
 }
