@@ -80,10 +80,12 @@ impl Node {
     /// If the member is unknown, or not down.
     pub fn forget(&mut self, now: Now, name: &NodeName) -> Result<(), ForgetError> {
         let unseen = self.peers.unseen().iter().find(|(unseen, _)| unseen == name).map(|(_, address)| *address);
+        let address = unseen.or(self.known.view.members().get(name).map(|member| member.address));
         let is_unseen = self.unseen().contains(name);
         Cluster::forget(&mut self.known, now, name, is_unseen)?;
+        address.into_iter().for_each(|address| self.peers.desert(address));
+        self.carry_out(now, Effect::Govern);
         if is_unseen {
-            unseen.into_iter().for_each(|address| self.peers.desert(address));
             self.settle(now);
             // Its addresses were kept because it could return.
             let is_its = |(_, member): &(_, Option<NodeName>)| member.as_ref() == Some(name);

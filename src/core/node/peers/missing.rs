@@ -18,6 +18,7 @@ use crate::node::known::{Census, Known};
 use crate::record::Record;
 use crate::snapshot::MemberState;
 use crate::time::Instant;
+use crate::view::Member;
 use crate::wire;
 
 /// How many members are remembered for the next start.
@@ -126,8 +127,10 @@ impl Peers {
         let (members, remembered) = (known.view.members(), &known.settings.remembered);
         let exchange = &self.exchange;
         let mut at_seeds = BTreeMap::new();
-        for (name, member) in members.iter().filter(|(name, it)| !gone.contains(*name) && exchange.is_seed(&it.address))
-        {
+        // A seed that leaves before this node has joined may have had a cluster, so it is still missed.
+        let counts = |member: &Member| member.state != MemberState::Left || known.is_joined();
+        let seeds = members.iter().filter(|(name, it)| !gone.contains(*name) && exchange.is_seed(&it.address));
+        for (name, member) in seeds.filter(|(_, member)| counts(member)) {
             let state = if *name == known.settings.name { MemberState::Alive } else { member.state };
             // Another member may have taken the address of one that has left.
             at_seeds.entry(member.address).and_modify(|there| *there = state.min(*there)).or_insert(state);

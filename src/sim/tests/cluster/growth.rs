@@ -71,3 +71,20 @@ fn a_newcomer_leads_when_all_voters_are_forgotten() {
         publishes(&mut simulation, &[2], 10);
     }
 }
+
+/// The simulation asserts that there is one leader at most.
+#[test]
+fn a_newcomer_whose_seed_just_leaves_founds_no_cluster() {
+    for seed in seeds(40) {
+        let mut simulation = nodes(seed, 5);
+        simulation.kill(0);
+        simulation.lose_disk(0);
+        let (dead, leaving) = (simulation.rng().random_range(3000..6000), simulation.rng().random_range(0..1500));
+        simulation.run(Duration::from_millis(dead));
+        simulation.leave(1);
+        simulation.run(Duration::from_millis(leaving));
+        simulation.start(0);
+        publishes(&mut simulation, &[0, 2, 3, 4], 60);
+        simulation.run(secs(10));
+    }
+}
