@@ -68,7 +68,7 @@ pub(super) enum Effect {
     Written(Scope),
     /// This node has found its cluster.
     Joined,
-    /// This node was away, and now knows what the others hold.
+    /// This node is back with others, which may have run the handlers in the meantime.
     Reunited,
 
     /// This node has been elected.

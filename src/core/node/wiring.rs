@@ -120,7 +120,10 @@ impl Node {
                 self.publisher.start_over();
                 self.election(now, |it, known, _| it.ask_for_decisions(known, now.at));
             }
-            Effect::Reunited => self.dispatcher.release_scopes(),
+            Effect::Reunited => {
+                self.dispatcher.release_scopes();
+                self.known.stale = Stale::All;
+            }
             Effect::Elected { is_first } => self.publisher.begin_to_lead(is_first),
             Effect::Undecided(voter) => {
                 let verdicts = self.publisher.doubted().map(|name| Peers::entry(&self.known, name, true, false));

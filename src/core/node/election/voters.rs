@@ -52,6 +52,10 @@ impl Election {
         }
         let wanted = self.wanted_voters(known, now.at);
         if self.lead.state().voters != Voters::These(wanted.clone()) {
+            if self.lead.named_voters().count() == 1 {
+                // The new voter may have led alone too.
+                self.out.push(Effect::Reunited);
+            }
             self.change_voters(wanted);
             self.tell_all(known, now);
         }

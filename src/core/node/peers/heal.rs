@@ -24,7 +24,6 @@ use crate::node::Notice;
 use crate::node::effect::Effect;
 use crate::node::known::Known;
 use crate::route::Route;
-use crate::stale::Stale;
 use crate::time::Instant;
 
 /// Members that were lost within this time count as lost at once.
@@ -252,7 +251,6 @@ impl Peers {
         self.heal.back_since = Some(now);
         known.membership.give_up_on_silent(now);
         self.out.push(Effect::Reunited);
-        known.stale = Stale::All;
     }
 
     /// Whether to ignore a report that a member is dead, because it was cut off together with this node. The report is

@@ -73,3 +73,22 @@ fn a_survivor_without_a_vote_goes_on_alone() {
         assert_eq!(simulation.record(&www), Some(&[node_name(unheard)].into()), "{}", what_was_done(&simulation));
     }
 }
+
+/// The server that still hears the other one has no reason to change the record, but may end up as the leader.
+#[test]
+fn the_leader_corrects_what_the_other_one_wrote_alone() {
+    let www = AppName::new("www").unwrap();
+    for seed in seeds(40) {
+        let mut simulation = settled(seed, System::Picored, template(seed), 2);
+        simulation.run(secs(60));
+        let unheard = simulation.rng().random_range(0..2);
+        simulation.set_loss(0.1);
+        let cut = simulation.cut_one_way(unheard, 1 - unheard);
+        let apart = simulation.rng().random_range(5..20);
+        simulation.run(secs(apart));
+        simulation.set_loss(0.0);
+        simulation.mend(&[cut]);
+        simulation.run(secs(EXCHANGE));
+        assert_eq!(simulation.record(&www).map(|record| record.len()), Some(2), "{}", what_was_done(&simulation));
+    }
+}
