@@ -106,6 +106,8 @@ pub(crate) struct Machine {
     pub(crate) met_by: Option<BTreeSet<usize>>,
     /// Since when it has been up, or down.
     pub(crate) since: Instant,
+    /// When it last came up.
+    came_up: Instant,
     /// How long it was down before that.
     pub(crate) away: Duration,
     /// How long it was up in total before `since`.
@@ -139,6 +141,7 @@ impl Machine {
             leaves: false,
             met_by: None,
             since: Instant::default(),
+            came_up: Instant::default(),
             away: Duration::ZERO,
             was_up: Duration::ZERO,
             wake: None,
@@ -185,7 +188,10 @@ impl Machine {
     pub(crate) fn turn(&mut self, now: Instant, up: bool) {
         let passed = now.since(self.since);
         if up {
-            self.away = passed;
+            // A short absence does not end what a long one just before excuses.
+            let is_unheard = self.away > BEARABLE && self.since.since(self.came_up) <= UNNOTICED;
+            self.away = if is_unheard { self.away + passed } else { passed };
+            self.came_up = now;
         } else {
             self.was_up += passed;
         }

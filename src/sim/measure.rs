@@ -11,7 +11,7 @@ use picored_core::record::AppState;
 use picored_core::time::Instant;
 
 use crate::machine::Machine;
-use crate::network::{GRACE, Network};
+use crate::network::{GRACE, Network, UNNOTICED};
 use crate::provider::{Asked, Sets};
 use crate::report::Report;
 use crate::trace::What;
@@ -99,8 +99,13 @@ impl Truth<'_> {
     fn is_false(&self, observer: usize, subject: usize) -> bool {
         // A node that restarts greets, is answered, and is then a member again.
         let until_heard = self.network.slow.get(&subject).map_or(Duration::ZERO, |late| *late * 3);
+        // A node that starts behind a cut has not been heard yet.
+        let machine = &self.machines[subject];
+        let is_cut = !self.network.reaches(subject, observer) || !self.network.reaches(observer, subject);
+        let is_unheard = is_cut && machine.life > 1 && self.now.since(machine.since) <= UNNOTICED;
         self.is_up(subject)
-            && !self.machines[subject].was_away(self.now, until_heard)
+            && !is_unheard
+            && !machine.was_away(self.now, until_heard)
             && !self.network.excuses(self.now, observer, subject)
     }
 

@@ -68,10 +68,10 @@ impl State {
 }
 
 impl Peers {
-    /// Has the members kept for the next start if they changed. A node that has just lost most others keeps the old
-    /// list.
+    /// Has the members kept for the next start if they changed. A node that has just lost most others only adds to
+    /// the list.
     pub(in crate::node) fn remember(&mut self, known: &Known, now: Instant) {
-        if !known.is_joined() || known.is_leaving || self.heal.look_after(now).is_some() {
+        if !known.is_joined() || known.is_leaving {
             return;
         }
         // A dead member may return, and counts until then unless another one is at its address. So does a member that
@@ -82,7 +82,11 @@ impl Peers {
         let there = there.filter(|(identity, standing)| !standing.down || !is_replaced(identity));
         let there = there.map(|(identity, _)| identity).chain([known.membership.identity()]);
         let there = there.map(|identity| (identity.name.clone(), identity.address));
-        let there: BTreeSet<_> = there.chain(self.exchange.unseen.iter().cloned()).collect();
+        let mut there: BTreeSet<_> = there.chain(self.exchange.unseen.iter().cloned()).collect();
+        if self.heal.look_after(now).is_some() {
+            there.retain(|(name, _)| self.exchange.remembered.iter().all(|(kept, _)| kept != name));
+            there.extend(self.exchange.remembered.iter().cloned());
+        }
         let (old, new) = (there.intersection(&self.exchange.remembered), there.difference(&self.exchange.remembered));
         let members: BTreeSet<_> = old.chain(new).take(MAX_REMEMBERED).cloned().collect();
         if members != self.exchange.remembered {
