@@ -33,7 +33,8 @@ fn one_server_that_can_write_keeps_the_record_right() {
         troubles.mend(&mut simulation);
         simulation.settle(secs(60)).expect("they meet again");
         publishes(&mut simulation, &Vec::from_iter(0..count), NEXT_TRY);
-        simulation.run(secs(5));
+        // By then the servers that had left have their votes back.
+        simulation.run(secs(15));
         let dead = (writer + simulation.rng().random_range(1..count)) % count;
         simulation.kill(dead);
         publishes(&mut simulation, &(0..count).filter(|machine| *machine != dead).collect::<Vec<_>>(), NEXT_TRY);
