@@ -167,6 +167,8 @@ fn random_messages_of_a_peer_cause_no_panic() {
             net.run([0, 1, 10, 200][round % 4]);
         }
         net.recorded = None;
+        // At first the nodes are busy with the members that the peer has made up. A storm would not end.
+        net.run(20_000);
         net.sent = 0;
         net.run(20_000);
         let rate = net.sent / 20;
