@@ -13,7 +13,7 @@ use crate::troubles::{Troubles, what_was_done};
 const EXCHANGE: u64 = 30;
 
 fn template(seed: u64) -> Template {
-    if seed % 2 == 0 {
+    if seed.is_multiple_of(2) {
         Template { two_node: TwoNode::TrustSurvivor, ..without_holds() }
     } else {
         Template { witness: Some(TcpCheck { host: "192.0.2.1".into(), port: 443 }), ..without_holds() }
