@@ -58,7 +58,7 @@ pub struct Lead {
     gone: BTreeSet<NodeName>,
     /// Whether this node grants nothing to others any more.
     is_retired: bool,
-    /// As long as there was no leader, an attempt also needs this many answers.
+    /// As long as no voters are named, an attempt also needs this many answers.
     wanted: usize,
     /// Whether this node may have had a vote in an earlier life and not know it.
     is_unsure: bool,
@@ -171,7 +171,7 @@ impl Lead {
         [Some(&self.state.voters), self.state.before.as_ref()].into_iter().flatten()
     }
 
-    /// Also needs the answers of this many nodes from now on, as long as there was no leader. One of them may know
+    /// Also needs the answers of this many nodes from now on, as long as no voters are named. One of them may know
     /// better.
     pub fn want(&mut self, answers: usize) {
         self.wanted = answers;

@@ -1,4 +1,4 @@
-//! Servers come and go for good, and nobody types `picored forget`.
+//! Servers come and go for good: who counts for the majority then, and who may lead.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ fn add(simulation: &mut Simulation, live: &[usize]) -> usize {
     simulation.add_with(|settings| settings.seeds = seeds)
 }
 
-/// Each step may come as soon as the DNS record shows the one before.
+/// Nobody types `picored forget`. Each step may come as soon as the DNS record shows the one before.
 #[test]
 fn a_cluster_grows_and_shrinks_while_a_majority_lives() {
     for seed in seeds(40) {
