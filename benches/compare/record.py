@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures the time from SIGKILL until a server is out of the DNS record, for several builds at the same time.
 
-    benches/compare/record NODES KILLS PICORED...
+    benches/compare/record.py NODES KILLS PICORED...
 
 Each build gets a cluster on loopback and a stand-in for PowerDNS's API. Every third kill hits the node that wrote the
 record last, which is the leader if the build has one. WRITER_EVERY=1 lets each kill hit that node. AT_ONCE=2 kills two

@@ -5,7 +5,7 @@
     mkdir -p ../before/src/sim/examples && cp src/sim/examples/histories.rs ../before/src/sim/examples/
     (cd ../before && cargo run --release -p picored-sim --example histories 1 2000) > before.txt
     cargo run --release -p picored-sim --example histories 1 2000 > now.txt
-    benches/compare/histories before.txt now.txt
+    benches/compare/histories.py before.txt now.txt
 
 A difference is a span of time in which one build is right about a server and the other one is not. It is listed under
 the reason that lasted longest. A change that only moves code leaves all traces the same.
