@@ -3,10 +3,11 @@
 
     benches/compare/record.py NODES KILLS PICORED...
 
-Each build gets a cluster on loopback and a stand-in for PowerDNS's API. Every third kill hits the node that wrote the
+Each build gets a cluster on loopback and a mock of PowerDNS's API. Every third kill hits the node that wrote the
 record last, which is the leader if the build has one. WRITER_EVERY=1 lets each kill hit that node. AT_ONCE=2 kills two
 servers at a time. RESTART_EVERY=1.5 restarts the survivors meanwhile, one after the other with that pause in seconds.
 """
+
 import concurrent.futures
 import http.server
 import json
@@ -22,6 +23,7 @@ import sys
 import tempfile
 import threading
 import time
+from typing import Any
 
 CONFIG = """
 [node]
@@ -54,94 +56,98 @@ paths = ["/"]
 
 
 class Api(http.server.BaseHTTPRequestHandler):
-    def do_GET(self):
+    server: "Site"
+
+    def do_GET(self) -> None:
         self.answer(200, json.dumps({"name": "example.org.", "rrsets": self.server.rrsets}).encode())
 
-    def do_PATCH(self):
-        asked = json.loads(self.rfile.read(int(self.headers["content-length"])))
+    def do_PATCH(self) -> None:
+        patch = json.loads(self.rfile.read(int(self.headers["content-length"])))
         with self.server.changed:
-            self.server.rrsets = asked["rrsets"]
+            self.server.rrsets = patch["rrsets"]
             self.server.changed.notify_all()
         self.answer(204, b"")
 
-    def answer(self, status, body):
+    def answer(self, status: int, body: bytes) -> None:
         self.send_response(status)
-        self.send_header("content-length", len(body))
+        self.send_header("content-length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
 
-    def log_message(self, *_):
+    def log_message(self, *_: object) -> None:
         pass
 
 
 class Site(http.server.ThreadingHTTPServer):
-    def __init__(self, program):
+    def __init__(self, program: str) -> None:
         super().__init__(("127.0.0.1", 0), Api)
         self.program, self.folder = program, pathlib.Path(tempfile.mkdtemp())
-        self.rrsets, self.changed, self.nodes = [], threading.Condition(), {}
+        self.rrsets: list[dict[str, Any]] = []
+        self.changed = threading.Condition()
+        self.nodes: dict[int, subprocess.Popen[bytes]] = {}
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
-    def handle_error(self, *request):
+    def handle_error(self, *request: Any) -> None:
         # A node may be killed in the middle of a request.
         if not isinstance(sys.exception(), ConnectionError):
             super().handle_error(*request)
 
-    def start(self, number):
+    def start(self, number: int) -> None:
         config = self.folder / f"{number}.toml"
         config.write_text(CONFIG.format(number=number, port=self.server_port, folder=self.folder))
         with open(self.folder / "log", "a") as log:
             self.nodes[number] = subprocess.Popen([self.program, "run", "--config", config], stdout=log, stderr=log)
 
-    def kill(self, number):
+    def kill(self, number: int) -> None:
         self.nodes[number].kill()
         self.nodes.pop(number).wait()
 
-    def writer(self):
+    def writer(self) -> int:
         status = subprocess.check_output([self.program, "status", "--json", "--config", self.folder / "1.toml"])
         return int(json.loads(status)["receipts"][0]["node"].removeprefix("web"))
 
-    def is_right_within(self, seconds):
+    def converges_within(self, seconds: float) -> bool:
         wanted = {f"192.0.2.{number}" for number in self.nodes}
         with self.changed:
             return self.changed.wait_for(lambda: self.addresses() == wanted, seconds)
 
-    def wait_until_right(self):
-        if not self.is_right_within(300):
+    def wait_until_converged(self) -> None:
+        if not self.converges_within(300):
             sys.exit(f"{self.program}: the record stays wrong, see {self.folder}/log")
 
-    def restart_in_turn(self, pause):
+    def restart_in_turn(self, pause: float) -> None:
         for number in random.sample(list(self.nodes), len(self.nodes)):
-            if self.is_right_within(pause):
+            if self.converges_within(pause):
                 return
             self.nodes[number].send_signal(signal.SIGUSR1)
             self.nodes[number].wait()
             self.start(number)
 
-    def addresses(self):
+    def addresses(self) -> set[str]:
         return {record["content"] for rrset in self.rrsets for record in rrset["records"]}
 
 
-def measure(program, count, kills):
+def measure(program: str, count: int, kills: int) -> list[tuple[float, bool]]:
     """Returns for each kill the seconds, and whether it hit the writer."""
     site, times = Site(program), []
     subprocess.run([program, "keygen", "--out", site.folder / "key"], check=True, capture_output=True)
     try:
-        victims = range(1, count + 1)
+        victims = list(range(1, count + 1))
         for kill in range(kills):
             for number in victims:
                 site.start(number)
-            site.wait_until_right()
+            site.wait_until_converged()
             # At first each node compiles the handler.
             time.sleep(random.uniform(8, 12) + (0 if kill else 3 * count))
-            writer, victims = site.writer(), random.sample(list(site.nodes), int(os.environ.get("AT_ONCE", 1)))
-            if (kill + 1) % int(os.environ.get("WRITER_EVERY", 3)) == 0 and writer not in victims:
+            writer, victims = site.writer(), random.sample(list(site.nodes), int(os.environ.get("AT_ONCE", "1")))
+            if (kill + 1) % int(os.environ.get("WRITER_EVERY", "3")) == 0 and writer not in victims:
                 victims[0] = writer
             since = time.monotonic()
             for number in victims:
                 site.kill(number)
             if pause := os.environ.get("RESTART_EVERY"):
                 site.restart_in_turn(float(pause))
-            site.wait_until_right()
+            site.wait_until_converged()
             times.append((time.monotonic() - since, writer in victims))
     finally:
         for number in list(site.nodes):
@@ -150,12 +156,12 @@ def measure(program, count, kills):
     return times
 
 
-def figures(times):
+def figures(times: list[float]) -> str:
     high = times[math.ceil(len(times) * 0.95) - 1]
     return f"{len(times)} kills, median {statistics.median(times):.2f} s, 95% {high:.2f} s, longest {times[-1]:.2f} s"
 
 
-def main(count, kills, *programs):
+def main(count: str, kills: str, *programs: str) -> None:
     with concurrent.futures.ThreadPoolExecutor() as pool:
         for program, times in zip(programs, pool.map(lambda it: measure(it, int(count), int(kills)), programs)):
             print(f"{program}, {count} nodes:", figures(sorted(took for took, _ in times)))

@@ -1,0 +1,171 @@
+"""How to start picored and serf, query their members and read their logs.
+
+Both encrypt their gossip and run a handler on every node when a member fails. picored
+also runs two health checks and has two more handlers loaded, as on a real server.
+"""
+
+import base64
+import enum
+import json
+import re
+import secrets
+import subprocess
+from pathlib import Path
+from typing import Protocol
+
+from network import Namespace, address
+
+FIXTURES = Path(__file__).resolve().parents[2] / "handlers-wasm/dist/fixtures"
+
+CONFIG = """
+[node]
+name = "{name}"
+bind = "{address}:7946"
+state_dir = "{directory}/{name}.state"
+admin_socket = "{directory}/{name}.sock"
+
+[cluster]
+name = "compare"
+seeds = ["{seed}:7946"]
+key_file = "{directory}/key"
+profile = "{profile}"
+
+[[app]]
+name = "www"
+publish = ["{address}"]
+check = {{ http = "http://127.0.0.1:8080/health", expect_body = "OK" }}
+interval = "10s"
+
+[[app]]
+name = "port"
+publish = ["{address}"]
+check = {{ tcp = "127.0.0.1:8080" }}
+interval = "10s"
+
+[[handler]]
+name = "ok"
+source = "file:{fixtures}/ok.wasm"
+on = ["member-*"]
+run_on = "every"
+
+[[handler]]
+name = "echo"
+source = "file:{fixtures}/echo.wasm"
+on = ["app-*"]
+
+[[handler]]
+name = "state"
+source = "file:{fixtures}/state.wasm"
+on = ["app-*"]
+"""
+
+
+class Reaction(enum.Enum):
+    """A survivor's reaction to a failed member."""
+
+    DETECTED = "detects it"
+    HANDLER_STARTED = "starts a handler"
+
+
+class Agent(Protocol):
+    def command(self, node: int) -> list[str]:
+        """Returns the command that runs the node."""
+
+    def application(self, node: int) -> list[str] | None:
+        """Returns the command of the application that the node checks, if any."""
+
+    def is_ready(self, node: int, host: Namespace, size: int) -> bool:
+        """Returns whether the node sees `size` live members and can run its handlers."""
+
+    def parse(self, line: str) -> tuple[Reaction, str] | None:
+        """Returns the reaction that a log line reports, and the failed member's name."""
+
+
+def name(node: int) -> str:
+    return f"n{node}"
+
+
+def seed(node: int) -> str:
+    return address(2 if node == 1 else 1)
+
+
+def query(command: list[str]) -> str | None:
+    """Returns the command's output, or None if the node does not answer yet."""
+    result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
+    return result.stdout if result.returncode == 0 else None
+
+
+class Picored:
+    def __init__(self, program: str, directory: Path, profile: str) -> None:
+        self.program, self.directory, self.profile = program, directory, profile
+        subprocess.run([program, "keygen", "--out", directory / "key"], check=True, stdout=subprocess.DEVNULL)
+
+    def command(self, node: int) -> list[str]:
+        config = self.directory / f"{name(node)}.toml"
+        config.write_text(
+            CONFIG.format(
+                name=name(node),
+                address=address(node),
+                seed=seed(node),
+                directory=self.directory,
+                fixtures=FIXTURES,
+                profile=self.profile,
+            )
+        )
+        return [self.program, "run", "--log-format", "json", "--config", str(config)]
+
+    def application(self, node: int) -> list[str] | None:
+        return [self.program, "demo", "web", "--listen", "127.0.0.1:8080", "--name", name(node)]
+
+    def is_ready(self, node: int, host: Namespace, size: int) -> bool:
+        output = query([self.program, "status", "--json", "--socket", f"{self.directory}/{name(node)}.sock"])
+        if output is None:
+            return False
+        status = json.loads(output)
+        alive = [member for member in status["members"] if member["state"] == "alive"]
+        return len(alive) == size and all(handler["state"] == "ready" for handler in status["handlers"])
+
+    def parse(self, line: str) -> tuple[Reaction, str] | None:
+        if not line.startswith("{"):
+            return None
+        match json.loads(line):
+            case {"target": "picored::event", "message": "member-down", "member": str(member)}:
+                return Reaction.DETECTED, member
+            case {"target": "picored::delivery", "message": "started", "event": "member-down", "event_id": str(event)}:
+                return Reaction.HANDLER_STARTED, event.split("/")[1]
+        return None
+
+
+class Serf:
+    # serf captures a handler's output, so the handler writes straight to the agent's log.
+    HANDLER = 'while read -r member rest; do echo "handler started: $member" >/proc/$PPID/fd/1; done'
+
+    def __init__(self, program: str) -> None:
+        self.program = program
+        self.key = base64.b64encode(secrets.token_bytes(16)).decode()
+
+    def command(self, node: int) -> list[str]:
+        return [
+            self.program,
+            "agent",
+            f"-node={name(node)}",
+            f"-bind={address(node)}",
+            f"-retry-join={seed(node)}",
+            "-retry-interval=1s",
+            f"-encrypt={self.key}",
+            f"-event-handler=member-failed={self.HANDLER}",
+        ]
+
+    def application(self, node: int) -> list[str] | None:
+        return None
+
+    def is_ready(self, node: int, host: Namespace, size: int) -> bool:
+        output = query(host.wrap(self.program, "members", "-status=alive"))
+        return output is not None and len(output.splitlines()) == size
+
+    def parse(self, line: str) -> tuple[Reaction, str] | None:
+        if found := re.search(r"serf: EventMemberFailed: (\S+)", line):
+            return Reaction.DETECTED, found[1]
+        if found := re.match(r"handler started: (\S+)", line):
+            return Reaction.HANDLER_STARTED, found[1]
+        return None

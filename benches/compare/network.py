@@ -1,0 +1,67 @@
+"""Network namespaces on one bridge, so that each node has its own interface and no traffic leaves the machine.
+
+The namespaces are anonymous: the kernel removes each one when its last process exits.
+"""
+
+import contextlib
+import subprocess
+from collections.abc import Iterator
+
+MAX_NODES = 250
+
+
+def address(node: int) -> str:
+    return f"10.77.0.{node}"
+
+
+def mac(node: int) -> str:
+    return f"02:77:00:00:00:{node:02x}"
+
+
+class Namespace:
+    """The network namespace of the process `pid`."""
+
+    def __init__(self, pid: int) -> None:
+        self.pid = pid
+
+    def wrap(self, *command: str) -> list[str]:
+        """Returns a command line that runs `command` here, and is killed if this script dies."""
+        return ["nsenter", "--net", "--target", str(self.pid), "setpriv", "--pdeathsig", "KILL", *command]
+
+    def ip(self, *lines: str) -> None:
+        subprocess.run(self.wrap("ip", "-batch", "-"), input="\n".join(lines) + "\n", text=True, check=True)
+
+    def drop(self, protocol: str, percent: int) -> None:
+        """Drops this share of the incoming `udp` or `tcp` packets from now on."""
+        rule = f'iifname "eth0" meta l4proto {protocol} numgen random mod 100 < {percent} drop'
+        table = f"table inet {protocol}_loss {{ chain input {{ type filter hook input priority 0; {rule}; }}; }}"
+        subprocess.run(self.wrap("nft", table), check=True)
+
+
+@contextlib.contextmanager
+def namespace() -> Iterator[Namespace]:
+    # IPv6 is off because its own packets would count as traffic. `cat` holds the namespace until stdin is closed.
+    script = "f=/proc/sys/net/ipv6/conf/all/disable_ipv6; [ ! -e $f ] || echo 1 >$f; echo ready; exec cat"
+    command = ["unshare", "--net", "sh", "-ec", script]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+        if holder.stdout is None or not holder.stdout.readline():
+            raise SystemExit("cannot create a network namespace: run this as root")
+        yield Namespace(holder.pid)
+
+
+@contextlib.contextmanager
+def network(size: int) -> Iterator[dict[int, Namespace]]:
+    """Yields a connected namespace for each node, numbered from 1."""
+    with contextlib.ExitStack() as stack:
+        bridge = stack.enter_context(namespace())
+        bridge.ip("link add br0 type bridge mcast_snooping 0", "link set br0 up")
+        hosts = {node: stack.enter_context(namespace()) for node in range(1, size + 1)}
+        for node, host in hosts.items():
+            bridge.ip(
+                f"link add p{node} type veth peer name eth0 address {mac(node)} netns {host.pid}",
+                f"link set p{node} master br0 up",
+            )
+            # Permanent neighbour entries keep ARP out of the byte counts.
+            neighbours = [f"neigh add {address(n)} lladdr {mac(n)} dev eth0 nud permanent" for n in hosts if n != node]
+            host.ip("link set lo up", f"addr add {address(node)}/24 dev eth0", "link set eth0 up", *neighbours)
+        yield hosts
