@@ -1,6 +1,6 @@
-"""Reads a process's memory, CPU time and traffic from /proc."""
+"""Reads a process's memory, CPU time and traffic."""
 
-import contextlib
+import time
 from pathlib import Path
 
 
@@ -10,13 +10,9 @@ def memory_kib(pid: int, field: str) -> int:
 
 
 def cpu_seconds(pid: int) -> float:
-    """Returns the CPU time of the process's live threads, as the scheduler counted it."""
-    nanoseconds = 0
-    for thread in Path(f"/proc/{pid}/task").iterdir():
-        # A thread may exit between the listing and the read.
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            nanoseconds += int((thread / "schedstat").read_text().split()[0])
-    return nanoseconds / 1e9
+    """Returns the process's CPU time as the scheduler counted it, including threads that have exited."""
+    # This is how Linux encodes the result of clock_getcpuclockid(3), which Python does not expose.
+    return time.clock_gettime(~pid << 3 | 2)
 
 
 def sent_bytes(pid: int) -> int:
