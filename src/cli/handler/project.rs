@@ -46,9 +46,9 @@ const WIT: &[File] = files! {
 
 /// What every project has.
 const COMMON: &[File] = files! {
-    ".gitignore": "src/cli/handler/templates/.gitignore",
-    "README.md": "src/cli/handler/templates/README.md",
-    "cases.toml": "src/cli/handler/templates/cases.toml",
+    ".gitignore": "src/cli/handler/templates/common/.gitignore",
+    "README.md": "src/cli/handler/templates/common/README.md",
+    "cases.toml": "src/cli/handler/templates/common/cases.toml",
 };
 
 const RUST: &[File] = files! {
@@ -70,26 +70,26 @@ const RUST: &[File] = files! {
 const JS: &[File] = files! {
     "package.json": "src/cli/handler/templates/js/package.json",
     "handler.js": "src/cli/handler/templates/js/handler.js",
-    "picored.js": "examples/dns-powerdns-js/picored.js",
+    "picored.js": "src/cli/handler/templates/js/sdk/picored.js",
 };
 
 const PYTHON: &[File] = files! {
     "pyproject.toml": "src/cli/handler/templates/python/pyproject.toml",
-    "requirements.txt": "examples/dns-powerdns-python/requirements.txt",
+    "requirements.txt": "src/cli/handler/templates/python/requirements.txt",
     "handler.py": "src/cli/handler/templates/python/handler.py",
-    "picored.py": "examples/dns-powerdns-python/picored.py",
+    "picored.py": "src/cli/handler/templates/python/sdk/picored.py",
 };
 
 const C: &[File] = files! {
     "Makefile": "src/cli/handler/templates/c/Makefile",
-    "requirements.txt": "examples/dns-powerdns-c/requirements.txt",
+    "requirements.txt": "src/cli/handler/templates/c/requirements.txt",
     "handler.c": "src/cli/handler/templates/c/handler.c",
-    "picored.c": "examples/dns-powerdns-c/picored.c",
-    "picored.h": "examples/dns-powerdns-c/picored.h",
-    "contract.c": "examples/dns-powerdns-c/contract.c",
-    "contract.h": "examples/dns-powerdns-c/contract.h",
-    "json.c": "examples/dns-powerdns-c/json.c",
-    "json.h": "examples/dns-powerdns-c/json.h",
+    "picored.c": "src/cli/handler/templates/c/sdk/picored.c",
+    "picored.h": "src/cli/handler/templates/c/sdk/picored.h",
+    "contract.c": "src/cli/handler/templates/c/sdk/contract.c",
+    "contract.h": "src/cli/handler/templates/c/sdk/contract.h",
+    "json.c": "src/cli/handler/templates/c/sdk/json.c",
+    "json.h": "src/cli/handler/templates/c/sdk/json.h",
 };
 
 impl Language {
@@ -166,8 +166,8 @@ mod tests {
         for path in below("wit").into_iter().filter(|path| !path.starts_with("wit/frozen/")) {
             assert!(files.contains(&path), "{path} is missing");
         }
-        for path in below("handlers-wasm/sdk/src") {
-            let path = path.replace("handlers-wasm/sdk", "vendor/picored-handler");
+        for path in below("handlers-wasm/sdk/rust/src") {
+            let path = path.replace("handlers-wasm/sdk/rust", "vendor/picored-handler");
             assert!(files.contains(&path), "{path} is missing");
         }
     }
