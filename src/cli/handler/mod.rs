@@ -8,7 +8,7 @@ mod doubts;
 mod inspect;
 mod list;
 mod new;
-mod project;
+mod language;
 mod remove;
 mod rollback;
 mod run;

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 use picored_core::name::HandlerName;
 
-use super::project::Language;
+use super::language::Language;
 
 /// Create a project for your own handler
 ///

@@ -12,7 +12,7 @@ use std::process::{Command, ExitCode, Stdio};
 
 use anyhow::{Context, bail};
 
-use super::project::Language;
+use super::language::Language;
 
 /// What Rust calls components.
 const TARGET: &str = "wasm32-wasip2";
