@@ -1,13 +1,17 @@
-//! Names the target and the commit of a build, for `picored --version`.
+//! Names the target and the commit of a build for `picored --version`, and embeds the guest languages for
+//! `picored handler new` and `build`.
 //!
 //! The commit comes from the file that `cargo package` adds to a crate, otherwise from git. Debug builds do not ask git:
 //! a commit that changes no code then rebuilds nothing.
+
+#[path = "src/cli/handler/language/embed.rs"]
+mod embed;
 
 use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
 
-/// The file in which `cargo package` notes the commit.
+/// The file in which `cargo package` records the commit.
 const PACKED: &str = ".cargo_vcs_info.json";
 
 fn main() {
@@ -17,6 +21,7 @@ fn main() {
         packed().or_else(|| if env::var("PROFILE").is_ok_and(|it| it == "release") { checked_out() } else { None });
     let build = commit.map_or_else(|| target.clone(), |commit| format!("{commit:.7}, {target}"));
     println!("cargo::rustc-env=PICORED_BUILD={build}");
+    embed::generate();
 }
 
 fn packed() -> Option<String> {

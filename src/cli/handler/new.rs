@@ -1,4 +1,4 @@
-//! `picored handler new`: creates a project for a new handler, which builds as it is.
+//! `picored handler new`: creates a project for a new handler, which builds without changes.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -31,7 +31,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let is_empty = match fs::read_dir(folder) {
         Ok(mut entries) => entries.next().is_none(),
         Err(error) if error.kind() == ErrorKind::NotFound => true,
-        Err(error) => return Err(error).with_context(|| format!("cannot look into {shown}")),
+        Err(error) => return Err(error).with_context(|| format!("cannot read {shown}")),
     };
     if !is_empty {
         bail!("{shown} exists already and is not empty: name another folder");
@@ -43,7 +43,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
             .and_then(|()| fs::write(&path, text))
             .with_context(|| format!("cannot write {}", path.display()))?;
     }
-    let (source, setup) = (lang.source(), lang.setup());
+    let (source, setup) = (lang.source, lang.setup);
     crate::cli::print(&format!(
         "{shown} has a working handler: its code is in {source}, its test cases are in cases.toml. Next:\n  \
          cd {}\n  {setup}\n  picored handler build\n  picored handler test {name}.wasm cases.toml\n",
@@ -52,13 +52,13 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The last part of the path. It has to do for a handler and for a package of each language.
+/// The last part of the path. It must be a valid name for a handler, and for a package in every language.
 fn name_of(folder: &Path) -> anyhow::Result<&str> {
     let name = folder.file_name().and_then(|name| name.to_str()).context("the path must end with a name")?;
     HandlerName::new(name)?;
-    let is_fit = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == '-';
-    if !name.starts_with(|letter: char| letter.is_ascii_lowercase()) || !name.chars().all(is_fit) {
-        bail!("`{name}` is not a package name: use small letters, digits and `-`, and start with a letter");
+    let is_allowed = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == '-';
+    if !name.starts_with(|letter: char| letter.is_ascii_lowercase()) || !name.chars().all(is_allowed) {
+        bail!("`{name}` is not a package name: use lower-case letters, digits and `-`, and start with a letter");
     }
     Ok(name)
 }
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_has_to_do_for_every_language() {
+    fn name_must_be_valid_in_every_language() {
         for folder in ["tell-us", "a/b/notify2", "./x/"] {
             assert!(name_of(Path::new(folder)).is_ok(), "{folder}");
         }

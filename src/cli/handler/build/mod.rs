@@ -1,26 +1,21 @@
-//! `picored handler build`: runs the tool of the language that a handler is written in.
+//! `picored handler build`: runs the build command of a project's language.
 //!
-//! It never installs anything: it names each missing tool, with the command that installs it. The tool's output is shown
-//! as it comes.
+//! It never installs anything: it names each missing tool, with the command that installs it. The build's output goes
+//! to standard error.
 
-use std::env;
-use std::ffi::OsString;
-use std::fs;
-use std::io;
+mod cargo;
+
+use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
+use std::{env, fs, io};
 
 use anyhow::{Context, bail};
 
-use super::language::Language;
+use super::language::{Language, Tool};
 
-/// What Rust calls components.
-const TARGET: &str = "wasm32-wasip2";
-/// Where Debian keeps a compiler for it, and the C library.
-const DEBIAN_RUSTC: &str = "/usr/bin/rustc";
-const DEBIAN_LIBC: &str = "/usr/lib/wasm32-wasi";
-/// Asks a compiler where its toolchain is.
-const SYSROOT: [&str; 2] = ["--print", "sysroot"];
+/// In a build command, the placeholder for the path of the component.
+const COMPONENT: &str = "{COMPONENT}";
 
 /// Build a handler project into a component
 ///
@@ -36,12 +31,13 @@ pub(super) struct Args {
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let project = Project::find(&args.folder)?;
-    let component = project.folder.join(format!("{}.wasm", project.name));
-    match project.language {
-        Language::Rust => project.cargo(&component)?,
-        Language::Js => project.npm()?,
-        Language::Python => project.componentize_py(&component)?,
-        Language::C => project.make()?,
+    project.language.tools.iter().try_for_each(|tool| project.require(tool))?;
+    let component = project.component();
+    let mut command = project.command(project.language.build)?;
+    if command.get_program() == "cargo" {
+        cargo::build(&project, command, &component)?;
+    } else {
+        stdout_of(command.stdout(io::stderr()))?;
     }
     let shown = component.display();
     let size = fs::metadata(&component).with_context(|| format!("the build succeeded, but there is no {shown}"))?.len();
@@ -52,88 +48,71 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
 struct Project {
     language: Language,
     name: String,
+    /// The content of the manifest.
+    manifest: String,
+    /// Absolute, because tools run inside it.
     folder: PathBuf,
 }
 
 impl Project {
     fn find(folder: &Path) -> anyhow::Result<Self> {
         let shown = folder.display();
-        let Some(language) = Language::ALL.into_iter().find(|language| folder.join(language.manifest()).is_file())
-        else {
-            let manifests = Language::ALL.map(Language::manifest).join(", ");
+        let Some(language) = Language::detect(Language::ALL, folder) else {
+            let mut manifests = Vec::new();
+            for Language { manifest, .. } in Language::ALL {
+                if !manifests.contains(manifest) {
+                    manifests.push(*manifest);
+                }
+            }
+            let manifests = manifests.join(", ");
             bail!(
                 "{shown} is not a handler project, because it has none of {manifests}. `picored handler new` creates one"
             );
         };
-        let manifest = folder.join(language.manifest());
-        let text = fs::read_to_string(&manifest).with_context(|| format!("cannot read {}", manifest.display()))?;
-        let name = name_in(&text).with_context(|| format!("{} has no line with a name", manifest.display()))?;
-        // Tools run in it, whatever it is called from here.
+        let path = folder.join(language.manifest);
+        let manifest = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
+        let name = name_in(&manifest).with_context(|| format!("{} has no line with a name", path.display()))?;
         let folder = folder.canonicalize().with_context(|| format!("cannot open {shown}"))?;
-        Ok(Self { language, name: name.to_owned(), folder })
+        Ok(Self { language, name: name.to_owned(), manifest, folder })
     }
 
-    /// A command in the project's folder. `remedy` gets it where it is missing. Tools of the project's own come first.
-    fn command(&self, program: &str, remedy: &str) -> anyhow::Result<Command> {
-        let own = [".venv/bin", "node_modules/.bin"].map(|folder| self.folder.join(folder));
-        let path = path_with(&own)?;
-        if !env::split_paths(&path).any(|folder| folder.join(program).is_file()) {
-            bail!("{program} is missing: {remedy}");
-        }
+    fn component(&self) -> PathBuf {
+        self.folder.join(format!("{}.wasm", self.name))
+    }
+
+    /// The search path for tools. Those installed in the project come first.
+    fn path(&self) -> anyhow::Result<OsString> {
+        path_with(&[".venv/bin", "node_modules/.bin"].map(|folder| self.folder.join(folder)))
+    }
+
+    /// A program with its arguments, to be run in the project's folder.
+    fn command(&self, words: &[&str]) -> anyhow::Result<Command> {
+        let (program, arguments) = words.split_first().context("the language has no build command")?;
+        let component = self.component();
         let mut command = Command::new(program);
-        command.current_dir(&self.folder).env("PATH", path);
+        command.args(arguments.iter().map(|&it| if it == COMPONENT { component.as_os_str() } else { OsStr::new(it) }));
+        command.current_dir(&self.folder).env("PATH", self.path()?);
         Ok(command)
     }
 
-    fn cargo(&self, component: &Path) -> anyhow::Result<()> {
-        let mut cargo = self.command("cargo", "https://rustup.rs")?;
-        cargo.args(["build", "--release", "--target", TARGET, "--message-format", "json-render-diagnostics"]);
-        let sysroot = PathBuf::from(said(self.command("rustc", "https://rustup.rs")?.args(SYSROOT))?.trim_end());
-        if !sysroot.join("lib/rustlib").join(TARGET).join("lib").is_dir() {
-            use_debians_compiler(&mut cargo, &sysroot)?;
+    /// Fails with installation advice if the project needs `tool` and it is missing.
+    fn require(&self, tool: &Tool) -> anyhow::Result<()> {
+        if !self.manifest.contains(tool.if_manifest_has) {
+            return Ok(());
         }
-        let messages = said(&mut cargo)?;
-        let mut messages = messages.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
-        let built = messages.rfind(|message| message["target"]["kind"][0] == "cdylib");
-        let file = built.as_ref().and_then(|message| message["filenames"][0].as_str());
-        let file = file.context("cargo built no component: Cargo.toml needs crate-type = [\"cdylib\"] in [lib]")?;
-        fs::copy(file, component).with_context(|| format!("cannot copy {file} to {}", component.display()))?;
-        Ok(())
-    }
-
-    fn npm(&self) -> anyhow::Result<()> {
-        let mut npm = self.command("npm", "`apt-get install npm`, or https://nodejs.org")?;
-        self.command("componentize-qjs", &self.setup())?;
-        done(npm.args(["run", "build"]))
-    }
-
-    fn componentize_py(&self, component: &Path) -> anyhow::Result<()> {
-        let mut tool = self.command("componentize-py", &self.setup())?;
-        tool.args(["-d", "wit", "-w", "picored:handler/handler", "componentize", "handler", "-o"]);
-        done(tool.arg(component))
-    }
-
-    fn make(&self) -> anyhow::Result<()> {
-        let mut make = self.command("make", "`apt-get install make`")?;
-        self.command("wasm-tools", &self.setup())?;
-        // Another compiler does as well, if the Makefile names it.
-        let makefile = fs::read_to_string(self.folder.join(self.language.manifest()))?;
-        if makefile.contains("python3 -m ziglang") {
-            let mut python = self.command("python3", "`apt-get install python3-venv`")?;
-            if !python.args(["-c", "import ziglang"]).output()?.status.success() {
-                bail!("ziglang is missing: {}", self.setup());
-            }
+        let is_installed = match tool.probe {
+            [] => env::split_paths(&self.path()?).any(|folder| folder.join(tool.name).is_file()),
+            probe => self.command(probe)?.output().is_ok_and(|output| output.status.success()),
+        };
+        match tool.install {
+            _ if is_installed => Ok(()),
+            "" => bail!("{} is missing: run `{}` in {}", tool.name, self.language.setup, self.folder.display()),
+            install => bail!("{} is missing: {install}", tool.name),
         }
-        done(&mut make)
-    }
-
-    /// How to get what the project names itself.
-    fn setup(&self) -> String {
-        format!("run `{}` in {}", self.language.setup(), self.folder.display())
     }
 }
 
-/// The project's name, which stands in the first line that gives one: `name = "x"`, `"name": "x",` or `NAME ?= x`.
+/// The project's name, from the first line that has one: `name = "x"`, `"name": "x",` or `NAME ?= x`.
 fn name_in(manifest: &str) -> Option<&str> {
     manifest.lines().find_map(|line| {
         let (key, value) = line.split_once(['=', ':'])?;
@@ -142,44 +121,14 @@ fn name_in(manifest: &str) -> Option<&str> {
     })
 }
 
-/// Has cargo build with Debian's compiler and the linkers of the toolchain that is there, for which the standard
-/// library comes from source: where no target can be added to the toolchain.
-fn use_debians_compiler(cargo: &mut Command, sysroot: &Path) -> anyhow::Result<()> {
-    let has_source = |sysroot: &str| Path::new(sysroot.trim_end()).join("lib/rustlib/src/rust/library/std").is_dir();
-    let version = said(Command::new("rustc").arg("-vV"))?;
-    let host = version.lines().find_map(|line| line.strip_prefix("host: ")).unwrap_or_default();
-    let tools = sysroot.join("lib/rustlib").join(host).join("bin");
-    let linker = tools.join("wasm-component-ld");
-    let is_there = Path::new(DEBIAN_LIBC).join("libc.a").is_file()
-        && linker.is_file()
-        && said(Command::new(DEBIAN_RUSTC).args(SYSROOT)).is_ok_and(|sysroot| has_source(&sysroot));
-    if !is_there {
-        bail!(
-            "Rust cannot build for {TARGET} yet: run `{}`. Where rustup cannot add a target, run `apt-get install rustc-web \
-             rust-web-src wasi-libc`",
-            Language::Rust.setup()
-        );
-    }
-    cargo.args(["-Z", "build-std=std,panic_abort"]).env("RUSTC", DEBIAN_RUSTC).env("RUSTC_BOOTSTRAP", "1");
-    let flags = env::var("CARGO_ENCODED_RUSTFLAGS").map(|flags| flags + "\x1f").unwrap_or_default();
-    cargo.env("CARGO_ENCODED_RUSTFLAGS", format!("{flags}-Lnative={DEBIAN_LIBC}"));
-    cargo.env("CARGO_TARGET_WASM32_WASIP2_LINKER", linker).env("PATH", path_with(&[tools.join("gcc-ld")])?);
-    Ok(())
-}
-
-/// The search path, with these folders first.
+/// `PATH` with `folders` prepended.
 fn path_with(folders: &[PathBuf]) -> anyhow::Result<OsString> {
     let path = env::var_os("PATH").unwrap_or_default();
     Ok(env::join_paths(folders.iter().cloned().chain(env::split_paths(&path)))?)
 }
 
-/// Runs a command, which must end well. What it prints is for whoever looks on.
-fn done(command: &mut Command) -> anyhow::Result<()> {
-    said(command.stdout(io::stderr())).map(drop)
-}
-
-/// What a command that ends well writes to its standard output.
-fn said(command: &mut Command) -> anyhow::Result<String> {
+/// Runs a command that must succeed, and returns its standard output.
+fn stdout_of(command: &mut Command) -> anyhow::Result<String> {
     let program = command.get_program().display().to_string();
     let output = command.stdin(Stdio::null()).stderr(Stdio::inherit()).output();
     let output = output.with_context(|| format!("cannot run {program}"))?;
@@ -194,13 +143,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_new_project_is_found_and_knows_its_name() {
+    fn new_project_is_detected_with_its_language_and_name() {
         for language in Language::ALL {
             let folder = tempfile::tempdir().unwrap();
-            let file = |path: &str| language.files("tell-us").find(|(found, _)| *found == path).unwrap().1;
-            fs::write(folder.path().join(language.manifest()), file(language.manifest())).unwrap();
+            for (path, text) in language.files("tell-us") {
+                let path = folder.path().join(path);
+                fs::create_dir_all(path.parent().unwrap()).unwrap();
+                fs::write(path, text).unwrap();
+            }
             let project = Project::find(folder.path()).unwrap();
-            assert_eq!((project.language, &*project.name), (language, "tell-us"));
+            assert_eq!((project.language.name, &*project.name), (language.name, "tell-us"));
         }
+    }
+
+    #[test]
+    fn tool_is_probed_only_if_the_manifest_needs_it() {
+        let (name, manifest) = ("x".to_owned(), "CC = zig".to_owned());
+        let project = Project { language: Language::ALL[0], name, manifest, folder: env::temp_dir() };
+        let require = |probe, if_manifest_has| {
+            let tool = Tool { name: "zig", install: "get it", probe, if_manifest_has };
+            project.require(&tool).map_err(|error| error.to_string())
+        };
+        assert_eq!(require(&["false"], "zig"), Err("zig is missing: get it".to_owned()));
+        assert_eq!(require(&["true"], "zig"), Ok(()));
+        assert_eq!(require(&["false"], "clang"), Ok(()));
     }
 }

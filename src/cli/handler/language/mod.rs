@@ -1,154 +1,118 @@
-//! A handler's project: the languages that one can be written in, and for each the files of a new project and the tool
-//! that builds it. `new` writes such a project, `build` finds one.
+//! The guest languages: for each one, the files of a new project and the command that builds it. `new` and `build` use
+//! them.
 //!
-//! Files that the repository has anyway, the contract and the SDKs, are taken from where they are. Cargo packs nothing from
-//! a folder with another `Cargo.toml`: hence the link to the SDK in Rust, and the names of the manifests.
+//! A language is a folder in `handlers-wasm/templates`, whose README documents the fields below. The build script embeds
+//! these folders (`embed.rs`), so no language is named here.
 
-/// What a handler is written in
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(super) enum Language {
-    Rust,
-    /// JavaScript
-    Js,
-    Python,
-    C,
-}
+use std::path::Path;
 
-/// A file of a new project: its place there and what is in it.
-type File = (&'static str, &'static [u8]);
+use clap::builder::PossibleValue;
 
-/// What stands for the name of a project in its files, and for two words of its README.
+include!(concat!(env!("OUT_DIR"), "/languages.rs"));
+
+/// Placeholders in a template: the project's name, the setup command and the source file.
 const NAME: &str = "notify";
 const SETUP: &str = "{SETUP}";
 const SOURCE: &str = "{SOURCE}";
 
-/// Files by their place in the project and in the repository.
-macro_rules! files {
-    ($($to:literal: $from:literal),* $(,)?) => {
-        &[$(($to, include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/", $from)))),*]
-    };
+/// A language that handlers can be written in.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Language {
+    pub(super) name: &'static str,
+    help: &'static str,
+    aliases: &'static [&'static str],
+    pub(super) manifest: &'static str,
+    pub(super) source: &'static str,
+    pub(super) setup: &'static str,
+    pub(super) build: &'static [&'static str],
+    pub(super) tools: &'static [Tool],
+    template: Archive,
+    sdk: Archive,
 }
 
-/// The contract, and where a project keeps it.
-const WIT: &[File] = files! {
-    "wit/handler.wit": "wit/handler.wit",
-    "wit/deps/cli.wit": "wit/deps/cli.wit",
-    "wit/deps/clocks.wit": "wit/deps/clocks.wit",
-    "wit/deps/config/store.wit": "wit/deps/config/store.wit",
-    "wit/deps/filesystem.wit": "wit/deps/filesystem.wit",
-    "wit/deps/http.wit": "wit/deps/http.wit",
-    "wit/deps/io.wit": "wit/deps/io.wit",
-    "wit/deps/keyvalue/store.wit": "wit/deps/keyvalue/store.wit",
-    "wit/deps/logging/logging.wit": "wit/deps/logging/logging.wit",
-    "wit/deps/random.wit": "wit/deps/random.wit",
-    "wit/deps/sockets.wit": "wit/deps/sockets.wit",
-};
+/// A tool that a build needs. Optional fields are empty if they are not set.
+#[derive(Debug)]
+pub(super) struct Tool {
+    pub(super) name: &'static str,
+    pub(super) install: &'static str,
+    pub(super) probe: &'static [&'static str],
+    pub(super) if_manifest_has: &'static str,
+}
 
-/// What every project has.
-const COMMON: &[File] = files! {
-    ".gitignore": "src/cli/handler/templates/common/.gitignore",
-    "README.md": "src/cli/handler/templates/common/README.md",
-    "cases.toml": "src/cli/handler/templates/common/cases.toml",
-};
+/// Text files: the path and the content of each, both terminated by NUL.
+#[derive(Clone, Copy, Debug)]
+struct Archive(&'static str);
 
-const RUST: &[File] = files! {
-    "Cargo.toml": "src/cli/handler/templates/rust/manifest.toml",
-    "src/lib.rs": "src/cli/handler/templates/rust/src/lib.rs",
-    // The SDK reads the contract at ../../wit.
-    "vendor/picored-handler/Cargo.toml": "src/cli/handler/templates/rust/sdk.toml",
-    "vendor/picored-handler/src/cluster.rs": "src/cli/handler/templates/rust/sdk/cluster.rs",
-    "vendor/picored-handler/src/config.rs": "src/cli/handler/templates/rust/sdk/config.rs",
-    "vendor/picored-handler/src/http.rs": "src/cli/handler/templates/rust/sdk/http.rs",
-    "vendor/picored-handler/src/lib.rs": "src/cli/handler/templates/rust/sdk/lib.rs",
-    "vendor/picored-handler/src/log.rs": "src/cli/handler/templates/rust/sdk/log.rs",
-    "vendor/picored-handler/src/name.rs": "src/cli/handler/templates/rust/sdk/name.rs",
-    "vendor/picored-handler/src/record.rs": "src/cli/handler/templates/rust/sdk/record.rs",
-    "vendor/picored-handler/src/rrset.rs": "src/cli/handler/templates/rust/sdk/rrset.rs",
-    "vendor/picored-handler/src/write.rs": "src/cli/handler/templates/rust/sdk/write.rs",
-};
+impl Archive {
+    fn files(self) -> impl Iterator<Item = (&'static str, &'static str)> {
+        let mut parts = self.0.split_terminator('\0');
+        std::iter::from_fn(move || parts.next().zip(parts.next()))
+    }
+}
 
-const JS: &[File] = files! {
-    "package.json": "src/cli/handler/templates/js/package.json",
-    "handler.js": "src/cli/handler/templates/js/handler.js",
-    "picored.js": "src/cli/handler/templates/js/sdk/picored.js",
-};
-
-const PYTHON: &[File] = files! {
-    "pyproject.toml": "src/cli/handler/templates/python/pyproject.toml",
-    "requirements.txt": "src/cli/handler/templates/python/requirements.txt",
-    "handler.py": "src/cli/handler/templates/python/handler.py",
-    "picored.py": "src/cli/handler/templates/python/sdk/picored.py",
-};
-
-const C: &[File] = files! {
-    "Makefile": "src/cli/handler/templates/c/Makefile",
-    "requirements.txt": "src/cli/handler/templates/c/requirements.txt",
-    "handler.c": "src/cli/handler/templates/c/handler.c",
-    "picored.c": "src/cli/handler/templates/c/sdk/picored.c",
-    "picored.h": "src/cli/handler/templates/c/sdk/picored.h",
-    "contract.c": "src/cli/handler/templates/c/sdk/contract.c",
-    "contract.h": "src/cli/handler/templates/c/sdk/contract.h",
-    "json.c": "src/cli/handler/templates/c/sdk/json.c",
-    "json.h": "src/cli/handler/templates/c/sdk/json.h",
-};
+impl Tool {
+    const DEFAULT: Self = Self { name: "", install: "", probe: &[], if_manifest_has: "" };
+}
 
 impl Language {
-    /// In the order in which they are looked for.
-    pub(super) const ALL: [Self; 4] = [Self::Rust, Self::Js, Self::Python, Self::C];
+    /// All languages, sorted by `order`.
+    pub(super) const ALL: &[Self] = LANGUAGES;
 
-    /// The file that a project in this language is known by. It names the project, in the first line with a `name`.
-    pub(super) fn manifest(self) -> &'static str {
-        match self {
-            Self::Rust => "Cargo.toml",
-            Self::Js => "package.json",
-            Self::Python => "pyproject.toml",
-            Self::C => "Makefile",
-        }
+    const DEFAULT: Self = Self {
+        name: "",
+        help: "",
+        aliases: &[],
+        manifest: "",
+        source: "",
+        setup: "",
+        build: &[],
+        tools: &[],
+        template: Archive(""),
+        sdk: Archive(""),
+    };
+
+    /// The language of the project in `folder`: the first of `languages` whose manifest is there. If several languages
+    /// have that manifest, the source file decides.
+    pub(super) fn detect(languages: &[Self], folder: &Path) -> Option<Self> {
+        let has = |file: &str| folder.join(file).is_file();
+        let first = languages.iter().find(|language| has(language.manifest))?;
+        let exact = languages.iter().find(|language| language.manifest == first.manifest && has(language.source));
+        Some(*exact.unwrap_or(first))
     }
 
-    /// The file that an author changes.
-    pub(super) fn source(self) -> &'static str {
-        match self {
-            Self::Rust => "src/lib.rs",
-            Self::Js => "handler.js",
-            Self::Python => "handler.py",
-            Self::C => "handler.c",
-        }
-    }
-
-    /// What installs what a project needs beside the language's own tool, typed in its folder.
-    pub(super) fn setup(self) -> &'static str {
-        match self {
-            Self::Rust => "rustup target add wasm32-wasip2",
-            Self::Js => "npm install",
-            Self::Python | Self::C => "python3 -m venv .venv && .venv/bin/pip install -r requirements.txt",
-        }
-    }
-
-    /// The files of a new project of that name.
+    /// The paths and contents of the files of a new project called `name`.
     pub(super) fn files(self, name: &str) -> impl Iterator<Item = (&'static str, String)> {
-        let own = match self {
-            Self::Rust => RUST,
-            Self::Js => JS,
-            Self::Python => PYTHON,
-            Self::C => C,
-        };
-        COMMON.iter().chain(own).chain(WIT).map(move |(path, text)| {
-            let text = str::from_utf8(text).expect("the files of a project are text");
-            let text = text.replace(SETUP, self.setup()).replace(SOURCE, self.source());
-            (*path, text.replace(NAME, name))
-        })
+        let fill = move |text: &str| text.replace(SETUP, self.setup).replace(SOURCE, self.source).replace(NAME, name);
+        let filled = COMMON.files().chain(self.template.files()).map(move |(path, text)| (path, fill(text)));
+        filled.chain(self.sdk.files().chain(WIT.files()).map(|(path, text)| (path, text.to_owned())))
+    }
+}
+
+impl clap::ValueEnum for Language {
+    fn value_variants<'a>() -> &'a [Self] {
+        Self::ALL
+    }
+
+    fn to_possible_value(&self) -> Option<PossibleValue> {
+        let value = PossibleValue::new(self.name).aliases(self.aliases);
+        Some(if self.help.is_empty() { value } else { value.help(self.help) })
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
     use std::fs;
-    use std::path::Path;
+
+    use clap::ValueEnum;
 
     use super::*;
 
-    /// The files below a folder of the repository, by their place in it.
+    fn project(language: &str) -> BTreeMap<&'static str, String> {
+        Language::from_str(language, false).unwrap().files("tell-us").collect()
+    }
+
+    /// The files below a folder of the repository, with paths from its root.
     fn below(folder: &str) -> Vec<String> {
         let entries = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap();
         let mut found = Vec::new();
@@ -161,25 +125,61 @@ mod tests {
     }
 
     #[test]
-    fn a_project_has_the_whole_contract_and_the_whole_sdk() {
-        let files: Vec<_> = Language::Rust.files(NAME).map(|(path, _)| path.to_owned()).collect();
-        for path in below("wit").into_iter().filter(|path| !path.starts_with("wit/frozen/")) {
-            assert!(files.contains(&path), "{path} is missing");
-        }
-        for path in below("handlers-wasm/sdk/rust/src") {
+    fn project_has_unchanged_copies_of_the_contract_and_the_sdk() {
+        let files = project("rust");
+        let contract = below("wit").into_iter().filter(|path| !path.starts_with("wit/frozen/"));
+        for path in contract.chain(below("handlers-wasm/sdk/rust/src")) {
+            let original = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(&path)).unwrap();
             let path = path.replace("handlers-wasm/sdk/rust", "vendor/picored-handler");
-            assert!(files.contains(&path), "{path} is missing");
+            assert!(files.get(path.as_str()) == Some(&original), "{path} is missing or differs");
         }
     }
 
     #[test]
-    fn a_name_changes_what_was_written_for_it_alone() {
+    fn projects_keep_their_released_layout() {
+        for (language, own) in [
+            ("rust", "Cargo.toml src/lib.rs vendor/picored-handler/Cargo.toml"),
+            ("js", "handler.js package.json picored.js"),
+            ("python", "handler.py picored.py pyproject.toml requirements.txt"),
+            ("c", "Makefile contract.c contract.h handler.c json.c json.h picored.c picored.h requirements.txt"),
+        ] {
+            let mut expected: Vec<_> = own.split(' ').chain([".gitignore", "README.md", "cases.toml"]).collect();
+            expected.sort_unstable();
+            let is_copy = |path: &str| path.starts_with("wit/") || path.starts_with("vendor/picored-handler/src/");
+            let found: Vec<_> = project(language).into_keys().filter(|path| !is_copy(path)).collect();
+            assert_eq!(found, expected, "{language}");
+        }
+    }
+
+    #[test]
+    fn metadata_of_every_language_is_complete() {
+        for language in Language::ALL {
+            let (name, files) = (language.name, project(language.name));
+            assert!(files.contains_key(language.manifest) && files.contains_key(language.source), "{name}");
+            assert!(!language.setup.is_empty(), "{name} has no setup");
+            assert!(language.tools.iter().any(|tool| Some(&tool.name) == language.build.first()), "{name}");
+        }
+    }
+
+    #[test]
+    fn name_replaces_placeholders_only_in_the_template() {
         for language in Language::ALL {
             for ((path, plain), (_, named)) in language.files(NAME).zip(language.files("tell-us")) {
                 assert!(![NAME, SETUP, SOURCE].iter().any(|word| named.contains(word)), "{path}");
                 let is_vendored = ["wit/", "vendor/", "picored.", "contract.", "json."];
                 assert!(plain == named || !is_vendored.iter().any(|start| path.starts_with(start)), "{path}");
             }
+        }
+    }
+
+    #[test]
+    fn source_file_decides_between_languages_with_one_manifest() {
+        let language = |name, manifest, source| Language { name, manifest, source, ..Language::DEFAULT };
+        let languages = [language("a", "one", "a.x"), language("b", "one", "b.x"), language("c", "two", "c.x")];
+        let folder = tempfile::tempdir().unwrap();
+        for (added, expected) in [("c.x", None), ("two", Some("c")), ("one", Some("a")), ("b.x", Some("b"))] {
+            fs::write(folder.path().join(added), "").unwrap();
+            assert_eq!(Language::detect(&languages, folder.path()).map(|it| it.name), expected, "with {added}");
         }
     }
 }
