@@ -1,4 +1,7 @@
-# The same that a project of `picored handler new --lang c` has.
+# Uses the Makefile of `picored handler new --lang c`.
 NAME = target/dns-powerdns-c
 WIT = ../../wit
-include ../../src/cli/handler/templates/c/Makefile
+SDK = ../../handlers-wasm/sdk/c
+SOURCES = $(sort $(wildcard *.c *.h $(SDK)/*.c $(SDK)/*.h))
+include ../../handlers-wasm/templates/c/Makefile
+CFLAGS += -I$(SDK)

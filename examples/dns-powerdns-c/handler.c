@@ -1,9 +1,8 @@
-// The handler `dns-powerdns` once more, in C: keeps the A and AAAA records of one name in PowerDNS equal to the addresses
-// that are up. It reads the same config as `builtin:dns-powerdns`, sends the same requests and says the same.
+// The handler `dns-powerdns` in C: keeps the A and AAAA records of one name in PowerDNS equal to the healthy addresses.
+// It has the same config, requests and messages as `builtin:dns-powerdns`.
 //
-// Every run reads the records, and writes the whole of what differs in one request: which event of its application it
-// was does not matter. A record that the operator has disabled is written back as it was, since PowerDNS replaces all
-// of a type at once. The API key is the host's to add.
+// Every run reads the records and writes all differences in one request, whatever the event was. Disabled records are
+// written back unchanged, because PowerDNS replaces all records of a type at once. The host adds the API key.
 
 #include <string.h>
 
@@ -11,7 +10,7 @@
 #include "record.h"
 
 #define ZONE_URL "{api}/api/v1/servers/{server}/zones/{zone}"
-#define UNFIT "the answer is not a zone as PowerDNS shows it: "
+#define UNEXPECTED "the answer is not a PowerDNS zone: "
 
 const struct picored_description picored_description = {
     .name = "dns-powerdns-c",
@@ -19,8 +18,8 @@ const struct picored_description picored_description = {
     .summary = "Keeps a name's A and AAAA records in PowerDNS equal to the addresses that are up",
     .wants =
         (const struct picored_want[]){
-            {"event", "member-*", "A member that comes or goes changes what is published"},
-            {"event", "app-*", "So does an application that goes up or down"},
+            {"event", "member-*", "Updates the record when a member joins, fails or leaves"},
+            {"event", "app-*", "Updates the record when an application goes up or down"},
             {"event", "reconcile", "Repairs a record that somebody else changed"},
             {"cluster", "endpoints", "The addresses to publish"},
             {"http", "GET " ZONE_URL, "Reads the records"},
@@ -36,19 +35,19 @@ const struct picored_description picored_description = {
         },
 };
 
-/** The name whose records are kept, and its zone, as PowerDNS writes them. */
+/** The zone and the name of the records, in canonical form. */
 struct target {
     const char *zone, *record;
 };
 
-/** What stands in the zone for the record's name, by family. `disabled` are the contents of such records. */
+/** The current records of one type. `disabled` has the contents of the disabled ones. */
 struct found {
     struct record live;
     const char **disabled;
     size_t disabled_count;
 };
 
-/** What PowerDNS is to be told, NULL if nothing, and a line about what is published with it. */
+/** The body of the PATCH (NULL if nothing changes), and a line for the event log. */
 struct update {
     const char *patch, *text;
 };
@@ -81,7 +80,7 @@ static bool target_read(struct target *target) {
     return true;
 }
 
-/** Where the API keeps the zone. */
+/** The zone's URL in the API. */
 static const char *zone_url(const char *zone) {
     const char *api = picored_required("api"), *server;
     if (api == NULL || !picored_optional("server", "localhost", &server)) return NULL;
@@ -93,12 +92,12 @@ static const char *zone_url(const char *zone) {
     return picored_format("%.*s/api/v1/servers/%s/zones/%s", length, api, name, picored_encoded(zone));
 }
 
-/** A field of an object, which must be there and fit. */
+/** A required field of an object, which must satisfy `fits`. */
 static const struct json *field(const struct json *object, const char *name, bool (*fits)(const struct json *)) {
     const struct json *found = json_get(object, name);
-    if (found == NULL) return picored_permanent(UNFIT "missing field `%s`", name);
+    if (found == NULL) return picored_permanent(UNEXPECTED "missing field `%s`", name);
     if (fits(found)) return found;
-    return picored_permanent(UNFIT "field `%s` is %s", name, picored_one_line(found->source, found->length));
+    return picored_permanent(UNEXPECTED "field `%s` is %s", name, picored_one_line(found->source, found->length));
 }
 
 static bool is_text(const struct json *value) { return value->kind == JSON_TEXT; }
@@ -112,7 +111,7 @@ static bool is_time(const struct json *value) {
            value->number == (uint32_t)value->number;
 }
 
-/** Reads the records of one name and type, or no more than whether they have the shape of some. */
+/** Reads the records of one name and type. If `family` is NULL, it only validates their shape. */
 static bool read_records(const struct json *records, const struct family *family, struct found *found) {
     size_t count = json_count(records), live = 0, disabled = 0;
     struct address *values = picored_allocate(count, sizeof *values);
@@ -124,7 +123,7 @@ static bool read_records(const struct json *records, const struct family *family
         if (is_disabled != NULL && is_disabled->truth) {
             contents[disabled++] = content->text;
         } else if (!address_read(content->text, &values[live]) || values[live++].length != family->length) {
-            return picored_permanent("`%s` stands in a record of type %s: mend that first", content->text, family->type);
+            return picored_permanent("`%s` is not a valid address for type %s: fix the record first", content->text, family->type);
         }
     }
     if (family == NULL) return true;
@@ -132,12 +131,12 @@ static bool read_records(const struct json *records, const struct family *family
     return true;
 }
 
-/** Reads the API's answer. Other names and types are never looked at. */
+/** Parses the API's answer. Other names and types are ignored. */
 static bool zone_read(const struct target *target, const char *answer, struct found found[2]) {
     size_t sense;
     const struct json *zone = json_read(answer, &sense);
-    // It may come from a proxy before a server that is just starting; what is JSON of another shape stays as it is.
-    if (zone == NULL) return picored_retry(UNFIT "no JSON from byte %zu on", sense);
+    // Invalid JSON may come from a proxy while the server starts. JSON of the wrong shape fails permanently.
+    if (zone == NULL) return picored_retry(UNEXPECTED "invalid JSON at byte %zu", sense);
     const struct json *name = field(zone, "name", is_text), *rrsets = name == NULL ? NULL : field(zone, "rrsets", is_array);
     if (rrsets == NULL) return false;
     memset(found, 0, 2 * sizeof *found);
@@ -155,7 +154,7 @@ static bool zone_read(const struct target *target, const char *answer, struct fo
     return picored_permanent("asked for zone `%s`, the answer is about `%s`", target->zone, name->text);
 }
 
-/** What stands between two values of a list that is written at the end of `list`. */
+/** The separator to write before the next item of `list`. */
 static const char *comma(const struct picored_buffer *list) { return list->length == 0 ? "" : ","; }
 
 static void add_record(struct picored_buffer *records, const char *content, bool disabled) {
@@ -163,7 +162,7 @@ static void add_record(struct picored_buffer *records, const char *content, bool
                    disabled ? "true" : "false");
 }
 
-/** Adds what PowerDNS is to be told about one type. */
+/** Appends the change of one record type. */
 static void add_change(struct picored_buffer *rrsets, const char *name, const char *type, const struct plan *plan,
                        const struct found *found) {
     const struct addresses *live = &plan->record.values;
@@ -177,7 +176,7 @@ static void add_change(struct picored_buffer *rrsets, const char *name, const ch
                        records.text);
 }
 
-/** Compares what stands with what is wanted. */
+/** Compares the current records with the wanted addresses. */
 static void compare(const struct target *target, const struct found found[2], const struct wanted *wanted, uint32_t ttl,
                     struct update *update) {
     struct picored_buffer text = {0}, rrsets = {0};
@@ -193,8 +192,8 @@ static void compare(const struct target *target, const struct found found[2], co
         struct addresses withheld = addresses_without(published, left);
         struct plan plan;
         if (withheld.count > 0 && left.count == 0) {
-            // To write the rest would empty the record.
-            picored_append(&text, "%s%s: left as it is, since all that is up is disabled there", separator, family->type);
+            // Writing the remaining addresses would empty the record.
+            picored_append(&text, "%s%s: left unchanged, because all healthy addresses are disabled", separator, family->type);
         } else if (plan_make(wanted, family, found[i].live, ttl, withheld, &plan)) {
             picored_append(&text, "%s%s", separator, plan.text);
             if (withheld.count > 0) picored_append(&text, ", left disabled %s", addresses_text(withheld));
@@ -212,8 +211,8 @@ bool picored_handle(const struct picored_event *event, struct picored_outcome *o
     const char *app = picored_app("app");
     if (app == NULL) return false;
     if (event->app != NULL && strcmp(event->app, app) != 0) {
-        // Only runs for one application wait for each other: this one could undo what a newer one has written.
-        *outcome = (struct picored_outcome){.text = picored_format("this handler publishes `%s` alone", app)};
+        // Only runs for the same application are serialised, so this run could undo a newer write.
+        *outcome = (struct picored_outcome){.text = picored_format("this handler only publishes `%s`", app)};
         return true;
     }
 
@@ -232,18 +231,23 @@ bool picored_handle(const struct picored_event *event, struct picored_outcome *o
     if (!zone_read(&target, answer, found)) return false;
     compare(&target, found, &wanted, ttl, &update);
     if (update.patch != NULL) {
-        // The zone without a filter. Before 5.0 PowerDNS leaves disabled records out of a filtered answer, and what is
-        // written without them would delete them. A zone too large to be read is no reason to leave a dead address in it.
+        // Read the zone without a filter. PowerDNS before 5.0 omits disabled records from a filtered answer, and a
+        // write without them would delete them. If the zone is too large, a dead address is still removed.
         if ((answer = picored_send((struct picored_request){"GET", url})) != NULL) {
             if (!zone_read(&target, answer, found)) return false;
             compare(&target, found, &wanted, ttl, &update);
         } else if (picored_failed_by("too-large")) {
-            picored_warn("the zone is too large to look for disabled records of this name: if there are any they are lost");
+            picored_warn("the zone is too large to look for disabled records of this name: any such records will be deleted");
         } else {
             return false;
         }
     }
     if (update.patch != NULL && picored_send((struct picored_request){"PATCH", url, update.patch}) == NULL) return false;
+    picored_dns_record(target.record);
+    for (int i = 0; i < 2; i++) {
+        struct addresses foreign = addresses_foreign(&wanted, &FAMILIES[i], found[i].live.values);
+        for (size_t j = 0; j < foreign.count; j++) picored_dns_foreign(address_text(foreign.at[j]));
+    }
     *outcome = (struct picored_outcome){.changed = update.patch != NULL, .text = update.text};
     return true;
 }

@@ -1,4 +1,4 @@
-// Addresses, sets of them, and what becomes of a record: see record.h.
+// Addresses, sets of addresses, and the plan for a record: see record.h.
 
 #include "record.h"
 
@@ -12,14 +12,14 @@ bool address_read(const char *text, struct address *address) {
     return inet_pton(is_v6 ? AF_INET6 : AF_INET, text, address->bytes) == 1;
 }
 
-/** In the one spelling that RFC 5952 allows. */
+/** Uses the canonical form of RFC 5952. */
 const char *address_text(struct address address) {
     const uint8_t *bytes = address.bytes;
     if (address.length == 4) return picored_format("%d.%d.%d.%d", bytes[0], bytes[1], bytes[2], bytes[3]);
     static const uint8_t MAPPED[12] = {[10] = 0xff, [11] = 0xff};
     if (memcmp(bytes, MAPPED, sizeof MAPPED) == 0)
         return picored_format("::ffff:%d.%d.%d.%d", bytes[12], bytes[13], bytes[14], bytes[15]);
-    // The first of the longest runs of two zeros and more.
+    // Find the first longest run of at least two zero groups.
     int start = 8, length = 1;
     for (int from = 0, group = 0; group < 8; group++) {
         if (bytes[2 * group] != 0 || bytes[2 * group + 1] != 0) from = group + 1;
@@ -59,7 +59,7 @@ struct addresses addresses_sorted(struct address *at, size_t count) {
     return sorted;
 }
 
-/** Those for which `keeps` says yes. */
+/** The addresses that are not in `others`, limited to `family` unless that is NULL. */
 static struct addresses filtered(struct addresses addresses, struct addresses others, const struct family *family) {
     struct addresses kept = {picored_allocate(addresses.count, sizeof(struct address)), 0};
     for (size_t i = 0; i < addresses.count; i++) {
@@ -91,18 +91,23 @@ bool wanted_read(const char *app, struct wanted *wanted) {
     struct address *published = picored_allocate(set.endpoints.len, sizeof *published);
     for (size_t i = 0; i < set.endpoints.len; i++) {
         const char *text = picored_text(set.endpoints.ptr[i].address);
-        if (!address_read(text, &published[i])) return picored_permanent("the endpoint `%s` is no IP address", text);
+        if (!address_read(text, &published[i])) return picored_permanent("the endpoint `%s` is not an IP address", text);
     }
     struct address *claimed = picored_allocate(set.attributes.len, sizeof *claimed);
     size_t claims = 0;
     for (size_t i = 0; i < set.attributes.len; i++) {
         if (strcmp(picored_text(set.attributes.ptr[i].f0), "claimed") != 0) continue;
         const char *text = picored_text(set.attributes.ptr[i].f1);
-        if (!address_read(text, &claimed[claims++])) return picored_permanent("the endpoint `%s` is no IP address", text);
+        if (!address_read(text, &claimed[claims++])) return picored_permanent("the endpoint `%s` is not an IP address", text);
     }
     wanted->published = addresses_sorted(published, set.endpoints.len);
     wanted->claimed = addresses_sorted(claimed, claims);
     return true;
+}
+
+struct addresses addresses_foreign(const struct wanted *wanted, const struct family *family, struct addresses values) {
+    struct addresses ours = addresses_among(joined(wanted->published, wanted->claimed), family);
+    return ours.count == 0 ? ours : addresses_without(values, ours);
 }
 
 bool plan_make(const struct wanted *wanted, const struct family *family, struct record current, uint32_t ttl,
@@ -113,7 +118,7 @@ bool plan_make(const struct wanted *wanted, const struct family *family, struct 
     struct addresses foreign = addresses_without(current.values, ours), values = joined(published, foreign);
     struct addresses added = addresses_without(values, current.values);
     struct addresses removed = addresses_without(current.values, values);
-    // A record that holds nothing of ours is not ours to set the time of.
+    // A record with only foreign addresses keeps its TTL.
     if (published.count == 0) ttl = current.ttl;
     bool is_same = added.count == 0 && removed.count == 0 && (ttl == current.ttl || values.count == 0);
     plan->change = is_same ? NOTHING : values.count == 0 ? DELETE : REPLACE;
@@ -127,7 +132,7 @@ bool plan_make(const struct wanted *wanted, const struct family *family, struct 
     if (plan->change == REPLACE && current.values.count > 0 && ttl != current.ttl)
         picored_append(&notes, "; ttl %u to %u", (unsigned)current.ttl, (unsigned)ttl);
     const char *now = published.count == 0 ? "none" : addresses_text(published);
-    // What is not the same has been noted: there is a first note to go without its semicolon.
+    // There is always at least one note. Skip the separator before it.
     plan->text = picored_format("%s: %s (%s)", family->type, now, notes.text + 2);
     return true;
 }

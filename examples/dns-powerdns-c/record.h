@@ -1,24 +1,24 @@
-// What a name's A and AAAA records shall hold, computed from what they hold now: pure, without a provider in it.
+// Computes the new A and AAAA records of a name from the current ones. It is pure and independent of the provider.
 //
-// The wanted addresses replace every address that a member of the cluster ever claimed; all others are somebody else's
-// and stay. Addresses are compared as addresses, records as sets. A type that the application never had an address of is
-// not touched at all.
+// The published addresses replace every address that a member of the cluster has ever claimed. All other addresses are
+// foreign and stay. Addresses are compared by value, and records as sets. A record type in which the application has
+// never had an address is not touched.
 #pragma once
 
 #include "picored.h"
 
-/** The two record types that hold addresses, and how many bytes those have. */
+/** The record types for addresses, and the number of bytes in their addresses. */
 static const struct family {
     const char *type;
     uint8_t length;
 } FAMILIES[2] = {{"A", 4}, {"AAAA", 16}};
 
-/** An IP address; all bytes behind `length` are zero, so that equal ones are equal bytes. */
+/** An IP address. The bytes after `length` are zero, so that memcmp compares addresses. */
 struct address {
     uint8_t length, bytes[16];
 };
 
-/** Each once, in order. */
+/** A sorted set. */
 struct addresses {
     struct address *at;
     size_t count;
@@ -29,35 +29,38 @@ struct wanted {
     struct addresses published, claimed;
 };
 
-/** A record as it stands. */
+/** The values and the TTL of a record. */
 struct record {
     struct addresses values;
     uint32_t ttl;
 };
 
-/** What becomes of a record. */
+/** The planned change of a record. */
 struct plan {
     enum { NOTHING, REPLACE, DELETE } change;
     struct record record;
     const char *text;
 };
 
-/** Whether the text is an IP address. */
+/** Parses an IP address, or returns false. */
 bool address_read(const char *text, struct address *address);
 const char *address_text(struct address address);
 const char *addresses_text(struct addresses addresses);
 
-/** Puts any number of addresses in order, in their place. */
+/** Sorts and deduplicates addresses in place. */
 struct addresses addresses_sorted(struct address *at, size_t count);
 struct addresses addresses_without(struct addresses addresses, struct addresses others);
 struct addresses addresses_among(struct addresses addresses, const struct family *family);
 
-/** What is wanted of an application: never nothing. */
+/** Reads the addresses of an application. Fails if there is none to publish. */
 bool wanted_read(const char *app, struct wanted *wanted);
 
+/** The foreign addresses among the values of a record. A record type that the application does not use has none. */
+struct addresses addresses_foreign(const struct wanted *wanted, const struct family *family, struct addresses values);
+
 /**
- * What becomes of the record of one family. `withheld` are addresses neither to be published nor ours where the record
- * holds them. False, without a failure, if the application never had any of that family.
+ * Plans the record of one type. The `withheld` addresses are neither published nor removed. Returns false, without a
+ * failure, if the application has never had an address of that type.
  */
 bool plan_make(const struct wanted *wanted, const struct family *family, struct record current, uint32_t ttl,
                struct addresses withheld, struct plan *plan);

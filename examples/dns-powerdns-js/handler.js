@@ -1,18 +1,24 @@
-// The handler `dns-powerdns` once more, in JavaScript: keeps the A and AAAA records of one name in PowerDNS equal to the
-// addresses that are up. It reads the same config as `builtin:dns-powerdns`, sends the same requests and says the same.
+// The handler `dns-powerdns` in JavaScript: keeps the A and AAAA records of one name in PowerDNS equal to the healthy
+// addresses. It has the same config, requests and messages as `builtin:dns-powerdns`.
 //
-// Every run reads the records, and writes the whole of what differs in one request: which event of its application it
-// was does not matter. A record that the operator has disabled is written back as it was, since PowerDNS replaces all
-// of a type at once. The API key is the host's to add.
+// Every run reads the records and writes all differences in one request, whatever the event was. Disabled records are
+// written back unchanged, because PowerDNS replaces all records of a type at once. The host adds the API key.
 
-import { app, encoded, guest as exported, invalid, number, optional, outcome, permanent } from "./picored.js";
-import { required, retry, send, warn } from "./picored.js";
-import { FAMILIES, list, parse, plan, show, value, wanted } from "./record.js";
+import { app, dnsRecord, encoded, guest as exported, invalid, number } from "../../handlers-wasm/sdk/js/picored.js";
+import { optional, outcome, permanent, required, retry, send, warn } from "../../handlers-wasm/sdk/js/picored.js";
+import { FAMILIES, foreignIn, list, parse, plan, show, value, wanted } from "./record.js";
+
+/**
+ * @import { Description, Event } from "../../handlers-wasm/sdk/js/picored.js"
+ * @import { Wanted } from "./record.js"
+ * @typedef {{ content: string, disabled: boolean }} Entry
+ * @typedef {Record<string, { values: string[], ttl: number, disabled: Entry[] }>} Found
+ */
 
 const ZONE_URL = "{api}/api/v1/servers/{server}/zones/{zone}";
 const WANTS = [
-  ["event", "member-*", "A member that comes or goes changes what is published"],
-  ["event", "app-*", "So does an application that goes up or down"],
+  ["event", "member-*", "Updates the record when a member joins, fails or leaves"],
+  ["event", "app-*", "Updates the record when an application goes up or down"],
   ["event", "reconcile", "Repairs a record that somebody else changed"],
   ["cluster", "endpoints", "The addresses to publish"],
   ["http", `GET ${ZONE_URL}`, "Reads the records"],
@@ -26,6 +32,7 @@ const WANTS = [
   ["config", "app", "Needed if the handler sees several applications: the one to publish"],
 ];
 
+/** @returns {Description} */
 function describe() {
   return {
     name: "dns-powerdns-js",
@@ -36,13 +43,14 @@ function describe() {
   };
 }
 
+/** @param {Event} event */
 function handle(event) {
   const published = app("app");
-  // Only runs for one application wait for each other: this one could undo what a newer one has written.
-  if ((event.app ?? published) !== published) return outcome(false, `this handler publishes \`${published}\` alone`);
+  // Only runs for the same application are serialised, so this run could undo a newer write.
+  if ((event.app ?? published) !== published) return outcome(false, `this handler only publishes \`${published}\``);
 
   const [zone, record] = [canonical(required("zone")), canonical(required("record"))];
-  if (/[^\x00-\x7f]/.test(record)) throw invalid("record", `\`${record}\` is not ASCII: write it in Punycode (xn--...)`);
+  if (/[\x80-\uffff]/.test(record)) throw invalid("record", `\`${record}\` is not ASCII: write it in Punycode (xn--...)`);
   if (zone === "." || !`.${record}`.endsWith(`.${zone}`)) {
     throw invalid("record", `\`${record}\` does not lie in zone \`${zone}\`: write the full name`);
   }
@@ -52,17 +60,25 @@ function handle(event) {
 
   let found = read(zone, record, send("GET", `${url}?rrset_name=${encoded(record)}`));
   let update = compare(record, found, target, ttl);
-  if (update.rrsets.length > 0 && (found = whole(zone, record, url))) update = compare(record, found, target, ttl);
-  if (update.rrsets.length === 0) return outcome(false, update.text);
-  send("PATCH", url, { json: { rrsets: update.rrsets } });
-  return outcome(true, update.text);
+  if (update.rrsets.length > 0) {
+    found = whole(zone, record, url) ?? found;
+    update = compare(record, found, target, ttl);
+  }
+  const changed = update.rrsets.length > 0;
+  if (changed) send("PATCH", url, { json: { rrsets: update.rrsets } });
+  const foreign = FAMILIES.flatMap((family) => foreignIn(target, family, found[family.type].values));
+  return outcome(changed, update.text, dnsRecord(record, foreign.map(show)));
 }
 
 export const guest = exported(describe, handle);
 
-/** A domain name as PowerDNS writes it. */
+/**
+ * A domain name in lower case, with the final dot.
+ * @type {(name: string) => string}
+ */
 const canonical = (name) => `${name.trim().replace(/\.+$/, "").replace(/[A-Z]/g, (letter) => letter.toLowerCase())}.`;
 
+/** @param {string} zone */
 function zoneUrl(zone) {
   const api = required("api");
   if (!/^https?:\/\//.test(api)) throw invalid("api", `\`${api}\` does not begin with http:// or https://`);
@@ -71,8 +87,11 @@ function zoneUrl(zone) {
 }
 
 /**
- * Reads the zone without a filter. Before 5.0 PowerDNS leaves disabled records out of a filtered answer, and what is
- * written without them would delete them. A zone too large to be read is no reason to leave a dead address in it.
+ * Reads the zone without a filter. PowerDNS before 5.0 omits disabled records from a filtered answer, and a write
+ * without them would delete them. Returns undefined if the zone is too large, so that a dead address is still removed.
+ * @param {string} zone
+ * @param {string} record
+ * @param {string} url
  */
 function whole(zone, record, url) {
   let answer;
@@ -80,30 +99,40 @@ function whole(zone, record, url) {
     answer = send("GET", url);
   } catch (failure) {
     if (failure.kind !== "too-large") throw failure;
-    warn("the zone is too large to look for disabled records of this name: if there are any they are lost");
+    warn("the zone is too large to look for disabled records of this name: any such records will be deleted");
     return undefined;
   }
   return read(zone, record, answer);
 }
 
-/** What stands in the zone for the record's name, by type. Other names and types are never looked at. */
+/**
+ * The current records of the name, by type. Other names and types are ignored.
+ * @param {string} zone
+ * @param {string} record
+ * @param {string} answer
+ */
 function read(zone, record, answer) {
-  const unfit = (problem) => `the answer is not a zone as PowerDNS shows it: ${problem}`;
+  /** @param {string} problem */
+  const unexpected = (problem) => `the answer is not a PowerDNS zone: ${problem}`;
   let parsed;
   try {
     parsed = JSON.parse(answer);
   } catch (error) {
-    // It may come from a proxy before a server that is just starting; what is JSON of another shape stays as it is.
-    throw retry(unfit(error.message));
+    // Invalid JSON may come from a proxy while the server starts. JSON of the wrong shape fails permanently.
+    throw retry(unexpected(error.message));
   }
+  /** @type {<T>(object: any, name: string, fits: (value: any) => value is T) => T} */
   const field = (object, name, fits) => {
     const found = object?.[name];
-    if (found === undefined) throw permanent(unfit(`missing field \`${name}\``));
-    if (!fits(found)) throw permanent(unfit(`field \`${name}\` is ${JSON.stringify(found).slice(0, 80)}`));
+    if (found === undefined) throw permanent(unexpected(`missing field \`${name}\``));
+    if (!fits(found)) throw permanent(unexpected(`field \`${name}\` is ${JSON.stringify(found).slice(0, 80)}`));
     return found;
   };
+  /** @param {unknown} value */
   const isText = (value) => typeof value === "string";
+  /** @type {(value: any) => value is number} */
   const isTime = (value) => Number.isInteger(value) && value >= 0 && value <= 0xffffffff;
+  /** @param {unknown} value */
   const isFlag = (value) => typeof value === "boolean";
 
   const name = field(parsed, "name", isText);
@@ -117,6 +146,7 @@ function read(zone, record, answer) {
     })),
   }));
   if (canonical(name) !== zone) throw permanent(`asked for zone \`${zone}\`, the answer is about \`${name}\``);
+  /** @type {Found} */
   const found = {};
   for (const family of FAMILIES) {
     const rrset = rrsets.find((rrset) => rrset.type === family.type && canonical(rrset.name) === record);
@@ -127,17 +157,24 @@ function read(zone, record, answer) {
   return found;
 }
 
-/** What PowerDNS is to be told, and a line about what is published with it. */
+/**
+ * The record sets to send to PowerDNS, and a line for the event log.
+ * @param {string} record
+ * @param {Found} found
+ * @param {Wanted} wanted
+ * @param {number} ttl
+ */
 function compare(record, found, wanted, ttl) {
-  const [rrsets, words] = [[], []];
+  const rrsets = [];
+  const words = [];
   for (const family of FAMILIES) {
     const current = found[family.type];
     const off = current.disabled.map((entry) => parse(entry.content));
     const published = wanted.published.filter((address) => address.length === family.digits);
     const withheld = published.filter((address) => off.includes(address));
     if (withheld.length > 0 && withheld.length === published.length) {
-      // To write the rest would empty the record.
-      words.push(`${family.type}: left as it is, since all that is up is disabled there`);
+      // Writing the remaining addresses would empty the record.
+      words.push(`${family.type}: left unchanged, because all healthy addresses are disabled`);
       continue;
     }
     const planned = plan(wanted, family, current, ttl, withheld);

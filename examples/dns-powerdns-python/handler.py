@@ -1,23 +1,39 @@
-"""The handler `dns-powerdns` once more, in Python: keeps the A and AAAA records of one name in PowerDNS equal to the
-addresses that are up. It reads the same config as `builtin:dns-powerdns`, sends the same requests and says the same.
+"""The handler `dns-powerdns` in Python: keeps the A and AAAA records of one name in PowerDNS equal to the healthy
+addresses. It has the same config, requests and messages as `builtin:dns-powerdns`.
 
-Every run reads the records, and writes the whole of what differs in one request: which event of its application it was
-does not matter. A record that the operator has disabled is written back as it was, since PowerDNS replaces all of a
-type at once. The API key is the host's to add.
+Every run reads the records and writes all differences in one request, whatever the event was. Disabled records are
+written back unchanged, because PowerDNS replaces all records of a type at once. The host adds the API key.
 """
 
 import json
-from collections import namedtuple
+from typing import Any, NamedTuple
 
-from picored import Failure, Permanent, Retry, app, description, encoded, guest, invalid, number, optional, outcome
-from picored import rehearse, required, send, warn
-from record import FAMILIES, Record, among, in_order, listed, parse, plan, value, wanted
+from picored import (
+    Failure,
+    Permanent,
+    Retry,
+    app,
+    description,
+    dns_record,
+    encoded,
+    guest,
+    invalid,
+    number,
+    optional,
+    outcome,
+    rehearse,
+    required,
+    send,
+    warn,
+)
+from record import FAMILIES, Record, Wanted, among, foreign_in, in_order, listed, parse, plan, value, wanted
+from wit_world.exports.guest import Description, Event, Outcome
 from wit_world.imports import cluster
 
 ZONE_URL = "{api}/api/v1/servers/{server}/zones/{zone}"
 WANTS = [
-    ("event", "member-*", "A member that comes or goes changes what is published"),
-    ("event", "app-*", "So does an application that goes up or down"),
+    ("event", "member-*", "Updates the record when a member joins, fails or leaves"),
+    ("event", "app-*", "Updates the record when an application goes up or down"),
     ("event", "reconcile", "Repairs a record that somebody else changed"),
     ("cluster", "endpoints", "The addresses to publish"),
     ("http", f"GET {ZONE_URL}", "Reads the records"),
@@ -31,19 +47,26 @@ WANTS = [
     ("config", "app", "Needed if the handler sees several applications: the one to publish"),
 ]
 
-Found = namedtuple("Found", "live disabled")
+Json = dict[str, Any]
 
 
-def describe():
+class Found(NamedTuple):
+    """The enabled and the disabled records of one type."""
+
+    live: Record
+    disabled: list[Json]
+
+
+def describe() -> Description:
     summary = "Keeps a name's A and AAAA records in PowerDNS equal to the addresses that are up"
     return description("dns-powerdns-python", "0.1.0", summary, WANTS)
 
 
-def handle(event):
+def handle(event: Event) -> Outcome:
     published = app("app")
     if event.app not in (None, published):
-        # Only runs for one application wait for each other: this one could undo what a newer one has written.
-        return outcome(False, f"this handler publishes `{published}` alone")
+        # Only runs for the same application are serialised, so this run could undo a newer write.
+        return outcome(False, f"this handler only publishes `{published}`")
 
     zone, record = canonical(required("zone")), canonical(required("record"))
     if not record.isascii():
@@ -56,23 +79,24 @@ def handle(event):
 
     found = read(zone, record, send("GET", f"{url}?rrset_name={encoded(record)}"))
     rrsets, text = compare(record, found, target, ttl)
-    if rrsets and (found := whole(zone, record, url)):
+    if rrsets and (unfiltered := whole(zone, record, url)):
+        found = unfiltered
         rrsets, text = compare(record, found, target, ttl)
-    if not rrsets:
-        return outcome(False, text)
-    send("PATCH", url, json={"rrsets": rrsets})
-    return outcome(True, text)
+    if rrsets:
+        send("PATCH", url, json={"rrsets": rrsets})
+    foreign = foreign_in(target, (address for each in found.values() for address in each.live.values))
+    return outcome(bool(rrsets), text, dns_record(record, foreign))
 
 
 Guest = guest(describe, handle)
 
 
-def canonical(name):
-    """A domain name as PowerDNS writes it."""
+def canonical(name: str) -> str:
+    """A domain name in lower case, with the final dot."""
     return f"{name.strip().rstrip('.').lower()}."
 
 
-def zone_url(zone):
+def zone_url(zone: str) -> str:
     api = required("api")
     if not api.startswith(("http://", "https://")):
         raise invalid("api", f"`{api}` does not begin with http:// or https://")
@@ -80,38 +104,38 @@ def zone_url(zone):
     return f"{api.rstrip('/')}/api/v1/servers/{encoded(server)}/zones/{encoded(zone)}"
 
 
-def whole(zone, record, url):
-    """Reads the zone without a filter. Before 5.0 PowerDNS leaves disabled records out of a filtered answer, and what is
-    written without them would delete them. A zone too large to be read is no reason to leave a dead address in it."""
+def whole(zone: str, record: str, url: str) -> dict[str, Found] | None:
+    """Reads the zone without a filter. PowerDNS before 5.0 omits disabled records from a filtered answer, and a write
+    without them would delete them. Returns None if the zone is too large, so that a dead address is still removed."""
     try:
         answer = send("GET", url)
     except Failure as failure:
         if failure.kind != "too-large":
             raise
-        warn("the zone is too large to look for disabled records of this name: if there are any they are lost")
+        warn("the zone is too large to look for disabled records of this name: any such records will be deleted")
         return None
     return read(zone, record, answer)
 
 
-def read(zone, record, answer):
-    """What stands in the zone for the record's name, by type. Other names and types are never looked at."""
-    unfit = "the answer is not a zone as PowerDNS shows it: "
+def read(zone: str, record: str, answer: str) -> dict[str, Found]:
+    """The current records of the name, by type. Other names and types are ignored."""
+    prefix = "the answer is not a PowerDNS zone: "
     try:
         parsed = json.loads(answer)
     except ValueError as error:
-        # It may come from a proxy before a server that is just starting; what is JSON of another shape stays as it is.
-        raise Retry(f"{unfit}{error}")
+        # Invalid JSON may come from a proxy while the server starts. JSON of the wrong shape fails permanently.
+        raise Retry(f"{prefix}{error}") from None
 
-    def field(holder, name, kind):
+    def field(holder: object, name: str, kind: type) -> Any:
         if not isinstance(holder, dict) or name not in holder:
-            raise Permanent(f"{unfit}missing field `{name}`")
+            raise Permanent(f"{prefix}missing field `{name}`")
         found = holder[name]
-        # For Python, a truth is a number too.
-        if type(found) is not kind or (kind is int and not 0 <= found <= 0xFFFFFFFF):
-            raise Permanent(f"{unfit}field `{name}` is {json.dumps(found)[:80]}")
+        # isinstance would accept a bool as an int.
+        if type(found) is not kind or (isinstance(found, int) and not 0 <= found <= 0xFFFFFFFF):
+            raise Permanent(f"{prefix}field `{name}` is {json.dumps(found)[:80]}")
         return found
 
-    def entry(holder):
+    def entry(holder: Json) -> Json:
         content = field(holder, "content", str)
         return {"content": content, "disabled": field({"disabled": False, **holder}, "disabled", bool)}
 
@@ -128,16 +152,16 @@ def read(zone, record, answer):
     return found
 
 
-def compare(record, found, wanted, ttl):
-    """What PowerDNS is to be told, and a line about what is published with it."""
+def compare(record: str, found: dict[str, Found], wanted: Wanted, ttl: int) -> tuple[list[Json], str]:
+    """The record sets to send to PowerDNS, and a line for the event log."""
     rrsets, words = [], []
     for family in FAMILIES:
         live, disabled = found[family]
         published = among(wanted.published, family)
         withheld = published & {parse(entry["content"]) for entry in disabled}
         if withheld and withheld == published:
-            # To write the rest would empty the record.
-            words.append(f"{family}: left as it is, since all that is up is disabled there")
+            # Writing the remaining addresses would empty the record.
+            words.append(f"{family}: left unchanged, because all healthy addresses are disabled")
             continue
         planned = plan(wanted, family, live, ttl, withheld)
         if planned is None:
@@ -153,13 +177,13 @@ def compare(record, found, wanted, ttl):
     return rrsets, f"{record} {', '.join(words)}"
 
 
-def zone(content):
+def zone(content: str) -> str:
     records = [{"content": content, "disabled": False}]
     rrset = {"name": "www.example.org.", "type": "A", "ttl": 60, "records": records}
     return json.dumps({"name": "example.org.", "rrsets": [rrset]})
 
 
-# A record that is right, and one that is not.
+# Warm up with a correct record and with a wrong one.
 rehearse(
     handle,
     {"api": "http://192.0.2.3", "zone": "example.org.", "record": "www.example.org."},

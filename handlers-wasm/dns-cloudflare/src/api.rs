@@ -1,6 +1,6 @@
-//! Cloudflare's API: where a zone is, its pages, its envelope around every answer, its errors.
+//! Cloudflare's API: zone lookup, pagination, the response envelope and errors.
 //!
-//! Decides nothing about records. What an answer lacks is never guessed, since a write follows from it.
+//! It decides nothing about records. Missing fields are errors, because a write depends on the answer.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,12 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use crate::records::{Batch, Entry};
 
 const DEFAULT: &str = "https://api.cloudflare.com/client/v4";
-/// Records asked for at once: what Cloudflare sends by itself, and far below what a run may read.
+/// Records per page: Cloudflare's default, and far below a run's response limit.
 const PER_PAGE: usize = 100;
 /// No name has that many pages of records.
 const MAX_PAGES: usize = 20;
 
-/// Errors of a write that only say that the records have changed since they were read: one does not exist (any more), or
-/// one like it does by now.
+/// Error codes that mean the records changed after they were read: a record is gone, or a duplicate exists.
 const CHANGED_MEANWHILE: [i64; 5] = [81_044, 81_053, 81_054, 81_057, 81_058];
 
 /// The records of one zone.
@@ -27,7 +26,7 @@ pub(crate) struct Api {
     records: String,
 }
 
-/// What is around each answer.
+/// The envelope of every response.
 #[derive(Deserialize)]
 struct Envelope<T> {
     success: bool,
@@ -55,7 +54,7 @@ struct Zone {
     name: String,
 }
 
-/// The records as a batch has left them.
+/// The records after a batch.
 #[derive(Deserialize)]
 struct Written {
     #[serde(default)]
@@ -65,7 +64,7 @@ struct Written {
 }
 
 impl Api {
-    /// Finds the zone, of which the config may have the id.
+    /// Takes the zone's id from the config, or looks it up.
     pub(crate) fn new(zone: &str) -> Result<Self, Failure> {
         let api = config::optional("api")?.unwrap_or_else(|| DEFAULT.to_string());
         let api = api.trim_end_matches('/');
@@ -101,7 +100,7 @@ impl Api {
         Err(Failure::Permanent(format!("`{record}` has more than {} records", MAX_PAGES * PER_PAGE)))
     }
 
-    /// Has a batch carried out, and looks whether the records stand as they were sent.
+    /// Applies a batch, and verifies that the response has the records that were sent.
     pub(crate) fn write(&self, record: &str, batch: &Batch) -> Result<(), Failed> {
         let answer = send(Request::new("POST", &format!("{}/batch", self.records)).json(batch)?)?;
         if answer.is_silent() {
@@ -116,14 +115,14 @@ impl Api {
         let mut sent = batch.addresses();
         match sent.find(|address| !written.iter().any(|entry| entry.content.parse() == Ok(*address))) {
             Some(lost) => {
-                Err(Failure::Retry(format!("Cloudflare's answer to a batch with {lost} is without it")).into())
+                Err(Failure::Retry(format!("{lost} is missing from Cloudflare's answer to the batch")).into())
             }
             None => Ok(()),
         }
     }
 }
 
-/// A zone's id: what is none would be sent to another place of the API.
+/// Validates a zone id, because an invalid one could change the request's path.
 fn checked(id: String) -> Result<String, Failure> {
     if id.len() == 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Ok(id);
@@ -148,16 +147,16 @@ fn call<T: DeserializeOwned>(request: Request) -> Result<(T, Option<Pages>), Fai
 }
 
 fn send(request: Request) -> Result<Response, Failed> {
-    // Cloudflare refuses good requests now and then.
+    // Cloudflare sporadically refuses valid requests.
     request.header("accept", "application/json").explained_by(explain).once_more_after(403).send()
 }
 
-/// Takes an answer out of its envelope.
+/// Unwraps the result from a response's envelope.
 fn read<T: DeserializeOwned>(answer: &[u8]) -> Result<(T, Option<Pages>), Failure> {
     let envelope: Envelope<T> = json(answer, "Cloudflare")?;
     if !envelope.success {
         let complaints = in_words(&envelope.errors.unwrap_or_default());
-        return Err(Failure::Retry(format!("Cloudflare carried nothing out: {complaints}")));
+        return Err(Failure::Retry(format!("Cloudflare reported a failure: {complaints}")));
     }
     let result = envelope.result.ok_or_else(|| unlike("Cloudflare", "missing field `result`"))?;
     Ok((result, envelope.result_info))

@@ -1,10 +1,8 @@
-//! The handler `dns-cloudflare`: keeps the A and AAAA records of one name at Cloudflare equal to the addresses that are
-//! up.
+//! The handler `dns-cloudflare`: keeps the A and AAAA records of one name at Cloudflare equal to the healthy addresses.
 //!
-//! Every run lists the records of that name, and writes all that differs in one batch, which Cloudflare carries out
-//! whole or not at all: which event of its application it was does not matter. `api` speaks with the server, `records`
-//! decides what changes; what a record shall hold is computed by `picored_handler::record`. The token is the host's to
-//! add.
+//! Every run lists the name's records and writes all differences in one atomic batch, whatever the event was. `api`
+//! sends the requests, `records` builds the batch, and `picored_handler::record` computes the new values. The host adds
+//! the token.
 
 mod api;
 mod records;
@@ -14,9 +12,9 @@ use std::ops::RangeInclusive;
 use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, config, name, record, write};
 
 use crate::api::Api;
-use crate::records::Settings;
+use crate::records::{Entry, Settings};
 
-/// The times to live that Cloudflare takes on every plan, in seconds.
+/// The TTLs that Cloudflare accepts on every plan, in seconds.
 const TTLS: RangeInclusive<u32> = 60..=86_400;
 
 struct Cloudflare;
@@ -54,7 +52,7 @@ impl Handler for Cloudflare {
             ("config", "proxied", "Optional: true or false; without it records stay as they are"),
             ("config", "api", "Optional: another address of the API than https://api.cloudflare.com/client/v4"),
         ];
-        // 1 leaves the time to Cloudflare.
+        // With 1, Cloudflare chooses the TTL.
         picored_handler::describe!(record::ASKS.into_iter().chain(wants)).with_usual("ttl", &[1..=1, TTLS])
     }
 
@@ -63,7 +61,7 @@ impl Handler for Cloudflare {
     }
 }
 
-/// Writes what of the records differs from what is wanted of `app`.
+/// Updates the records that differ from the published addresses of `app`.
 fn publish(app: &str) -> Result<Outcome, Failure> {
     let (zone, record) = name::in_zone(&config::required("zone")?, &config::required("record")?)?;
     let settings = Settings { ttl: config::ttl(60, TTLS)?, proxied: config::boolean("proxied")? };
@@ -72,5 +70,6 @@ fn publish(app: &str) -> Result<Outcome, Failure> {
     let api = Api::new(&zone)?;
     let found = api.list(&record)?;
     let step = |extent| records::compare(&record, &found, &wanted, settings, extent);
-    write::write("Cloudflare", step, |batch| api.write(&record, batch))
+    let outcome = write::write("Cloudflare", step, |batch| api.write(&record, batch))?;
+    Ok(outcome.with_dns_record(&record, wanted.foreign(found.iter().filter_map(Entry::address))))
 }

@@ -1,8 +1,7 @@
-//! What changes at Cloudflare, without a network in it: the records as they are listed, and the batch that makes of them
-//! what is wanted.
+//! Cloudflare's records, and the batch that changes them to the wanted state. It sends nothing.
 //!
-//! Other names and types are never looked at, but for a CNAME, which excludes every address. Records of other people
-//! stay as they are, and so do comments and tags of all. The token is not here either.
+//! Other names and types are ignored, except for a CNAME, which is an error. Foreign records are not changed, nor are
+//! the comments and tags of any record.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -12,7 +11,7 @@ use picored_handler::record::{Family, Record, Wanted, beside_alias, list};
 use picored_handler::write::{Extent, Step, plan};
 use serde::{Deserialize, Serialize};
 
-/// A record as Cloudflare lists it. Others than A, AAAA and CNAME may lack some of it.
+/// A record as Cloudflare lists it. Types other than A, AAAA and CNAME may lack some fields.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Entry {
     pub(crate) id: String,
@@ -26,16 +25,16 @@ pub(crate) struct Entry {
     proxied: bool,
 }
 
-/// How a record of ours shall be beside its address.
+/// The configured settings for the cluster's records.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Settings {
-    /// In seconds; 1 leaves it to Cloudflare.
+    /// In seconds; with 1, Cloudflare chooses.
     pub(crate) ttl: u32,
     /// Whether visitors go through Cloudflare's proxy. Without it each record stays as it is.
     pub(crate) proxied: Option<bool>,
 }
 
-/// Changes that are made together or not at all, in this order.
+/// Changes that are applied atomically, in this order.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Batch {
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -51,7 +50,7 @@ struct Delete {
     id: String,
 }
 
-/// What it does not name stays as it is.
+/// Omitted fields keep their values.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 struct Patch {
     id: String,
@@ -72,11 +71,18 @@ struct Post {
     proxied: bool,
 }
 
+impl Entry {
+    /// The address of an A or AAAA record.
+    pub(crate) fn address(&self) -> Option<IpAddr> {
+        Family::ALL.into_iter().find(|family| family.name() == self.r#type)?.parse(&self.content).ok()
+    }
+}
+
 impl Settings {
-    /// What a record that is proxied now or not shall have: its time to live, and whether it is proxied.
+    /// The new TTL and proxy setting for a record that currently is or is not `proxied`.
     fn of(self, proxied: bool) -> (u32, bool) {
         match self.proxied.unwrap_or(proxied) {
-            // Cloudflare answers with addresses of its own, for a time of its own.
+            // For a proxied record, Cloudflare answers with its own addresses and TTL.
             true => (1, true),
             false => (self.ttl, false),
         }
@@ -95,8 +101,7 @@ impl Batch {
     }
 }
 
-/// Compares the records of the name `record` with what is wanted, and gives the batch for as much of the change as
-/// `extent` has.
+/// Compares the records of the name `record` with the wanted ones, and returns the batch for `extent`.
 pub(crate) fn compare(
     record: &str,
     found: &[Entry],
@@ -111,17 +116,18 @@ pub(crate) fn compare(
     let [a, aaaa] = Family::ALL.map(|family| addresses(found, family));
     let (a, aaaa) = (a?, aaaa?);
     let (mut batch, mut words) = (Batch::default(), Vec::new());
-    // A name is proxied if one of its records is, so a new one goes by those that are there.
+    // A name is proxied if any of its records is, so a new record follows the existing ones.
     let proxied = found.iter().any(|entry| entry.proxied);
     for (family, current, other) in [(Family::A, &a, &aaaa), (Family::Aaaa, &aaaa, &a)] {
-        // Each record has a time of its own here, so that the set's is as it shall be.
+        // Each record has its own TTL, which is compared below. The plan sees the wanted one.
         let ttl = settings.ttl;
         let set = |entries: &Entries<'_>| Record { values: entries.iter().map(|(_, address)| *address).collect(), ttl };
         let Some(mut plan) = plan(wanted, extent, family, &set(current), &set(other), ttl) else { continue };
 
         let mut added = plan.added.iter().copied();
         for (entry, _) in current.iter().filter(|(_, address)| plan.removed.contains(address)) {
-            // One that goes becomes one that comes: batches are whole, but reach Cloudflare's servers record by record.
+            // Reuse a removed record for an added address, because a batch reaches Cloudflare's servers record by
+            // record.
             let id = entry.id.clone();
             match added.next() {
                 Some(address) if extent == Extent::Whole => {

@@ -1,8 +1,7 @@
-//! The handler `dns-desec`: keeps the A and AAAA records of one name at deSEC equal to the addresses that are up.
+//! The handler `dns-desec`: keeps the A and AAAA records of one name at deSEC equal to the healthy addresses.
 //!
-//! Every run reads the sets of that name, and writes those that differ in one request, which deSEC carries out whole or
-//! not at all: which event of its application it was does not matter. `rrsets` has what is deSEC's own; what a record
-//! shall hold is computed by `picored_handler::record`. The token is the host's to add.
+//! Every run reads the name's record sets and writes all differences in one atomic request, whatever the event was.
+//! `rrsets` has the API's formats, and `picored_handler::record` computes the new values. The host adds the token.
 
 mod rrsets;
 
@@ -17,10 +16,10 @@ use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, co
 use crate::rrsets::Rrset;
 
 const DEFAULT: &str = "https://desec.io/api/v1";
-/// Between two changes, of which deSEC takes two a second for each domain. Refused ones count.
+/// The delay between writes. deSEC allows two per second for each domain, including refused ones.
 const PAUSE: Duration = Duration::from_millis(600);
 
-/// The times to live that deSEC takes by default, in seconds.
+/// The TTLs that deSEC accepts by default, in seconds.
 const TTLS: RangeInclusive<u32> = 3600..=86_400;
 
 struct Desec;
@@ -43,7 +42,7 @@ impl Handler for Desec {
                 "config",
                 "ttl",
                 "Optional: seconds that resolvers may keep the records, 3600 to 86400; default 3600. deSEC's support lowers the \
-                 least for a domain on request",
+                 minimum for a domain on request",
             ),
             ("config", "api", "Optional: another address of the API than https://desec.io/api/v1"),
         ];
@@ -55,7 +54,7 @@ impl Handler for Desec {
     }
 }
 
-/// Writes what of the sets differs from what is wanted of `app`.
+/// Updates the records that differ from the published addresses of `app`.
 fn publish(app: &str) -> Result<Outcome, Failure> {
     let target = Target::configured(app, 3600, TTLS)?;
     let api = config::optional("api")?.unwrap_or_else(|| DEFAULT.to_string());

@@ -1,4 +1,4 @@
-//! deSEC's record sets and errors, without a network in them.
+//! The formats of deSEC's record sets and errors. It sends nothing.
 
 use std::net::IpAddr;
 
@@ -19,7 +19,7 @@ pub(crate) struct Rrset {
     records: Vec<String>,
 }
 
-/// The same, as it is to be. One without records goes.
+/// A record set to write. An empty one is deleted.
 #[derive(Debug, Serialize)]
 pub(crate) struct Change<'a> {
     subname: &'a str,
@@ -28,7 +28,7 @@ pub(crate) struct Change<'a> {
     records: Vec<IpAddr>,
 }
 
-/// The name as deSEC has it: without the domain's, and nothing for that itself.
+/// The name relative to the domain; empty for the apex.
 pub(crate) fn subname(target: &Target) -> &str {
     below(&target.zone, &target.record)
 }
@@ -39,7 +39,7 @@ pub(crate) fn read(target: &Target, found: &[Rrset]) -> Result<Found, Failure> {
     target.find("deSEC", own.map(|set| (set.r#type.as_str(), set.ttl, set.records.iter().map(String::as_str))))
 }
 
-/// What is to be sent for the sets that differ.
+/// The request body for the sets that differ.
 pub(crate) fn changes<'a>(target: &'a Target, plans: &[Plan]) -> Vec<Change<'a>> {
     let change = |plan: &Plan| Change {
         subname: subname(target),
@@ -50,7 +50,7 @@ pub(crate) fn changes<'a>(target: &'a Target, plans: &[Plan]) -> Vec<Change<'a>>
     plans.iter().map(change).collect()
 }
 
-/// Errors come as `detail`, or by the field that is wrong, for each set that was sent.
+/// Errors are in `detail`, or listed by field for each set that was sent.
 pub(crate) fn explain(answer: &[u8]) -> Option<Explained> {
     let text = in_words(&serde_json::from_slice(answer).ok()?);
     (!text.is_empty()).then_some(Explained { text, passing: false })
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_are_told_with_the_field_that_is_wrong() {
+    fn errors_name_the_invalid_field() {
         for (answer, expected) in [
             (r#"{"detail":"Invalid token."}"#, "Invalid token."),
             (

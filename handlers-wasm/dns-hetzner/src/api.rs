@@ -1,6 +1,6 @@
-//! Hetzner's API: where a zone is, its pages, its errors, and its actions, which go on after the answer.
+//! Hetzner's API: zone URLs, pagination, errors, and asynchronous actions.
 //!
-//! Decides nothing about records. A change counts when Hetzner says that it has been carried out, and not before.
+//! It decides nothing about records. A change counts only once Hetzner reports that its action succeeded.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -14,17 +14,17 @@ use serde::de::DeserializeOwned;
 use crate::rrsets::{Rrset, Write, relative};
 
 const DEFAULT: &str = "https://api.hetzner.cloud/v1";
-/// The most that Hetzner sends at once. A name has a set for each type, of which there are fewer.
+/// Hetzner's maximum page size. A name has one set for each type, so it has fewer.
 const PER_PAGE: u32 = 100;
 /// No name has that many pages of sets.
 const MAX_PAGES: u32 = 20;
 
-/// Errors that say that the next try may find it otherwise, although their status is one for requests that are at fault.
-const PASSING: [&str; 5] = ["conflict", "locked", "maintenance", "resource_unavailable", "uniqueness_error"];
+/// Error codes that are transient, although their status blames the request.
+const TRANSIENT: [&str; 5] = ["conflict", "locked", "maintenance", "resource_unavailable", "uniqueness_error"];
 
-/// Before an action is looked at again, in milliseconds. Most take less than a second.
+/// The delays between polls of an action, in milliseconds. Most actions take less than a second.
 const PAUSES: [u64; 6] = [100, 200, 400, 800, 1600, 3200];
-/// When to look at the record again if an action takes longer.
+/// The delay before the run is retried if an action takes longer, in milliseconds.
 const LATER: u32 = 10_000;
 
 /// The records of one name.
@@ -97,7 +97,7 @@ impl Api {
         Err(Failure::Permanent(format!("the name has more than {MAX_PAGES} pages of records")))
     }
 
-    /// Has a change carried out, and waits until it is.
+    /// Sends a change, and waits until it is applied.
     pub(crate) fn write(&self, write: &Write) -> Result<(), Failed> {
         let request = Request::new("POST", &format!("{}{}", self.rrsets, write.path)).json(&write.body)?;
         let answer = send(request)?;
@@ -108,7 +108,7 @@ impl Api {
         let mut pauses = PAUSES.into_iter();
         while !is_over(&action)? {
             let Some(pause) = pauses.next() else {
-                let reason = "Hetzner is still carrying out the change: the record is looked at again".to_string();
+                let reason = "Hetzner is still applying the change: the record will be checked again".to_string();
                 return Err(Failure::RetryAfter(Delay { milliseconds: LATER, reason }).into());
             };
             sleep(Duration::from_millis(pause));
@@ -138,7 +138,7 @@ fn send(request: Request) -> Result<Response, Failed> {
 
 fn explain(answer: &[u8]) -> Option<Explained> {
     let Refusal { error } = json(answer, "Hetzner").ok()?;
-    Some(Explained { text: in_words(&error), passing: PASSING.contains(&error.code.as_str()) })
+    Some(Explained { text: in_words(&error), passing: TRANSIENT.contains(&error.code.as_str()) })
 }
 
 fn in_words(Complaint { code, message }: &Complaint) -> String {
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn an_action_is_over_when_it_has_succeeded() {
+    fn action_is_finished_when_it_succeeds() {
         let answer = |status: &str, error: &str| {
             format!(r#"{{"action":{{"id":1,"command":"set_rrset_records","status":"{status}","error":{error}}}}}"#)
         };
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_are_told_and_some_of_them_pass() {
+    fn errors_are_parsed_and_some_are_transient() {
         let answer = |code: &str| format!(r#"{{"error":{{"code":"{code}","message":"no","details":null}}}}"#);
         for (code, passing) in [("locked", true), ("conflict", true), ("protected", false), ("invalid_input", false)] {
             let explained = Explained { text: format!("no ({code})"), passing };

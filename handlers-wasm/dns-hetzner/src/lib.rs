@@ -1,9 +1,8 @@
-//! The handler `dns-hetzner`: keeps the A and AAAA records of one name in Hetzner's DNS equal to the addresses that are
-//! up.
+//! The handler `dns-hetzner`: keeps the A and AAAA records of one name in Hetzner's DNS equal to the healthy addresses.
 //!
-//! Every run reads the sets of that name, and writes each that differs as a whole: which event of its application it
-//! was does not matter. `api` speaks with the server, `rrsets` has what is Hetzner's own about a set; what one shall
-//! hold is computed by `picored_handler::record`. The token is the host's to add.
+//! Every run reads the name's record sets and replaces those that differ, whatever the event was. `api` sends the
+//! requests, `rrsets` has the API's formats, and `picored_handler::record` computes the new values. The host adds the
+//! token.
 
 mod api;
 mod rrsets;
@@ -17,7 +16,7 @@ use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, re
 use crate::api::Api;
 use crate::rrsets::Write;
 
-/// The times to live that Hetzner takes, in seconds.
+/// The TTLs that Hetzner accepts, in seconds.
 const TTLS: RangeInclusive<u32> = 60..=i32::MAX as u32;
 
 struct Hetzner;
@@ -29,7 +28,7 @@ impl Handler for Hetzner {
         let wants = [
             ("http", "GET {api=https://api.hetzner.cloud/v1}/zones/{zone}/rrsets", "Reads the records of the name"),
             ("http", "POST {api=https://api.hetzner.cloud/v1}/zones/{zone}/rrsets", "Writes those that differ"),
-            ("http", "GET {api=https://api.hetzner.cloud/v1}/zones/actions", "Asks whether that has been carried out"),
+            ("http", "GET {api=https://api.hetzner.cloud/v1}/zones/actions", "Polls until a write has been applied"),
             ("secret", "bearer", "An API token of the project that has the zone, with Read & Write"),
             ("config", "zone", "The zone, such as example.org"),
             ("config", "record", "The full name in it, such as www.example.org"),
@@ -44,16 +43,16 @@ impl Handler for Hetzner {
     }
 }
 
-/// Writes what of the sets differs from what is wanted of `app`.
+/// Updates the records that differ from the published addresses of `app`.
 fn publish(app: &str) -> Result<Outcome, Failure> {
     let target = Target::configured(app, 60, TTLS)?;
     let api = Api::new(&target)?;
     let found = api.list()?;
-    // Hetzner carries out each request by itself, so that some of a change may be done when the rest of it is refused.
+    // Hetzner applies each request separately, so part of a change may succeed before the rest is refused.
     let (mut done, mut refused) = (Vec::<Write>::new(), Vec::<(Write, Failed)>::new());
     target.write("Hetzner", &rrsets::read(&target, &found)?, |plans| {
         for write in rrsets::all_writes(&target, &found, plans) {
-            // What this run has written is right. A smaller change is computed from what was read before that.
+            // Keep this run's earlier writes: a smaller change is computed from the state before them.
             if done.iter().any(|done| done.place() == write.place()) {
                 continue;
             }

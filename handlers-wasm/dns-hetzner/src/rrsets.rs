@@ -1,7 +1,7 @@
-//! Hetzner's record sets, without a network in them: as they are listed, and the requests that change one.
+//! Hetzner's record sets, and the requests that change them. It sends nothing.
 //!
-//! A value that stays keeps its comment. A set that goes is not deleted but loses its values, so that one which somebody
-//! has added in the meantime stays.
+//! A remaining value keeps its comment. An obsolete set is not deleted but loses its values, so that a value added
+//! concurrently survives.
 
 use picored_handler::Failure;
 use picored_handler::http::encoded;
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct Rrset {
     name: String,
     r#type: String,
-    /// None: the zone's.
+    /// `None` means the zone's TTL.
     ttl: Option<u32>,
     records: Vec<Entry>,
 }
@@ -30,12 +30,12 @@ struct Entry {
 /// A request that changes a set.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Write {
-    /// Below the zone's sets.
+    /// The path, relative to the zone's sets.
     pub(crate) path: String,
     pub(crate) body: Body,
 }
 
-/// Each request has some of it.
+/// Each kind of request uses some of these fields.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Body {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -49,13 +49,13 @@ pub(crate) struct Body {
 }
 
 impl Write {
-    /// What of which set it writes: two requests with the same place write over each other.
+    /// The set and the part of it that the request writes. Requests with the same place overwrite each other.
     pub(crate) fn place(&self) -> (&str, Option<&str>) {
         (&self.path, self.body.r#type)
     }
 }
 
-/// The name as Hetzner has it: without the zone's.
+/// The name relative to the zone.
 pub(crate) fn relative(target: &Target) -> &str {
     match below(&target.zone, &target.record) {
         "" => "@",
@@ -75,21 +75,21 @@ pub(crate) fn read(target: &Target, found: &[Rrset]) -> Result<Found, Failure> {
     )
 }
 
-/// What has to be sent for all sets, in order. One that only loses addresses comes last: if another is refused before
-/// it, the name keeps what it has.
+/// The requests for all sets, in order. A set that only loses addresses comes last, so that the name keeps its
+/// addresses if an earlier request is refused.
 pub(crate) fn all_writes(target: &Target, found: &[Rrset], plans: &[Plan]) -> Vec<Write> {
     let (losing, gaining): (Vec<_>, Vec<_>) = plans.iter().partition(|plan| plan.published.is_empty());
     gaining.into_iter().chain(losing).flat_map(|plan| writes(target, found, plan)).collect()
 }
 
-/// What has to be sent for one set, in order: its values first, as a dead one among them does more harm than its time.
+/// The requests for one set. Values come first, because a dead address does more harm than a wrong TTL.
 pub(crate) fn writes(target: &Target, found: &[Rrset], plan: &Plan) -> Vec<Write> {
     let (name, kind) = (relative(target), plan.family.name());
     let action = |action: &str, body| Write { path: format!("/{}/{kind}/actions/{action}", encoded(name)), body };
     let entry = |value: String| Entry { value, comment: None };
     let Some(set) = found.iter().find(|set| set.name == name && set.r#type == kind) else {
         let records = Some(plan.values.iter().map(|address| entry(address.to_string())).collect());
-        // 0: the zone's, as for the record beside it.
+        // 0 means the zone's TTL, copied from the other record.
         let ttl = Some(plan.ttl).filter(|ttl| *ttl > 0);
         let body = Body { name: Some(name.to_string()), r#type: Some(kind), ttl, records };
         return vec![Write { path: String::new(), body }];

@@ -1,8 +1,7 @@
-//! The handler `dns-powerdns`: keeps the A and AAAA records of one name in PowerDNS equal to the addresses that are up.
+//! The handler `dns-powerdns`: keeps the A and AAAA records of one name in PowerDNS equal to the healthy addresses.
 //!
-//! Every run reads the records, and writes the whole of what differs in one request: which event of its application it
-//! was does not matter. `zone` holds what is PowerDNS's own; what a record shall be is computed by
-//! `picored_handler::record`.
+//! Every run reads the records and writes all differences in one request, whatever the event was. `zone` has the API's
+//! formats, and `picored_handler::record` computes the new values.
 
 mod zone;
 
@@ -14,10 +13,10 @@ use picored_handler::{Delay, Description, Event, Failure, Handler, Outcome, clus
 
 use crate::zone::{Found, Target};
 
-/// So many results of a search are asked for. A name has fewer records.
-const MOST_HITS: usize = 1000;
+/// The maximum number of search results. No name has that many records.
+const MAX_HITS: usize = 1000;
 
-/// The usual times to live, in seconds. PowerDNS takes any.
+/// The usual TTLs in seconds. PowerDNS accepts any.
 const TTLS: RangeInclusive<u32> = 1..=86_400;
 
 struct Powerdns;
@@ -32,7 +31,7 @@ impl Handler for Powerdns {
             (
                 "http",
                 "PUT {api}/api/v1/servers/{server=localhost}/zones/{zone}/notify",
-                "Optional: notifies secondaries at once; without it they hear of a change within a minute",
+                "Optional: notifies secondaries at once; without it they see a change within a minute",
             ),
             (
                 "http",
@@ -54,7 +53,7 @@ impl Handler for Powerdns {
     }
 }
 
-/// Writes what of the records differs from what is wanted of `app`.
+/// Updates the records that differ from the published addresses of `app`.
 fn publish(app: &str) -> Result<Outcome, Failure> {
     let target = Target::new(&config::required("zone")?, &config::required("record")?)?;
     let ttl = config::ttl(60, TTLS)?;
@@ -85,17 +84,17 @@ fn publish(app: &str) -> Result<Outcome, Failure> {
     if outcome.changed {
         outcome.text += &secondaries(&target, &url, &found, is_serial_new);
     }
-    Ok(outcome)
+    Ok(outcome.with_dns_record(target.record(), wanted.foreign(found.addresses())))
 }
 
-/// Reads the zone without a filter. Before 5.0 PowerDNS leaves disabled records out of a filtered answer, and what is
-/// written without them would delete them. A zone too large to be read is no reason to leave a dead address in it.
+/// Reads the zone without a filter. PowerDNS before 5.0 omits disabled records from a filtered answer, and a write
+/// without them would delete them. Returns `None` if the zone is too large, so that a dead address is still removed.
 fn whole(target: &Target, url: &str) -> Result<Option<Found>, Failure> {
     match request("GET", url).send() {
         Ok(response) => target.read(&response.body).map(Some),
         Err(failed) if failed.kind == "too-large" => {
             log::warn(
-                "the zone is too large to look for disabled records of this name: if there are any they are lost",
+                "the zone is too large to look for disabled records of this name: any such records will be deleted",
             );
             Ok(None)
         }
@@ -107,9 +106,9 @@ fn whole(target: &Target, url: &str) -> Result<Option<Found>, Failure> {
 /// than a handler can read.
 fn searched(target: &Target, server: &str) -> Result<Found, Failure> {
     let name = target.record().trim_end_matches('.');
-    let url = format!("{server}/search-data?q={}&max={MOST_HITS}&object_type=record", encoded(name));
+    let url = format!("{server}/search-data?q={}&max={MAX_HITS}&object_type=record", encoded(name));
     let found = request("GET", &url).send().map_err(Failure::from);
-    found.and_then(|answer| target.read_hits(&answer.body, MOST_HITS)).map_err(|failure| {
+    found.and_then(|answer| target.read_hits(&answer.body, MAX_HITS)).map_err(|failure| {
         let why = |reason| {
             format!(
                 "PowerDNS before 4.6 sends the whole zone, and this one is too large to be read: upgrade PowerDNS to 4.6 or \
@@ -124,11 +123,11 @@ fn searched(target: &Target, server: &str) -> Result<Found, Failure> {
     })
 }
 
-/// Sees that servers which copy the zone hear of a change. Gives what an operator should know, to be added to the outcome.
+/// Notifies the zone's secondaries of a change. Returns notes for the operator, to append to the outcome.
 fn secondaries(target: &Target, url: &str, found: &Found, is_serial_new: bool) -> String {
     let mut notes = String::new();
-    let stands = found.soa_edit_api.as_ref().map_or(found.is_primary, String::is_empty);
-    if stands && !is_serial_new {
+    let is_serial_fixed = found.soa_edit_api.as_ref().map_or(found.is_primary, String::is_empty);
+    if is_serial_fixed && !is_serial_new {
         let zone = target.zone().trim_end_matches('.');
         let note = format!(
             "the zone's serial does not move, so that secondaries keep the old record: run `pdnsutil set-meta {zone} \
@@ -141,7 +140,7 @@ fn secondaries(target: &Target, url: &str, found: &Found, is_serial_new: bool) -
         notes += &match request("PUT", &format!("{url}/notify")).send() {
             Ok(_) => "; secondaries notified".to_string(),
             Err(failed) if failed.kind == "denied" => {
-                "; secondaries hear of it within a minute: to notify them at once, add \"PUT\" to the methods of the \
+                "; secondaries see it within a minute: to notify them at once, add \"PUT\" to the methods of the \
                  handler's grant"
                     .to_string()
             }
@@ -154,7 +153,7 @@ fn secondaries(target: &Target, url: &str, found: &Found, is_serial_new: bool) -
     notes
 }
 
-/// Where the API keeps what belongs to the server.
+/// The server's URL in the API.
 fn server() -> Result<String, Failure> {
     let api = config::required("api")?;
     if !api.starts_with("http://") && !api.starts_with("https://") {
@@ -164,7 +163,7 @@ fn server() -> Result<String, Failure> {
     Ok(format!("{}/api/v1/servers/{}", api.trim_end_matches('/'), encoded(&server)))
 }
 
-/// Without the API key: the host adds it.
+/// The host adds the API key.
 fn request(method: &str, url: &str) -> Request {
     Request::new(method, url).header("accept", "application/json")
 }

@@ -1,8 +1,7 @@
-//! PowerDNS's part of the work, without a network in it: reads a zone as its API shows it, and writes the change that
-//! its API takes.
+//! The formats of the PowerDNS API: parses a zone and builds the change. It sends nothing.
 //!
-//! Other names and types are never looked at: old servers ignore the query's filter and send the whole zone. A record
-//! that the operator has disabled is written back as it was, since PowerDNS replaces all records of a type at once.
+//! Other names and types are skipped, because old servers ignore the query's filter and send the whole zone. Disabled
+//! records are written back unchanged, because PowerDNS replaces all records of a type at once.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -14,20 +13,20 @@ use picored_handler::record::{Change, Family, Plan, Record, Wanted, list};
 use picored_handler::write::{Extent, Step, plan};
 use serde::{Deserialize, Serialize};
 
-/// The name whose records are kept, and its zone: lower case and with the final dot, as PowerDNS writes them.
+/// The zone and the name of the records, in lower case and with the final dot.
 #[derive(Debug)]
 pub(crate) struct Target {
     zone: String,
     record: String,
 }
 
-/// What stands in the zone for the record's name.
+/// The current records of the name, and the zone's settings.
 #[derive(Debug, Default)]
 pub(crate) struct Found {
     sets: Vec<(Family, Set)>,
     /// Whether other servers fetch the zone from this one, and are notified of changes.
     pub(crate) is_primary: bool,
-    /// How the zone's serial moves with a change by the API: empty if it does not. Old servers do not say.
+    /// How an API change updates the zone's serial; empty if it does not. Old servers omit it.
     pub(crate) soa_edit_api: Option<String>,
 }
 
@@ -94,7 +93,12 @@ impl Set {
 }
 
 impl Found {
-    /// Takes in the records of one type, if it is one of addresses.
+    /// The addresses of all enabled records.
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+        self.sets.iter().flat_map(|(_, set)| set.live.values.iter().copied())
+    }
+
+    /// Adds the records of one type, if it is A or AAAA.
     fn add(&mut self, kind: &str, ttl: u32, records: Vec<Entry>) -> Result<(), Failure> {
         let Some(family) = Family::ALL.into_iter().find(|family| family.name() == kind) else { return Ok(()) };
         let (disabled, live): (Vec<_>, Vec<_>) = records.into_iter().partition(|entry| entry.disabled);
@@ -121,9 +125,9 @@ impl Target {
 
     /// Reads the API's answer.
     pub(crate) fn read(&self, answer: &[u8]) -> Result<Found, Failure> {
-        // What is no JSON may come from a proxy before a server that is just starting; the rest stays as it is.
+        // Invalid JSON may come from a proxy while the server starts. JSON of the wrong shape fails permanently.
         let zone: Zone = serde_json::from_slice(answer).map_err(|error| {
-            let reason = format!("the answer is not a zone as PowerDNS shows it: {error}");
+            let reason = format!("the answer is not a PowerDNS zone: {error}");
             if error.is_data() { Failure::Permanent(reason) } else { Failure::Retry(reason) }
         })?;
         if canonical(&zone.name) != self.zone {
@@ -141,7 +145,7 @@ impl Target {
         Ok(found)
     }
 
-    /// Reads the results of a search for the record's name, of which there are `most` at most.
+    /// Parses the results of a search for the name, which was limited to `most` results.
     pub(crate) fn read_hits(&self, answer: &[u8], most: usize) -> Result<Found, Failure> {
         let hits: Vec<Hit> = json(answer, "PowerDNS")?;
         if hits.len() >= most {
@@ -158,7 +162,7 @@ impl Target {
         Ok(found)
     }
 
-    /// Compares what stands with what is wanted, and gives the body of the PATCH for as much of the change as `extent` has.
+    /// Compares the current records with the wanted ones, and returns the body of the PATCH for `extent`.
     pub(crate) fn compare(
         &self,
         found: &Found,
@@ -174,8 +178,8 @@ impl Target {
             let published = wanted.published(family);
             let withheld = &published & &set.disabled_addresses();
             if !withheld.is_empty() && withheld == published {
-                // To write the rest would empty the record.
-                words.push(format!("{}: left as it is, since all that is up is disabled there", family.name()));
+                // Writing the remaining addresses would empty the record.
+                words.push(format!("{}: left unchanged, because all healthy addresses are disabled", family.name()));
                 continue;
             }
             let wanted = wanted.without(&withheld);

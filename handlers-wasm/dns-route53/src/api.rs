@@ -1,7 +1,7 @@
-//! Route 53's API: where a hosted zone is, its pages, its errors.
+//! Route 53's API: hosted zone URLs, pagination and errors.
 //!
-//! Decides nothing about records. A change is not waited for until all of Amazon's servers have it: it is certain as soon
-//! as it is accepted, and the next list has it.
+//! It decides nothing about records. It does not wait for a change to propagate, because an accepted change is final
+//! and appears in the next listing.
 
 use picored_handler::http::{Explained, Failed, Request, encoded};
 use picored_handler::rrset::Target;
@@ -11,14 +11,13 @@ use roxmltree::Document;
 use crate::rrsets::{Next, Page, Rrset, is_own};
 
 const DEFAULT: &str = "https://route53.amazonaws.com";
-/// Sets asked for at once. A simple name has one for each type; only routing policies make more.
+/// Sets per page. A name has one set for each type, unless it uses a routing policy.
 const PER_PAGE: u32 = 20;
 /// No name has that many pages of sets.
 const MAX_PAGES: u32 = 20;
 
-/// Errors that the next try may find otherwise, although their status says that the request is at fault: what was read
-/// has changed since, or there were too many requests.
-const PASSING: [&str; 4] = ["InvalidChangeBatch", "PriorRequestNotComplete", "Throttling", "ThrottlingException"];
+/// Error codes that are transient, although their status blames the request: a concurrent change, or throttling.
+const TRANSIENT: [&str; 4] = ["InvalidChangeBatch", "PriorRequestNotComplete", "Throttling", "ThrottlingException"];
 
 /// The records of one hosted zone.
 pub(crate) struct Api {
@@ -32,7 +31,7 @@ impl Api {
         Ok(Self { rrset: format!("{}/2013-04-01/hostedzone/{id}/rrset", api.trim_end_matches('/')) })
     }
 
-    /// All sets of the name, of any type. The list goes on with other names: it has an order, and no filter.
+    /// All sets of the name, of any type. The listing is sorted but unfiltered, so it continues with other names.
     pub(crate) fn list(&self, target: &Target) -> Result<Vec<Rrset>, Failure> {
         let mut found = Vec::new();
         let mut from = format!("name={}", encoded(&target.record));
@@ -54,7 +53,7 @@ impl Api {
         Err(Failure::Permanent(format!("`{}` has more than {} sets", target.label(), MAX_PAGES * PER_PAGE)))
     }
 
-    /// Has a batch of changes carried out.
+    /// Applies a batch of changes.
     pub(crate) fn write(&self, batch: &str) -> Result<(), Failed> {
         let request = Request::new("POST", &format!("{}/", self.rrset)).body("application/xml", batch.into());
         request.explained_by(explain).send()?;
@@ -62,8 +61,8 @@ impl Api {
     }
 }
 
-/// A hosted zone's id, which Amazon's tools also write as `/hostedzone/ID` and `arn:aws:route53:::hostedzone/ID`. What is
-/// none would be sent to another place of the API.
+/// Validates a hosted zone's id, because an invalid one could change the request's path. Amazon's tools also write it
+/// as `/hostedzone/ID` and `arn:aws:route53:::hostedzone/ID`.
 fn checked(id: String) -> Result<String, Failure> {
     let bare = match id.trim().trim_matches('/').rsplit_once('/') {
         Some((before, bare)) if before == "hostedzone" || before.ends_with(":hostedzone") => bare,
@@ -73,10 +72,10 @@ fn checked(id: String) -> Result<String, Failure> {
     if (1..=32).contains(&bare.len()) && bare.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
         return Ok(bare.to_string());
     }
-    Err(config::invalid("zone_id", format_args!("`{id}` is no hosted zone's id, such as Z1D633PJN98FT9")))
+    Err(config::invalid("zone_id", format_args!("`{id}` is not a hosted zone id such as Z1D633PJN98FT9")))
 }
 
-/// An error is in `Error` with its code, or is named as its code, with one message or several.
+/// An error is either an `Error` element with a code, or an element named after its code with one or more messages.
 fn explain(answer: &[u8]) -> Option<Explained> {
     let document = Document::parse(str::from_utf8(answer).ok()?).ok()?;
     let texts = |name: &'static str| {
@@ -86,7 +85,7 @@ fn explain(answer: &[u8]) -> Option<Explained> {
     let code = texts("Code").next().unwrap_or(document.root_element().tag_name().name());
     let messages: Vec<&str> = texts("Message").collect();
     (!messages.is_empty())
-        .then(|| Explained { text: format!("{} ({code})", messages.join("; ")), passing: PASSING.contains(&code) })
+        .then(|| Explained { text: format!("{} ({code})", messages.join("; ")), passing: TRANSIENT.contains(&code) })
 }
 
 #[cfg(test)]
@@ -94,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_forms_of_an_error_are_told() {
+    fn both_error_formats_are_parsed() {
         let explained = |answer: &str| explain(answer.as_bytes()).map(|Explained { text, passing }| (text, passing));
         let space = "xmlns=\"https://route53.amazonaws.com/doc/2013-04-01/\"";
         let error = |code: &str| {
@@ -115,13 +114,13 @@ mod tests {
     }
 
     #[test]
-    fn a_zones_id_is_looked_at_before_it_is_sent() {
+    fn zone_id_is_validated() {
         for before in ["", " ", "/hostedzone/", "hostedzone/", "arn:aws:route53:::hostedzone/"] {
             assert_eq!(checked(format!("{before}Z1D633PJN98FT9")).unwrap(), "Z1D633PJN98FT9");
         }
         for id in ["", "/change/Z1D633PJN98FT9", "/hostedzone/", "a/hostedzone/Z1", "example.org", &"Z".repeat(33)] {
             let Err(Failure::Permanent(reason)) = checked(id.to_string()) else { panic!("{id} taken") };
-            let expected = format!("config key `zone_id`: `{id}` is no hosted zone's id, such as Z1D633PJN98FT9");
+            let expected = format!("config key `zone_id`: `{id}` is not a hosted zone id such as Z1D633PJN98FT9");
             assert_eq!(reason, expected);
         }
     }

@@ -1,10 +1,10 @@
-//! The handler `dns-route53`: keeps the A and AAAA records of one name at Amazon Route 53 equal to the addresses that are
-//! up.
+//! The handler `dns-route53`: keeps the A and AAAA records of one name at Amazon Route 53 equal to the healthy
+//! addresses.
 //!
-//! Every run reads the sets of that name, and writes those that differ in one batch, which Route 53 carries out whole or
-//! not at all. A set is replaced by deleting what was read and creating what is wanted, so that one which has changed
-//! since then is not written over but read again. `api` speaks with the server, `rrsets` has the sets in XML; what one
-//! shall hold is computed by `picored_handler::record`. The host signs the requests.
+//! Every run reads the name's record sets and writes all differences in one atomic batch. The batch deletes each set as
+//! it was read and creates the new one, so a concurrent change causes a retry and is not overwritten. `api` sends the
+//! requests, `rrsets` has the XML formats, and `picored_handler::record` computes the new values. The host signs the
+//! requests.
 
 mod api;
 mod rrsets;
@@ -16,7 +16,7 @@ use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, re
 
 use crate::api::Api;
 
-/// The times to live that Route 53 takes, in seconds.
+/// The TTLs that Route 53 accepts, in seconds.
 const TTLS: RangeInclusive<u32> = 0..=i32::MAX as u32;
 
 struct Route53;
@@ -55,7 +55,7 @@ impl Handler for Route53 {
     }
 }
 
-/// Writes what of the sets differs from what is wanted of `app`.
+/// Updates the records that differ from the published addresses of `app`.
 fn publish(app: &str) -> Result<Outcome, Failure> {
     let target = Target::configured(app, 60, TTLS)?;
     let api = Api::new()?;

@@ -1,7 +1,7 @@
-//! Route 53's record sets in XML, without a network in them: a page as it is listed, and the batch that changes them.
+//! The XML formats of Route 53: a page of record sets, and the batch that changes them. It sends nothing.
 //!
-//! Only simple sets are changed. An alias, or one of several that a routing policy chooses from, is refused where the
-//! application has an address of its type: what of it shall stay is for its owner to say.
+//! Only simple sets are changed. An alias or a set with a routing policy is an error if the application has an address
+//! of its type, because its owner must decide what to keep.
 
 use std::fmt::Write as _;
 
@@ -12,14 +12,14 @@ use picored_handler::record::{Change, Family, Plan};
 use picored_handler::rrset::{Found, Target};
 use roxmltree::{Document, Node};
 
-/// What a simple set is made of; what has more is none.
+/// The elements of a simple set. A set with other elements is not simple.
 const SIMPLE: [&str; 4] = ["Name", "Type", "TTL", "ResourceRecords"];
 
-/// A part of the list.
+/// One page of the listing.
 #[derive(Debug)]
 pub(crate) struct Page {
     pub(crate) sets: Vec<Rrset>,
-    /// Where the next part begins, if there is one.
+    /// The start of the next page, if there is one.
     pub(crate) next: Option<Next>,
 }
 
@@ -36,16 +36,16 @@ pub(crate) struct Rrset {
     pub(crate) name: String,
     kind: String,
     ttl: u32,
-    /// As they were listed: to delete a set takes the same text.
+    /// The values as listed, because a deletion must repeat them exactly.
     values: Vec<String>,
-    /// What makes it more than a simple one.
+    /// The element that makes this set not simple.
     besides: Option<String>,
 }
 
 impl Page {
     /// Reads the API's answer.
     pub(crate) fn read(answer: &[u8]) -> Result<Self, Failure> {
-        let broken = |problem: String| Failure::Retry(format!("the answer is no XML: {problem}"));
+        let broken = |problem: String| Failure::Retry(format!("the answer is not XML: {problem}"));
         let text = str::from_utf8(answer).map_err(|error| broken(error.to_string()))?;
         let document = Document::parse(text).map_err(|error| broken(error.to_string()))?;
         let root = document.root_element();
@@ -98,14 +98,14 @@ fn text_of<'a>(node: Node<'a, '_>, name: &str) -> Result<&'a str, Failure> {
     Ok(child(node, name)?.text().unwrap_or_default().trim())
 }
 
-/// Whether a name as it is listed is the target's. There `*` is written as its octal code.
+/// Whether a listed name is the target's. The listing writes `*` as an octal escape.
 pub(crate) fn is_own(target: &Target, name: &str) -> bool {
     canonical(&name.replace("\\052", "*")) == target.record
 }
 
 /// The addresses among the sets of the name.
 pub(crate) fn read(target: &Target, sets: &[Rrset]) -> Result<Found, Failure> {
-    // A CNAME excludes every address, whatever it is made of.
+    // Any CNAME, simple or not, rules out addresses.
     let is_ours = |set: &Rrset| {
         let concerns = |family: &Family| family.name() == set.kind && target.wanted.concerns(*family);
         set.kind == "CNAME" || Family::ALL.iter().any(concerns)
@@ -119,8 +119,8 @@ pub(crate) fn read(target: &Target, sets: &[Rrset]) -> Result<Found, Failure> {
     target.find("Route 53", simple.map(|set| (set.kind.as_str(), set.ttl, set.values.iter().map(String::as_str))))
 }
 
-/// What is to be sent for the sets that differ. To delete takes what the set holds, so that nothing happens at all if
-/// that is no longer so.
+/// The batch for the sets that differ. A deletion repeats the set's values, so the whole batch fails if they have
+/// changed.
 pub(crate) fn batch(target: &Target, sets: &[Rrset], plans: &[Plan]) -> String {
     let mut changes = String::new();
     for plan in plans {
@@ -151,7 +151,7 @@ fn push(changes: &mut String, action: &str, name: &str, kind: &str, ttl: u32, va
          <ResourceRecords>{records}</ResourceRecords></ResourceRecordSet></Change>",
         escaped(name)
     )
-    .expect("a String takes all that is written to it");
+    .expect("writing to a String cannot fail");
 }
 
 fn escaped(text: &str) -> String {

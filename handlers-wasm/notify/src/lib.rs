@@ -1,15 +1,15 @@
-//! The handler `notify`: tells people in Slack, Discord or ntfy, in one line, what went down or came back, and what is
+//! The handler `notify`: posts one line to Slack, Discord or ntfy that says what went down or came back, and what is
 //! published now.
 //!
-//! Changes nothing, and keeps nothing: a message that a service puts off is sent when it says. What in the URL is a secret,
-//! the host puts in where `{secret}` stands.
+//! It keeps no state. A rate-limited message is retried after the delay that the service asks for. The host replaces
+//! `{secret}` in the URL.
 
 use picored_handler::http::Request;
 use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, config};
 use serde::Serialize;
 
-/// So many addresses are named; the shortest limit, Discord's 2000 characters, is far off then.
-const MOST: usize = 20;
+/// The maximum number of addresses in a message, which keeps it far below Discord's limit of 2000 characters.
+const MAX_ADDRESSES: usize = 20;
 
 struct Notify;
 
@@ -18,9 +18,9 @@ picored_handler::export!(Notify);
 impl Handler for Notify {
     fn describe() -> Description {
         picored_handler::describe!([
-            ("event", "app-*", "What there is to tell"),
+            ("event", "app-*", "The events to report"),
             ("cluster", "endpoints", "What is published now"),
-            ("http", "POST {url}", "Where to tell it"),
+            ("http", "POST {url}", "Sends the message"),
             ("secret", "path", "For Slack and Discord: the last part of the webhook's URL"),
             ("secret", "bearer", "For an ntfy topic that is protected: an access token that may write to it"),
             ("config", "service", "slack, discord or ntfy"),
@@ -32,18 +32,18 @@ impl Handler for Notify {
         let service = Service::named(&config::required("service")?)?;
         let url = config::required("url")?;
         let Some(happened) = happened(&event) else {
-            return Ok(Outcome::unchanged(format!("{} is nothing to tell", event.kind)));
+            return Ok(Outcome::unchanged(format!("{} has nothing to report", event.kind)));
         };
         let text = match &event.app {
             Some(app) => format!("{happened}. {}", published(app, cluster::endpoints(app))),
             None => format!("{happened}."),
         };
         service.request(&url, &text)?.send()?;
-        Ok(Outcome::changed(format!("told: {text}")))
+        Ok(Outcome::changed(format!("sent: {text}")))
     }
 }
 
-/// Who passes a message on.
+/// The chat service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Service {
     Slack,
@@ -62,7 +62,7 @@ struct ForDiscord<'a> {
     allowed_mentions: Mentions,
 }
 
-/// Whom a name in the text may call: nobody.
+/// The kinds of mentions that Discord may resolve: none.
 #[derive(Serialize)]
 struct Mentions {
     parse: [&'static str; 0],
@@ -91,7 +91,7 @@ impl Service {
     }
 }
 
-/// The event in words, if it is one for people.
+/// Describes the event, unless it is not worth a message.
 fn happened(event: &Event) -> Option<String> {
     let member = event.member.as_deref().unwrap_or("a server");
     let app = event.app.as_deref().unwrap_or("an application");
@@ -109,11 +109,12 @@ fn happened(event: &Event) -> Option<String> {
 fn published(app: &str, set: Result<cluster::EndpointSet, String>) -> String {
     let endpoints = match set {
         Ok(set) => set.endpoints,
-        Err(reason) => return format!("Of {app} nothing is published: {reason}"),
+        Err(reason) => return format!("Nothing is published for {app}: {reason}"),
     };
-    let named = endpoints.iter().take(MOST).map(|endpoint| format!("{} ({})", endpoint.address, endpoint.member));
+    let named =
+        endpoints.iter().take(MAX_ADDRESSES).map(|endpoint| format!("{} ({})", endpoint.address, endpoint.member));
     let mut list = named.collect::<Vec<_>>().join(", ");
-    if let more @ 1.. = endpoints.len().saturating_sub(MOST) {
+    if let more @ 1.. = endpoints.len().saturating_sub(MAX_ADDRESSES) {
         list.push_str(&format!(" and {more} more"));
     }
     format!("Published for {app}: {list}")

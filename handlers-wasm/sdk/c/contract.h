@@ -33,21 +33,21 @@ typedef struct {
 typedef struct picored_handler_cluster_member_t {
   // Unique in the cluster.
   contract_string_t   name;
-  // `alive`, `degraded` (answers over TCP alone), `suspect`, `down` or `left`; expect unknown ones.
+  // `alive`, `degraded` (answers over TCP only), `suspect`, `down` or `left`; expect unknown values.
   contract_string_t   status;
-  // IP addresses, as text: the ones it gossips from.
+  // The IP addresses that the member gossips from, as text.
   contract_list_string_t   addresses;
   // None so far; ignore unknown ones.
   contract_list_tuple2_string_string_t   attributes;
 } picored_handler_cluster_member_t;
 
-// One place where an application answers.
+// An address at which an application is served.
 typedef struct picored_handler_cluster_endpoint_t {
   // The member's name.
   contract_string_t   member;
   // IP address, as text, without port or brackets.
   contract_string_t   address;
-  // The one that the application's check asks; 0 if it asks none.
+  // The port of the application's check; 0 if the check has none.
   uint16_t   port;
   // None so far; ignore unknown ones.
   contract_list_tuple2_string_string_t   attributes;
@@ -58,14 +58,14 @@ typedef struct {
   size_t len;
 } picored_handler_cluster_list_endpoint_t;
 
-// The wanted state of an application: write all of it, or nothing.
+// The wanted state of an application. Write all of it, or nothing.
 typedef struct picored_handler_cluster_endpoint_set_t {
-  // Names this state: equal revisions mean equal endpoints. Opaque.
+  // An opaque identifier: equal revisions mean equal endpoints.
   contract_string_t   revision;
-  // In order of member and address. Never empty.
+  // Sorted by member and address. Never empty.
   picored_handler_cluster_list_endpoint_t   endpoints;
-  // `claimed`, once for each IP address that a known member ever claimed for this application, published now or
-  // not. A value found in a record that is not among them is somebody else's. Ignore unknown ones.
+  // `claimed`, once for each IP address that a known member has ever claimed for this application, published or not.
+  // Any other address in the DNS record is foreign. Ignore unknown attributes.
   contract_list_tuple2_string_string_t   attributes;
 } picored_handler_cluster_endpoint_set_t;
 
@@ -87,35 +87,35 @@ typedef struct {
   size_t len;
 } contract_list_u8_t;
 
-// What to send.
+// An HTTP request.
 typedef struct picored_handler_http_request_t {
   // In upper case, such as `GET`.
   contract_string_t   method;
   // Absolute, `http` or `https`.
   contract_string_t   url;
-  // Names and values. With one that is the host's to set, such as `host` or `content-length`, it is `invalid`.
+  // Names and values. A header that the host sets, such as `host` or `content-length`, makes the request `invalid`.
   contract_list_tuple2_string_string_t   headers;
   // Empty for none.
   contract_list_u8_t   body;
 } picored_handler_http_request_t;
 
-// What came back.
+// An HTTP response.
 typedef struct picored_handler_http_response_t {
   // Such as 200.
   uint16_t   status;
   // Names are lower case; a name may come more than once.
   contract_list_tuple2_string_string_t   headers;
-  // As the server sent it, compressed or not, but without the host's secrets.
+  // As the server sent it, not decompressed, but with the host's secrets redacted.
   contract_list_u8_t   body;
 } picored_handler_http_response_t;
 
 // Why there is no response.
 typedef struct picored_handler_http_error_t {
-  // `denied`: no grant allows it. `invalid`: the request is malformed. `resolve`: the name has no address that may
-  // be dialled. `connect`, `tls`, `timeout`, `protocol`: as they say. `too-large`: a body or header over its limit.
-  // `limit`: more than one run may send or receive. Expect unknown ones.
+  // `denied`: no grant allows the request. `invalid`: it is malformed. `resolve`: the name has no permitted address.
+  // `connect`, `tls`, `timeout`, `protocol`: a failure at that stage. `too-large`: a body or header exceeds its
+  // limit. `limit`: the run has exceeded its total for requests or responses. Expect unknown values.
   contract_string_t   kind;
-  // For people. That of `denied` says what would grant it.
+  // A human-readable message. For `denied`, it names the grant that would allow the request.
   contract_string_t   reason;
 } picored_handler_http_error_t;
 
@@ -295,17 +295,16 @@ typedef uint64_t wasi_clocks_monotonic_clock_duration_t;
 
 typedef wasi_io_poll_own_pollable_t wasi_clocks_monotonic_clock_own_pollable_t;
 
-// Something that happened, or (`reconcile`) a reason to look again.
+// A change in the cluster, or (`reconcile`) a request to check the state again.
 typedef struct exports_picored_handler_guest_event_t {
-  // The same on every node for the same occurrence (`reconcile`: this node's own).
+  // Identical on all nodes for the same occurrence, except for `reconcile`.
   contract_string_t   id;
-  // `member-up`, `member-down`, `member-left`, `app-up`, `app-down` or `reconcile`; treat an unknown one as nothing
-  // to do.
+  // `member-up`, `member-down`, `member-left`, `app-up`, `app-down` or `reconcile`. Do nothing for an unknown kind.
   contract_string_t   kind;
-  // The application that it is about, if any. What happens to a member is told once for each of its applications.
-  // Only runs for one application wait for each other: leave alone what belongs to another.
+  // The application concerned, if any. A member's event is delivered once for each of its applications. Only runs
+  // for the same application are serialised, so do not change anything that belongs to another one.
   contract_option_string_t   app;
-  // The member that it is about, if any.
+  // The member concerned, if any.
   contract_option_string_t   member;
   // When this node learnt of it: RFC 3339 with milliseconds, UTC.
   contract_string_t   time;
@@ -317,17 +316,23 @@ typedef struct exports_picored_handler_guest_event_t {
   contract_list_tuple2_string_string_t   attributes;
 } exports_picored_handler_guest_event_t;
 
-// What a run that worked has to say.
+// The result of a successful run.
 typedef struct exports_picored_handler_guest_outcome_t {
-  // Whether the world outside was changed.
+  // Whether the run changed anything outside the handler.
   bool   changed;
   // One line for the event log, which shows 1 KiB of it.
   contract_string_t   text;
-  // Free for the handler; the host ignores unknown ones.
+  // Facts for the host, in order. A DNS handler sets these after every write or read of its record:
+  //
+  // - `dns-record`: the record's full name, such as `www.example.org`. Repeat it for several names.
+  // - `dns-foreign`: an IP address that stays in the preceding `dns-record` but is not `claimed`. Repeat it for each.
+  //
+  // Other keys that start with `dns-` are reserved. The rest is free for the handler; the host ignores unknown keys.
+  // It reads the first 256 attributes, and skips those whose key and value together exceed 512 bytes.
   contract_list_tuple2_string_string_t   attributes;
 } exports_picored_handler_guest_outcome_t;
 
-// Try again later.
+// A request to retry later.
 typedef struct exports_picored_handler_guest_delay_t {
   // Counted from the end of this run. The host waits an hour at most; newer events of the application wait as well.
   uint32_t   milliseconds;
@@ -335,7 +340,7 @@ typedef struct exports_picored_handler_guest_delay_t {
   contract_string_t   reason;
 } exports_picored_handler_guest_delay_t;
 
-// Why a run did not work, in one line for the event log, and what to do about it.
+// Why a run failed, in one line for the event log, and whether to retry.
 typedef struct exports_picored_handler_guest_failure_t {
   uint8_t tag;
   union {
@@ -345,23 +350,23 @@ typedef struct exports_picored_handler_guest_failure_t {
   } val;
 } exports_picored_handler_guest_failure_t;
 
-// Again, after the usual backoff: about 1 s at first, 20 s in the end.
+// Retry after the usual backoff, which grows from about 1 s to 20 s.
 #define EXPORTS_PICORED_HANDLER_GUEST_FAILURE_RETRY 0
-// Again, no sooner than this.
+// Retry no sooner than this.
 #define EXPORTS_PICORED_HANDLER_GUEST_FAILURE_RETRY_AFTER 1
-// Not again before the next event: it would fail the same way.
+// Do not retry before the next event, because the run would fail the same way.
 #define EXPORTS_PICORED_HANDLER_GUEST_FAILURE_PERMANENT 2
 
-// Something that a handler asks to be granted.
+// A permission that a handler requests.
 typedef struct exports_picored_handler_guest_want_t {
   // `event`, `http`, `config`, `secret`, `keyvalue` or `cluster`.
   contract_string_t   kind;
-  // In the notation of that kind. `event`: its name or a pattern (`app-*`). `http`: `METHOD URL`, for all that
-  // begins with the URL, where `{key}` stands for a value of the config, and `{key=default}` for one that may be
-  // left out. `config`: the key. `secret`: the scheme by which the host adds it to requests, such as `bearer`.
-  // `keyvalue`: `default`, the one bucket. `cluster`: the function.
+  // The format depends on the kind. `event`: a name or pattern (`app-*`). `http`: `METHOD URL`, for everything that
+  // starts with the URL; `{key}` stands for a config value, and `{key=default}` for an optional one. `config`: the
+  // key. `secret`: the scheme with which the host adds it to requests, such as `bearer`. `keyvalue`: `default`, the
+  // only bucket. `cluster`: the function.
   contract_string_t   value;
-  // For the operator. Of a key that may be left out it begins with `Optional` or `Needed if`.
+  // Shown to the operator. For an optional key it starts with `Optional` or `Needed if`.
   contract_string_t   reason;
 } exports_picored_handler_guest_want_t;
 
@@ -370,18 +375,18 @@ typedef struct {
   size_t len;
 } exports_picored_handler_guest_list_want_t;
 
-// What a handler says of itself. The host keeps 1 KiB of each text.
+// A handler's metadata. The host keeps 1 KiB of each text.
 typedef struct exports_picored_handler_guest_description_t {
-  // The same in all of its versions.
+  // Identical in all versions of the handler.
   contract_string_t   name;
-  // A semantic version, such as `1.2.0`: by it the host notices a downgrade.
+  // A semantic version, such as `1.2.0`. The host uses it to detect downgrades.
   contract_string_t   version;
-  // What it does, in one line.
+  // What the handler does, in one line.
   contract_string_t   summary;
-  // All that it asks for, 256 at most.
+  // All requested permissions, at most 256.
   exports_picored_handler_guest_list_want_t   wants;
-  // `usual:KEY` names the numbers that a key of the config usually has, such as `1,60-86400`: `picored check` warns
-  // about others. The rest is free for the handler; the host ignores unknown ones.
+  // `usual:KEY` lists the usual numbers for a config key, such as `1,60-86400`; `picored check` warns about others.
+  // The rest is free for the handler; the host ignores unknown keys.
   contract_list_tuple2_string_string_t   attributes;
 } exports_picored_handler_guest_description_t;
 
@@ -394,16 +399,16 @@ typedef struct {
 } exports_picored_handler_guest_result_outcome_failure_t;
 
 // Imported Functions from `picored:handler/cluster@0.1.0`
-// The node that this runs on.
+// The node that runs the handler.
 extern void picored_handler_cluster_node(picored_handler_cluster_member_t *ret);
-// All known members, by name.
+// All known members, sorted by name.
 extern void picored_handler_cluster_members(picored_handler_cluster_list_member_t *ret);
-// Names of the applications that this handler may see, in order.
+// The sorted names of the applications that this handler may see.
 extern void picored_handler_cluster_apps(contract_list_string_t *ret);
-// The endpoints to publish for an application. One that is unknown, not granted, or has nothing to publish is an
-// error with a reason, never an empty list.
+// The endpoints to publish for an application. If it is unknown, not granted or has nothing to publish, the result
+// is an error with the reason, never an empty list.
 extern bool picored_handler_cluster_endpoints(contract_string_t *app, picored_handler_cluster_endpoint_set_t *ret, contract_string_t *err);
-// Names the whole snapshot. Opaque.
+// An opaque identifier of the whole snapshot.
 extern void picored_handler_cluster_revision(contract_string_t *ret);
 
 // Imported Functions from `picored:handler/http@0.1.0`
@@ -412,48 +417,48 @@ extern bool picored_handler_http_fetch(picored_handler_http_request_t *request, 
 
 // Imported Functions from `wasi:config/store@0.2.0-rc.1`
 // Gets a configuration value of type `string` associated with the `key`.
-// 
+//
 // The value is returned as an `option<string>`. If the key is not found,
 // `Ok(none)` is returned. If an error occurs, an `Err(error)` is returned.
 extern bool wasi_config_store_get(contract_string_t *key, contract_option_string_t *ret, wasi_config_store_error_t *err);
 // Gets a list of configuration key-value pairs of type `string`.
-// 
+//
 // If an error occurs, an `Err(error)` is returned.
 extern bool wasi_config_store_get_all(contract_list_tuple2_string_string_t *ret, wasi_config_store_error_t *err);
 
 // Imported Functions from `wasi:keyvalue/store@0.2.0-draft`
 // Get the bucket with the specified identifier.
-// 
+//
 // `identifier` must refer to a bucket provided by the host.
-// 
+//
 // `error::no-such-store` will be raised if the `identifier` is not recognized.
 extern bool wasi_keyvalue_store_open(contract_string_t *identifier, wasi_keyvalue_store_own_bucket_t *ret, wasi_keyvalue_store_error_t *err);
 // Get the value associated with the specified `key`
-// 
+//
 // The value is returned as an option. If the key-value pair exists in the
 // store, it returns `Ok(value)`. If the key does not exist in the
 // store, it returns `Ok(none)`.
-// 
+//
 // If any other error occurs, it returns an `Err(error)`.
 extern bool wasi_keyvalue_store_method_bucket_get(wasi_keyvalue_store_borrow_bucket_t self, contract_string_t *key, contract_option_list_u8_t *ret, wasi_keyvalue_store_error_t *err);
 // Set the value associated with the key in the store. If the key already
 // exists in the store, it overwrites the value.
-// 
+//
 // If the key does not exist in the store, it creates a new key-value pair.
-// 
+//
 // If any other error occurs, it returns an `Err(error)`.
 extern bool wasi_keyvalue_store_method_bucket_set(wasi_keyvalue_store_borrow_bucket_t self, contract_string_t *key, contract_list_u8_t *value, wasi_keyvalue_store_error_t *err);
 // Delete the key-value pair associated with the key in the store.
-// 
+//
 // If the key does not exist in the store, it does nothing.
-// 
+//
 // If any other error occurs, it returns an `Err(error)`.
 extern bool wasi_keyvalue_store_method_bucket_delete(wasi_keyvalue_store_borrow_bucket_t self, contract_string_t *key, wasi_keyvalue_store_error_t *err);
 // Check if the key exists in the store.
-// 
+//
 // If the key exists in the store, it returns `Ok(true)`. If the key does
 // not exist in the store, it returns `Ok(false)`.
-// 
+//
 // If any other error occurs, it returns an `Err(error)`.
 extern bool wasi_keyvalue_store_method_bucket_exists(wasi_keyvalue_store_borrow_bucket_t self, contract_string_t *key, bool *ret, wasi_keyvalue_store_error_t *err);
 // Get all the keys in the store with an optional cursor (for use in pagination). It
@@ -464,13 +469,13 @@ extern bool wasi_keyvalue_store_method_bucket_exists(wasi_keyvalue_store_borrow_
 // KB, while on a large machine this could be several MB). Any response should also return
 // a cursor that can be used to fetch the next page of keys. See the `key-response` record
 // for more information.
-// 
+//
 // Note that the keys are not guaranteed to be returned in any particular order.
-// 
+//
 // If the store is empty, it returns an empty list.
-// 
+//
 // MAY show an out-of-date list of keys if there are concurrent writes to the store.
-// 
+//
 // If any error occurs, it returns an `Err(error)`.
 extern bool wasi_keyvalue_store_method_bucket_list_keys(wasi_keyvalue_store_borrow_bucket_t self, uint64_t *maybe_cursor, wasi_keyvalue_store_key_response_t *ret, wasi_keyvalue_store_error_t *err);
 
@@ -480,50 +485,50 @@ extern void wasi_logging_logging_log(wasi_logging_logging_level_t level, contrac
 
 // Imported Functions from `wasi:clocks/wall-clock@0.2.12`
 // Read the current value of the clock.
-// 
+//
 // This clock is not monotonic, therefore calling this function repeatedly
 // will not necessarily produce a sequence of non-decreasing values.
-// 
+//
 // The returned timestamps represent the number of seconds since
 // 1970-01-01T00:00:00Z, also known as [POSIX's Seconds Since the Epoch],
 // also known as [Unix Time].
-// 
+//
 // The nanoseconds field of the output is always less than 1000000000.
-// 
+//
 // [POSIX's Seconds Since the Epoch]: https://pubs.opengroup.org/onlinepubs/9699919799/xrat/V4_xbd_chap04.html#tag_21_04_16
 // [Unix Time]: https://en.wikipedia.org/wiki/Unix_time
 extern void wasi_clocks_wall_clock_now(wasi_clocks_wall_clock_datetime_t *ret);
 // Query the resolution of the clock.
-// 
+//
 // The nanoseconds field of the output is always less than 1000000000.
 extern void wasi_clocks_wall_clock_resolution(wasi_clocks_wall_clock_datetime_t *ret);
 
 // Imported Functions from `wasi:io/poll@0.2.12`
 // Return the readiness of a pollable. This function never blocks.
-// 
+//
 // Returns `true` when the pollable is ready, and `false` otherwise.
 extern bool wasi_io_poll_method_pollable_ready(wasi_io_poll_borrow_pollable_t self);
 // `block` returns immediately if the pollable is ready, and otherwise
 // blocks until ready.
-// 
+//
 // This function is equivalent to calling `poll.poll` on a list
 // containing only this pollable.
 extern void wasi_io_poll_method_pollable_block(wasi_io_poll_borrow_pollable_t self);
 // Poll for completion on a set of pollables.
-// 
+//
 // This function takes a list of pollables, which identify I/O sources of
 // interest, and waits until one or more of the events is ready for I/O.
-// 
+//
 // The result `list<u32>` contains one or more indices of handles in the
 // argument list that is ready for I/O.
-// 
+//
 // This function traps if either:
 // - the list is empty, or:
 // - the list contains more elements than can be indexed with a `u32` value.
-// 
+//
 // A timeout can be implemented by adding a pollable from the
 // wasi-clocks API to the list.
-// 
+//
 // This function does not return a `result`; polling in itself does not
 // do any I/O so it doesn't fail. If any of the I/O sources identified by
 // the pollables has an error, it is indicated by marking the source as
@@ -532,10 +537,10 @@ extern void wasi_io_poll_poll(wasi_io_poll_list_borrow_pollable_t *in, contract_
 
 // Imported Functions from `wasi:clocks/monotonic-clock@0.2.12`
 // Read the current value of the clock.
-// 
+//
 // The clock is monotonic, therefore calling this function repeatedly will
 // produce a sequence of non-decreasing values.
-// 
+//
 // For completeness, this function traps if it's not possible to represent
 // the value of the clock in an `instant`. Consequently, implementations
 // should ensure that the starting time is low enough to avoid the
@@ -553,20 +558,20 @@ extern wasi_clocks_monotonic_clock_own_pollable_t wasi_clocks_monotonic_clock_su
 
 // Imported Functions from `wasi:random/random@0.2.12`
 // Return `len` cryptographically-secure random or pseudo-random bytes.
-// 
+//
 // This function must produce data at least as cryptographically secure and
 // fast as an adequately seeded cryptographically-secure pseudo-random
 // number generator (CSPRNG). It must not block, from the perspective of
 // the calling program, under any circumstances, including on the first
 // request and on requests for numbers of bytes. The returned data must
 // always be unpredictable.
-// 
+//
 // This function must always return fresh data. Deterministic environments
 // must omit this function, rather than implementing it with deterministic
 // data.
 extern void wasi_random_random_get_random_bytes(uint64_t len, contract_list_u8_t *ret);
 // Return a cryptographically-secure random or pseudo-random `u64` value.
-// 
+//
 // This function returns the same type of data as `get-random-bytes`,
 // represented as a `u64`.
 extern uint64_t wasi_random_random_get_random_u64(void);

@@ -1,4 +1,4 @@
-// JSON: see json.h. It reads what RFC 8259 allows, and nothing else.
+// JSON: see json.h. The parser accepts only the grammar of RFC 8259.
 
 #include "json.h"
 
@@ -7,12 +7,12 @@
 
 #include "picored.h"
 
-enum { DEEPEST = 64 }; // so many arrays and objects within each other: a run has little stack
+enum { MAX_DEPTH = 64 }; // limits nesting, because a run has a small stack
 
-// Each of these reads at `*at` and leaves it behind what it has read, or, if that is none, at what is wrong with it.
+// Each function reads at `*at`, and advances it past the value or to the syntax error.
 static struct json *read_value(const char **at, int depth);
 
-// By hand: the C library's strspn measures all that is left of the text first, and is asked for each value here.
+// The C library's strspn measures the whole remaining text first, which is too slow to do for each value.
 static void skip_blanks(const char **at) {
     while (**at == ' ' || **at == '\t' || **at == '\r' || **at == '\n') ++*at;
 }
@@ -43,7 +43,7 @@ static bool read_number(const char **at, double *number) {
     return true;
 }
 
-/** The number in four hexadecimal digits. */
+/** Reads four hexadecimal digits. */
 static bool read_unit(const char **at, uint32_t *unit) {
     *unit = 0;
     for (int i = 0; i < 4; i++, ++*at) {
@@ -58,7 +58,7 @@ static bool read_unit(const char **at, uint32_t *unit) {
     return true;
 }
 
-/** What stands behind a backslash, as UTF-8 at `to`; how many bytes that are, 0 if it means nothing. */
+/** Decodes the escape after a backslash into UTF-8 at `to`. Returns the number of bytes, or 0 if it is invalid. */
 static size_t read_escape(const char **at, char *to) {
     static const char NAMES[] = "\"\\/bfnrt", MEANT[] = "\"\\/\b\f\n\r\t";
     const char *name = **at == 0 ? NULL : strchr(NAMES, **at);
@@ -66,7 +66,7 @@ static size_t read_escape(const char **at, char *to) {
     uint32_t code, low;
     if (!skip(at, "u") || !read_unit(at, &code)) return 0;
     if (code >= 0xd800 && code < 0xe000) {
-        // Half of a pair stands for nothing without the other.
+        // A lone surrogate is not a character.
         const char *pair = *at;
         bool is_pair = code < 0xdc00 && skip(&pair, "\\u") && read_unit(&pair, &low) && low >= 0xdc00 && low < 0xe000;
         if (is_pair) *at = pair;
@@ -83,7 +83,7 @@ static size_t read_escape(const char **at, char *to) {
 
 static const char *read_text(const char **at) {
     if (!skip(at, "\"")) return NULL;
-    // No escape is longer than what it is written with.
+    // Decoding never makes a string longer.
     size_t room = 0;
     while ((*at)[room] != '"' && (*at)[room] != 0) room += (*at)[room] == '\\' && (*at)[room + 1] != 0 ? 2 : 1;
     char *text = picored_allocate(room + 1, 1);
@@ -98,7 +98,7 @@ static const char *read_text(const char **at) {
     return text;
 }
 
-/** What an array or an object holds, from its bracket on. */
+/** Reads the children of an array or object, starting at its opening bracket. */
 static bool read_values(const char **at, struct json *json, int depth) {
     const char *end = json->kind == JSON_OBJECT ? "}" : "]";
     const struct json **next = &json->first;
@@ -127,22 +127,22 @@ static bool read_values(const char **at, struct json *json, int depth) {
 static struct json *read_value(const char **at, int depth) {
     struct json *json = picored_allocate(1, sizeof *json);
     json->source = *at;
-    bool is_one = true;
+    bool is_valid = true;
     if (**at == '{' || **at == '[') {
         json->kind = **at == '{' ? JSON_OBJECT : JSON_ARRAY;
-        is_one = depth < DEEPEST && read_values(at, json, depth);
+        is_valid = depth < MAX_DEPTH && read_values(at, json, depth);
     } else if (**at == '"') {
         json->kind = JSON_TEXT;
-        is_one = (json->text = read_text(at)) != NULL;
+        is_valid = (json->text = read_text(at)) != NULL;
     } else if (skip(at, "true") || skip(at, "false")) {
         json->kind = JSON_BOOL;
         json->truth = *json->source == 't';
     } else if (!skip(at, "null")) {
         json->kind = JSON_NUMBER;
-        is_one = read_number(at, &json->number);
+        is_valid = read_number(at, &json->number);
     }
     json->length = (size_t)(*at - json->source);
-    return is_one ? json : NULL;
+    return is_valid ? json : NULL;
 }
 
 const struct json *json_read(const char *text, size_t *sense) {

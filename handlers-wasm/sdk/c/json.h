@@ -1,32 +1,32 @@
-// JSON as a handler needs it: an answer becomes values, and a text is put in quotes for a request. Copy it with json.c.
+// Minimal JSON for handlers: parses a response, and quotes a string for a request. It needs json.c.
 //
-// Values live as long as the run, and nothing changes them.
+// Values are immutable and live until the run ends.
 #pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
 
-/** A value, and where it stands. */
+/** A value and its position in the document. */
 struct json {
     enum { JSON_NULL, JSON_BOOL, JSON_NUMBER, JSON_TEXT, JSON_ARRAY, JSON_OBJECT } kind;
     bool truth;
     double number;
-    /** Of a text: what it says. U+0000, which no text here can hold, is U+FFFD in it. */
+    /** The content of a string. U+0000 is replaced by U+FFFD. */
     const char *text;
-    /** The first of what an array or an object holds, and the one behind this one there. */
+    /** The first child of an array or object, and this value's next sibling. */
     const struct json *first, *next;
-    /** Its name, if it stands in an object. */
+    /** The value's key, if its parent is an object. */
     const char *name;
-    /** How it is written. */
+    /** The value's source text. */
     const char *source;
     size_t length;
 };
 
-/** The value that a text is. If it is none, NULL, and how many bytes made sense. */
+/** Parses a document. On a syntax error it returns NULL, and `sense` is the offset of the error. */
 const struct json *json_read(const char *text, size_t *sense);
-/** The value of that name in an object, the first if there are more; NULL if there is none, or `object` is no object. */
+/** The first value with that key. NULL if there is none, or if `object` is not an object. */
 const struct json *json_get(const struct json *object, const char *name);
-/** How many values an array or an object holds. */
+/** The number of values in an array or object. */
 size_t json_count(const struct json *values);
-/** A text in quotes. */
+/** Quotes and escapes a string. */
 const char *json_quoted(const char *text);

@@ -1,6 +1,6 @@
-// The SDK: see picored.h. It defines the component's exports and calls what the handler defines.
+// The SDK: see picored.h. This file defines the component's exports, which call the handler.
 //
-// It never retries and never follows a redirect: the one is the host's work, the other its rule.
+// It never retries, because the host does, and it never follows redirects.
 
 #include "picored.h"
 
@@ -9,14 +9,16 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { LINE = 200 }; // so many characters of foreign text are worth repeating
+enum { MAX_QUOTE = 200 }; // the maximum number of characters that a failure quotes from untrusted text
 
-#define NOTHING_SAID "the handler failed without a word"
+#define NO_REASON "the handler failed without giving a reason"
 
 /** Why the run fails. */
 static exports_picored_handler_guest_failure_t failure = {.tag = EXPORTS_PICORED_HANDLER_GUEST_FAILURE_RETRY};
-/** The host's error behind it, if it is one of HTTP. */
+/** The kind of the host's HTTP error, if that was the cause. */
 static const char *failure_kind = "";
+/** The attributes of the outcome. */
+static contract_list_tuple2_string_string_t attributes;
 
 void *picored_allocate(size_t count, size_t size) {
     void *memory = calloc(count > 0 ? count : 1, size);
@@ -24,7 +26,7 @@ void *picored_allocate(size_t count, size_t size) {
     return memory;
 }
 
-/** Makes room for so many more bytes and a NUL. */
+/** Reserves `more` bytes and a NUL. */
 static char *room_for(struct picored_buffer *buffer, size_t more) {
     if (buffer->room - buffer->length <= more) {
         buffer->room = 2 * buffer->room + more + 1;
@@ -51,7 +53,7 @@ static void append_all(struct picored_buffer *buffer, const char *format, va_lis
     buffer->length += (size_t)length;
 }
 
-/** Declares `name`, and has it hold what a function with a format was given. */
+/** Declares the buffer `name`, and fills it from the format and arguments of the enclosing function. */
 #define FORMATTED(name, format)                                                                                        \
     struct picored_buffer name = {0};                                                                                  \
     va_list arguments;                                                                                                 \
@@ -71,7 +73,7 @@ const char *picored_format(const char *format, ...) {
     return buffer.text;
 }
 
-/** For the host to read, and, where it is part of an answer, to free. */
+/** Copies a C string for the host. The generated code frees the copy if it is part of a result. */
 static contract_string_t string(const char *text) {
     contract_string_t string;
     contract_string_dup(&string, text);
@@ -80,7 +82,7 @@ static contract_string_t string(const char *text) {
 
 static void *failed(uint8_t tag, const char *reason) {
     failure.tag = tag;
-    failure.val.retry = string(reason); // where `permanent` has its reason too
+    failure.val.retry = string(reason); // `permanent` shares this place in the union
     failure_kind = "";
     return NULL;
 }
@@ -113,6 +115,20 @@ void picored_warn(const char *format, ...) {
     wasi_logging_logging_log(WASI_LOGGING_LOGGING_LEVEL_WARN, &context, &message);
 }
 
+void picored_attribute(const char *key, const char *value) {
+    attributes.ptr = realloc(attributes.ptr, (attributes.len + 1) * sizeof *attributes.ptr);
+    if (attributes.ptr == NULL) abort();
+    attributes.ptr[attributes.len++] = (contract_tuple2_string_string_t){string(key), string(value)};
+}
+
+void picored_dns_record(const char *name) {
+    int length = (int)strlen(name);
+    while (length > 0 && name[length - 1] == '.') length--;
+    picored_attribute("dns-record", picored_format("%.*s", length, name));
+}
+
+void picored_dns_foreign(const char *address) { picored_attribute("dns-foreign", address); }
+
 void exports_picored_handler_guest_describe(exports_picored_handler_guest_description_t *answer) {
     const struct picored_description *own = &picored_description;
     *answer = (exports_picored_handler_guest_description_t){string(own->name), string(own->version), string(own->summary)};
@@ -130,7 +146,7 @@ void exports_picored_handler_guest_describe(exports_picored_handler_guest_descri
 bool exports_picored_handler_guest_handle(exports_picored_handler_guest_event_t *given,
                                           exports_picored_handler_guest_outcome_t *answer,
                                           exports_picored_handler_guest_failure_t *error) {
-    failed(EXPORTS_PICORED_HANDLER_GUEST_FAILURE_RETRY, NOTHING_SAID);
+    failed(EXPORTS_PICORED_HANDLER_GUEST_FAILURE_RETRY, NO_REASON);
     struct picored_event event = {
         .id = picored_text(given->id),
         .kind = picored_text(given->kind),
@@ -147,7 +163,7 @@ bool exports_picored_handler_guest_handle(exports_picored_handler_guest_event_t 
         return false;
     }
     const char *text = outcome.text == NULL ? "" : outcome.text;
-    *answer = (exports_picored_handler_guest_outcome_t){.changed = outcome.changed, .text = string(text)};
+    *answer = (exports_picored_handler_guest_outcome_t){outcome.changed, string(text), attributes};
     return true;
 }
 
@@ -167,7 +183,7 @@ const char *picored_required(const char *key) {
     return value != NULL ? value : picored_permanent("config key `%s` is missing: set it in the handler's config", key);
 }
 
-/** The number that a text is, but for blanks around it; -1 if it is none, and the most there is if it is larger. */
+/** Parses a number, ignoring whitespace around it. Saturates at UINT32_MAX, and returns -1 for other text. */
 static int64_t number(const char *text) {
     int64_t value = -1;
     text += strspn(text, " \t\r\n");
@@ -243,7 +259,7 @@ const char *picored_send(struct picored_request request) {
     };
     picored_handler_http_response_t response;
     picored_handler_http_error_t error;
-    // The query is left out: it is long and may hold what is nobody's business.
+    // The query is omitted, because it is long and may be confidential.
     const char *subject = picored_format("%s %.*s", request.method, (int)strcspn(request.url, "?#"), request.url);
     subject = picored_one_line(subject, strlen(subject));
     if (!picored_handler_http_fetch(&sent, &response, &error)) {
@@ -258,9 +274,9 @@ const char *picored_send(struct picored_request request) {
 
     unsigned status = response.status;
     if (status >= 200 && status < 300) return picored_text((contract_string_t){response.body.ptr, response.body.len});
-    const char *said = picored_one_line(response.body.ptr, response.body.len);
+    const char *message = picored_one_line(response.body.ptr, response.body.len);
     const char *target = header(&response, "location"), *seconds = header(&response, "retry-after");
-    const char *reason = picored_format("%s: status %u%s%s", subject, status, *said == 0 ? "" : ": ", said);
+    const char *reason = picored_format("%s: status %u%s%s", subject, status, *message == 0 ? "" : ": ", message);
     if (status >= 300 && status < 400 && target != NULL) {
         target = picored_one_line(target, strlen(target));
         reason = picored_format("%s: status %u: redirects are not followed, and it points to %s", subject, status, target);
@@ -269,8 +285,8 @@ const char *picored_send(struct picored_request request) {
         uint64_t milliseconds = 1000 * (uint64_t)number(seconds);
         return picored_retry_after(milliseconds > UINT32_MAX ? UINT32_MAX : (uint32_t)milliseconds, "%s", reason);
     }
-    bool passes = status == 408 || status == 429 || (status >= 500 && status < 600);
-    return passes ? picored_retry("%s", reason) : picored_permanent("%s", reason);
+    bool is_transient = status == 408 || status == 429 || (status >= 500 && status < 600);
+    return is_transient ? picored_retry("%s", reason) : picored_permanent("%s", reason);
 }
 
 bool picored_failed_by(const char *kind) { return strcmp(failure_kind, kind) == 0; }
@@ -286,7 +302,7 @@ const char *picored_encoded(const char *text) {
 
 enum { MALFORMED = 0xfffd };
 
-/** The next character of some bytes. What is no UTF-8 is MALFORMED. */
+/** Decodes the next character. Invalid UTF-8 yields MALFORMED. */
 static uint32_t next(const uint8_t **at, const uint8_t *end) {
     static const uint32_t LEAST[] = {0, 0x80, 0x800, 0x10000};
     uint8_t first = *(*at)++;
@@ -307,8 +323,8 @@ const char *picored_text(contract_string_t string) {
     room_for(&text, string.len)[0] = 0;
     for (const uint8_t *at = string.ptr, *end = at + string.len, *from; from = at, at < end;) {
         uint32_t character = next(&at, end);
-        bool is_fit = character != MALFORMED && character != 0;
-        append_bytes(&text, is_fit ? (const void *)from : "\ufffd", is_fit ? (size_t)(at - from) : 3);
+        bool is_valid = character != MALFORMED && character != 0;
+        append_bytes(&text, is_valid ? (const void *)from : "\ufffd", is_valid ? (size_t)(at - from) : 3);
     }
     return text.text;
 }
@@ -317,16 +333,16 @@ const char *picored_one_line(const void *bytes, size_t length) {
     struct picored_buffer line = {0};
     room_for(&line, 0)[0] = 0;
     size_t characters = 0;
-    bool is_apart = false;
+    bool needs_space = false;
     for (const uint8_t *at = bytes, *end = at + length, *from; from = at, at < end;) {
         uint32_t character = next(&at, end);
         if (character <= ' ' || (character >= 0x7f && character <= 0xa0)) {
-            is_apart = line.length > 0;
+            needs_space = line.length > 0;
             continue;
         }
-        if (is_apart && characters++ < LINE) append_bytes(&line, " ", 1);
-        is_apart = false;
-        if (characters++ >= LINE) {
+        if (needs_space && characters++ < MAX_QUOTE) append_bytes(&line, " ", 1);
+        needs_space = false;
+        if (characters++ >= MAX_QUOTE) {
             append_bytes(&line, "…", strlen("…"));
             break;
         }
@@ -335,5 +351,8 @@ const char *picored_one_line(const void *bytes, size_t length) {
     return line.text;
 }
 
-/** What the generated code expects of an object with the contract in it; here `wasm-tools component embed` adds that. */
+/**
+ * The generated code expects this symbol from an object file with the contract. `wasm-tools component embed` adds the
+ * contract instead.
+ */
 void __component_type_object_force_link_contract(void) {}

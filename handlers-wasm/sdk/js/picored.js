@@ -1,28 +1,78 @@
-// What a handler needs beside its own logic: failures, config, text, and JSON over HTTP. Copy it; it has no dependency.
+// The JavaScript SDK for picored handlers: outcomes, failures, config, UTF-8, and JSON over HTTP. It has no dependencies.
 //
-// It never retries and never follows a redirect: the one is the host's work, the other its rule. QuickJS brings no
-// TextEncoder, URL, console or timers. An error of the host comes as an `Error` that has it as its `payload`, and an
-// `Error` that leaves the component ends the run as a trap.
+// It never retries, because the host does, and it never follows redirects. QuickJS has no TextEncoder, URL, console or
+// timers. Host functions throw an `Error` with the contract's error in `payload`. An `Error` that escapes from the
+// component ends the run as a trap.
 
 import cluster from "picored:handler/cluster@0.1.0";
 import http from "picored:handler/http@0.1.0";
 import store from "wasi:config/store@0.2.0-rc.1";
 import logging from "wasi:logging/logging@0.1.0-draft";
 
-/** Failures, to be thrown: tried again after the host's backoff, no sooner than that, or not again. */
+/**
+ * The records of the contract's interface `guest`.
+ * @typedef {[string, string][]} Pairs
+ * @typedef {{ id: string, kind: string, app: string | null, member: string | null, time: string, attempt: number,
+ *   payload: Uint8Array, attributes: Pairs }} Event
+ * @typedef {{ changed: boolean, text: string, attributes: Pairs }} Outcome
+ * @typedef {{ tag: string, val: string | { milliseconds: number, reason: string } }} Failure
+ * @typedef {{ kind: string, value: string, reason: string }} Want
+ * @typedef {{ name: string, version: string, summary: string, wants: Want[], attributes: Pairs }} Description
+ */
+
+/**
+ * A failure to throw: the host retries after its backoff.
+ * @type {(reason: string) => Failure}
+ */
 export const retry = (reason) => ({ tag: "retry", val: reason });
+
+/**
+ * A failure to throw: the host retries no sooner than after this delay.
+ * @type {(milliseconds: number, reason: string) => Failure}
+ */
 export const retryAfter = (milliseconds, reason) => ({ tag: "retry-after", val: { milliseconds, reason } });
+
+/**
+ * A failure to throw: the host does not retry.
+ * @type {(reason: string) => Failure}
+ */
 export const permanent = (reason) => ({ tag: "permanent", val: reason });
+
+/**
+ * A permanent failure about the value of a config key.
+ * @type {(key: string, problem: string) => Failure}
+ */
 export const invalid = (key, problem) => permanent(`config key \`${key}\`: ${problem}`);
 
-/** How a run ends that worked: whether it changed the world outside, and a line for the event log. */
-export const outcome = (changed, text) => ({ changed, text, attributes: [] });
+/**
+ * The result of a successful run: whether it changed anything, and a line for the event log.
+ * @type {(changed: boolean, text: string, attributes?: Pairs) => Outcome}
+ */
+export const outcome = (changed, text, attributes = []) => ({ changed, text, attributes });
 
-/** The component's export. Whatever `handle` throws that is no failure is a fault in it, and tried again. */
+/**
+ * The attributes of an outcome whose run wrote or read the DNS record `name`, and left the addresses `foreign` in it.
+ * @param {string} name
+ * @param {string[]} foreign
+ * @returns {Pairs}
+ */
+export function dnsRecord(name, foreign = []) {
+  /** @type {Pairs} */
+  const attributes = [["dns-record", name.replace(/\.+$/, "")]];
+  for (const address of foreign) attributes.push(["dns-foreign", address]);
+  return attributes;
+}
+
+/**
+ * The component's export. If `handle` throws anything other than a failure, the run is retried.
+ * @param {() => Description} describe
+ * @param {(event: Event) => Outcome} handle
+ */
 export function guest(describe, handle) {
   const failures = ["retry", "retry-after", "permanent"];
   return {
     describe,
+    /** @param {Event} event */
     handle(event) {
       try {
         return handle(event);
@@ -35,9 +85,16 @@ export function guest(describe, handle) {
   };
 }
 
+/**
+ * Logs a warning.
+ * @type {(text: string) => void}
+ */
 export const warn = (text) => logging.log("warn", "", text);
 
-/** A value of the config, if it is there and not empty. */
+/**
+ * A config value, or undefined if it is missing or empty.
+ * @param {string} key
+ */
 export function optional(key) {
   try {
     return store.get(key) || undefined;
@@ -46,12 +103,23 @@ export function optional(key) {
   }
 }
 
+/**
+ * A config value that must be set.
+ * @param {string} key
+ */
 export function required(key) {
   const value = optional(key);
   if (value === undefined) throw permanent(`config key \`${key}\` is missing: set it in the handler's config`);
   return value;
 }
 
+/**
+ * An integer from the config, from `least` to `most`. The default is `otherwise`.
+ * @param {string} key
+ * @param {number} otherwise
+ * @param {number} least
+ * @param {number} most
+ */
 export function number(key, otherwise, least, most) {
   const value = optional(key);
   if (value === undefined) return otherwise;
@@ -60,7 +128,10 @@ export function number(key, otherwise, least, most) {
   return found;
 }
 
-/** The application to publish: the one that the config names, else the only one that this handler sees. */
+/**
+ * The application to publish: the value of the config key, or else the only application that this handler sees.
+ * @param {string} key
+ */
 export function app(key) {
   const [wanted, seen] = [optional(key), cluster.apps()];
   const list = seen.map((name) => `\`${name}\``).join(", ") || "none";
@@ -74,14 +145,17 @@ export function app(key) {
 }
 
 /**
- * Sends a request: `json` is its body, `headers` are pairs, both optional. The answer's text, if its status is 2xx;
- * anything else throws the failure that fits, an error of the host with its `kind`.
+ * Sends a request with `json` as its body, and returns the text of a 2xx response. Anything else throws the matching
+ * failure, which has the `kind` of the host's error if there was no response.
+ * @param {string} method
+ * @param {string} url
+ * @param {{ headers?: Pairs, json?: unknown }} options
  */
 export function send(method, url, { headers = [], json } = {}) {
   headers = [["user-agent", "picored-handler/0.1.0"], ["accept", "application/json"], ...headers];
   if (json !== undefined) headers.push(["content-type", "application/json"]);
   const body = json === undefined ? new Uint8Array() : encode(JSON.stringify(json));
-  // The query is left out: it is long and may hold what is nobody's business.
+  // The query is omitted, because it is long and may be confidential.
   const subject = oneLine(`${method} ${url.replace(/[?#].*/s, "")}`);
   let response;
   try {
@@ -94,33 +168,44 @@ export function send(method, url, { headers = [], json } = {}) {
   }
   const { status } = response;
   if (status >= 200 && status < 300) return decode(response.body);
+  /** @param {string} wanted */
   const header = (wanted) => response.headers.find(([name]) => name === wanted)?.[1];
-  const said = oneLine(decode(response.body.slice(0, 8 * LINE)));
-  const [target, seconds] = [header("location"), header("retry-after")?.trim()];
+  const message = oneLine(decode(response.body.slice(0, 8 * MAX_QUOTE)));
+  const [target, seconds] = [header("location"), header("retry-after")?.trim() ?? ""];
   let reason = `${subject}: status ${status}`;
   if (status >= 300 && status < 400 && target !== undefined) {
     reason += `: redirects are not followed, and it points to ${oneLine(target)}`;
-  } else if (said) {
-    reason += `: ${said}`;
+  } else if (message) {
+    reason += `: ${message}`;
   }
   if ((status === 429 || status === 503) && /^\d+$/.test(seconds)) {
-    // QuickJS hands the host no larger number, though the contract has room for twice as much.
-    throw retryAfter(Math.min(seconds * 1000, 0x7fffffff), reason);
+    // QuickJS cannot pass a larger number to the host, although the contract has a u32.
+    throw retryAfter(Math.min(Number(seconds) * 1000, 0x7fffffff), reason);
   }
   throw [408, 429].includes(status) || (status >= 500 && status < 600) ? retry(reason) : permanent(reason);
 }
 
-/** Fit for one segment of a path, and for a value in a query. */
+/**
+ * Percent-encodes a path segment or a query value.
+ * @type {(text: string) => string}
+ */
 export const encoded = (text) =>
   encodeURIComponent(text).replace(/[!'()*]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`);
 
-/** UTF-8. */
+/**
+ * Encodes text as UTF-8.
+ * @param {string} text
+ */
 export function encode(text) {
-  const bytes = encodeURIComponent(text.toWellFormed()).replace(/%(..)/g, (_, byte) => String.fromCharCode(`0x${byte}`));
+  const escaped = encodeURIComponent(text.toWellFormed());
+  const bytes = escaped.replace(/%(..)/g, (_, byte) => String.fromCharCode(parseInt(byte, 16)));
   return Uint8Array.from(bytes, (byte) => byte.charCodeAt(0));
 }
 
-/** The same back. What is no UTF-8 becomes U+FFFD. */
+/**
+ * Decodes UTF-8. Invalid sequences become U+FFFD.
+ * @param {Uint8Array} bytes
+ */
 export function decode(bytes) {
   let text = "";
   for (let at = 0; at < bytes.length; at += 4096) text += String.fromCharCode(...bytes.slice(at, at + 4096));
@@ -133,12 +218,16 @@ export function decode(bytes) {
   });
 }
 
-/** So many characters of foreign text are worth repeating. */
-const LINE = 200;
+/** The maximum number of characters that a failure quotes from untrusted text. */
+const MAX_QUOTE = 200;
 
-/** Foreign text as one line, cut to a length fit for a log. */
+/**
+ * Untrusted text as one line, truncated for the log.
+ * @param {string} text
+ */
 export function oneLine(text) {
-  const words = text.slice(0, 8 * LINE).split(/[\s\x00-\x1f\x7f-\x9f]+/);
+  // eslint-disable-next-line no-control-regex -- it removes them
+  const words = text.slice(0, 8 * MAX_QUOTE).split(/[\s\x00-\x1f\x7f-\x9f]+/);
   const characters = [...words.filter((word) => word).join(" ")];
-  return characters.length > LINE ? `${characters.slice(0, LINE).join("")}…` : characters.join("");
+  return characters.length > MAX_QUOTE ? `${characters.slice(0, MAX_QUOTE).join("")}…` : characters.join("");
 }

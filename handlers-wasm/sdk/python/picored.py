@@ -1,131 +1,164 @@
-"""What a handler needs beside its own logic: failures, config, and JSON over HTTP. Copy it; it has no dependency.
+"""The Python SDK for picored handlers: outcomes, failures, config, and JSON over HTTP. It has no dependencies.
 
-It never retries and never follows a redirect: the one is the host's work, the other its rule. `wit_world` is made by
-componentize-py out of the contract. An error of the host is raised as an `Err` that has it as its `value`, and any
-exception that leaves the component ends the run as a trap.
+It never retries, because the host does, and it never follows redirects. componentize-py generates `wit_world` from the
+contract. Host functions raise an `Err` with the contract's error in `value`. An exception that escapes from the
+component ends the run as a trap.
 """
 
-import json as notation
 import re
 import traceback
+from collections.abc import Callable, Iterable, Mapping
+from json import JSONEncoder
 from urllib.parse import quote
 
 from componentize_py_types import Err
 from wit_world import exports
-from wit_world.exports.guest import Delay, Description, Event, Failure_Permanent, Failure_Retry, Failure_RetryAfter
-from wit_world.exports.guest import Outcome, Want
+from wit_world.exports.guest import (
+    Delay,
+    Description,
+    Event,
+    Failure_Permanent,
+    Failure_Retry,
+    Failure_RetryAfter,
+    Outcome,
+    Want,
+)
 from wit_world.imports import cluster, http, logging
 from wit_world.imports import wasi_config_store as store
 
-LINE = 200  # so many characters of foreign text are worth repeating
-REHEARSALS = 20  # after so many runs CPython has learnt what it can
+LINE = 200  # the maximum number of characters that a failure quotes from untrusted text
+REHEARSALS = 20  # CPython has specialised the bytecode after this many runs
 
-# What is made here is in the component already: in a run it would be made anew each time.
+# Module-level values are created during the build, so that runs need not create them.
 DIGITS = re.compile("[0-9]{1,10}")
 QUERY = re.compile("[?#]")
 BLANKS = re.compile(r"[\s\x00-\x1f\x7f-\x9f]+")
-ENCODER = notation.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
+ENCODER = JSONEncoder(ensure_ascii=False, separators=(",", ":"))
 
 
 class Failure(Exception):
-    """Why a run did not work. `kind` is that of the host's error, where one of HTTP is the cause."""
+    """Why a run failed. `kind` is the kind of the host's HTTP error, if that was the cause."""
 
-    kind = None
+    kind: str | None = None
 
-
-class Retry(Failure):
-    """Tried again, after the host's backoff."""
-
-    def said(self):
+    def said(self) -> Failure_Retry | Failure_RetryAfter | Failure_Permanent:
+        """The failure as the contract's type."""
         return Failure_Retry(str(self))
 
 
-class RetryAfter(Failure):
-    """Tried again, no sooner than after so many milliseconds."""
+class Retry(Failure):
+    """The host retries after its backoff."""
 
-    def __init__(self, milliseconds, reason):
+
+class RetryAfter(Failure):
+    """The host retries no sooner than after this delay."""
+
+    def __init__(self, milliseconds: int, reason: str) -> None:
         super().__init__(reason)
         self.milliseconds = milliseconds
 
-    def said(self):
+    def said(self) -> Failure_RetryAfter:
         return Failure_RetryAfter(Delay(self.milliseconds, str(self)))
 
 
 class Permanent(Failure):
-    """Not tried again: it would fail the same way."""
+    """The host does not retry, because the run would fail the same way."""
 
-    def said(self):
+    def said(self) -> Failure_Permanent:
         return Failure_Permanent(str(self))
 
 
-def invalid(key, problem):
+def invalid(key: str, problem: str) -> Permanent:
+    """A permanent failure about the value of a config key."""
     return Permanent(f"config key `{key}`: {problem}")
 
 
-def description(name, version, summary, wants):
-    """What a handler is and asks for; each of `wants` is a kind, a value and a reason."""
+def description(name: str, version: str, summary: str, wants: Iterable[tuple[str, str, str]]) -> Description:
+    """Describes a handler. Each of `wants` is a permission that it requests: kind, value and reason."""
     return Description(name, version, summary, [Want(*want) for want in wants], [])
 
 
-def outcome(changed, text):
-    """How a run ends that worked: whether it changed the world outside, and a line for the event log."""
-    return Outcome(changed, text, [])
+def outcome(changed: bool, text: str, attributes: Iterable[tuple[str, str]] = ()) -> Outcome:
+    """The result of a successful run: whether it changed anything, and a line for the event log."""
+    return Outcome(changed, text, list(attributes))
 
 
-def guest(describe, handle):
-    """The component's export. Whatever `handle` raises that is no failure is a fault in it, and tried again."""
+def dns_record(name: str, foreign: Iterable[object] = ()) -> list[tuple[str, str]]:
+    """The attributes of an outcome whose run wrote or read the DNS record `name`, and left `foreign` addresses in it."""
+    return [("dns-record", name.rstrip(".")), *(("dns-foreign", str(address)) for address in foreign)]
+
+
+def guest(describe: Callable[[], Description], handle: Callable[[Event], Outcome]) -> type[exports.Guest]:
+    """The component's export. If `handle` raises anything other than a failure, the run is retried."""
 
     class Guest(exports.Guest):
-        def describe(self):
+        def describe(self) -> Description:
             return describe()
 
-        def handle(self, event):
+        def handle(self, event: Event) -> Outcome:
             try:
                 return handle(event)
             except Failure as failure:
-                raise Err(failure.said())
+                raise Err(failure.said()) from None
             except Exception as error:
                 place = traceback.extract_tb(error.__traceback__)[-1]
                 what = one_line(f"{type(error).__name__}: {error}")
-                raise Err(Failure_Retry(f"{what} (line {place.lineno} of {place.filename})"))
+                raise Err(Failure_Retry(f"{what} (line {place.lineno} of {place.filename})")) from None
 
     return Guest
 
 
-def rehearse(handle, config, endpoints, answers):
-    """Runs `handle` with these in the host's place: called where the module ends, while the component is built, it has
-    the component hold what CPython learns about code by running it. Each of `answers` is all that one run gets."""
-    host = store.get, cluster.apps, cluster.endpoints, http.fetch
-    store.get, cluster.apps, cluster.endpoints = config.get, lambda: ["www"], lambda app: endpoints
+def rehearse(
+    handle: Callable[[Event], Outcome],
+    config: Mapping[str, str],
+    endpoints: cluster.EndpointSet,
+    answers: Iterable[str],
+) -> None:
+    """Warms up `handle` against a stub of the host. Call it at the end of the module: it then runs during the build, and
+    the component keeps the bytecode that CPython has specialised. Each of `answers` answers all requests of one run."""
+    body = b""
+    stubs = [
+        (store, "get", config.get),
+        (cluster, "apps", lambda: ["www"]),
+        (cluster, "endpoints", lambda app: endpoints),
+        (http, "fetch", lambda request: http.Response(200, [], body)),
+    ]
+    originals = [(module, name, getattr(module, name)) for module, name, _ in stubs]
     try:
+        for module, name, stub in stubs:
+            setattr(module, name, stub)
         for answer in answers:
-            http.fetch = lambda request: http.Response(200, [], answer.encode())
+            body = answer.encode()
             for _ in range(REHEARSALS):
                 handle(Event("", "reconcile", None, None, "", 1, b"", []))
     finally:
-        store.get, cluster.apps, cluster.endpoints, http.fetch = host
+        for module, name, original in originals:
+            setattr(module, name, original)
 
 
-def warn(text):
+def warn(text: str) -> None:
+    """Logs a warning."""
     logging.log(logging.Level.WARN, "", text)
 
 
-def optional(key):
-    """A value of the config, if it is there and not empty."""
+def optional(key: str) -> str | None:
+    """A config value, or None if it is missing or empty."""
     try:
         return store.get(key) or None
     except Err as error:
-        raise Retry(f"config key `{key}` could not be read: {error.value.value}")
+        raise Retry(f"config key `{key}` could not be read: {error.value.value}") from None
 
 
-def required(key):
+def required(key: str) -> str:
+    """A config value that must be set."""
     value = optional(key)
     if value is None:
         raise Permanent(f"config key `{key}` is missing: set it in the handler's config")
     return value
 
 
-def number(key, otherwise, least, most):
+def number(key: str, otherwise: int, least: int, most: int) -> int:
+    """An integer from the config, from `least` to `most`. The default is `otherwise`."""
     value = optional(key)
     if value is None:
         return otherwise
@@ -134,8 +167,8 @@ def number(key, otherwise, least, most):
     raise invalid(key, f"`{value}` is not a number from {least} to {most}")
 
 
-def app(key):
-    """The application to publish: the one that the config names, else the only one that this handler sees."""
+def app(key: str) -> str:
+    """The application to publish: the value of the config key, or else the only application that this handler sees."""
     wanted, seen = optional(key), cluster.apps()
     names = ", ".join(f"`{name}`" for name in seen) or "none"
     if wanted is not None:
@@ -149,15 +182,15 @@ def app(key):
     return seen[0]
 
 
-def send(method, url, headers=(), json=None):
-    """Sends a request: `json` is its body, `headers` are pairs. The answer's text, if its status is 2xx; anything else
-    raises the failure that fits, an error of the host with its `kind`."""
+def send(method: str, url: str, headers: Iterable[tuple[str, str]] = (), json: object = None) -> str:
+    """Sends a request with `json` as its body, and returns the text of a 2xx response. Anything else raises the matching
+    failure, which has the `kind` of the host's error if there was no response."""
     headers = [("user-agent", "picored-handler/0.1.0"), ("accept", "application/json"), *headers]
     body = b""
     if json is not None:
         headers.append(("content-type", "application/json"))
         body = ENCODER.encode(json).encode()
-    # The query is left out: it is long and may hold what is nobody's business.
+    # The query is omitted, because it is long and may be confidential.
     subject = one_line(f"{method} {QUERY.split(url)[0]}")
     try:
         response = http.fetch(http.Request(method, url, headers, body))
@@ -165,30 +198,30 @@ def send(method, url, headers=(), json=None):
         kind, reason = error.value.kind, one_line(error.value.reason)
         failure = (Permanent if kind in ("denied", "invalid") else Retry)(f"{subject}: {kind}: {reason}")
         failure.kind = kind
-        raise failure
+        raise failure from None
     status = response.status
     if 200 <= status < 300:
         return response.body.decode(errors="replace")
     reason = f"{subject}: status {status}"
     found = dict(reversed(response.headers))
-    said = one_line(response.body[: 8 * LINE].decode(errors="replace"))
+    message = one_line(response.body[: 8 * LINE].decode(errors="replace"))
     if 300 <= status < 400 and "location" in found:
         reason += f": redirects are not followed, and it points to {one_line(found['location'])}"
-    elif said:
-        reason += f": {said}"
+    elif message:
+        reason += f": {message}"
     seconds = found.get("retry-after", "").strip()
     if status in (429, 503) and re.fullmatch("[0-9]+", seconds):
-        # Digits beyond these would be more than fits all the same.
+        # Twelve digits already exceed the contract's u32.
         raise RetryAfter(min(int(seconds[:12]) * 1000, 0xFFFFFFFF), reason)
     raise (Retry if status in (408, 429) or 500 <= status < 600 else Permanent)(reason)
 
 
-def encoded(text):
-    """Fit for one segment of a path, and for a value in a query."""
+def encoded(text: str) -> str:
+    """Percent-encodes a path segment or a query value."""
     return quote(text, safe="")
 
 
-def one_line(text):
-    """Foreign text as one line, cut to a length fit for a log."""
+def one_line(text: str) -> str:
+    """Untrusted text as one line, truncated for the log."""
     line = " ".join(BLANKS.split(text[: 8 * LINE])).strip()
     return line if len(line) <= LINE else f"{line[:LINE]}…"

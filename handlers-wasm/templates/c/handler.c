@@ -1,23 +1,23 @@
-// Tells a URL how many addresses of an application are up.
+// Posts the number of an application's published addresses to a URL.
 
 #include "json.h"
 #include "picored.h"
 
-/** What it is and asks for. */
+/** Describes the handler and the permissions that it requests. */
 const struct picored_description picored_description = {
     .name = "notify",
     .version = "0.1.0",
-    .summary = "Tells a URL how many addresses are up",
+    .summary = "Posts the number of published addresses to a URL",
     .wants =
         (const struct picored_want[]){
-            {"event", "app-*", "What there is to tell"},
-            {"http", "POST {url}", "Where to tell it"},
-            {"config", "url", "That URL"},
+            {"event", "app-*", "The events to report"},
+            {"http", "POST {url}", "Sends the report"},
+            {"config", "url", "The receiver's URL"},
             {0},
         },
 };
 
-/** One event in, one outcome out; or false, once it is said why. */
+/** Handles one event. Returns false after a function has recorded the failure. */
 bool picored_handle(const struct picored_event *event, struct picored_outcome *outcome) {
     const char *app = picored_app("app"), *url = app == NULL ? NULL : picored_required("url");
     picored_handler_cluster_endpoint_set_t set;

@@ -1,20 +1,23 @@
-// Tells a URL how many addresses of an application are up.
+// Posts the number of an application's published addresses to a URL.
 
 import cluster from "picored:handler/cluster@0.1.0";
 import { app, guest as exported, outcome, required, send } from "./picored.js";
 
-/** What it is and asks for. Called with nothing granted. */
+/** Describes the handler and the permissions that it requests. It runs without any. */
 function describe() {
   const wants = [
-    { kind: "event", value: "app-*", reason: "What there is to tell" },
-    { kind: "http", value: "POST {url}", reason: "Where to tell it" },
-    { kind: "config", value: "url", reason: "That URL" },
+    { kind: "event", value: "app-*", reason: "The events to report" },
+    { kind: "http", value: "POST {url}", reason: "Sends the report" },
+    { kind: "config", value: "url", reason: "The receiver's URL" },
   ];
-  const summary = "Tells a URL how many addresses are up";
+  const summary = "Posts the number of published addresses to a URL";
   return { name: "notify", version: "0.1.0", summary, wants, attributes: [] };
 }
 
-/** One event in, one outcome out; or it throws a failure. */
+/**
+ * Handles one event. Returns an outcome, or throws a failure.
+ * @param {import("./picored.js").Event} event
+ */
 function handle(event) {
   const name = app("app");
   const { endpoints } = cluster.endpoints(name);

@@ -1,21 +1,22 @@
-"""Tells a URL how many addresses of an application are up."""
+"""Posts the number of an application's published addresses to a URL."""
 
 from picored import app, description, guest, outcome, required, send
+from wit_world.exports.guest import Description, Event, Outcome
 from wit_world.imports import cluster
 
 
-def describe():
-    """What it is and asks for. Called with nothing granted."""
+def describe() -> Description:
+    """Describes the handler and the permissions that it requests. It runs without any."""
     wants = [
-        ("event", "app-*", "What there is to tell"),
-        ("http", "POST {url}", "Where to tell it"),
-        ("config", "url", "That URL"),
+        ("event", "app-*", "The events to report"),
+        ("http", "POST {url}", "Sends the report"),
+        ("config", "url", "The receiver's URL"),
     ]
-    return description("notify", "0.1.0", "Tells a URL how many addresses are up", wants)
+    return description("notify", "0.1.0", "Posts the number of published addresses to a URL", wants)
 
 
-def handle(event):
-    """One event in, one outcome out; or it raises a failure."""
+def handle(event: Event) -> Outcome:
+    """Handles one event. Returns an outcome, or raises a failure."""
     name = app("app")
     endpoints = cluster.endpoints(name).endpoints
     text = f"{name}: {len(endpoints)} published after {event.kind}"

@@ -1,7 +1,7 @@
-//! The handler `webhook`: posts each event to a URL as JSON, with the whole wanted set of the application that it is about.
+//! The handler `webhook`: posts each event to a URL as JSON, with all published endpoints of its application.
 //!
-//! A receiver can act on the event, or leave it aside and write what `endpoints` lists. Whoever signs or authorizes the
-//! request is the host; no secret comes in here.
+//! A receiver can act on the event, or ignore it and apply `endpoints`. The host signs or authorizes the request, so
+//! the handler never sees a secret.
 
 use picored_handler::http::Request;
 use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, config};
@@ -14,11 +14,11 @@ picored_handler::export!(Webhook);
 impl Handler for Webhook {
     fn describe() -> Description {
         let wants = [
-            ("event", "member-*", "Those that are to be told"),
-            ("event", "app-*", "Those that are to be told"),
+            ("event", "member-*", "The events to post"),
+            ("event", "app-*", "The events to post"),
             ("cluster", "endpoints", "Sent with each event: the addresses that are up"),
             ("http", "POST {url}", "The receiver"),
-            ("secret", "hmac-sha256-header", "Optional: what the receiver knows the sender by"),
+            ("secret", "hmac-sha256-header", "Optional: lets the receiver authenticate the sender"),
             ("config", "url", "The receiver, such as https://ops.example.org/picored"),
         ];
         picored_handler::describe!(wants)
@@ -31,11 +31,11 @@ impl Handler for Webhook {
         let body = Body::new(&event, cluster::node().name, set).to_json()?;
         let request = Request::new("POST", &url).header("idempotency-key", &idempotency_key(&event));
         let response = request.body("application/json", body).send()?;
-        Ok(Outcome::changed(format!("{} told: status {}", event.kind, response.status)))
+        Ok(Outcome::changed(format!("{} sent: status {}", event.kind, response.status)))
     }
 }
 
-/// What is sent; README.md describes it.
+/// The request body, documented in docs/notices.md.
 #[derive(Serialize)]
 struct Body<'a> {
     id: &'a str,
@@ -79,8 +79,8 @@ impl<'a> Body<'a> {
     }
 }
 
-/// The same for each try of one delivery, and for no other: an event about a member is delivered once for each of its
-/// applications, under one id. Quoted, as the header's standard has it.
+/// Identical for all attempts of one delivery, and unique otherwise: a member's event is delivered once per application
+/// under the same id. The header's standard requires the quotes.
 fn idempotency_key(event: &Event) -> String {
     let app = event.app.as_deref().unwrap_or_default();
     format!("\"{}:{app}:{}\"", event.kind, event.id)
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn the_body_is_the_event_and_the_whole_wanted_set() {
+    fn body_has_the_event_and_all_endpoints() {
         let endpoint = cluster::Endpoint {
             member: "web1".to_string(),
             address: "2001:db8::1".to_string(),
@@ -123,14 +123,14 @@ mod tests {
     }
 
     #[test]
-    fn an_event_of_no_application_has_no_set_rather_than_an_empty_one() {
+    fn event_without_application_has_null_endpoints() {
         let body = Body::new(&event(None), "web3".to_string(), None).to_json().unwrap();
         let body = String::from_utf8(body).unwrap();
         assert!(body.contains(r#""app":null,"#) && body.ends_with(r#""revision":null,"endpoints":null}"#), "{body}");
     }
 
     #[test]
-    fn a_members_event_has_a_key_for_each_application() {
+    fn member_event_has_one_key_per_application() {
         assert_eq!(idempotency_key(&event(Some("www"))), "\"member-down:www:member-down/web2/3\"");
         assert_eq!(idempotency_key(&event(None)), "\"member-down::member-down/web2/3\"");
     }

@@ -1,4 +1,4 @@
-//! Answers in Cloudflare's envelope, good and bad, and what follows from them.
+//! Parsing of valid and invalid Cloudflare responses.
 
 use super::*;
 
@@ -7,7 +7,7 @@ fn taken(answer: &str) -> Result<(Vec<String>, Option<usize>), Failure> {
 }
 
 #[test]
-fn a_result_is_taken_out_of_its_envelope() {
+fn result_is_unwrapped_from_the_envelope() {
     let answer =
         r#"{"result":["a"],"success":true,"errors":[],"messages":[],"result_info":{"total_count":7,"page":1}}"#;
     assert_eq!(taken(answer).unwrap(), (vec!["a".to_string()], Some(7)));
@@ -16,17 +16,17 @@ fn a_result_is_taken_out_of_its_envelope() {
 }
 
 #[test]
-fn what_was_not_carried_out_is_tried_again_with_the_errors_told() {
+fn unsuccessful_response_is_retried_with_its_errors() {
     let answer = r#"{"success":false,"errors":[{"code":1,"message":"a"},{"code":2,"message":"b"}],"result":null}"#;
     let Err(Failure::Retry(reason)) = taken(answer) else { panic!("not retried") };
-    assert_eq!(reason, "Cloudflare carried nothing out: a (code 1); b (code 2)");
+    assert_eq!(reason, "Cloudflare reported a failure: a (code 1); b (code 2)");
 }
 
 #[test]
-fn what_is_no_json_may_pass_and_what_is_not_understood_stays() {
+fn invalid_json_is_retried_and_wrong_shape_is_permanent() {
     for answer in ["", "<html>", r#"{"success":true,"result":["#] {
         let Err(Failure::Retry(reason)) = taken(answer) else { panic!("{answer} failed for good") };
-        assert!(reason.starts_with("the answer is no JSON: "), "{reason}");
+        assert!(reason.starts_with("the answer is not JSON: "), "{reason}");
     }
     for (answer, problem) in [
         (r#"{"success":true,"errors":[]}"#, "missing field `result`"),
@@ -34,15 +34,12 @@ fn what_is_no_json_may_pass_and_what_is_not_understood_stays() {
         (r#"{"success":true,"errors":[],"result":[],"result_info":{"page":1}}"#, "missing field `total_count`"),
     ] {
         let Err(Failure::Permanent(reason)) = taken(answer) else { panic!("{answer} is retried") };
-        assert!(
-            reason.starts_with("the answer is not as Cloudflare gives it: ") && reason.contains(problem),
-            "{reason}"
-        );
+        assert!(reason.starts_with("unexpected answer from Cloudflare: ") && reason.contains(problem), "{reason}");
     }
 }
 
 #[test]
-fn errors_are_told_with_their_codes_and_causes() {
+fn errors_include_codes_and_causes() {
     let answer = br#"{"success":false,"errors":[{"code":6003,"message":"Invalid request headers","error_chain":
         [{"code":6111,"message":"Invalid format for Authorization header"}]}],"messages":[],"result":null}"#;
     let text = "Invalid request headers (code 6003): Invalid format for Authorization header (code 6111)";
@@ -52,7 +49,7 @@ fn errors_are_told_with_their_codes_and_causes() {
 }
 
 #[test]
-fn errors_about_what_has_changed_since_it_was_read_pass() {
+fn concurrent_change_errors_are_transient() {
     let passing = |codes: &[i64]| {
         let errors: Vec<_> = codes.iter().map(|code| format!(r#"{{"code":{code},"message":""}}"#)).collect();
         explain(format!(r#"{{"success":false,"errors":[{}]}}"#, errors.join(",")).as_bytes()).unwrap().passing
@@ -62,7 +59,7 @@ fn errors_about_what_has_changed_since_it_was_read_pass() {
 }
 
 #[test]
-fn a_zones_id_is_looked_at_before_it_is_sent() {
+fn zone_id_is_validated() {
     let id = "023e105f4ecef8ad9ca31a8372d0c353";
     assert_eq!(checked(id.to_string()).unwrap(), id);
     for id in ["example.org", "", "../../../user/tokens/verify/zones", "023e105f4ecef8ad9ca31a8372d0c35g"] {
@@ -75,7 +72,7 @@ fn a_zones_id_is_looked_at_before_it_is_sent() {
 }
 
 #[test]
-fn a_zone_is_found_if_there_is_one_of_its_name() {
+fn zone_lookup_needs_exactly_one_match() {
     let zone = |id: u32, name: &str| Zone { id: format!("{id:032x}"), name: name.to_string() };
     let found = only("example.org.", vec![zone(1, "sub.example.org"), zone(2, "Example.org")]);
     assert_eq!(found.unwrap(), format!("{:032x}", 2));

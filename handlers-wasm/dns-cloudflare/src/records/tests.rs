@@ -31,7 +31,7 @@ fn entry(id: &str, kind: &str, content: &str, ttl: u32, proxied: bool) -> Entry 
     .unwrap()
 }
 
-/// The batch (null if there is none) and the words.
+/// The batch (null if there is none) and its description.
 fn update(found: &[Entry], wanted: &Wanted, proxied: Option<bool>) -> (Value, String) {
     update_for(Extent::Whole, found, wanted, proxied)
 }
@@ -46,7 +46,7 @@ fn post(kind: &str, content: &str, ttl: u32, proxied: bool) -> Value {
 }
 
 #[test]
-fn a_name_that_is_not_there_yet_is_made() {
+fn missing_name_is_created() {
     let (batch, text) = update(&[], &wanted(&["192.0.2.1", "2001:db8::1"], &[]), None);
     let posts = json!([post("A", "192.0.2.1", 60, false), post("AAAA", "2001:db8::1", 60, false)]);
     assert_eq!(batch, json!({ "posts": posts }));
@@ -54,7 +54,7 @@ fn a_name_that_is_not_there_yet_is_made() {
 }
 
 #[test]
-fn what_is_right_takes_no_request() {
+fn correct_record_needs_no_request() {
     let found = [entry("a", "A", "192.0.2.1", 60, false), entry("b", "AAAA", "2001:DB8:0::1", 60, false)];
     let (batch, text) = update(&found, &wanted(&["192.0.2.1", "2001:db8::1"], &[]), None);
     assert_eq!(batch, Value::Null);
@@ -62,7 +62,7 @@ fn what_is_right_takes_no_request() {
 }
 
 #[test]
-fn a_dead_address_goes_and_what_is_not_ours_stays() {
+fn dead_address_is_removed_and_foreign_address_stays() {
     let found = [
         entry("a", "A", "192.0.2.1", 60, false),
         entry("b", "A", "192.0.2.3", 60, false),
@@ -76,7 +76,7 @@ fn a_dead_address_goes_and_what_is_not_ours_stays() {
 }
 
 #[test]
-fn one_that_goes_becomes_one_that_comes() {
+fn removed_record_is_reused_for_an_added_address() {
     let found = [entry("a", "A", "192.0.2.1", 60, false), entry("b", "A", "192.0.2.2", 60, false)];
     let claimed = ["192.0.2.1", "192.0.2.2", "192.0.2.3"];
     let (batch, text) = update(&found, &wanted(&["192.0.2.3"], &claimed), None);
@@ -90,7 +90,7 @@ fn one_that_goes_becomes_one_that_comes() {
 }
 
 #[test]
-fn the_last_address_of_one_family_goes_and_the_other_stays() {
+fn last_address_of_one_family_is_removed() {
     let found = [entry("a", "A", "192.0.2.1", 60, false), entry("b", "AAAA", "2001:db8::1", 60, false)];
     let (batch, text) = update(&found, &wanted(&["192.0.2.1"], &["192.0.2.1", "2001:db8::1"]), None);
     assert_eq!(batch, json!({ "deletes": [{ "id": "b" }] }));
@@ -98,7 +98,7 @@ fn the_last_address_of_one_family_goes_and_the_other_stays() {
 }
 
 #[test]
-fn ttl_and_proxying_of_ours_are_set_and_of_others_left() {
+fn ttl_and_proxying_are_set_only_on_own_records() {
     let found = [entry("a", "A", "192.0.2.1", 300, false), entry("b", "A", "198.51.100.9", 300, false)];
     let ours = wanted(&["192.0.2.1"], &["192.0.2.1"]);
     let (batch, text) = update(&found, &ours, None);
@@ -110,7 +110,7 @@ fn ttl_and_proxying_of_ours_are_set_and_of_others_left() {
 }
 
 #[test]
-fn a_proxied_record_stays_so_and_new_ones_go_by_it() {
+fn proxied_record_stays_proxied_and_new_records_follow_it() {
     let found = [entry("a", "A", "192.0.2.1", AUTOMATIC, true), entry("b", "A", "192.0.2.2", AUTOMATIC, true)];
     let claimed = ["192.0.2.1", "192.0.2.2", "192.0.2.3", "2001:db8::1"];
     assert_eq!(update(&found, &wanted(&["192.0.2.1", "192.0.2.2"], &claimed), None).0, Value::Null);
@@ -122,28 +122,28 @@ fn a_proxied_record_stays_so_and_new_ones_go_by_it() {
 }
 
 #[test]
-fn beside_a_cname_nothing_is_written() {
+fn cname_prevents_writes() {
     let found = [entry("a", "CNAME", "site.example.net", 300, true)];
     let settings = Settings { ttl: 60, proxied: None };
     let failure =
         compare("www.example.org.", &found, &wanted(&["192.0.2.1"], &[]), settings, Extent::Whole).unwrap_err();
     let Failure::Permanent(reason) = failure else { panic!("retried") };
-    let words = "`www.example.org` is a CNAME for `site.example.net`, beside which no address can stand";
+    let words = "`www.example.org` is a CNAME for `site.example.net`, so it cannot have addresses";
     assert_eq!(reason, format!("{words}: delete it at Cloudflare first"));
 }
 
 #[test]
-fn what_cannot_be_read_is_not_written_over() {
+fn unparsable_record_is_not_overwritten() {
     let found = [entry("a", "A", "nonsense", 300, true)];
     let settings = Settings { ttl: 60, proxied: None };
     let failure =
         compare("www.example.org.", &found, &wanted(&["192.0.2.1"], &[]), settings, Extent::Whole).unwrap_err();
     let Failure::Permanent(reason) = failure else { panic!("retried") };
-    assert_eq!(reason, "`nonsense` stands in a record of type A: mend that first");
+    assert_eq!(reason, "`nonsense` is not a valid address for type A: fix the record first");
 }
 
 #[test]
-fn a_batch_knows_the_addresses_that_it_writes() {
+fn batch_lists_the_addresses_that_it_writes() {
     let found = [entry("a", "A", "192.0.2.1", 60, false), entry("b", "A", "192.0.2.9", 300, false)];
     let wanted = wanted(&["192.0.2.2", "192.0.2.9", "2001:db8::1"], &["192.0.2.1"]);
     let settings = Settings { ttl: 60, proxied: None };
@@ -153,7 +153,7 @@ fn a_batch_knows_the_addresses_that_it_writes() {
 }
 
 #[test]
-fn addresses_alone_leave_every_detail_as_it_is() {
+fn address_only_change_keeps_all_settings() {
     let found = [entry("a", "A", "192.0.2.1", 300, true), entry("b", "A", "192.0.2.2", 300, true)];
     let claimed = ["192.0.2.1", "192.0.2.2"];
     let addresses = |wanted: &Wanted| update_for(Extent::Addresses, &found, wanted, Some(false)).0;

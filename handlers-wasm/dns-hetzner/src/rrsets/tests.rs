@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-/// The paths and bodies that make of `found` what is wanted: two addresses of ours, one of them down.
+/// The paths and bodies of the requests that update `found`. The cluster has two addresses, one of them down.
 fn sent(published: &[&str], found: &Value) -> Vec<(String, Value)> {
     let addresses = |texts: &[&str]| texts.iter().map(|text| text.parse().unwrap()).collect();
     let wanted = Wanted::new(addresses(published), addresses(&["192.0.2.1", "192.0.2.2", "2001:db8::1"]));
@@ -22,13 +22,13 @@ fn set(kind: &str, ttl: Option<u32>, records: &Value) -> Value {
 }
 
 #[test]
-fn a_set_that_is_missing_is_made() {
+fn missing_set_is_created() {
     let body = json!({ "name": "www", "type": "A", "ttl": 60, "records": [{ "value": "192.0.2.1" }] });
     assert_eq!(sent(&["192.0.2.1"], &json!([])), [(String::new(), body)]);
 }
 
 #[test]
-fn what_stays_keeps_its_comment() {
+fn remaining_value_keeps_its_comment() {
     let records = json!([
         { "value": "192.0.2.1", "comment": "rack 1" }, { "value": "192.0.2.2", "comment": "rack 2" },
         { "value": "198.51.100.9", "comment": null },
@@ -39,17 +39,17 @@ fn what_stays_keeps_its_comment() {
 }
 
 #[test]
-fn the_time_to_live_has_a_request_of_its_own_after_the_values() {
+fn ttl_is_set_in_a_separate_request_after_the_values() {
     let change = ("/www/A/actions/change_ttl".to_string(), json!({ "ttl": 60 }));
     let found = json!([set("A", None, &json!([{ "value": "192.0.2.1" }]))]);
-    assert_eq!(sent(&["192.0.2.1"], &found), std::slice::from_ref(&change), "the zone's until now");
+    assert_eq!(sent(&["192.0.2.1"], &found), std::slice::from_ref(&change), "the set had the zone's TTL");
     let set_records = ("/www/A/actions/set_records".to_string(), json!({ "records": [{ "value": "192.0.2.2" }] }));
     let found = json!([set("A", Some(300), &json!([{ "value": "192.0.2.1" }]))]);
     assert_eq!(sent(&["192.0.2.2"], &found), [set_records, change]);
 }
 
 #[test]
-fn a_set_that_goes_loses_just_what_was_read() {
+fn obsolete_set_loses_only_the_values_that_were_read() {
     let found = json!([
         set("A", Some(60), &json!([{ "value": "192.0.2.1" }])),
         set("AAAA", Some(60), &json!([{ "value": "2001:db8::1", "comment": "rack 1" }])),
@@ -59,7 +59,7 @@ fn a_set_that_goes_loses_just_what_was_read() {
 }
 
 #[test]
-fn the_zones_own_name_and_a_wildcard_have_names_too() {
+fn apex_and_wildcard_have_relative_names() {
     let named = |record: &str| {
         let wanted = Wanted::new(Default::default(), Default::default());
         relative(&Target { zone: "example.org.".into(), record: record.into(), ttl: 60, wanted }).to_string()

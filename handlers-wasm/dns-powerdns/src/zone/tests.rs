@@ -1,4 +1,4 @@
-//! Answers as PowerDNS gives them, and the change that must follow.
+//! PowerDNS answers, and the changes that they must cause.
 
 use picored_handler::bindings::picored::handler::cluster::{Endpoint, EndpointSet};
 use serde_json::{Value, json};
@@ -40,7 +40,7 @@ fn disabled(content: &str) -> Value {
     json!({ "content": content, "disabled": true })
 }
 
-/// The change (null if there is none) and the words.
+/// The change (null if there is none) and its description.
 fn update(rrsets: Value, wanted: &Wanted) -> (Value, String) {
     let found = target().read(&zone(rrsets)).unwrap();
     let update = target().compare(&found, wanted, 60, Extent::Whole).unwrap();
@@ -52,7 +52,7 @@ fn refusal(answer: &[u8]) -> Failure {
 }
 
 #[test]
-fn a_dead_address_is_replaced_and_nothing_else_is_looked_at() {
+fn dead_address_is_replaced_and_other_records_are_ignored() {
     let rrsets = json!([
         rrset("example.org.", "A", 300, json!([live("203.0.113.1")])),
         rrset("www.example.org.", "TXT", 300, json!([live("\"not an address\"")])),
@@ -69,7 +69,7 @@ fn a_dead_address_is_replaced_and_nothing_else_is_looked_at() {
 }
 
 #[test]
-fn what_is_right_takes_no_request() {
+fn correct_record_needs_no_request() {
     let rrsets = json!([
         rrset("www.example.org.", "A", 60, json!([live("192.0.2.1")])),
         rrset("www.example.org.", "AAAA", 60, json!([live("2001:DB8:0::1")])),
@@ -80,7 +80,7 @@ fn what_is_right_takes_no_request() {
 }
 
 #[test]
-fn a_name_that_is_not_there_yet_is_made() {
+fn missing_name_is_created() {
     let (patch, text) = update(json!([]), &wanted(&["192.0.2.1", "2001:db8::1"], &[]));
     let made = |kind: &str, address: &str| {
         let records = json!([live(address)]);
@@ -103,7 +103,7 @@ fn the_last_address_of_one_family_is_deleted() {
 }
 
 #[test]
-fn disabled_records_are_written_back_as_they_were() {
+fn disabled_records_are_written_back_unchanged() {
     let rrsets = json!([
         rrset("www.example.org.", "A", 60, json!([live("192.0.2.1"), disabled("192.0.2.2"), disabled("192.0.2.99")])),
         rrset("www.example.org.", "AAAA", 60, json!([live("2001:db8::1"), disabled("2001:db8::2")])),
@@ -120,18 +120,18 @@ fn disabled_records_are_written_back_as_they_were() {
 }
 
 #[test]
-fn a_record_is_not_emptied_because_all_that_is_up_is_disabled() {
+fn record_is_kept_if_all_healthy_addresses_are_disabled() {
     let rrsets = json!([rrset("www.example.org.", "A", 60, json!([live("192.0.2.1"), disabled("192.0.2.2")]))]);
     let (patch, text) = update(rrsets, &wanted(&["192.0.2.2"], &["192.0.2.1", "192.0.2.2"]));
     assert_eq!(patch, Value::Null);
-    assert_eq!(text, "www.example.org. A: left as it is, since all that is up is disabled there");
+    assert_eq!(text, "www.example.org. A: left unchanged, because all healthy addresses are disabled");
 }
 
 #[test]
-fn a_bad_answer_fails_and_says_what_is_wrong() {
+fn bad_answer_fails_with_the_reason() {
     for answer in ["", "<html>", "{\"name\": \"example.org.\", \"rrsets\": ["] {
         let Failure::Retry(reason) = refusal(answer.as_bytes()) else { panic!("{answer}: failed for good") };
-        assert!(reason.starts_with("the answer is not a zone as PowerDNS shows it: "), "{reason}");
+        assert!(reason.starts_with("the answer is not a PowerDNS zone: "), "{reason}");
     }
     for (answer, missing) in [
         (json!({ "name": "example.org." }), "rrsets"),
@@ -148,11 +148,11 @@ fn a_bad_answer_fails_and_says_what_is_wrong() {
 
     let rrsets = json!([rrset("www.example.org.", "A", 60, json!([live("nonsense")]))]);
     let Failure::Permanent(reason) = refusal(&zone(rrsets)) else { panic!("retried") };
-    assert_eq!(reason, "`nonsense` stands in a record of type A: mend that first");
+    assert_eq!(reason, "`nonsense` is not a valid address for type A: fix the record first");
 }
 
 #[test]
-fn a_search_finds_the_records_of_the_name_alone() {
+fn search_ignores_other_names() {
     let hit = |name: &str, zone: &str, kind: &str, content: &str, disabled: bool| {
         json!({ "object_type": "record", "name": name, "zone": zone, "zone_id": zone, "type": kind, "ttl": 60,
             "content": content, "disabled": disabled })

@@ -43,7 +43,7 @@ fn changes(target: &Target, sets: &str) -> String {
 }
 
 #[test]
-fn to_replace_a_set_takes_what_was_read_as_it_was_written() {
+fn replacement_deletes_the_set_exactly_as_read() {
     let target = target(&["2001:db8::2"], &["2001:db8::1"]);
     let found = simple("AAAA", 300, "2001:DB8:0:0::1");
     let expected = format!(
@@ -54,7 +54,7 @@ fn to_replace_a_set_takes_what_was_read_as_it_was_written() {
 }
 
 #[test]
-fn a_set_is_made_or_goes_alone() {
+fn set_is_only_created_or_only_deleted() {
     let found = format!("{}{}", simple("A", 60, "192.0.2.1"), simple("AAAA", 60, "2001:db8::1"));
     let gone = format!("<Change><Action>DELETE</Action>{}</Change>", simple("AAAA", 60, "2001:db8::1"));
     assert_eq!(changes(&target(&["192.0.2.1"], &["2001:db8::1"]), &found), gone);
@@ -63,7 +63,7 @@ fn a_set_is_made_or_goes_alone() {
 }
 
 #[test]
-fn a_set_that_is_not_simple_is_refused_where_it_is_ours() {
+fn non_simple_set_is_refused_in_a_used_family() {
     let sets = page(&alias("AAAA")).unwrap().sets;
     assert!(read(&target(&["192.0.2.1"], &[]), &sets).is_ok(), "the application never had an IPv6 address");
     let weighted = simple("AAAA", 60, "2001:db8::1")
@@ -80,7 +80,7 @@ fn a_set_that_is_not_simple_is_refused_where_it_is_ours() {
 }
 
 #[test]
-fn what_an_answer_lacks_is_named() {
+fn missing_element_is_named() {
     let set = simple("A", 60, "192.0.2.1");
     for (sets, problem) in [
         (set.replace("Name>", "Label>"), "ResourceRecordSet has no Name"),
@@ -88,14 +88,14 @@ fn what_an_answer_lacks_is_named() {
         (set.replace("60", "an hour"), "TTL is `an hour`"),
     ] {
         let Err(Failure::Permanent(reason)) = page(&sets) else { panic!("{problem}") };
-        assert_eq!(reason, format!("the answer is not as Route 53 gives it: {problem}"));
+        assert_eq!(reason, format!("unexpected answer from Route 53: {problem}"));
     }
     let Err(Failure::Retry(reason)) = Page::read(b"<html") else { panic!("taken") };
-    assert!(reason.starts_with("the answer is no XML: "), "{reason}");
+    assert!(reason.starts_with("the answer is not XML: "), "{reason}");
 }
 
 #[test]
-fn a_name_is_known_by_its_octal_codes() {
+fn octal_escapes_in_names_are_decoded() {
     let target = Target { record: "*.example.org.".into(), ..target(&["192.0.2.1"], &[]) };
     assert!(is_own(&target, "\\052.example.org.") && !is_own(&target, "www.example.org."));
 }

@@ -1,20 +1,19 @@
-//! The cluster as the host shows it to this run: one snapshot, the same for every call.
+//! The state of the cluster. All calls of one run see the same snapshot.
 //!
-//! Adds to the generated functions: which application to publish, whether an event is any of its business, and its
-//! wanted addresses as addresses.
+//! On top of the generated functions, this module selects the application to publish and parses its addresses.
 
 pub use crate::bindings::picored::handler::cluster::{
     Endpoint, EndpointSet, Member, apps, endpoints, members, node, revision,
 };
 use crate::{Event, Failure, Outcome, config, record::Wanted};
 
-/// The application to publish: the one that the config names under `key`, else the only one that the handler sees.
+/// The application to publish: the value of the config key `key`, or else the only application that the handler sees.
 pub fn app(key: &str) -> Result<String, Failure> {
     choose(key, config::optional(key)?, apps())
 }
 
-/// Has `publish` do its work for [the application to publish](app), unless the event is about another one. Only
-/// runs for one application wait for each other: this one could undo what a newer one has written.
+/// Calls `publish` for [the application to publish](app), unless the event concerns another application. Only runs for
+/// the same application are serialised, so such a run could undo a newer write.
 pub fn publish(
     key: &str,
     event: &Event,
@@ -22,7 +21,7 @@ pub fn publish(
 ) -> Result<Outcome, Failure> {
     let app = app(key)?;
     match &event.app {
-        Some(other) if *other != app => Ok(Outcome::unchanged(format!("this handler publishes `{app}` alone"))),
+        Some(other) if *other != app => Ok(Outcome::unchanged(format!("this handler only publishes `{app}`"))),
         _ => publish(&app),
     }
 }
@@ -63,13 +62,13 @@ mod tests {
         choose("app", configured.map(str::to_string), seen.iter().map(|app| app.to_string()).collect()).map_err(
             |failure| match failure {
                 Failure::Permanent(reason) => reason,
-                other => panic!("not for good: {other:?}"),
+                other => panic!("not permanent: {other:?}"),
             },
         )
     }
 
     #[test]
-    fn the_configured_application_is_taken_if_it_is_seen() {
+    fn configured_application_must_be_visible() {
         assert_eq!(chosen(Some("api"), &["api", "www"]), Ok("api".to_string()));
         let problem = "config key `app`: this handler does not see application `db`; it sees `api`, `www`";
         assert_eq!(chosen(Some("db"), &["api", "www"]), Err(problem.to_string()));
@@ -78,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn without_config_there_must_be_just_one() {
+    fn without_config_exactly_one_application_must_be_visible() {
         assert_eq!(chosen(None, &["www"]), Ok("www".to_string()));
         let problem = "config key `app`: is needed, since this handler sees `api`, `www`";
         assert_eq!(chosen(None, &["api", "www"]), Err(problem.to_string()));

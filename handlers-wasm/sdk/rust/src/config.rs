@@ -1,7 +1,7 @@
-//! The handler's config: strings by key, as the operator wrote them under `[handler.config]`.
+//! The handler's config: the strings in `[handler.config]`.
 //!
-//! A value that is missing or out of range is a permanent failure that names its key, since the next try would read
-//! the same. Never keeps a value: each call asks the host.
+//! A missing or invalid value is a permanent failure that names its key, because a retry would read the same value.
+//! Values are not cached.
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;
@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 use crate::Failure;
 use crate::bindings::wasi::config::store;
 
-/// The value of `key`, if it is there. An empty one counts as absent.
+/// The value of `key`, if it is set and not empty.
 pub fn optional(key: &str) -> Result<Option<String>, Failure> {
     match store::get(key) {
         Ok(value) => Ok(value.filter(|value| !value.is_empty())),
@@ -19,7 +19,7 @@ pub fn optional(key: &str) -> Result<Option<String>, Failure> {
     }
 }
 
-/// The value of `key`, which must be there.
+/// The value of `key`, which must be set.
 pub fn required(key: &str) -> Result<String, Failure> {
     optional(key)?
         .ok_or_else(|| Failure::Permanent(format!("config key `{key}` is missing: set it in the handler's config")))
@@ -30,16 +30,16 @@ pub fn number(key: &str, default: u32, range: RangeInclusive<u32>) -> Result<u32
     optional(key)?.map_or(Ok(default), |value| number_in(key, &value, range))
 }
 
-/// The time to live under `ttl`, in seconds, or `default` if there is none. `usual` is what the provider takes as a rule.
-/// A number outside of it is given all the same: some plans take more, and the provider is the one to refuse it (see
+/// The TTL in seconds under the key `ttl`, or `default`. `usual` is the range that the provider normally accepts. A
+/// number outside it is still returned, because some plans allow more and the provider can refuse it (see
 /// [`write`](crate::write)).
 pub fn ttl(default: u32, usual: RangeInclusive<u32>) -> Result<u32, Failure> {
     optional("ttl")?.map_or(Ok(default), |value| ttl_of(&value, usual))
 }
 
-/// The truth under `key`, if there is one.
+/// The boolean under `key`, if it is set.
 pub fn boolean(key: &str) -> Result<Option<bool>, Failure> {
-    optional(key)?.map(|value| truth_of(key, &value)).transpose()
+    optional(key)?.map(|value| parse_bool(key, &value)).transpose()
 }
 
 /// A permanent failure about the value of `key`.
@@ -53,18 +53,18 @@ fn number_in(key: &str, value: &str, range: RangeInclusive<u32>) -> Result<u32, 
     })
 }
 
-/// The longest time to live that DNS has, in seconds.
-const LONGEST_TTL: u32 = i32::MAX as u32;
+/// The largest TTL that DNS allows, in seconds.
+const MAX_TTL: u32 = i32::MAX as u32;
 
 fn ttl_of(value: &str, usual: RangeInclusive<u32>) -> Result<u32, Failure> {
-    number_in("ttl", value, 0..=LONGEST_TTL).map_err(|_| {
+    number_in("ttl", value, 0..=MAX_TTL).map_err(|_| {
         let (least, most) = (usual.start(), usual.end());
         let remedy = seconds(value.trim()).map(|seconds| format!(": write {seconds}")).unwrap_or_default();
         invalid("ttl", format_args!("`{value}` is not a number from {least} to {most}{remedy}"))
     })
 }
 
-/// The seconds that a text such as `5m` means.
+/// Converts a duration such as `5m` to seconds.
 fn seconds(text: &str) -> Option<u32> {
     let (number, unit) = text.split_at(text.len().checked_sub(1).filter(|at| text.is_char_boundary(*at))?);
     let unit = match unit {
@@ -77,7 +77,7 @@ fn seconds(text: &str) -> Option<u32> {
     number.trim().parse::<u32>().ok()?.checked_mul(unit)
 }
 
-fn truth_of(key: &str, value: &str) -> Result<bool, Failure> {
+fn parse_bool(key: &str, value: &str) -> Result<bool, Failure> {
     value.trim().parse().map_err(|_| invalid(key, format_args!("`{value}` is neither true nor false")))
 }
 
@@ -86,13 +86,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_in_range_is_taken() {
+    fn number_in_range_is_accepted() {
         assert_eq!(number_in("ttl", "1", 1..=86_400).unwrap(), 1);
         assert_eq!(number_in("ttl", " 86400 ", 1..=86_400).unwrap(), 86_400);
     }
 
     #[test]
-    fn any_other_value_fails_for_good_and_names_key_value_and_range() {
+    fn invalid_number_fails_permanently_with_key_value_and_range() {
         for value in ["0", "86401", "-1", "60s", "4294967297", "1.5"] {
             let Err(Failure::Permanent(reason)) = number_in("ttl", value, 1..=86_400) else { panic!("took {value}") };
             assert_eq!(reason, format!("config key `ttl`: `{value}` is not a number from 1 to 86400"));
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unusual_ttl_is_taken_and_other_text_refused_with_a_remedy() {
+    fn unusual_ttl_is_accepted_and_duration_is_refused_with_advice() {
         for ttl in [0, 30, 86_401, 2_147_483_647] {
             assert_eq!(ttl_of(&ttl.to_string(), 60..=86_400).unwrap(), ttl);
         }
@@ -122,9 +122,9 @@ mod tests {
     }
 
     #[test]
-    fn a_truth_is_one_of_two_words() {
-        assert!(truth_of("proxied", "true").unwrap() && !truth_of("proxied", " false ").unwrap());
-        let Err(Failure::Permanent(reason)) = truth_of("proxied", "yes") else { panic!("taken") };
+    fn boolean_is_true_or_false() {
+        assert!(parse_bool("proxied", "true").unwrap() && !parse_bool("proxied", " false ").unwrap());
+        let Err(Failure::Permanent(reason)) = parse_bool("proxied", "yes") else { panic!("taken") };
         assert_eq!(reason, "config key `proxied`: `yes` is neither true nor false");
     }
 }

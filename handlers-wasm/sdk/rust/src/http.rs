@@ -1,7 +1,7 @@
-//! HTTP in one call, with errors that are already the right failure: what would fail the same way again is permanent,
-//! everything else is tried again, no sooner than the server asks for.
+//! An HTTP client whose errors convert to the right failure. An error that would recur is permanent. All others are
+//! retried, no sooner than the server asks.
 //!
-//! Never follows a redirect, which is the host's rule, and leaves it to the host to try a run again.
+//! It never follows redirects, and leaves retries of a run to the host.
 
 use std::fmt::{Display, Write as _};
 use std::thread::sleep;
@@ -14,13 +14,13 @@ use crate::bindings::picored::handler::http;
 pub use crate::bindings::picored::handler::http::Response;
 use crate::{Delay, Failure};
 
-/// So many characters of a server's answer are worth repeating in a failure.
-const MESSAGE_LENGTH: usize = 200;
+/// The maximum number of characters that a failure quotes from a response.
+const MAX_QUOTE: usize = 200;
 
-/// Before a request is sent once more.
+/// The delay before [`Request::once_more_after`] repeats a request.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// How a handler names itself to servers, some of which refuse a request without a name.
+/// Some servers refuse requests without a user agent.
 const USER_AGENT: &str = concat!("picored-handler/", env!("CARGO_PKG_VERSION"));
 
 /// A request to be sent.
@@ -31,15 +31,15 @@ pub struct Request {
     passing: Option<u16>,
 }
 
-/// Reads the body of an answer whose status is not 2xx, in the notation of that API.
+/// Parses the body of a non-2xx response in an API's error format.
 pub type Explain = fn(&[u8]) -> Option<Explained>;
 
-/// What a server says is wrong.
+/// An error that a server reported.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explained {
-    /// In its words.
+    /// The server's message.
     pub text: String,
-    /// Whether the next try may find it otherwise, although the status says that the request is at fault.
+    /// Whether the error is transient, although the status blames the request.
     pub passing: bool,
 }
 
@@ -70,20 +70,20 @@ impl Request {
         Ok(self.body("application/json", body))
     }
 
-    /// Says how to read the server's errors; without it their first characters are repeated as they are.
+    /// Sets the parser for the server's errors. Without one, a failure quotes the start of the body.
     pub fn explained_by(mut self, explain: Explain) -> Self {
         self.explain = explain;
         self
     }
 
-    /// Says that this server answers a request without fault with `status` now and then: [`send`](Self::send) sends it once
-    /// more before that is final. Only for what the server has not carried out then.
+    /// Makes [`send`](Self::send) repeat the request once after `status`, for servers that sporadically refuse valid
+    /// requests. Use it only if the server has not applied the refused request.
     pub fn once_more_after(mut self, status: u16) -> Self {
         self.passing = Some(status);
         self
     }
 
-    /// Sends it and gives the response if its status is 2xx; any other status has failed.
+    /// Sends the request. A status other than 2xx is an error.
     pub fn send(self) -> Result<Response, Failed> {
         let (subject, explain) = (self.subject(), self.explain);
         let again = self.passing.map(|status| (status, self.clone()));
@@ -92,27 +92,28 @@ impl Request {
             sleep(PAUSE);
             response = request.exchange()?;
         }
-        if (200..300).contains(&response.status) { Ok(response) } else { Err(unwelcome(&subject, &response, explain)) }
+        if (200..300).contains(&response.status) { Ok(response) } else { Err(bad_status(&subject, &response, explain)) }
     }
 
-    /// Sends it and gives the response whatever its status.
+    /// Sends the request and returns the response, whatever its status.
     pub fn exchange(self) -> Result<Response, Failed> {
         http::fetch(&self.inner).map_err(|error| refused(&self.subject(), error))
     }
 
-    /// The request's name in a failure. The query is left out: it is long and may hold what is nobody's business.
+    /// Names the request in a failure. The query is omitted, because it is long and may be confidential.
     fn subject(&self) -> String {
         let url = self.inner.url.split(['?', '#']).next().unwrap_or_default();
         shortened(format!("{} {url}", self.inner.method).as_bytes())
     }
 }
 
-/// Why there is no response, or none that is welcome. `?` makes it the failure of a run.
+/// A failed request. `?` converts it to the run's failure.
 #[derive(Clone, Debug)]
 pub struct Failed {
-    /// The kind of error as the contract lists them, or `status`; `handler` if the handler itself found the fault.
+    /// An error kind of the contract, `status` for a non-2xx response, or `handler` for an error that the handler
+    /// found.
     pub kind: String,
-    /// What the run should end with, if this ends it.
+    /// The failure to return if this error ends the run.
     pub failure: Failure,
 }
 
@@ -122,7 +123,7 @@ impl From<Failed> for Failure {
     }
 }
 
-/// A failure of the handler's own while it was at a request, such as an answer that it does not understand.
+/// Wraps an error that the handler found during a request, such as a response that it cannot parse.
 impl From<Failure> for Failed {
     fn from(failure: Failure) -> Self {
         Self { kind: "handler".to_string(), failure }
@@ -135,38 +136,37 @@ impl Response {
         self.headers.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str())
     }
 
-    /// Whether it says that all is done and there is nothing to read: status 204. So a dry run answers each request that
-    /// would write.
+    /// Whether the status is 204 (no content). A dry run answers every write this way.
     pub fn is_silent(&self) -> bool {
         self.status == 204
     }
 }
 
-/// Reads an answer in JSON. `from` is who gives it, for the failure.
+/// Parses a JSON response. `from` names the server in a failure.
 pub fn json<T: DeserializeOwned>(answer: &[u8], from: &str) -> Result<T, Failure> {
-    // What is no JSON may come from a proxy before the API; the rest stays as it is.
+    // Invalid JSON may come from a proxy in front of the API, so it is retried. JSON of the wrong shape is not.
     serde_json::from_slice(answer).map_err(|error| {
-        if error.is_data() { unlike(from, error) } else { Failure::Retry(format!("the answer is no JSON: {error}")) }
+        if error.is_data() { unlike(from, error) } else { Failure::Retry(format!("the answer is not JSON: {error}")) }
     })
 }
 
-/// An answer that lacks what follows from it would be guessed.
+/// The permanent failure for a response that lacks required data.
 pub fn unlike(from: &str, problem: impl Display) -> Failure {
-    Failure::Permanent(format!("the answer is not as {from} gives it: {problem}"))
+    Failure::Permanent(format!("unexpected answer from {from}: {problem}"))
 }
 
-/// Percent-encodes all but unreserved characters: fit for one segment of a path, and for a value in a query.
+/// Percent-encodes all but the unreserved characters, for a path segment or a query value.
 pub fn encoded(text: &str) -> String {
     text.bytes().fold(String::with_capacity(text.len()), |mut encoded, byte| {
         match byte {
             b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => encoded.push(char::from(byte)),
-            _ => write!(encoded, "%{byte:02X}").expect("a String takes all that is written to it"),
+            _ => write!(encoded, "%{byte:02X}").expect("writing to a String cannot fail"),
         }
         encoded
     })
 }
 
-/// No response came. The reason is the host's own and has its remedy at the end, so that nothing of it is cut off.
+/// Converts an error of the host. Its reason is not truncated, because it ends with advice.
 fn refused(subject: &str, error: http::Error) -> Failed {
     let reason = format!("{subject}: {}: {}", error.kind, error.reason);
     let failure = match error.kind.as_str() {
@@ -176,18 +176,18 @@ fn refused(subject: &str, error: http::Error) -> Failed {
     Failed { kind: error.kind, failure }
 }
 
-/// A response came, and its status is not 2xx.
-fn unwelcome(subject: &str, response: &Response, explain: Explain) -> Failed {
+/// Converts a non-2xx response.
+fn bad_status(subject: &str, response: &Response, explain: Explain) -> Failed {
     let status = response.status;
     let explained = explain(&response.body);
-    let said = explained.as_ref().map_or(response.body.as_slice(), |explained| explained.text.as_bytes());
+    let message = explained.as_ref().map_or(response.body.as_slice(), |explained| explained.text.as_bytes());
     let mut reason = format!("{subject}: status {status}");
     match (status, response.header("location")) {
         (300..400, Some(target)) => {
             let target = shortened(target.as_bytes());
             reason.push_str(&format!(": redirects are not followed, and it points to {target}"));
         }
-        _ if !said.is_empty() => reason.push_str(&format!(": {}", shortened(said))),
+        _ if !message.is_empty() => reason.push_str(&format!(": {}", shortened(message))),
         _ => {}
     }
     let failure = match status {
@@ -202,16 +202,16 @@ fn unwelcome(subject: &str, response: &Response, explain: Explain) -> Failed {
     Failed { kind: "status".to_string(), failure }
 }
 
-/// A `retry-after` in seconds. One that is a date counts as none: the usual backoff does as well.
+/// Parses a `retry-after` in seconds. A date is ignored, and the usual backoff applies.
 fn milliseconds(seconds: &str) -> Option<u32> {
     let seconds: u64 = seconds.trim().parse().ok()?;
     Some(u32::try_from(seconds.saturating_mul(1000)).unwrap_or(u32::MAX))
 }
 
-/// Foreign bytes as one line of text, cut to a length fit for a log.
+/// Untrusted bytes as one line of text, truncated for the log.
 fn shortened(bytes: &[u8]) -> String {
-    // No character is longer than four bytes, and a run of blanks is rare: what is cut off here would not be shown.
-    let text = String::from_utf8_lossy(&bytes[..bytes.len().min(8 * MESSAGE_LENGTH)]);
+    // A character has at most four bytes and long runs of whitespace are rare, so this prefix is enough.
+    let text = String::from_utf8_lossy(&bytes[..bytes.len().min(8 * MAX_QUOTE)]);
     let mut line = String::new();
     for word in text.split(|character: char| character.is_whitespace() || character.is_control()) {
         if !word.is_empty() {
@@ -219,7 +219,7 @@ fn shortened(bytes: &[u8]) -> String {
             line.push_str(word);
         }
     }
-    match line.char_indices().nth(MESSAGE_LENGTH) {
+    match line.char_indices().nth(MAX_QUOTE) {
         Some((end, _)) => format!("{}…", &line[..end]),
         None => line,
     }
@@ -239,11 +239,11 @@ mod tests {
     }
 
     fn failed(subject: &str, response: &Response) -> Failed {
-        unwelcome(subject, response, |_| None)
+        bad_status(subject, response, |_| None)
     }
 
     #[test]
-    fn a_denied_or_malformed_request_fails_for_good_with_the_reason() {
+    fn denied_or_malformed_request_fails_permanently() {
         for kind in ["denied", "invalid"] {
             let Failure::Permanent(reason) = refused("GET http://a/", error(kind)).failure else {
                 panic!("{kind} is retried")
@@ -253,16 +253,16 @@ mod tests {
     }
 
     #[test]
-    fn the_hosts_advice_is_repeated_whole() {
-        let reason = format!("to allow it add {}", "x".repeat(5 * MESSAGE_LENGTH));
+    fn host_advice_is_not_truncated() {
+        let reason = format!("to allow it add {}", "x".repeat(5 * MAX_QUOTE));
         let error = http::Error { kind: "denied".to_string(), reason: reason.clone() };
         let Failure::Permanent(told) = refused("GET http://a/", error).failure else { panic!("retried") };
         assert_eq!(told, format!("GET http://a/: denied: {reason}"));
     }
 
     #[test]
-    fn other_errors_are_tried_again_unknown_ones_too() {
-        for kind in ["resolve", "connect", "tls", "timeout", "too-large", "protocol", "limit", "of-tomorrow"] {
+    fn other_and_unknown_errors_are_retried() {
+        for kind in ["resolve", "connect", "tls", "timeout", "too-large", "protocol", "limit", "unknown"] {
             let Failure::Retry(reason) = refused("GET http://a/", error(kind)).failure else {
                 panic!("{kind} is not retried")
             };
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn statuses_become_the_failure_that_fits() {
+    fn status_decides_between_permanent_and_retry() {
         for status in [400, 401, 403, 404, 409, 422] {
             let Failure::Permanent(reason) = failed("PATCH u", &response(status, &[], "{\"error\":\n \"no\"}")).failure
             else {
@@ -288,23 +288,23 @@ mod tests {
     }
 
     #[test]
-    fn a_servers_own_words_are_repeated_and_may_say_that_it_passes() {
+    fn parsed_server_error_is_quoted_and_can_be_transient() {
         let explain: Explain = |body| {
             let text = str::from_utf8(body).ok()?.strip_prefix("E:")?.to_string();
             Some(Explained { passing: text == "busy", text })
         };
-        let failure = |status, body| unwelcome("GET u", &response(status, &[], body), explain).failure;
+        let failure = |status, body| bad_status("GET u", &response(status, &[], body), explain).failure;
         let Failure::Permanent(reason) = failure(400, "E:no such thing") else { panic!("retried") };
         assert_eq!(reason, "GET u: status 400: no such thing");
         let Failure::Retry(reason) = failure(400, "E:busy") else { panic!("not retried") };
         assert_eq!(reason, "GET u: status 400: busy");
-        assert!(matches!(failure(500, "E:no such thing"), Failure::Retry(_)), "the status stands");
+        assert!(matches!(failure(500, "E:no such thing"), Failure::Retry(_)), "a 5xx status is always retried");
         let Failure::Permanent(reason) = failure(400, "<html>") else { panic!("retried") };
         assert_eq!(reason, "GET u: status 400: <html>");
     }
 
     #[test]
-    fn a_redirect_fails_for_good_and_names_its_target() {
+    fn redirect_fails_permanently_and_names_its_target() {
         let moved = response(302, &[("location", "http://b/")], "<html>");
         let Failure::Permanent(reason) = failed("GET u", &moved).failure else { panic!("retried") };
         assert_eq!(reason, "GET u: status 302: redirects are not followed, and it points to http://b/");
@@ -325,20 +325,20 @@ mod tests {
     }
 
     #[test]
-    fn a_long_answer_is_cut_between_characters() {
+    fn long_response_is_truncated_at_a_character_boundary() {
         let Failure::Permanent(reason) = failed("GET u", &response(404, &[], &"ä".repeat(100_000))).failure else {
             panic!("retried")
         };
-        assert_eq!(reason, format!("GET u: status 404: {}…", "ä".repeat(MESSAGE_LENGTH)));
+        assert_eq!(reason, format!("GET u: status 404: {}…", "ä".repeat(MAX_QUOTE)));
     }
 
     #[test]
-    fn bytes_that_are_no_text_do_no_harm() {
+    fn invalid_utf8_and_control_characters_are_replaced() {
         assert_eq!(shortened(b"\xff\x00\x1b[31mred\r\n"), "\u{fffd} [31mred");
     }
 
     #[test]
-    fn a_query_is_not_repeated() {
+    fn query_is_omitted_from_failures() {
         assert_eq!(Request::new("GET", "http://a/b?token=1#c").subject(), "GET http://a/b");
     }
 

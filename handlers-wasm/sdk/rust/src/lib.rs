@@ -1,8 +1,7 @@
-//! What a handler in Rust needs: the types of the contract in `wit/handler.wit`, its config, its log, an HTTP client
-//! whose errors are already failures, and the arithmetic of a DNS record ([`record`]).
+//! The Rust SDK for picored handlers: the types of the contract in `wit/handler.wit`, config, logging, an HTTP client
+//! whose errors convert to failures, and the computation of DNS changes ([`record`]).
 //!
-//! A handler implements [`Handler`] and names its type in [`export!`]. This crate holds no state and decides nothing
-//! on its own: everything here happens because the handler calls it.
+//! A handler implements [`Handler`] and names its type in [`export!`]. This crate has no state.
 
 pub mod cluster;
 pub mod config;
@@ -13,11 +12,12 @@ pub mod record;
 pub mod rrset;
 pub mod write;
 
+use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 #[allow(missing_docs, unsafe_code, unreachable_pub, rust_2018_idioms, clippy::all)]
 pub mod bindings {
-    //! Generated from `wit/`, for what the rest of this crate has no nicer way into.
+    //! Generated from `wit/`. Use it for functions that this crate does not wrap.
     wit_bindgen::generate!({
         path: "../../wit",
         world: "picored:handler/handler",
@@ -34,27 +34,35 @@ pub use bindings::exports::picored::handler::guest::{
 };
 
 impl Outcome {
-    /// The run changed the world outside; `text` says how, in one line.
+    /// The run changed something; `text` says what, in one line.
     pub fn changed(text: impl Into<String>) -> Self {
         Self { changed: true, text: text.into(), attributes: Vec::new() }
     }
 
-    /// The world outside was as it should be; `text` says how it is, in one line.
+    /// Nothing needed to change; `text` describes the state, in one line.
     pub fn unchanged(text: impl Into<String>) -> Self {
         Self { changed: false, text: text.into(), attributes: Vec::new() }
+    }
+
+    /// Reports that the run wrote or read the DNS record `name`, and left the [foreign](record::Wanted::foreign)
+    /// addresses in it. Call it once for each name.
+    pub fn with_dns_record(mut self, name: &str, foreign: impl IntoIterator<Item = IpAddr>) -> Self {
+        self.attributes.push(("dns-record".to_string(), name.trim_end_matches('.').to_string()));
+        self.attributes.extend(foreign.into_iter().map(|address| ("dns-foreign".to_string(), address.to_string())));
+        self
     }
 }
 
 impl Want {
-    /// Asks for `value` of a kind that the contract lists, and tells the operator why.
+    /// Requests a permission of a kind that the contract lists. `reason` is shown to the operator.
     pub fn new(kind: &str, value: &str, reason: &str) -> Self {
         Self { kind: kind.to_string(), value: value.to_string(), reason: reason.to_string() }
     }
 }
 
 impl Description {
-    /// Name, version and summary, and all that it asks for: kind, value and reason of each. [`describe!`] fills in the
-    /// first three.
+    /// Creates a description from name, version and summary, and the kind, value and reason of each requested
+    /// permission. [`describe!`] fills in the first three.
     pub fn new<'a>(
         [name, version, summary]: [&str; 3],
         wants: impl IntoIterator<Item = (&'a str, &'a str, &'a str)>,
@@ -68,7 +76,7 @@ impl Description {
         }
     }
 
-    /// Says which numbers the config key `key` usually has. `picored check` warns about any other number.
+    /// Declares the usual values of the config key `key`. `picored check` warns about other numbers.
     pub fn with_usual(mut self, key: &str, ranges: &[RangeInclusive<u32>]) -> Self {
         let ranges: Vec<String> = ranges.iter().map(|range| format!("{}-{}", range.start(), range.end())).collect();
         self.attributes.push((format!("usual:{key}"), ranges.join(",")));
@@ -76,7 +84,7 @@ impl Description {
     }
 }
 
-/// The [`Description`] of the crate that says it: name, version and summary as in its `Cargo.toml`, and what it asks for.
+/// The [`Description`] of the calling crate, with the name, version and summary from its `Cargo.toml`.
 #[macro_export]
 macro_rules! describe {
     ($wants:expr) => {

@@ -1,23 +1,23 @@
-//! The handler's log: lines that the host writes into its own, bounded in number and length.
+//! Logging. The host writes these lines to its own log, and limits their number and length.
 
 use crate::bindings::wasi::logging::logging::{Level, log};
 
-/// For one who looks for a fault.
+/// Logs a message for debugging.
 pub fn debug(message: &str) {
     log(Level::Debug, "", message);
 }
 
-/// Worth knowing.
+/// Logs an informational message.
 pub fn info(message: &str) {
     log(Level::Info, "", message);
 }
 
-/// Something is not as it should be, and the run goes on.
+/// Logs a problem that does not stop the run.
 pub fn warn(message: &str) {
     log(Level::Warn, "", message);
 }
 
-/// Something is wrong. The reason for a failed run belongs into its [`Failure`](crate::Failure) instead.
+/// Logs an error. The reason for a failed run belongs in its [`Failure`](crate::Failure) instead.
 pub fn error(message: &str) {
     log(Level::Error, "", message);
 }

@@ -1,6 +1,4 @@
-//! Domain names, as configs and providers write them, in the one form in which they are compared.
-//!
-//! Never resolves a name. Called by the handlers that keep a DNS record.
+//! Normalises domain names from configs and providers, so that DNS handlers can compare them. It resolves nothing.
 
 use crate::{Failure, config};
 
@@ -32,7 +30,7 @@ pub fn in_zone(zone: &str, record: &str) -> Result<(String, String), Failure> {
     Ok((zone, record))
 }
 
-/// What stands before the zone's name in the record's, both [canonical]: nothing, if they are the same.
+/// The record's name relative to the zone, both [canonical]. It is empty for the apex.
 pub fn below<'a>(zone: &str, record: &'a str) -> &'a str {
     record.strip_suffix(zone).unwrap_or(record).trim_end_matches('.')
 }
@@ -78,14 +76,14 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_compared_as_it_stands_in_the_zone() {
+    fn non_ascii_name_is_refused() {
         let Err(Failure::Permanent(reason)) = in_zone("exämple.org", "www.exämple.org") else { panic!("taken") };
         let words = "`www.exämple.org.` is not ASCII: write it in Punycode (xn--...)";
         assert_eq!(reason, format!("config key `record`: {words}"));
     }
 
     #[test]
-    fn a_name_is_told_by_what_stands_before_the_zones() {
+    fn relative_name_omits_the_zone() {
         assert_eq!(below("example.org.", "a.www.example.org."), "a.www");
         assert_eq!(below("example.org.", "*.example.org."), "*");
         assert_eq!(below("example.org.", "example.org."), "");

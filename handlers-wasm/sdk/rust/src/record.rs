@@ -1,9 +1,9 @@
-//! What a name's A and AAAA records shall hold, computed from what they hold now: pure, without a provider in it, and
-//! shared by all handlers that keep a record.
+//! Computes the new A and AAAA records of a name from the current ones. It is pure, independent of the provider, and
+//! shared by all DNS handlers.
 //!
-//! The wanted addresses replace every address that a member of the cluster ever claimed; all others are somebody
-//! else's and stay. Addresses are compared as addresses, records as sets. A type that the application never had an
-//! address of is not touched at all.
+//! The published addresses replace every address that a member of the cluster has ever claimed. All other addresses are
+//! foreign and stay. Addresses are compared by value, and records as sets. A record type in which the application has
+//! never had an address is not touched.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Display};
@@ -12,10 +12,10 @@ use std::net::IpAddr;
 use crate::Failure;
 use crate::bindings::picored::handler::cluster::EndpointSet;
 
-/// What every handler asks for that keeps a record: kind, value and reason.
+/// The permissions that every DNS handler requests: kind, value and reason.
 pub const ASKS: [(&str, &str, &str); 5] = [
-    ("event", "member-*", "A member that comes or goes changes what is published"),
-    ("event", "app-*", "So does an application that goes up or down"),
+    ("event", "member-*", "Updates the record when a member joins, fails or leaves"),
+    ("event", "app-*", "Updates the record when an application goes up or down"),
     ("event", "reconcile", "Repairs a record that somebody else changed"),
     ("cluster", "endpoints", "The addresses to publish"),
     ("config", "app", "Needed if the handler sees several applications: the one to publish"),
@@ -31,7 +31,7 @@ pub enum Family {
 }
 
 impl Family {
-    /// Both.
+    /// Both types.
     pub const ALL: [Self; 2] = [Self::A, Self::Aaaa];
 
     /// The record type's name.
@@ -42,7 +42,7 @@ impl Family {
         }
     }
 
-    /// The one that this is not.
+    /// The other type.
     pub fn other(self) -> Self {
         match self {
             Self::A => Self::Aaaa,
@@ -50,10 +50,13 @@ impl Family {
         }
     }
 
-    /// Reads a record's value of this type.
+    /// Parses a value of a record of this type.
     pub fn parse(self, value: &str) -> Result<IpAddr, Failure> {
         value.parse().ok().filter(|address| self.holds(address)).ok_or_else(|| {
-            Failure::Permanent(format!("`{value}` stands in a record of type {}: mend that first", self.name()))
+            Failure::Permanent(format!(
+                "`{value}` is not a valid address for type {}: fix the record first",
+                self.name()
+            ))
         })
     }
 
@@ -74,16 +77,17 @@ pub struct Wanted {
 }
 
 impl Wanted {
-    /// Those to be published, and those that were ever claimed.
+    /// Takes the addresses to publish, and all that members have ever claimed.
     pub fn new(published: BTreeSet<IpAddr>, claimed: BTreeSet<IpAddr>) -> Self {
         Self { published, claimed }
     }
 
-    /// Takes the addresses out of the host's answer. One without endpoints is refused, whatever the host promises:
-    /// to publish nothing is never right.
+    /// Parses the host's endpoint set. An empty set is refused although the host promises not to send one, because
+    /// publishing nothing is never right.
     pub fn from_endpoints(set: &EndpointSet) -> Result<Self, Failure> {
         let address = |text: &str| {
-            text.parse::<IpAddr>().map_err(|_| Failure::Permanent(format!("the endpoint `{text}` is no IP address")))
+            text.parse::<IpAddr>()
+                .map_err(|_| Failure::Permanent(format!("the endpoint `{text}` is not an IP address")))
         };
         let published = set.endpoints.iter().map(|endpoint| address(&endpoint.address)).collect::<Result<_, _>>()?;
         if set.endpoints.is_empty() {
@@ -99,27 +103,35 @@ impl Wanted {
         family.among(&self.published)
     }
 
-    /// The same without some addresses: neither published, nor ours where a record holds them.
+    /// A copy in which `addresses` are neither published nor removed.
     pub fn without(&self, addresses: &BTreeSet<IpAddr>) -> Self {
         Self { published: &self.published - addresses, claimed: &self.claimed - addresses }
     }
 
-    /// Whether the application has, or ever had, an address of that family. If not, the record is none of its business.
+    /// Whether the application has, or ever had, an address of that family. If not, that record is left alone.
     pub fn concerns(&self, family: Family) -> bool {
         self.published.iter().chain(&self.claimed).any(|address| family.holds(address))
     }
 
-    /// What becomes of the record of one family: `current` is what it is now, `ttl` what it shall have, in seconds.
-    /// Nothing, if the application never had an address of that family.
+    /// The foreign addresses among a name's `values`, for [`Outcome::with_dns_record`](crate::Outcome::with_dns_record).
+    /// A record that does not [concern](Self::concerns) the application has none.
+    pub fn foreign(&self, values: impl IntoIterator<Item = IpAddr>) -> BTreeSet<IpAddr> {
+        let is_ours = |address: &IpAddr| self.published.contains(address) || self.claimed.contains(address);
+        let is_used =
+            |address: &IpAddr| Family::ALL.iter().any(|family| family.holds(address) && self.concerns(*family));
+        values.into_iter().filter(|address| is_used(address) && !is_ours(address)).collect()
+    }
+
+    /// Plans the record of one family from its `current` state and the wanted `ttl` in seconds. Returns `None` if the
+    /// application has never had an address of that family.
     pub fn plan(&self, family: Family, current: &Record, ttl: u32) -> Option<Plan> {
         if !self.concerns(family) {
             return None;
         }
         let published = self.published(family);
-        let ours = &published | &family.among(&self.claimed);
-        let foreign = &current.values - &ours;
+        let foreign = self.foreign(current.values.iter().copied());
         let values = &published | &foreign;
-        // A record that holds nothing of ours is not ours to set the time of.
+        // A record with only foreign addresses keeps its TTL.
         let ttl = if published.is_empty() { current.ttl } else { ttl };
         let change = if values == current.values && (ttl == current.ttl || values.is_empty()) {
             Change::None
@@ -136,42 +148,42 @@ impl Wanted {
     }
 }
 
-/// A record of one type as it stands. The default is none.
+/// The current record of one type. The default is a missing record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Record {
     /// Its addresses.
     pub values: BTreeSet<IpAddr>,
-    /// How long resolvers may keep it, in seconds; 0 where that is left to the provider.
+    /// The TTL in seconds; 0 if the provider chooses it.
     pub ttl: u32,
 }
 
-/// What is to be done with a record.
+/// The action that a record needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// It is as it shall be.
+    /// The record is correct.
     None,
-    /// All its values and its time to live are to be written.
+    /// Write all values and the TTL.
     Replace,
-    /// Nothing is left to stand in it.
+    /// No value remains.
     Delete,
 }
 
-/// What a record shall be; shown, it says so in words. The daemon reads the addresses after `kept foreign`.
+/// The planned state of a record. `Display` describes the change for the event log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
     /// The record's type.
     pub family: Family,
-    /// What is to be done.
+    /// The action to take.
     pub change: Change,
-    /// All that it shall hold. Empty only if nothing of this family is published.
+    /// All new values. Empty only if nothing of this family is published.
     pub values: BTreeSet<IpAddr>,
-    /// In seconds.
+    /// The new TTL in seconds.
     pub ttl: u32,
-    /// What of them is ours.
+    /// The values that the cluster publishes.
     pub published: BTreeSet<IpAddr>,
-    /// What it lacks now.
+    /// The values to add.
     pub added: BTreeSet<IpAddr>,
-    /// What it shall no longer hold.
+    /// The values to remove.
     pub removed: BTreeSet<IpAddr>,
     foreign: BTreeSet<IpAddr>,
     old_ttl: Option<u32>,
@@ -179,17 +191,17 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Whether other values are to stand in it, not just another time to live.
+    /// Whether the values change, and not just the TTL.
     pub fn changes_values(&self) -> bool {
         !self.added.is_empty() || !self.removed.is_empty()
     }
 
-    /// Whether it is there, and to have another time to live.
+    /// Whether the record exists and its TTL changes.
     pub fn changes_ttl(&self) -> bool {
         self.change == Change::Replace && self.old_ttl.is_some()
     }
 
-    /// Adds to the words what else of the record changes.
+    /// Adds a provider-specific change to the description.
     pub fn note(&mut self, words: String) {
         self.notes.push(words);
     }
@@ -218,13 +230,13 @@ impl Display for Plan {
     }
 }
 
-/// Why nothing is written for a name that is a CNAME.
+/// The failure for a name that is a CNAME.
 pub fn beside_alias(name: &str, target: &str, provider: &str) -> Failure {
-    let problem = format!("`{name}` is a CNAME for `{target}`, beside which no address can stand");
+    let problem = format!("`{name}` is a CNAME for `{target}`, so it cannot have addresses");
     Failure::Permanent(format!("{problem}: delete it at {provider} first"))
 }
 
-/// Addresses as words.
+/// Formats addresses, separated by spaces.
 pub fn list<'a>(addresses: impl IntoIterator<Item = &'a IpAddr>) -> String {
     addresses.into_iter().map(IpAddr::to_string).collect::<Vec<_>>().join(" ")
 }
@@ -246,14 +258,14 @@ mod tests {
         Record { values: addresses(values), ttl }
     }
 
-    /// The plan for a record, as change, values, and words.
+    /// The change, the values and the description of a record's plan.
     fn planned(wanted: &Wanted, family: Family, current: &Record) -> (Change, BTreeSet<IpAddr>, String) {
         let plan = wanted.plan(family, current, 60).expect("this family is ours");
         (plan.change, plan.values.clone(), plan.to_string())
     }
 
     #[test]
-    fn a_dead_address_goes_and_a_foreign_one_stays() {
+    fn dead_address_is_removed_and_foreign_address_stays() {
         let wanted = wanted(&["192.0.2.1", "192.0.2.2"], &["192.0.2.1", "192.0.2.2", "192.0.2.3"]);
         let current = record(&["192.0.2.1", "192.0.2.2", "192.0.2.3", "198.51.100.9"], 60);
         let words = "A: 192.0.2.1 192.0.2.2 (removed 192.0.2.3; kept foreign 198.51.100.9)";
@@ -262,7 +274,13 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_is_right_is_left_alone() {
+    fn foreign_addresses_are_unclaimed_ones_in_a_used_family() {
+        let values = addresses(&["192.0.2.1", "192.0.2.2", "198.51.100.9", "2001:db8::9"]);
+        assert_eq!(wanted(&["192.0.2.1"], &["192.0.2.2"]).foreign(values), addresses(&["198.51.100.9"]));
+    }
+
+    #[test]
+    fn correct_record_is_unchanged() {
         let wanted = wanted(&["192.0.2.2", "192.0.2.1"], &["192.0.2.1", "192.0.2.2"]);
         let current = record(&["192.0.2.1", "192.0.2.2"], 60);
         let words = "A: 192.0.2.1 192.0.2.2 (unchanged)".to_string();
@@ -273,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_is_missing_is_made() {
+    fn missing_record_is_created() {
         let wanted = wanted(&["192.0.2.1"], &[]);
         let words = "A: 192.0.2.1 (added 192.0.2.1)".to_string();
         let expected = (Change::Replace, addresses(&["192.0.2.1"]), words);
@@ -281,18 +299,22 @@ mod tests {
     }
 
     #[test]
-    fn another_time_to_live_is_a_difference() {
+    fn different_ttl_is_rewritten() {
         let wanted = wanted(&["192.0.2.1"], &["192.0.2.1"]);
         let words = "A: 192.0.2.1 (ttl 300 to 60)".to_string();
         let expected = (Change::Replace, addresses(&["192.0.2.1"]), words);
         assert_eq!(planned(&wanted, Family::A, &record(&["192.0.2.1"], 300)), expected);
         let words = "A: 192.0.2.1 (ttl 60)".to_string();
         let expected = (Change::Replace, addresses(&["192.0.2.1"]), words);
-        assert_eq!(planned(&wanted, Family::A, &record(&["192.0.2.1"], 0)), expected, "the provider's own before");
+        assert_eq!(
+            planned(&wanted, Family::A, &record(&["192.0.2.1"], 0)),
+            expected,
+            "the record had the provider's default"
+        );
     }
 
     #[test]
-    fn a_change_tells_values_from_the_time_to_live() {
+    fn plan_distinguishes_value_changes_from_ttl_changes() {
         let wanted = wanted(&["192.0.2.1"], &[]);
         let changes = |current: &Record| {
             let plan = wanted.plan(Family::A, current, 60).unwrap();
@@ -302,11 +324,11 @@ mod tests {
         assert_eq!(changes(&record(&["192.0.2.1"], 300)), (false, true));
         assert_eq!(changes(&record(&["192.0.2.9"], 60)), (true, false));
         assert_eq!(changes(&record(&["192.0.2.9"], 300)), (true, true));
-        assert_eq!(changes(&Record::default()), (true, false), "what is made anew has no time to change");
+        assert_eq!(changes(&Record::default()), (true, false), "a new record has no TTL to change");
     }
 
     #[test]
-    fn what_a_provider_changes_besides_is_told() {
+    fn provider_notes_appear_in_the_description() {
         let wanted = wanted(&["192.0.2.1"], &["192.0.2.1"]);
         let mut plan = wanted.plan(Family::A, &record(&["192.0.2.1"], 60), 60).unwrap();
         plan.note("no longer proxied".to_string());
@@ -331,7 +353,7 @@ mod tests {
         let shared = record(&["2001:db8::1", "2001:db8::9"], 300);
         let kept = (Change::Replace, addresses(&["2001:db8::9"]), words);
         assert_eq!(planned(&wanted, Family::Aaaa, &shared), kept);
-        assert_eq!(wanted.plan(Family::Aaaa, &shared, 60).unwrap().ttl, 300, "somebody else's time to live stays");
+        assert_eq!(wanted.plan(Family::Aaaa, &shared, 60).unwrap().ttl, 300, "a foreign record keeps its TTL");
 
         let words = "AAAA: none (unchanged; kept foreign 2001:db8::9)".to_string();
         let foreign = record(&["2001:db8::9"], 300);
@@ -341,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_are_compared_as_addresses() {
+    fn addresses_are_compared_by_value() {
         let wanted = wanted(&["2001:db8::1"], &["2001:DB8:0:0::2"]);
         let current = record(&["2001:0db8:0000::0001", "2001:db8::2"], 60);
         let words = "AAAA: 2001:db8::1 (removed 2001:db8::2)".to_string();
@@ -349,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hosts_answer_is_read_and_a_bad_one_refused() {
+    fn endpoint_set_is_parsed_and_validated() {
         let endpoint = |address: &str| Endpoint {
             member: "web1".to_string(),
             address: address.to_string(),
@@ -371,10 +393,10 @@ mod tests {
 
         set.endpoints.push(endpoint("[2001:db8::1]:80"));
         let Err(Failure::Permanent(reason)) = Wanted::from_endpoints(&set) else { panic!("taken") };
-        assert_eq!(reason, "the endpoint `[2001:db8::1]:80` is no IP address");
+        assert_eq!(reason, "the endpoint `[2001:db8::1]:80` is not an IP address");
 
         set.endpoints.clear();
-        assert!(matches!(Wanted::from_endpoints(&set), Err(Failure::Retry(_))), "nothing is never published");
+        assert!(matches!(Wanted::from_endpoints(&set), Err(Failure::Retry(_))), "an empty set is never published");
     }
 
     #[test]
@@ -382,7 +404,10 @@ mod tests {
         assert_eq!(Family::A.parse("192.0.2.1").unwrap(), addresses(&["192.0.2.1"]).pop_first().unwrap());
         for (family, value) in [(Family::A, "2001:db8::1"), (Family::Aaaa, "192.0.2.1"), (Family::A, "192.0.2.01")] {
             let Err(Failure::Permanent(reason)) = family.parse(value) else { panic!("{value} taken") };
-            assert_eq!(reason, format!("`{value}` stands in a record of type {}: mend that first", family.name()));
+            assert_eq!(
+                reason,
+                format!("`{value}` is not a valid address for type {}: fix the record first", family.name())
+            );
         }
     }
 }

@@ -1,8 +1,8 @@
-//! The addresses of a name at a provider that keeps record sets: for each name and type a time to live and a list of
-//! values, written as a whole.
+//! Support for providers that store record sets: for each name and type, a TTL and a list of values that are written
+//! together. The handlers for Hetzner, deSEC and Route 53 use it.
 //!
-//! Finds the sets in what a provider lists, and says which of them are to be written; what one shall hold is computed by
-//! `record`. Sends nothing. For the handlers of Hetzner, deSEC and Route 53.
+//! It finds the sets in a provider's listing and selects those to write; `record` computes their values. It sends
+//! nothing.
 
 use std::ops::RangeInclusive;
 
@@ -11,24 +11,24 @@ use crate::record::{Change, Family, Plan, Record, Wanted, beside_alias};
 use crate::write::{Extent, Step, plan, write};
 use crate::{Failure, Outcome, cluster, config, name};
 
-/// The name whose records are kept, and what they shall be.
+/// The name to maintain, and its wanted state.
 #[derive(Clone, Debug)]
 pub struct Target {
     /// The zone, [canonical](name::canonical).
     pub zone: String,
     /// The full name in it, canonical too.
     pub record: String,
-    /// How long resolvers may keep the records, in seconds.
+    /// The TTL in seconds.
     pub ttl: u32,
-    /// What is published.
+    /// The application's addresses.
     pub wanted: Wanted,
 }
 
-/// The A and AAAA records of a name as they stand.
+/// The current A and AAAA records of a name.
 #[derive(Clone, Debug, Default)]
 pub struct Found([Record; 2]);
 
-/// What is to be written, if anything, and what is published with it.
+/// The result of a comparison.
 #[derive(Clone, Debug)]
 pub struct Update {
     /// The sets that differ.
@@ -38,16 +38,16 @@ pub struct Update {
 }
 
 impl Target {
-    /// Takes it from `zone`, `record` and `ttl` of the config, and from what is wanted of `app`. `ttl` is what holds
-    /// without one, `ttls` what the provider [usually takes](config::ttl).
+    /// Reads `zone`, `record` and `ttl` from the config, and the addresses of `app`. `ttl` is the default, and `ttls`
+    /// the range that the provider [usually accepts](config::ttl).
     pub fn configured(app: &str, ttl: u32, ttls: RangeInclusive<u32>) -> Result<Self, Failure> {
         let (zone, record) = name::in_zone(&config::required("zone")?, &config::required("record")?)?;
         let ttl = config::ttl(ttl, ttls)?;
         Ok(Self { zone, record, ttl, wanted: cluster::wanted(app)? })
     }
 
-    /// Reads the sets of this name as `provider` lists them: type, time to live and values of each. Types without
-    /// addresses are left aside, but for a CNAME, which excludes every address.
+    /// Parses this name's sets as `provider` lists them: type, TTL and values. Other types are ignored, except for a
+    /// CNAME, which is an error.
     pub fn find<'a, V: IntoIterator<Item = &'a str>>(
         &self,
         provider: &str,
@@ -66,13 +66,13 @@ impl Target {
         Ok(found)
     }
 
-    /// Compares what stands with what is wanted.
+    /// Compares the current records with the wanted ones.
     pub fn compare(&self, found: &Found) -> Update {
         self.compare_for(Extent::Whole, found)
     }
 
-    /// Compares what stands with what is wanted, and has `send` carry out the changes: all of them, or as much as
-    /// `provider` [takes](write).
+    /// Compares the current records with the wanted ones, and calls `send` to apply the changes, or as many as
+    /// `provider` [accepts](write). The outcome has the [DNS attributes](Outcome::with_dns_record).
     pub fn write(
         &self,
         provider: &str,
@@ -83,7 +83,9 @@ impl Target {
             let Update { changes, text } = self.compare_for(extent, found);
             Ok(Step { change: (!changes.is_empty()).then_some(changes), text })
         };
-        write(provider, step, |changes: &Vec<Plan>| send(changes))
+        let outcome = write(provider, step, |changes: &Vec<Plan>| send(changes))?;
+        let values = found.0.iter().flat_map(|record| record.values.iter().copied());
+        Ok(outcome.with_dns_record(&self.record, self.wanted.foreign(values)))
     }
 
     fn compare_for(&self, extent: Extent, Found([a, aaaa]): &Found) -> Update {
@@ -97,7 +99,7 @@ impl Target {
         Update { changes: plans.into_iter().filter(|plan| plan.change != Change::None).collect(), text }
     }
 
-    /// The name as people write it.
+    /// The name without the final dot.
     pub fn label(&self) -> &str {
         self.record.trim_end_matches('.')
     }
@@ -114,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sets_that_differ_are_to_be_written_and_all_are_told() {
+    fn only_differing_sets_are_written_but_all_are_described() {
         let target = target(&["192.0.2.1", "2001:db8::1"], &["192.0.2.2"]);
         let sets = [
             ("TXT", 300, vec!["\"192.0.2.9\""]),
@@ -128,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_without_sets_gets_those_that_it_needs() {
+    fn missing_sets_are_created() {
         let target = target(&["192.0.2.1"], &[]);
         let update = target.compare(&Found::default());
         assert_eq!(update.text, "www.example.org A: 192.0.2.1 (added 192.0.2.1)");
@@ -136,16 +138,16 @@ mod tests {
     }
 
     #[test]
-    fn what_excludes_an_address_or_is_none_is_refused() {
+    fn cname_and_invalid_address_are_refused() {
         let target = target(&["192.0.2.1"], &[]);
         for (kind, value, reason) in [
             (
                 "CNAME",
                 "site.example.net.",
-                "`www.example.org` is a CNAME for `site.example.net.`, beside which no address can stand: delete it at \
+                "`www.example.org` is a CNAME for `site.example.net.`, so it cannot have addresses: delete it at \
                  Somebody first",
             ),
-            ("A", "nonsense", "`nonsense` stands in a record of type A: mend that first"),
+            ("A", "nonsense", "`nonsense` is not a valid address for type A: fix the record first"),
         ] {
             let Err(Failure::Permanent(found)) = target.find("Somebody", [(kind, 60, [value])]) else {
                 panic!("{kind}")

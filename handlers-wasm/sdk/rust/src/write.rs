@@ -1,9 +1,9 @@
-//! Writes a change of a DNS record, or as much of it as the provider takes.
+//! Writes a change of a DNS record, or as much of it as the provider accepts.
 //!
-//! A provider may refuse a detail, such as a time to live that its plan does not have, or one of the two records. That
-//! must not keep a dead address in the name. So a refused change is sent again with less in it: first the addresses
-//! alone, then those of each record by itself, then only the removal of dead ones from a record that is still refused.
-//! The run says what was refused. Decides nothing about records: the handler computes what each [`Extent`] takes.
+//! A provider may refuse a setting, such as a TTL that the account's plan does not allow, or one of the two records. A
+//! dead address must still be removed, so a refused change is retried in smaller steps: only the addresses, then each
+//! record separately, then only the removal of dead addresses. The outcome says what was refused. The handler computes
+//! the change for each [`Extent`].
 
 use crate::http::Failed;
 use crate::record::{Family, Plan, Record, Wanted};
@@ -12,27 +12,27 @@ use crate::{Failure, Outcome, log};
 /// How much of a change is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Extent {
-    /// The addresses, the time to live, and all other details of the config.
+    /// The addresses, the TTL and all other settings of the config.
     Whole,
-    /// The addresses. The time to live and other details stay as they are at the provider.
+    /// Only the addresses. The TTL and other settings keep their current values.
     Addresses,
-    /// The addresses of one record, also of a new one.
+    /// The addresses of one record, which is created if it is missing.
     Alone(Family),
-    /// The removal of dead addresses from one record, as long as one that is up stays.
+    /// Only the removal of dead addresses from one record, provided that a healthy address remains.
     Removal(Family),
 }
 
-/// What one extent takes.
+/// The change for one extent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step<C> {
-    /// What is to be sent; nothing if all of it is so already.
+    /// The change to send, or `None` if the record is already correct.
     pub change: Option<C>,
     /// For the event log.
     pub text: String,
 }
 
-/// Sends the whole change that `step` computes. If `provider` refuses it for good, sends what is left of it with the next
-/// extent. The run has worked if all addresses are in the record; it has failed if one that is up is missing.
+/// Sends the whole change that `step` computes. If `provider` refuses it permanently, falls back to the next extent.
+/// The run succeeds if all healthy addresses end up in the record. Add [`Outcome::with_dns_record`] to the result.
 pub fn write<C: PartialEq>(
     provider: &str,
     step: impl Fn(Extent) -> Result<Step<C>, Failure>,
@@ -40,15 +40,14 @@ pub fn write<C: PartialEq>(
 ) -> Result<Outcome, Failure> {
     let (mut outcome, refusal) = written(step, send)?;
     if let Some(refusal) = refusal {
-        let note =
-            format!("{provider} refuses the ttl or another detail of the config, which stays as it was: {refusal}");
+        let note = format!("{provider} refuses the ttl or another setting, which keeps its old value: {refusal}");
         log::warn(&note);
         outcome.text += &format!("; {note}");
     }
     Ok(outcome)
 }
 
-/// What became of it, and why the details were refused, if they were.
+/// The outcome, and the provider's reason if it refused the settings.
 fn written<C: PartialEq>(
     step: impl Fn(Extent) -> Result<Step<C>, Failure>,
     mut send: impl FnMut(&C) -> Result<(), Failed>,
@@ -62,33 +61,33 @@ fn written<C: PartialEq>(
         return Ok((Outcome::unchanged(text), Some(detail)));
     }
     let (mut refused, mut reason) = (vec![whole], detail.clone());
-    let mut is_taken = |change: Option<C>| {
-        // The same again would be refused again.
+    let mut is_accepted = |change: Option<C>| {
+        // An identical change would be refused again.
         let Some(change) = change.filter(|change| !refused.contains(change)) else { return Ok(false) };
         let Some(refusal) = refusal(send(&change))? else { return Ok(true) };
         reason = refusal;
         refused.push(change);
         Ok::<_, Failure>(false)
     };
-    if is_taken(change)? {
+    if is_accepted(change)? {
         return Ok((Outcome::changed(text), Some(detail)));
     }
 
-    let (mut written, mut is_rid_of_dead) = (Vec::new(), false);
+    let (mut written, mut removed_dead) = (Vec::new(), false);
     for family in Family::ALL {
-        if is_taken(step(Extent::Alone(family))?.change)? {
+        if is_accepted(step(Extent::Alone(family))?.change)? {
             written.push(family);
         } else {
-            is_rid_of_dead |= is_taken(step(Extent::Removal(family))?.change)?;
+            removed_dead |= is_accepted(step(Extent::Removal(family))?.change)?;
         }
     }
-    // If only one record had to change, its change has been refused before: one that was written is not the only one.
-    let note = match (written.as_slice(), is_rid_of_dead) {
+    // If only one record needed a change, that change was already refused. So a written record implies a second one.
+    let note = match (written.as_slice(), removed_dead) {
         ([], false) => String::new(),
         ([], true) => "; dead addresses were removed, and nothing was added".to_string(),
         ([one], _) => {
             let (one, other) = (one.name(), one.other().name());
-            let rest = if is_rid_of_dead { "only lost its dead addresses" } else { "stays as it was" };
+            let rest = if removed_dead { "only lost its dead addresses" } else { "stays as it was" };
             format!("; the {one} record was written, the {other} record {rest}")
         }
         _ => return Ok((Outcome::changed(text), Some(detail))),
@@ -96,7 +95,7 @@ fn written<C: PartialEq>(
     Err(Failure::Permanent(reason + &note))
 }
 
-/// Why the server refuses this very request for good, if it does. Any other failure is the run's.
+/// The server's reason if it refused this request permanently. Any other failure ends the run.
 fn refusal(sent: Result<(), Failed>) -> Result<Option<String>, Failure> {
     match sent {
         Ok(()) => Ok(None),
@@ -105,8 +104,8 @@ fn refusal(sent: Result<(), Failed>) -> Result<Option<String>, Failure> {
     }
 }
 
-/// What becomes of the record of one family: as [`Wanted::plan`], for as much of the change as `extent` has. `other` is
-/// the record of the other family: a record that is made with [`Extent::Addresses`] gets its time to live.
+/// Like [`Wanted::plan`], but limited to `extent`. `other` is the record of the other family: a record created with
+/// [`Extent::Addresses`] copies its TTL.
 pub fn plan(
     wanted: &Wanted,
     extent: Extent,
@@ -115,22 +114,22 @@ pub fn plan(
     other: &Record,
     ttl: u32,
 ) -> Option<Plan> {
-    let standing = [current, other].into_iter().find(|record| !record.values.is_empty());
-    let standing_ttl = standing.map_or(ttl, |record| record.ttl);
+    let existing = [current, other].into_iter().find(|record| !record.values.is_empty());
+    let existing_ttl = existing.map_or(ttl, |record| record.ttl);
     let published = wanted.published(family);
     match extent {
         Extent::Whole => wanted.plan(family, current, ttl),
-        Extent::Addresses => wanted.plan(family, current, standing_ttl),
+        Extent::Addresses => wanted.plan(family, current, existing_ttl),
         Extent::Alone(only) | Extent::Removal(only) if only != family => None,
-        // With nothing to publish in it, all that can change is that dead addresses go.
-        Extent::Alone(_) if !published.is_empty() => wanted.plan(family, current, standing_ttl),
+        // With nothing to publish in this family, the only possible change is a removal.
+        Extent::Alone(_) if !published.is_empty() => wanted.plan(family, current, existing_ttl),
         Extent::Alone(_) | Extent::Removal(_) => {
             let missing = &published - &current.values;
-            // The name keeps an address that is up, and so does each family that has one.
+            // The name must keep a healthy address, and so must each family that has one.
             let is_up =
                 |record: &Record| Family::ALL.iter().any(|it| !wanted.published(*it).is_disjoint(&record.values));
             let stays = (published.is_empty() || missing != published) && (is_up(current) || is_up(other));
-            wanted.without(&missing).plan(family, current, standing_ttl).filter(|_| stays)
+            wanted.without(&missing).plan(family, current, existing_ttl).filter(|_| stays)
         }
     }
 }
@@ -152,15 +151,15 @@ mod tests {
     type End = Result<(bool, &'static str, Option<&'static str>), &'static str>;
 
     #[test]
-    fn what_the_provider_refuses_is_left_out() {
+    fn refused_change_falls_back_to_smaller_extents() {
         const NO: &str = "status 400: no";
         const REMOVED: &str = "status 400: no; dead addresses were removed, and nothing was added";
         const A_ALONE: &str = "status 400: no; the A record was written, the AAAA record stays as it was";
         const A_AND_REMOVED: &str =
             "status 400: no; the A record was written, the AAAA record only lost its dead addresses";
         const AAAA_ALONE: &str = "status 400: no; the AAAA record was written, the A record stays as it was";
-        // Each change is a letter, a space is none: whole, addresses, then for A and for AAAA alone and removal. Beside
-        // them are the changes that the provider takes, how the run ends, and the changes that are sent.
+        // Each letter is a change and a space is none, in the order: whole, addresses, A alone, A removal, AAAA alone,
+        // AAAA removal. The other columns are the accepted changes, the expected end, and the changes sent.
         let cases: [(&str, &str, End, &str); 14] = [
             ("      ", "", Ok((false, "Whole", None)), ""),
             ("ab    ", "a", Ok((true, "Whole", None)), "a"),
@@ -171,7 +170,7 @@ mod tests {
             ("aaaa  ", "", Err(NO), "a"),
             ("abbb  ", "", Err(NO), "ab"),
             ("abbc  ", "c", Err(REMOVED), "abc"),
-            // Both do.
+            // Both records change.
             ("abcdef", "", Err(NO), "abcdef"),
             ("abcdef", "c", Err(A_ALONE), "abcef"),
             ("abcdef", "cf", Err(A_AND_REMOVED), "abcef"),
@@ -248,7 +247,7 @@ mod tests {
             "the record would lose its last address"
         );
         let made = planned(Extent::Addresses, Family::A, &none, &record(&["2001:db8::9"], 300)).unwrap();
-        assert_eq!(made.2, 300, "a new record is like the one beside it");
+        assert_eq!(made.2, 300, "a new record copies the other record's TTL");
         assert_eq!(planned(Extent::Addresses, Family::A, &none, &none).unwrap().2, 30, "there is no other");
         let old = record(&["2001:db8::9"], 300);
         assert_eq!(
@@ -256,11 +255,15 @@ mod tests {
             None,
             "the name would lose its last address"
         );
-        assert_eq!(planned(Extent::Alone(Family::Aaaa), Family::Aaaa, &old, &dead), None, "so it would here");
+        assert_eq!(
+            planned(Extent::Alone(Family::Aaaa), Family::Aaaa, &old, &dead),
+            None,
+            "the name would lose its last address"
+        );
         let first = planned(Extent::Alone(Family::A), Family::A, &none, &none).unwrap();
         assert_eq!((first.0, first.2), (Change::Replace, 30), "a new name gets the record that may be written");
         assert_eq!(planned(Extent::Alone(Family::Aaaa), Family::A, &current, &old), None, "the other record alone");
         let gone = planned(Extent::Removal(Family::Aaaa), Family::Aaaa, &old, &current).unwrap();
-        assert_eq!(gone.0, Change::Delete, "a family that nobody has any more goes");
+        assert_eq!(gone.0, Change::Delete, "a family without addresses is deleted");
     }
 }

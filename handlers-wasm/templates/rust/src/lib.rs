@@ -1,4 +1,4 @@
-//! Tells a URL how many addresses of an application are up.
+//! Posts the number of an application's published addresses to a URL.
 
 use picored_handler::http::Request;
 use picored_handler::{Description, Event, Failure, Handler, Outcome, Want, cluster, config};
@@ -9,22 +9,22 @@ struct Component;
 picored_handler::export!(Component);
 
 impl Handler for Component {
-    /// What it is and asks for. Called with nothing granted.
+    /// Describes the handler and the permissions that it requests. It runs without any.
     fn describe() -> Description {
         Description {
             name: env!("CARGO_PKG_NAME").to_string(),
             version: env!("CARGO_PKG_VERSION").to_string(),
-            summary: "Tells a URL how many addresses are up".to_string(),
+            summary: "Posts the number of published addresses to a URL".to_string(),
             wants: vec![
-                Want::new("event", "app-*", "What there is to tell"),
-                Want::new("http", "POST {url}", "Where to tell it"),
-                Want::new("config", "url", "That URL"),
+                Want::new("event", "app-*", "The events to report"),
+                Want::new("http", "POST {url}", "Sends the report"),
+                Want::new("config", "url", "The receiver's URL"),
             ],
             attributes: Vec::new(),
         }
     }
 
-    /// One event. Every error is already the failure it should be: permanent, to be retried, or to be retried later.
+    /// Handles one event. `?` turns each SDK error into the right failure: permanent, retry or retry-after.
     fn handle(event: Event) -> Result<Outcome, Failure> {
         let app = cluster::app("app")?;
         let set = cluster::endpoints(&app).map_err(Failure::Retry)?;
