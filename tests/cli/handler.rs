@@ -170,7 +170,7 @@ fn test_shows_where_a_case_failed() {
     found     nothing
   end
     expected  done, unchanged: told
-    found     done, changed: reconcile told: status 200
+    found     done, changed: reconcile sent: status 200
 1 passed, 1 failed
 "
     );
