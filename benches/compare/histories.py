@@ -57,13 +57,13 @@ def main(paths: list[str]) -> None:
     same = []
     for pair in zip(*map(histories, paths), strict=True):
         servers = collections.defaultdict(list)
-        for build, (changes, end, number, wrong, _) in enumerate(pair):
+        for build, (changes, _, number, wrong, _) in enumerate(pair):
             mistakes[build].extend([number] if wrong else [])
             for time, server, state in changes:
                 servers[server].append((time, build, state))
         same.append(pair[0].trace_hash == pair[1].trace_hash)
         for timeline in servers.values():
-            for wrong_build, parts in itertools.groupby(spans(timeline, end), key=lambda span: span[0]):
+            for wrong_build, parts in itertools.groupby(spans(timeline, pair[-1].end), key=lambda span: span[0]):
                 seconds: dict[str, float] = collections.defaultdict(float)
                 for _, reason, length in parts:
                     seconds[reason] += length
@@ -74,7 +74,7 @@ def main(paths: list[str]) -> None:
         print(f"{name}: {len(mistakes[build])} with a wrong change", *mistakes[build][:10])
     print(f"{'reason':26}{'only':8}{'times':>7}{f'>= {NOTABLE} s':>8}{'seconds':>9}  longest (history)")
     for reason in sorted(found):
-        for name, cases in zip(BUILDS, found[reason]):
+        for name, cases in zip(BUILDS, found[reason], strict=True):
             notable, total = sum(length >= NOTABLE for length, _ in cases), sum(length for length, _ in cases)
             longest = ", ".join(f"{length:.0f} ({number})" for length, number in sorted(cases, reverse=True)[:4])
             print(f"{reason:26}{name:8}{len(cases):7}{notable:8}{total:9.0f}  {longest}")

@@ -163,7 +163,8 @@ def figures(times: list[float]) -> str:
 
 def main(count: str, kills: str, *programs: str) -> None:
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        for program, times in zip(programs, pool.map(lambda it: measure(it, int(count), int(kills)), programs)):
+        results = pool.map(lambda it: measure(it, int(count), int(kills)), programs)
+        for program, times in zip(programs, results, strict=True):
             print(f"{program}, {count} nodes:", figures(sorted(took for took, _ in times)))
             if of_writer := sorted(took for took, is_writer in times if is_writer):
                 print("  of the writer:", figures(of_writer))
