@@ -49,7 +49,7 @@ where
             Err(error) => {
                 if complained.is_none_or(|at| at.elapsed() >= COMPLAIN_EVERY) {
                     complained = Some(Instant::now());
-                    tracing::warn!(%address, %error, "cannot accept connections; trying again");
+                    tracing::warn!(target: "picored::accept", %address, %error, "cannot accept connections; trying again");
                 }
                 sleep(PAUSE).await;
                 continue;

@@ -236,7 +236,7 @@ impl Server {
                         }
                     }
                     Err(error) => {
-                        tracing::warn!(%error, "the admin socket cannot take a connection");
+                        tracing::warn!(target: "picored::admin", %error, "the admin socket cannot take a connection");
                         tokio::time::sleep(ACCEPT_PAUSE).await;
                     }
                 },

@@ -94,7 +94,7 @@ fn reap_ended() {
             return;
         }
         let reaped = waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOHANG);
-        tracing::debug!(pid = pid.as_raw_nonzero(), ?reaped, "reaped an orphaned process");
+        tracing::debug!(target: "picored::children", pid = pid.as_raw_nonzero(), ?reaped, "reaped an orphaned process");
         if reaped.is_err() {
             return;
         }

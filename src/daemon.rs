@@ -74,7 +74,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
     let signals = Signals::new()?;
     tokio::spawn(async {
         if let Err(error) = children::reap_orphans().await {
-            tracing::warn!(%error, "processes that are left to the daemon stay zombies");
+            tracing::warn!(target: "picored::daemon", %error, "processes that are left to the daemon stay zombies");
         }
     });
     let secrets = read_secrets(&config)?;
@@ -226,7 +226,7 @@ fn read_secrets(config: &Config) -> anyhow::Result<Arc<Secrets>> {
         anyhow::anyhow!("{}", errors.join("\n"))
     })?;
     for warning in secrets.warnings() {
-        tracing::warn!("{warning}");
+        tracing::warn!(target: "picored::daemon", "{warning}");
     }
     Ok(secrets)
 }

@@ -333,7 +333,7 @@ impl Driver {
             // An error may be the network's answer to an earlier datagram (no listener there), and not the socket's
             // fault.
             Err(error) => {
-                tracing::debug!(%error, "receiving");
+                tracing::debug!(target: "picored::driver", %error, "receiving");
                 Some(None)
             }
         };
@@ -352,7 +352,7 @@ impl Driver {
             match output {
                 Output::Send { to, data } => {
                     if let Err(error) = self.socket.send(to, &data) {
-                        tracing::debug!(%to, %error, "sending");
+                        tracing::debug!(target: "picored::driver", %to, %error, "sending");
                     }
                 }
                 Output::Dial { connection, to } => self.streams.dial(connection, to),
@@ -380,7 +380,7 @@ impl Driver {
                 }
                 Output::RaiseGeneration(generation) => {
                     if let Err(error) = self.state.raise_generation(generation) {
-                        tracing::error!(%error, "the generation cannot be kept");
+                        tracing::error!(target: "picored::driver", %error, "the generation cannot be kept");
                     }
                 }
                 Output::Remember(members) => self.state.remember(&members),
@@ -490,11 +490,11 @@ impl Driver {
             let addresses: Vec<SocketAddr> = match tokio::time::timeout(RESOLVE_TIMEOUT, lookup).await {
                 Ok(Ok(addresses)) => addresses.collect(),
                 Ok(Err(error)) => {
-                    tracing::warn!(seed = %name, %error, "a seed's name cannot be resolved; it will be tried again");
+                    tracing::warn!(target: "picored::driver", seed = %name, %error, "a seed's name cannot be resolved; it will be tried again");
                     Vec::new()
                 }
                 Err(_) => {
-                    tracing::warn!(seed = %name, "a seed's name is not resolved in time; it will be tried again");
+                    tracing::warn!(target: "picored::driver", seed = %name, "a seed's name is not resolved in time; it will be tried again");
                     Vec::new()
                 }
             };

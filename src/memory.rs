@@ -119,7 +119,7 @@ pub fn forbid_core_dumps() {
     // Not 0: where dumps are piped to a program, the kernel ignores every limit except 1, which stops both kinds.
     let most = getrlimit(Resource::Core).maximum.map_or(1, |most| most.min(1));
     if let Err(error) = setrlimit(Resource::Core, Rlimit { current: Some(most), maximum: Some(most) }) {
-        tracing::warn!(%error, "cannot turn off core dumps: a dump would contain the cluster's key and all secrets");
+        tracing::warn!(target: "picored::memory", %error, "cannot turn off core dumps: a dump would contain the cluster's key and all secrets");
     }
 }
 

@@ -242,7 +242,7 @@ pub async fn serve(listener: TcpListener, metrics: Metrics, status: StatusReader
         async move { respond(&request, &metrics, &status).await }
     };
     if let Err(error) = crate::http::serve(&listener, respond).await {
-        tracing::error!(%error, "the metrics address takes no connections");
+        tracing::error!(target: "picored::metrics", %error, "the metrics address takes no connections");
     }
 }
 

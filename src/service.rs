@@ -28,7 +28,7 @@ impl Service {
         let socket = variable("NOTIFY_SOCKET").and_then(|name| match connect(&name) {
             Ok(socket) => Some(socket),
             Err(error) => {
-                tracing::warn!(socket = %name.display(), %error, "the service manager cannot be reached");
+                tracing::warn!(target: "picored::service", socket = %name.display(), %error, "the service manager cannot be reached");
                 None
             }
         });
@@ -61,7 +61,7 @@ impl Service {
     fn say(&self, words: &str) {
         let Some((socket, manager)) = &self.socket else { return };
         if let Err(error) = socket.send_to_addr(words.as_bytes(), manager) {
-            tracing::debug!(%error, words, "the service manager did not get a report");
+            tracing::debug!(target: "picored::service", %error, words, "the service manager did not get a report");
         }
     }
 }

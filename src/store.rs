@@ -150,7 +150,7 @@ impl StateDir {
         {
             // A healthy server must not be missing because its disk is full.
             let text = "make room, or repair the disk; the node starts anyway";
-            tracing::error!(%error, text, "the state_dir takes nothing");
+            tracing::error!(target: "picored::store", %error, text, "the state_dir takes nothing");
         }
         let (mut inventory, is_known) = Inventory::open(path);
         // Before its permissions are put right.

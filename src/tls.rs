@@ -78,7 +78,7 @@ impl Tls {
     pub(crate) async fn take_over(&self, before: &Self) {
         let Some(old) = before.config.get() else { return };
         if let Err(error) = self.platform().await {
-            tracing::warn!(%error, "the root certificates that were read before stay in use");
+            tracing::warn!(target: "picored::tls", %error, "the root certificates that were read before stay in use");
             // Only an https request that came first can have set it, and that has read them.
             let _ = self.config.set(old.clone());
         }

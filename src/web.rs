@@ -136,7 +136,7 @@ pub async fn serve(listener: TcpListener, sources: Sources) {
     let pages = Pages::default();
     let served = each_connection(&listener, CONNECTIONS, |stream| connection(stream, sources.clone(), pages.clone()));
     if let Err(error) = served.await {
-        tracing::error!(%error, "the status page takes no connections");
+        tracing::error!(target: "picored::web", %error, "the status page takes no connections");
     }
 }
 

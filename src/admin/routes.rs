@@ -142,7 +142,7 @@ pub(super) async fn connection(
         };
     }
     if let Ok(Err(error)) = ended {
-        tracing::debug!(%error, "a connection to the admin socket broke");
+        tracing::debug!(target: "picored::admin::routes", %error, "a connection to the admin socket broke");
     }
 }
 

@@ -37,7 +37,9 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     runtime.shutdown_background();
     if args.log_format == log::Format::Json {
         // A log collector may read standard output only.
-        let _ = ended.as_ref().inspect_err(|error| tracing::error!(error = format!("{error:#}"), "picored has failed"));
+        let _ = ended.as_ref().inspect_err(
+            |error| tracing::error!(target: "picored::cli::run", error = format!("{error:#}"), "picored has failed"),
+        );
     }
     ended.map(|()| ExitCode::SUCCESS)
 }

@@ -66,7 +66,7 @@ impl Cache {
         });
         if let Err(error) = closed {
             let (directory, text) = (directory.display(), "handlers are compiled again at each start");
-            tracing::warn!(%directory, %error, text, "the cache of compiled handlers cannot be used");
+            tracing::warn!(target: "picored::handler::cache", %directory, %error, text, "the cache of compiled handlers cannot be used");
         }
         let key = hmac::Key::new(hmac::HMAC_SHA256, node_key);
         Self { directory: directory.to_owned(), key, settings }
@@ -114,7 +114,7 @@ impl Cache {
         self.tidy();
         let file = self.write(component, &code).unwrap_or_else(|error| {
             let directory = self.directory.display();
-            tracing::warn!(%directory, %error, "a handler's code cannot be kept: it stays in memory, and is compiled again at the next start");
+            tracing::warn!(target: "picored::handler::cache", %directory, %error, "a handler's code cannot be kept: it stays in memory, and is compiled again at the next start");
             code
         });
         let stamp = Stamp::of(&file.metadata()?);
@@ -144,9 +144,9 @@ impl Cache {
     }
 
     fn discard(&self, path: &Path, why: &dyn std::fmt::Display) {
-        tracing::warn!(file = %path.display(), "handler cache entry discarded: {why}");
+        tracing::warn!(target: "picored::handler::cache", file = %path.display(), "handler cache entry discarded: {why}");
         if let Err(error) = fs::remove_file(path) {
-            tracing::warn!(file = %path.display(), "cannot remove it: {error}");
+            tracing::warn!(target: "picored::handler::cache", file = %path.display(), "cannot remove it: {error}");
         }
     }
 

@@ -94,7 +94,7 @@ impl Loaded {
         let (pre, newer) = link(&host, handler, &mapped)?;
         if !newer.is_empty() {
             let newer = clean(&newer, SHORT);
-            tracing::warn!(
+            tracing::warn!(target: "picored::handler::loaded",
                 handler = handler.name.as_str(),
                 "built for a newer picored: runs that call {newer} fail until this one is updated"
             );
@@ -381,7 +381,7 @@ async fn compiled(host: &Arc<Shared>, handler: &Handler, wasm: &Wasm) -> Result<
     super::compile::compile(&host.compiler, wasm, output)
         .await
         .map_err(|error| LoadError::Compile { source_text: handler.source.to_string(), error })?;
-    tracing::info!(handler = handler.name.as_str(), seconds = started.elapsed().as_secs_f64(), "handler compiled");
+    tracing::info!(target: "picored::handler::loaded", handler = handler.name.as_str(), seconds = started.elapsed().as_secs_f64(), "handler compiled");
     let (shared, digest) = (host.clone(), wasm.digest);
     let kept = apart(move || shared.cache.keep(&digest, code)).await.map_err(failed)?;
     kept.map_err(|error| failed(error.to_string()))

@@ -217,12 +217,12 @@ impl Entry {
                     self.needles.insert(0, Arc::new(Needles::new(value.bytes())));
                     self.needles.truncate(REMEMBERED);
                     self.value = Arc::new(value);
-                    tracing::info!(secret = %name, "a secret was read again: its file has changed");
+                    tracing::info!(target: "picored::handler::secrets", secret = %name, "a secret was read again: its file has changed");
                 }
             }
             Err(reason) if self.complained.is_none_or(|at| at.elapsed() >= COMPLAINT_EVERY) => {
                 self.complained = Some(Instant::now());
-                tracing::warn!(secret = %name, %reason, "a secret cannot be read again: the value it had stays in use");
+                tracing::warn!(target: "picored::handler::secrets", secret = %name, %reason, "a secret cannot be read again: the value it had stays in use");
             }
             Err(_) => {}
         }

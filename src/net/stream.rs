@@ -136,8 +136,8 @@ impl Streams {
                     // However the connection ends, the node gets an event.
                     let _ = timeout(AT_MOST, talk.run(stream, Reader::default(), wanted)).await;
                 }
-                Ok(Err(error)) => tracing::debug!(%to, %error, "connecting"),
-                Err(_) => tracing::debug!(%to, "connecting takes too long"),
+                Ok(Err(error)) => tracing::debug!(target: "picored::net::stream", %to, %error, "connecting"),
+                Err(_) => tracing::debug!(target: "picored::net::stream", %to, "connecting takes too long"),
             }
             let _ = events.send(Event::Ended(connection)).await;
         });
@@ -231,7 +231,7 @@ async fn accept(listener: TcpListener, events: mpsc::Sender<Event>) {
         }
     };
     if let Err(error) = each_connection(&listener, CONNECTIONS, serve).await {
-        tracing::error!(%error, "the gossip port accepts no connections");
+        tracing::error!(target: "picored::net::stream", %error, "the gossip port accepts no connections");
     }
 }
 

@@ -85,7 +85,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         let mut tried = Vec::new();
         for (path, cases) in &files {
             for case in &cases.cases {
-                tracing::info!(case = case.name, "begins");
+                tracing::info!(target: "picored::cli::handler::test", case = case.name, "begins");
                 let differences = loaded.test(case).await;
                 tried.push(Tried { file: path.display().to_string(), name: case.name.clone(), differences });
             }
