@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use picored::admin::client;
-use picored_core::status::MemberStatus;
+use picored_core::types::status::MemberStatus;
 use serde_json::Value;
 
 /// Nothing is waited for longer.

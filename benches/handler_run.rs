@@ -17,10 +17,10 @@ use std::time::{Duration, Instant};
 
 use picored::handler::{Host, HostConfig, Limits, Loaded, Secrets};
 use picored_core::config::{Config, Handler, RunOn, Source};
-use picored_core::event::{Event, EventKind, RunEnd};
-use picored_core::name::{AppName, HandlerName, NodeName};
-use picored_core::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot};
-use picored_core::time::Wall;
+use picored_core::types::event::{Event, EventKind, RunEnd};
+use picored_core::types::name::{AppName, HandlerName, NodeName};
+use picored_core::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot};
+use picored_core::types::time::Wall;
 
 const ROUNDS: usize = 30;
 const MAPPED_WANTED: f64 = 7.0;

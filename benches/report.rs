@@ -15,7 +15,7 @@ use std::time::Instant;
 use anyhow::{Context, ensure};
 use clap::Parser;
 use picored::admin::client;
-use picored_core::name::AppName;
+use picored_core::types::name::AppName;
 
 use cluster::{Cluster, local_addresses};
 

@@ -103,7 +103,7 @@ fn defaults_and_ranges_are_those_of_the_code() {
 #[test]
 fn every_choice_of_the_config_is_in_its_row() {
     use picored_core::config::{CheckMethod, Profile, RunOn, SignatureScheme, TwoNode};
-    use picored_core::policy::AuthScheme;
+    use picored_core::permissions::policy::AuthScheme;
     let tables = config_tables();
     for (section, key, choices) in [
         ("cluster", "profile", Profile::NAMES.map(|(name, _)| name).to_vec()),

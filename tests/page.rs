@@ -15,13 +15,13 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use picored::check_history::CheckHistory;
-use picored::driver::wall;
-use picored::events::Events;
-use picored::status::StatusReader;
+use picored::daemon::driver::wall;
+use picored::telemetry::check_history::CheckHistory;
+use picored::telemetry::events::Events;
+use picored::telemetry::status::StatusReader;
 use picored::web::{self, Sources};
 use picored_core::node::Notice;
-use picored_core::status::{AppStatus, CertificateStatus, HandlerStatus, MemberStatus, ReceiptStatus, Status};
+use picored_core::types::status::{AppStatus, CertificateStatus, HandlerStatus, MemberStatus, ReceiptStatus, Status};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};

@@ -16,9 +16,9 @@ use hyper::client::conn::http1;
 use hyper::header::HOST;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use picored_core::event::{DeliveryId, EventKind};
-use picored_core::name::{AppName, HandlerName, HoldName, NodeName};
-use picored_core::status::{HandlerStatus, MemberStatus};
+use picored_core::types::event::{DeliveryId, EventKind};
+use picored_core::types::name::{AppName, HandlerName, HoldName, NodeName};
+use picored_core::types::status::{HandlerStatus, MemberStatus};
 use serde::de::DeserializeOwned;
 use tokio::net::UnixStream;
 use tokio::task::JoinSet;
@@ -29,7 +29,7 @@ use super::{
     Beaten, Deliveries, Forgotten, HandlerChange, HandlerRun, Held, Leaving, Maintained, NodeStatus, Provenance,
     Redelivered, Reloaded,
 };
-use crate::events::Wanted;
+use crate::telemetry::events::Wanted;
 
 /// From the connection to the last byte.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -299,7 +299,7 @@ fn reason(body: &[u8]) -> String {
     let json = serde_json::from_slice::<serde_json::Value>(body).ok();
     let said = json.as_ref().and_then(|json| json["error"].as_str()).map(str::to_owned);
     let said = said.unwrap_or_else(|| String::from_utf8_lossy(body).trim().chars().take(200).collect());
-    said.lines().map(crate::log::printable).collect::<Vec<_>>().join("\n")
+    said.lines().map(crate::telemetry::log::printable).collect::<Vec<_>>().join("\n")
 }
 
 async fn exchange(socket: &Path, request: Request<Full<Bytes>>) -> Result<(StatusCode, Bytes), ClientError> {

@@ -9,18 +9,18 @@ use std::time::Duration;
 use http_body_util::{BodyExt, Limited};
 use hyper::StatusCode;
 use hyper::body::{Body, Incoming};
-use picored_core::digest::Digest;
-use picored_core::event::{DeliveryId, EventKind, NoDeliveryId};
-use picored_core::name::{AppName, HandlerName, HoldName, NodeName};
-use picored_core::reload::Plan;
-use picored_core::time::Wall;
+use picored_core::config::reload::Plan;
+use picored_core::types::digest::Digest;
+use picored_core::types::event::{DeliveryId, EventKind, NoDeliveryId};
+use picored_core::types::name::{AppName, HandlerName, HoldName, NodeName};
+use picored_core::types::time::Wall;
 use serde::{Deserialize, Serialize};
 use tokio::net::UnixStream;
 use tokio::sync::{mpsc, oneshot};
 
 use super::upload::Upload;
-use crate::events::{self, Wanted};
-use crate::log;
+use crate::telemetry::events::{self, Wanted};
+use crate::telemetry::log;
 
 /// How many commands wait for the driver.
 const WAITING: usize = 4;

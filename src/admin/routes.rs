@@ -18,8 +18,8 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use serde::Serialize;
 use tokio::net::UnixStream;
 
-use crate::events::{EventBody, Format};
-use crate::metrics;
+use crate::telemetry::events::{EventBody, Format};
+use crate::telemetry::metrics;
 
 use super::commands::{self, CHANGE_TIME, Change, Refusal};
 use super::{Deliveries, FOLLOWERS, NodeStatus, Sources};

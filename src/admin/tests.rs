@@ -3,8 +3,8 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use hyper::StatusCode;
-use picored_core::name::HandlerName;
-use picored_core::status::{AppStatus, MemberStatus};
+use picored_core::types::name::HandlerName;
+use picored_core::types::status::{AppStatus, MemberStatus};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixSocket;
 use tokio::sync::{mpsc, watch};

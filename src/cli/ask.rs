@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use picored_core::config::{Config, DEFAULT_ADMIN_SOCKET};
 
 use crate::admin::client::ClientError;
-use crate::config_file;
+use crate::storage::config_file;
 
 /// Where the daemon is, and how its answer is printed.
 #[derive(Debug, clap::Args)]

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use picored_core::name::AppName;
+use picored_core::types::name::AppName;
 
 use super::ask::Daemon;
 use crate::admin::client;

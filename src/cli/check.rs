@@ -10,11 +10,13 @@ use std::sync::Arc;
 use anyhow::bail;
 use picored_core::config::{App, Config, Spoken};
 
-use crate::check::Prober;
+use crate::checks::Prober;
 use crate::handler::{self, LoadError, Secrets};
-use crate::store::{self, StateDir};
-use crate::tls::Tls;
-use crate::{config_file, registry, small_file};
+use crate::net::tls::Tls;
+use crate::registry;
+use crate::storage::config_file;
+use crate::storage::store::{self, StateDir};
+use crate::sys::small_file;
 
 /// Read a config as the daemon would, and say all that is wrong with it
 ///

@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use picored_core::ledger::DEAD_LETTERS;
-use picored_core::status::DeliveryStatus;
+use picored_core::dispatcher::ledger::DEAD_LETTERS;
+use picored_core::types::status::DeliveryStatus;
 
 use super::ask::Daemon;
 use crate::admin::{Deliveries, client};
@@ -59,7 +59,7 @@ fn row(delivery: &DeliveryStatus) -> [String; 7] {
 
 #[cfg(test)]
 mod tests {
-    use picored_core::letter::LastEnd;
+    use picored_core::dispatcher::letter::LastEnd;
 
     use super::*;
 

@@ -8,9 +8,9 @@ use std::time::Duration;
 use super::ask::Daemon;
 use super::maintenance::duration;
 use crate::admin::client;
-use crate::driver::wall;
-use crate::events::{Happening, Lost, REMEMBERED, Wanted, kinds};
-use crate::log::printable;
+use crate::daemon::driver::wall;
+use crate::telemetry::events::{Happening, Lost, REMEMBERED, Wanted, kinds};
+use crate::telemetry::log::printable;
 
 /// Show what happened lately, as a running node saw it
 ///

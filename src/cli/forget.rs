@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use picored_core::name::NodeName;
+use picored_core::types::name::NodeName;
 
 use super::ask::Daemon;
 use crate::admin::client::{self, ClientError};

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use picored_core::name::HoldName;
+use picored_core::types::name::HoldName;
 
 use super::ask::Daemon;
 use super::maintenance::duration;

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 
-use crate::store;
+use crate::storage::store;
 
 /// Make a new cluster key
 ///

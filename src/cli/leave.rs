@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::bail;
-use picored_core::status::{ReceiptStatus, Status};
+use picored_core::types::status::{ReceiptStatus, Status};
 
 use super::ask::Daemon;
 use crate::admin::Leaving;

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use picored_core::config::parse_duration;
-use picored_core::name::AppName;
+use picored_core::types::name::AppName;
 
 use super::ask::Daemon;
 use crate::admin::Maintained;

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use picored_core::status::{AppStatus, MemberStatus, Status};
+use picored_core::types::status::{AppStatus, MemberStatus, Status};
 
 use super::ask::Daemon;
 use crate::admin::client;
-use crate::log::printable;
-use crate::site;
+use crate::diagnostics::site;
+use crate::telemetry::log::printable;
 
 /// List the members that a running node knows
 ///

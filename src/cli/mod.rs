@@ -35,7 +35,7 @@ use anyhow::Context;
 use clap::{CommandFactory, Parser, Subcommand};
 use tracing::Level;
 
-use crate::log::{Format, is_journal, printable, with_level};
+use crate::telemetry::log::{Format, is_journal, printable, with_level};
 
 /// At most this many threads wait for slow name lookups and for commands that start from a slow disk. A handler or a check
 /// takes two at most, so the daemon's own work always finds one. Threads exist only while they are needed.
@@ -143,7 +143,7 @@ fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
         Verb::Init(args) => init::run(args),
         Verb::Completions(args) => completions::run(&args, &mut command()),
         Verb::Man(man::Args {}) => man::run(command()),
-        Verb::CompileComponent => Ok(crate::handler::compile::child_main()),
+        Verb::CompileComponent => Ok(crate::handler::load::compile::child_main()),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use picored_core::event::DeliveryId;
+use picored_core::types::event::DeliveryId;
 
 use super::ask::Daemon;
 use crate::admin::client;

@@ -45,7 +45,8 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
 }
 
 fn text(Reloaded { applied, plan, .. }: &Reloaded) -> String {
-    let plan_text: Vec<_> = plan.to_string().lines().map(|line| crate::log::printable(line).into_owned()).collect();
+    let plan_text: Vec<_> =
+        plan.to_string().lines().map(|line| crate::telemetry::log::printable(line).into_owned()).collect();
     let end = match (applied, plan.is_empty()) {
         (_, true) => "",
         (true, false) => "\napplied",

@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use crate::{config_file, log};
+use crate::storage::config_file;
+use crate::telemetry::log;
 
 /// Run the node of this server in the foreground
 ///
@@ -26,11 +27,11 @@ pub(super) struct Args {
 
 #[inline(never)]
 pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
-    crate::memory::restart_without_caches();
+    crate::sys::memory::restart_without_caches();
     let config = config_file::read(&args.config)?;
     log::init(args.log_format, args.log_level)?;
-    crate::memory::forbid_core_dumps();
-    crate::memory::prepare();
+    crate::sys::memory::forbid_core_dumps();
+    crate::sys::memory::prepare();
     let runtime = super::runtime()?;
     let ended = runtime.block_on(crate::daemon::run(config, args.config));
     // Do not wait for a name lookup whose resolver is slow.

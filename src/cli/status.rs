@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::process::ExitCode;
 
-use picored_core::status::{HandlerStatus, LastRun, LastUpgrade, LeaderStatus, Status};
-use picored_core::time::Wall;
+use picored_core::types::status::{HandlerStatus, LastRun, LastUpgrade, LeaderStatus, Status};
+use picored_core::types::time::Wall;
 
 use super::ask::Daemon;
 use crate::admin::{Deliveries, NodeStatus, client};
-use crate::driver::wall;
-use crate::log::add_line;
-use crate::site::when::moment;
-use crate::site::{self, attention};
+use crate::daemon::driver::wall;
+use crate::diagnostics::site::when::moment;
+use crate::diagnostics::site::{self, attention};
+use crate::telemetry::log::add_line;
 
 /// Show which servers are in DNS, what needs attention, and how this node is
 ///
@@ -146,10 +146,10 @@ fn size(bytes: Option<u64>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use picored_core::status::{OperatorHoldStatus, ProblemStatus};
+    use picored_core::types::status::{OperatorHoldStatus, ProblemStatus};
 
     use super::*;
-    use crate::site::tests::{noon, site};
+    use crate::diagnostics::site::tests::{noon, site};
 
     fn node(status: Status) -> NodeStatus {
         let (resident, anonymous) = (Some(9 << 20), Some(2_000_000));

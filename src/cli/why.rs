@@ -5,21 +5,21 @@ use std::ops::ControlFlow;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use picored_core::name::NameError;
-use picored_core::status::{
+use picored_core::types::name::NameError;
+use picored_core::types::status::{
     DeliveryStatus, Evidence, FailingStatus, ForeignStatus, MemberStatus, ReceiptStatus, Status,
 };
-use picored_core::time::Wall;
+use picored_core::types::time::Wall;
 use serde::Serialize;
 
 use super::ask::Daemon;
 use crate::admin::{Deliveries, client};
-use crate::driver::wall;
-use crate::events::{Happening, Wanted};
-use crate::log::add_line;
-use crate::site::standing::{Standing, receipts};
-use crate::site::when::moment;
-use crate::site::{self, attention};
+use crate::daemon::driver::wall;
+use crate::diagnostics::site::standing::{Standing, receipts};
+use crate::diagnostics::site::when::moment;
+use crate::diagnostics::site::{self, attention};
+use crate::telemetry::events::{Happening, Wanted};
+use crate::telemetry::log::add_line;
 
 /// At most this many things that happened are shown, the newest.
 const EVENTS: usize = 20;
@@ -56,7 +56,7 @@ pub(super) struct Args {
 }
 
 fn name(text: &str) -> Result<String, NameError> {
-    picored_core::name::AppName::new(text).map(|_| text.to_owned())
+    picored_core::types::name::AppName::new(text).map(|_| text.to_owned())
 }
 
 /// The answer for programs.
@@ -250,10 +250,10 @@ fn addresses(status: &Status, app: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use picored_core::status::AccuserStatus;
+    use picored_core::types::status::AccuserStatus;
 
     use super::*;
-    use crate::site::tests::{noon, site};
+    use crate::diagnostics::site::tests::{noon, site};
 
     fn event(kind: &str, app: Option<&str>, member: Option<&str>) -> Happening {
         let (app, member) = (app.map(Into::into), member.map(Into::into));

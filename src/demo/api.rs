@@ -30,7 +30,7 @@ const BODY_LIMIT: usize = 64 * 1024;
 /// Never returns but with the fault of a listener that can take no more connections.
 pub async fn serve(listener: TcpListener, zone: Arc<Zone>, key: &str) -> io::Result<()> {
     let key: Arc<str> = key.into();
-    crate::http::serve(&listener, move |request| {
+    crate::net::http::serve(&listener, move |request| {
         let (zone, key) = (Arc::clone(&zone), Arc::clone(&key));
         async move { respond(request, &zone, &key).await.unwrap_or_else(Refusal::into_response) }
     })

@@ -17,8 +17,8 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::time::timeout;
 
 use super::zone::{Lookup, Zone};
-use crate::accept::each_connection;
-use crate::net::bind_both;
+use crate::net::accept::each_connection;
+use crate::net::gossip::bind_both;
 
 /// The largest answer over UDP to a client that accepts large ones: it fits every network path without fragments.
 const UDP_LIMIT: u16 = 1232;

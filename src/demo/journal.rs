@@ -221,7 +221,7 @@ mod tests {
 
     #[test]
     fn timestamps_are_read_as_the_core_writes_them() {
-        use picored_core::time::Wall;
+        use picored_core::types::time::Wall;
         for ms in [0, 951_782_400_000, 951_868_799_999, 1_700_000_000_123, 4_102_444_799_999] {
             let read = timestamp(&Wall(ms).rfc3339()).unwrap().duration_since(SystemTime::UNIX_EPOCH).unwrap();
             assert_eq!(read.as_micros(), u128::from(ms) * 1000, "{}", Wall(ms).rfc3339());

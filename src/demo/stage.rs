@@ -23,7 +23,7 @@ use super::process::Process;
 use super::scratch::Scratch;
 use super::zone::{Contents, Zone, absolute};
 use super::{api, dns};
-use crate::store;
+use crate::storage::store;
 
 /// The zone.
 pub const ZONE: &str = "demo.example.";

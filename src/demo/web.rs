@@ -18,7 +18,7 @@ use tokio::net::TcpListener;
 /// Never returns but with the fault of a listener that can take no more connections.
 pub async fn serve(listener: TcpListener, name: &str) -> io::Result<()> {
     let name: Arc<str> = name.into();
-    crate::http::serve(&listener, move |request| {
+    crate::net::http::serve(&listener, move |request| {
         let response = respond(&request, &name);
         async { response }
     })

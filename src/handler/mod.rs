@@ -7,31 +7,11 @@
 //! bounds stand in one: `limits`. The driver calls [`Host::load`] for each handler of the config and [`Loaded::run`]
 //! for each delivery. Nothing here decides what is delivered when, and nothing of a guest can end or block the daemon.
 
-mod bindings;
-mod cache;
-mod case;
-pub mod compile;
-mod description;
-mod door;
-mod dry;
-mod engine;
-mod fence;
-mod fit;
-mod http;
-mod inspect;
-mod keyvalue;
-mod limits;
-mod loaded;
-mod output;
-mod proposals;
-mod rehearse;
-mod run;
-mod secrets;
-mod serve;
-mod source;
-mod store;
-mod text;
-mod weigh;
+mod capabilities;
+mod egress;
+pub mod load;
+mod runtime;
+mod testing;
 
 use std::path::PathBuf;
 use std::sync::atomic::AtomicUsize;
@@ -39,37 +19,37 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use picored_core::config::{Handler, Source};
-use picored_core::digest::Digest;
-use picored_core::name::HandlerName;
+use picored_core::types::digest::Digest;
+use picored_core::types::name::HandlerName;
 use wasmtime::Engine;
 use wasmtime::component::Linker;
 
-pub use self::case::Difference;
-pub use self::compile::CompileError;
-pub use self::description::{Description, Usual, Want};
-pub use self::inspect::{Anatomy, anatomy};
-pub use self::limits::{HttpLimits, Limits, MAX_COMPONENT_BYTES};
-pub use self::loaded::Loaded;
-pub use self::secrets::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError, Secrets};
+pub use self::egress::secrets::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError, Secrets};
+pub use self::load::compile::CompileError;
+pub use self::load::description::{Description, Usual, Want};
+pub use self::load::inspect::{Anatomy, anatomy};
+pub use self::runtime::limits::{HttpLimits, Limits, MAX_COMPONENT_BYTES};
+pub use self::runtime::loaded::Loaded;
+pub use self::testing::case::Difference;
 
-use self::cache::Cache;
-use self::engine::Ticker;
-use self::fence::Right;
-use self::keyvalue::{Kept, Shelf};
-use self::store::State;
-use crate::journal::{Journal, Values};
-use crate::metrics::Metrics;
-use crate::tls::Tls;
+use self::capabilities::keyvalue::{Kept, Shelf};
+use self::egress::fence::Right;
+use self::load::cache::Cache;
+use self::load::engine::Ticker;
+use self::runtime::store::State;
+use crate::net::tls::Tls;
+use crate::storage::journal::{Journal, Values};
+use crate::telemetry::metrics::Metrics;
 
 /// Looks at a source without compiling or running anything: whether it is there, can be read, and is a component by its
 /// first bytes and size. For `picored check`; [`Host::load`] does all of it again.
 pub fn look(source: &Source) -> Result<(), LoadError> {
-    source::Wasm::look(source).map(drop)
+    crate::handler::load::source::Wasm::look(source).map(drop)
 }
 
 /// The SHA-256 of the component that a source holds. Reads all of it.
 pub fn digest(source: &Source) -> Result<Digest, LoadError> {
-    source::Wasm::look(source).map(|wasm| Digest::new(wasm.digest))
+    crate::handler::load::source::Wasm::look(source).map(|wasm| Digest::new(wasm.digest))
 }
 
 /// What a host is made from.
@@ -77,7 +57,7 @@ pub fn digest(source: &Source) -> Result<Digest, LoadError> {
 pub struct HostConfig {
     /// The cache of compiled code: a directory of this daemon alone. Made if it is not there.
     pub cache_dir: PathBuf,
-    /// The program that compiles: run as `PROGRAM compile-component`, it must do [`compile::child_main`]. Normally this
+    /// The program that compiles: run as `PROGRAM compile-component`, it must do [`crate::handler::load::compile::child_main`]. Normally this
     /// very program.
     pub compiler: PathBuf,
     /// Authenticates the cache. Secret, kept elsewhere; another key makes all entries void.
@@ -174,7 +154,7 @@ pub enum LoadError {
         /// Where from.
         source_text: String,
         /// How that ended.
-        reason: picored_core::event::StopReason,
+        reason: picored_core::types::event::StopReason,
         /// Why.
         why: String,
     },
@@ -187,7 +167,7 @@ pub struct Host {
 }
 
 /// What all handlers of a host share.
-struct Shared {
+pub(crate) struct Shared {
     engine: Engine,
     linker: Linker<State>,
     ticker: Ticker,
@@ -229,11 +209,11 @@ impl Host {
     /// Starts the engine and opens the cache.
     pub fn new(config: HostConfig) -> Result<Self, HostError> {
         let wrong = |error: wasmtime::Error| HostError::Engine(format!("{error:#}"));
-        let engine = engine::engine().map_err(wrong)?;
-        let linker = store::linker(&engine).map_err(wrong)?;
+        let engine = crate::handler::load::engine::engine().map_err(wrong)?;
+        let linker = crate::handler::runtime::store::linker(&engine).map_err(wrong)?;
         let ticker = Ticker::start(&engine).map_err(|error| HostError::Engine(error.to_string()))?;
         let HostConfig { cache_dir, compiler, node_key, limits, metrics, secrets } = config;
-        let cache = Cache::open(&cache_dir, &node_key, engine::settings_digest(&engine));
+        let cache = Cache::open(&cache_dir, &node_key, crate::handler::load::engine::settings_digest(&engine));
         let compiling = tokio::sync::Mutex::new(());
         let (tls, mapped) = (Mutex::default(), AtomicUsize::new(0));
         Ok(Self {

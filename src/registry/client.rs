@@ -10,8 +10,8 @@ use http_body_util::BodyExt;
 use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderValue, LINK, LOCATION, RETRY_AFTER};
 use picored_core::config::{Reference, Registry};
-use picored_core::digest::Digest;
-use picored_core::policy::{Origin, Scheme};
+use picored_core::permissions::policy::{Origin, Scheme};
+use picored_core::types::digest::Digest;
 use ring::digest::{Context, SHA256};
 use tokio::time::timeout;
 use url::Url;
@@ -21,7 +21,7 @@ use super::challenge::Challenge;
 use super::credentials::{self, Found};
 use super::manifest::{Descriptor, Index, MANIFEST, Manifest};
 use super::wire::{self, Answer, SILENCE, origin, trusting};
-use crate::tls::Tls;
+use crate::net::tls::Tls;
 
 /// So often we are sent on for one question.
 const REDIRECTS: usize = 3;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use picored_core::digest::Digest;
+use picored_core::types::digest::Digest;
 use serde::Deserialize;
 
 /// What a simple payload says that it is.

@@ -254,7 +254,7 @@ async fn ask_helper(name: &str, key: &str) -> Result<Login, String> {
             return Ok(Login::default());
         }
         let said: String = said.trim().chars().take(200).collect();
-        return Err(format!("failed: {}", crate::log::printable(&said)));
+        return Err(format!("failed: {}", crate::telemetry::log::printable(&said)));
     }
     let answer = serde_json::from_slice(&output.stdout);
     let Answer { username, secret } = answer.map_err(|_| "does not answer as a credential helper does".to_owned())?;

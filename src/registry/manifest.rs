@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use picored_core::digest::Digest;
+use picored_core::types::digest::Digest;
 use serde::Deserialize;
 
-use crate::log::printable;
+use crate::telemetry::log::printable;
 
 /// The one kind of manifest that holds a component.
 pub(super) const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";

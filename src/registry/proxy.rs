@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use percent_encoding::percent_decode_str;
-use picored_core::policy::{Cidr, Host, Scheme, Target};
+use picored_core::permissions::policy::{Cidr, Host, Scheme, Target};
 use url::Url;
 
 /// An HTTP proxy, and how to log in to it.

@@ -11,7 +11,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use minisign_verify::{PublicKey, Signature};
 use picored_core::config::{SignatureScheme, Signers};
-use picored_core::digest::Digest;
+use picored_core::types::digest::Digest;
 use ring::signature::{ECDSA_P256_SHA256_ASN1, ED25519, UnparsedPublicKey, VerificationAlgorithm};
 use rustls::pki_types::SubjectPublicKeyInfoDer;
 use rustls::pki_types::pem::PemObject;

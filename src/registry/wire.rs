@@ -13,7 +13,7 @@ use hyper::header::{ACCEPT, AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST, Heade
 use hyper::{Method, Request, Response};
 use hyper_util::rt::TokioIo;
 use picored_core::config::Registry;
-use picored_core::policy::{Host, Refusal, Scheme, Target};
+use picored_core::permissions::policy::{Host, Refusal, Scheme, Target};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -23,8 +23,8 @@ use url::Url;
 use super::RegistryError;
 use super::manifest::{INDEX, MANIFEST};
 use super::proxy;
-use crate::dial;
-use crate::tls::{self, Tls};
+use crate::net::dial;
+use crate::net::tls::{self, Tls};
 
 /// From the connection to the head of an answer, and between two pieces of a body.
 pub(super) const SILENCE: Duration = Duration::from_secs(30);

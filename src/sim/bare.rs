@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use foca::{AccumulatingRuntime, Foca, NoCustomBroadcast, OwnedNotification, PostcardCodec};
 use picored_core::config::Profile;
-use picored_core::event::{Event, EventKind};
-use picored_core::identity::Identity;
 use picored_core::node::{Notice, Output};
-use picored_core::time::{Instant, Now, TimerQueue, Wall};
+use picored_core::protocol::identity::Identity;
+use picored_core::types::event::{Event, EventKind};
+use picored_core::types::time::{Instant, Now, TimerQueue, Wall};
 use rand::rngs::StdRng;
 
 /// How often a seed is asked to let this node join, until one does.

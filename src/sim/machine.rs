@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use picored_core::identity::Place;
-use picored_core::name::NodeName;
 use picored_core::node::{Claimed, Input, Invocation};
-use picored_core::receipt::Receipt;
-use picored_core::restart::RestartNote;
-use picored_core::time::{Instant, Wall};
+use picored_core::protocol::identity::Place;
+use picored_core::protocol::receipt::Receipt;
+use picored_core::protocol::restart::RestartNote;
+use picored_core::types::name::NodeName;
+use picored_core::types::time::{Instant, Wall};
 
 use crate::network::{BEARABLE, GRACE, UNNOTICED};
 use crate::program::Program;

@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
 
-use picored_core::event::{Event, EventKind};
-use picored_core::name::{AppName, NodeName};
 use picored_core::node::Invocation;
-use picored_core::record::AppState;
-use picored_core::time::Instant;
+use picored_core::protocol::record::AppState;
+use picored_core::types::event::{Event, EventKind};
+use picored_core::types::name::{AppName, NodeName};
+use picored_core::types::time::Instant;
 
 use crate::machine::Machine;
 use crate::network::{GRACE, Network, UNNOTICED};

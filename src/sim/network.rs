@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use picored_core::time::Instant;
+use picored_core::types::time::Instant;
 use rand::RngExt;
 use rand::rngs::StdRng;
 

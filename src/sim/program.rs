@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use std::num::NonZeroU32;
 
 use picored_core::config::Seed;
-use picored_core::identity::Identity;
 use picored_core::node::{Input, Node, Output, Settings};
-use picored_core::time::{Instant, Now};
+use picored_core::protocol::identity::Identity;
+use picored_core::types::time::{Instant, Now};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use picored_core::event::{RunEnd, StopReason};
-use picored_core::name::{AppName, NodeName};
 use picored_core::node::Invocation;
-use picored_core::snapshot::EndpointSet;
+use picored_core::types::event::{RunEnd, StopReason};
+use picored_core::types::name::{AppName, NodeName};
+use picored_core::types::snapshot::EndpointSet;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 

@@ -10,9 +10,9 @@ use std::time::Duration;
 use picored_core::config::{
     App, Check, Config, GovernorRules, Handler, Pattern, Profile, RunOn, Seed, Source, TcpCheck, TwoNode,
 };
-use picored_core::envelope::ClusterKey;
-use picored_core::event::EventKind;
-use picored_core::name::{AppName, ClusterName, HandlerName, NodeName};
+use picored_core::protocol::envelope::ClusterKey;
+use picored_core::types::event::EventKind;
+use picored_core::types::name::{AppName, ClusterName, HandlerName, NodeName};
 
 use crate::provider::RUN_TIMEOUT;
 

@@ -4,10 +4,10 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
 
-use picored_core::name::AppName;
 use picored_core::node::{Invocation, Notice};
-use picored_core::snapshot::EndpointSet;
-use picored_core::time::Instant;
+use picored_core::types::name::AppName;
+use picored_core::types::snapshot::EndpointSet;
+use picored_core::types::time::Instant;
 
 use crate::template::node_name;
 

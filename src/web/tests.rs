@@ -3,8 +3,8 @@ use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use picored_core::node::Notice;
-use picored_core::status::{AppStatus, MemberStatus, Status};
-use picored_core::time::Wall;
+use picored_core::types::status::{AppStatus, MemberStatus, Status};
+use picored_core::types::time::Wall;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::JoinSet;
 

@@ -4,7 +4,7 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
 
-use picored_core::status::HandlerStatus;
+use picored_core::types::status::HandlerStatus;
 
 use crate::check::Site;
 use crate::node::{Node, status};

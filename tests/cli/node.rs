@@ -6,16 +6,16 @@ use std::path::PathBuf;
 use std::sync::mpsc;
 use std::thread::JoinHandle;
 
-use picored_core::claim::AppStanding;
-use picored_core::governor::Gate;
-use picored_core::name::{AppName, NodeName};
+use picored_core::cluster::claim::AppStanding;
 use picored_core::node::Notice;
-use picored_core::status::{
+use picored_core::publisher::governor::Gate;
+use picored_core::types::name::{AppName, NodeName};
+use picored_core::types::status::{
     AccuserStatus, AppStatus, Evidence, FailingStatus, ForeignStatus, GainStatus, HandlerStatus, HeldStatus,
     HoldStatus, LastRun, LastUpgrade, MemberStatus, MismatchStatus, MissingAsk, OperatorHoldStatus, PinStatus,
     ProblemStatus, Status,
 };
-use picored_core::time::Wall;
+use picored_core::types::time::Wall;
 use tokio::sync::oneshot;
 
 /// An admin socket that answers with [`status`].
@@ -41,14 +41,14 @@ impl Node {
                 let server = picored::admin::Server::bind(&path).unwrap();
                 let (commands, _taken) = picored::admin::Commands::channel(path.with_extension("uploads"), 0);
                 ready.send(()).unwrap();
-                let events = picored::events::Events::default();
+                let events = picored::telemetry::events::Events::default();
                 for app in ["www", "api"] {
                     let (app, member) = (AppName::new(app).unwrap(), NodeName::new("web1").unwrap());
                     let standing = AppStanding::CheckFailed;
                     let held = Notice::Held { app, member, reason: Gate::NeverEmpty, standing };
                     events.note(&held, Wall(1_769_860_800_000));
                 }
-                let (reader, mut asked) = picored::status::StatusReader::channel();
+                let (reader, mut asked) = picored::telemetry::status::StatusReader::channel();
                 let answer = async {
                     while let Some(reply) = asked.recv().await {
                         let _ = reply.send(status.clone());

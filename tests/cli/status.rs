@@ -5,7 +5,7 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
-use picored_core::status::Status;
+use picored_core::types::status::Status;
 
 use crate::check::Site;
 use crate::node::{Node, status};

@@ -52,7 +52,7 @@ fn help_names_the_verbs_and_each_has_an_example() {
 #[test]
 fn help_says_what_a_value_may_be() {
     let help = said(&["events", "--help"]);
-    for kind in picored::events::kinds() {
+    for kind in picored::telemetry::events::kinds() {
         assert!(help.contains(kind), "{kind} in {help}");
     }
     let help = said(&["sim", "--help"]);

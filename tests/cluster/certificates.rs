@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use picored::driver::wall;
-use picored_core::status::CertificateStatus;
+use picored::daemon::driver::wall;
+use picored_core::types::status::CertificateStatus;
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};

@@ -9,10 +9,10 @@ use std::thread;
 use std::time::Duration;
 
 use picored::admin::client;
-use picored_core::envelope::{Cluster, ClusterKey, Sealer};
-use picored_core::message::Message;
-use picored_core::name::{ClusterName, NodeName};
-use picored_core::status::Status;
+use picored_core::protocol::envelope::{Cluster, ClusterKey, Sealer};
+use picored_core::protocol::message::Message;
+use picored_core::types::name::{ClusterName, NodeName};
+use picored_core::types::status::Status;
 use rustix::process::Signal;
 
 use crate::node::{Node, is, is_event};

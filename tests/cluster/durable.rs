@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use picored::admin::HandlerRun;
 use picored::admin::client::{self, ClientError};
-use picored_core::event::EventKind;
-use picored_core::ledger::DEAD_LETTERS;
-use picored_core::name::{AppName, HandlerName};
-use picored_core::status::DeliveryStatus;
+use picored_core::dispatcher::ledger::DEAD_LETTERS;
+use picored_core::types::event::EventKind;
+use picored_core::types::name::{AppName, HandlerName};
+use picored_core::types::status::DeliveryStatus;
 use rustix::process::Signal;
 use tokio::time::timeout;
 

@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use picored_core::status::{HandlerStatus, Status};
+use picored_core::types::status::{HandlerStatus, Status};
 use rustix::process::Signal;
 
 use crate::node::{Node, alive, is, is_event};

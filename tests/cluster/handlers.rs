@@ -4,8 +4,8 @@
 use std::fs;
 use std::sync::atomic::Ordering;
 
-use picored_core::name::{HandlerName, NodeName};
-use picored_core::plan;
+use picored_core::dispatcher::plan;
+use picored_core::types::name::{HandlerName, NodeName};
 use rustix::process::Signal;
 use serde_json::Value;
 

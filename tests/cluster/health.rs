@@ -5,7 +5,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use picored_core::status::Status;
+use picored_core::types::status::Status;
 use rustix::process::Signal;
 use serde_json::Value;
 use tokio::net::TcpListener;

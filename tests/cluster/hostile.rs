@@ -7,9 +7,9 @@ use std::net::{SocketAddr, UdpSocket};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 
-use picored_core::envelope::{Cluster, ClusterKey, MAX_DATAGRAM, Sealer, UNDERSTOOD, VERSION};
-use picored_core::message::Message;
-use picored_core::name::{ClusterName, NodeName};
+use picored_core::protocol::envelope::{Cluster, ClusterKey, MAX_DATAGRAM, Sealer, UNDERSTOOD, VERSION};
+use picored_core::protocol::message::Message;
+use picored_core::types::name::{ClusterName, NodeName};
 use rustix::process::Signal;
 
 use crate::node::{Node, alive, is, is_event};

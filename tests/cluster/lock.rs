@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use picored::admin::Provenance;
 use picored::admin::client;
-use picored_core::name::HandlerName;
-use picored_core::status::HandlerStatus;
+use picored_core::types::name::HandlerName;
+use picored_core::types::status::HandlerStatus;
 use rustix::process::Signal;
 use serde_json::Value;
 

@@ -10,7 +10,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread;
 
 use picored::admin::client;
-use picored_core::status::{HandlerStatus, MemberStatus, Status};
+use picored_core::types::status::{HandlerStatus, MemberStatus, Status};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tokio::sync::watch;

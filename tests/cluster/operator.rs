@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use picored::admin::HandlerRun;
 use picored::admin::client::{self, ClientError};
-use picored::events::{Happening, Wanted};
-use picored_core::event::EventKind;
-use picored_core::name::HandlerName;
+use picored::telemetry::events::{Happening, Wanted};
+use picored_core::types::event::EventKind;
+use picored_core::types::name::HandlerName;
 
 use crate::node::is;
 use crate::site::{Setup, Site, fixture};

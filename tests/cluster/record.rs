@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use picored::demo::api;
 use picored::demo::zone::{Zone, absolute};
-use picored_core::name::{HandlerName, NodeName};
-use picored_core::plan;
-use picored_core::status::{MismatchStatus, Status};
+use picored_core::dispatcher::plan;
+use picored_core::types::name::{HandlerName, NodeName};
+use picored_core::types::status::{MismatchStatus, Status};
 use rustix::process::Signal;
 use tokio::net::TcpListener;
 use tokio::sync::watch;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use picored_core::status::MemberStatus;
+use picored_core::types::status::MemberStatus;
 use rustix::process::Signal;
 
 use crate::node::{Ended, alive, is, is_event};

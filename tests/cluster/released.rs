@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 use picored::admin::client;
-use picored_core::status::Status;
+use picored_core::types::status::Status;
 
 use crate::node::{Line, has_ended, program};
 use crate::site::Site;

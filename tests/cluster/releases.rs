@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use picored_core::status::Status;
+use picored_core::types::status::Status;
 use rustix::process::Signal;
 
 use crate::node::{alive, program};

@@ -4,7 +4,7 @@
 use std::fs;
 use std::process::Command;
 
-use picored_core::status::Status;
+use picored_core::types::status::Status;
 use rustix::process::Signal;
 
 use crate::node::{Line, alive, is, is_event, on_a_full_disk};

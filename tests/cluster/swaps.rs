@@ -118,7 +118,7 @@ async fn deliveries_end_once_while_versions_are_swapped() {
                 upgrade(&node, handler, bad).await.unwrap();
                 failed += 1;
                 if dice.below(2) == 0 {
-                    let gave_way = |last: &picored_core::status::LastUpgrade| last.outcome == "rolled-back";
+                    let gave_way = |last: &picored_core::types::status::LastUpgrade| last.outcome == "rolled-back";
                     node.shows_handler(handler, "the failure", |shown| shown.upgrade.as_ref().is_some_and(gave_way))
                         .await;
                 } else {

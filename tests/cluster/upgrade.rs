@@ -5,8 +5,8 @@ use std::fs;
 
 use picored::admin::client::{self, ClientError};
 use picored::admin::{HandlerChange, Provenance};
-use picored_core::name::HandlerName;
-use picored_core::status::HandlerStatus;
+use picored_core::types::name::HandlerName;
+use picored_core::types::status::HandlerStatus;
 use ring::digest::{SHA256, digest};
 use rustix::process::Signal;
 

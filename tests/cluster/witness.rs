@@ -40,7 +40,8 @@ async fn the_survivor_of_two_acts_while_the_witness_answers() {
     n2.end().await;
     n1.logs("that it is silent", 1, |line| is(line, "picored::governor", "witness-down")).await;
     n1.shows("why it is held", |status| {
-        let is_it = |hold: &&_| matches!(hold, picored_core::status::HoldStatus { reason, .. } if reason == "quorum");
+        let is_it =
+            |hold: &&_| matches!(hold, picored_core::types::status::HoldStatus { reason, .. } if reason == "quorum");
         status.holds.iter().find(is_it).map(drop)
     })
     .await;

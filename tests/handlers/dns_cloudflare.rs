@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use picored::handler::Loaded;
 use picored_core::config::Handler;
-use picored_core::event::RunEnd;
-use picored_core::policy::AuthScheme;
+use picored_core::permissions::policy::AuthScheme;
+use picored_core::types::event::RunEnd;
 
 use crate::cloudflare::{Cloudflare, Record, TOKEN, ZONE_ID};
 use crate::support::{addresses, cluster, event, grant, guest, handler, host_with_secret, run_in};

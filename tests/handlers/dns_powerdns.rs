@@ -12,8 +12,8 @@ use std::time::Duration;
 use picored::handler::Loaded;
 use picored_core::config::Handler;
 use picored_core::config::case::{Case, Reply};
-use picored_core::event::RunEnd;
-use picored_core::policy::AuthScheme;
+use picored_core::permissions::policy::AuthScheme;
+use picored_core::types::event::RunEnd;
 use serde_json::json;
 use tokio::sync::OnceCell;
 
@@ -227,7 +227,7 @@ async fn it_takes_out_what_is_the_clusters_and_keeps_what_is_not(subject: (Compo
     scene.server.put("A", 30, &[("192.0.2.1", false), ("192.0.2.2", false), ("198.51.100.9", false)]).await;
     let (changed, text) = scene.publish(&["192.0.2.1"], &["192.0.2.1", "192.0.2.2"]).await;
     let words = "A: 192.0.2.1 (removed 192.0.2.2; kept foreign 198.51.100.9)";
-    let foreign = picored_core::foreign::foreign(&text);
+    let foreign = picored_core::dispatcher::compat::foreign(&text);
     assert_eq!(foreign, ["198.51.100.9".parse().unwrap()].into(), "the daemon reads them from the text");
     assert_eq!((changed, text), (true, format!("{NAME} {words}")));
     assert_eq!(scene.server.published().await, addresses(&["192.0.2.1", "198.51.100.9"]));

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use picored::handler::{Limits, LoadError};
 use picored_core::config::Handler;
-use picored_core::event::{RunEnd, StopReason};
+use picored_core::types::event::{RunEnd, StopReason};
 use tempfile::TempDir;
 
 use crate::support::{configured, done, event, fixture, handler, host, run, snapshot};

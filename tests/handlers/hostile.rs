@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use picored::handler::{Limits, Loaded};
-use picored_core::event::{RunEnd, StopReason};
+use picored_core::types::event::{RunEnd, StopReason};
 
 use crate::support::{configured, done, fixture, handler, host, run, run_fixture};
 use crate::wait::{found, until};

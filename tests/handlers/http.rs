@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use picored::handler::{HttpLimits, Limits};
-use picored_core::event::{RunEnd, StopReason};
-use picored_core::policy::Grant;
+use picored_core::permissions::policy::Grant;
+use picored_core::types::event::{RunEnd, StopReason};
 
 use crate::server::Server;
 use crate::support::{configured, done, grant, host, run, run_fixture};

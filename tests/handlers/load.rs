@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use picored::handler::{Limits, LoadError};
 use picored_core::config::{Handler, Source};
-use picored_core::event::{RunEnd, StopReason};
+use picored_core::types::event::{RunEnd, StopReason};
 use tempfile::TempDir;
 
 use crate::support::{done, fixture, handler, host, host_in, host_with, run};

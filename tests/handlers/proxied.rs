@@ -1,7 +1,7 @@
 //! Requests under a grant that names a proxy.
 
 use picored::handler::Limits;
-use picored_core::policy::Grant;
+use picored_core::permissions::policy::Grant;
 
 use crate::proxy::Proxy;
 use crate::server::Server;

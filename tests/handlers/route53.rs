@@ -10,8 +10,8 @@ use std::sync::{Arc, Mutex, Once};
 
 use picored::handler::Loaded;
 use picored_core::config::Handler;
-use picored_core::event::RunEnd;
-use picored_core::policy::AuthScheme;
+use picored_core::permissions::policy::AuthScheme;
+use picored_core::types::event::RunEnd;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Child;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use picored::handler::Limits;
-use picored_core::event::RunEnd;
+use picored_core::types::event::RunEnd;
 
 use crate::support::{configured, done, event, fixture, handler, host, run, snapshot};
 use crate::wait::{found, until};

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use picored::handler::{Host, HostConfig, Limits, Loaded, Secrets};
 use picored_core::config::{Handler, RunOn, SecretSource, Source};
-use picored_core::event::{Event, EventKind, RunEnd};
-use picored_core::name::{AppName, HandlerName, NodeName, SecretName};
-use picored_core::policy::{Auth, AuthScheme, Grant};
-use picored_core::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot};
-use picored_core::time::Wall;
+use picored_core::permissions::policy::{Auth, AuthScheme, Grant};
+use picored_core::types::event::{Event, EventKind, RunEnd};
+use picored_core::types::name::{AppName, HandlerName, NodeName, SecretName};
+use picored_core::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot};
+use picored_core::types::time::Wall;
 
 use crate::wait::{self, CEILING};
 

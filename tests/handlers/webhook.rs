@@ -2,8 +2,8 @@
 //! what its answer means, is in `handlers-wasm/webhook/cases.toml`.
 
 use picored_core::config::Handler;
-use picored_core::event::RunEnd;
-use picored_core::policy::AuthScheme;
+use picored_core::permissions::policy::AuthScheme;
+use picored_core::types::event::RunEnd;
 use ring::hmac;
 
 use crate::server::Server;

@@ -22,7 +22,7 @@ use picored::admin::{
     Beaten, Deliveries, Forgotten, HandlerChange, HandlerRun, Held, Leaving, Maintained, NodeStatus, Redelivered,
     Reloaded,
 };
-use picored::events::Happening;
+use picored::telemetry::events::Happening;
 use picored_core::config::case::Cases;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

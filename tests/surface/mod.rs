@@ -56,7 +56,7 @@ pub(crate) fn routes() -> BTreeSet<String> {
 
 /// The kind of everything that can happen.
 pub(crate) fn events() -> BTreeSet<String> {
-    picored::events::kinds().map(ToOwned::to_owned).collect()
+    picored::telemetry::events::kinds().map(ToOwned::to_owned).collect()
 }
 
 /// Every metric with its labels, such as `picored_held{app,reason}`.
@@ -65,7 +65,7 @@ pub(crate) fn metrics() -> BTreeSet<String> {
         true => name,
         false => format!("{name}{{{}}}", labels.join(",")),
     };
-    picored::metrics::Metrics::default().names().into_iter().map(named).collect()
+    picored::telemetry::metrics::Metrics::default().names().into_iter().map(named).collect()
 }
 
 /// A sound config with a section of each kind, in which the section `section` also has `lines`: `key = value`, with `; `

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use picored_core::config::{Handler, Reference, Source};
-use picored_core::name::HandlerName;
+use picored_core::types::name::HandlerName;
 
 use super::component::{Component, parse};
 use super::{inspect, section, upgrade};
@@ -36,9 +36,9 @@ pub(super) struct Args {
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let Args { name, reference, daemon } = args;
-    let config = daemon
-        .config()?
-        .with_context(|| format!("there is no config at {}: name it with --config", crate::config_file::USUAL))?;
+    let config = daemon.config()?.with_context(|| {
+        format!("there is no config at {}: name it with --config", crate::storage::config_file::USUAL)
+    })?;
     let known = config.handlers.iter().find(|handler| handler.name == *name);
     let source = match (reference, known) {
         (Some(reference), _) => match parse(reference)? {

@@ -13,10 +13,10 @@ use picored_core::config::{Config, Registry, SignatureScheme, Signers, Source};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::admin::Provenance;
-use crate::config_file;
 use crate::handler::MAX_COMPONENT_BYTES;
 use crate::registry::{self, Keys};
-use crate::store;
+use crate::storage::config_file;
+use crate::storage::store;
 
 /// A component on this machine.
 pub(super) struct Component {

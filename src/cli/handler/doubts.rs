@@ -7,7 +7,7 @@ use picored_core::config::{Config, Source};
 
 use super::inspect::with_host;
 use crate::admin::client;
-use crate::doubts;
+use crate::diagnostics::doubts;
 
 /// How long all handlers together may take to be compiled and tried.
 const PATIENCE: Duration = Duration::from_secs(300);

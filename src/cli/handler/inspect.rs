@@ -7,16 +7,16 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
-use picored_core::ask;
 use picored_core::config::{Config, Handler};
-use picored_core::name::HandlerName;
+use picored_core::permissions::ask;
+use picored_core::types::name::HandlerName;
 use serde::Serialize;
 
 use super::component::{Component, Folder, parse, rules, unless_interrupted};
 use crate::handler::{Anatomy, Description, Host, HostConfig, Limits, Secrets, anatomy};
-use crate::log::printable;
-use crate::metrics::Metrics;
-use crate::store;
+use crate::storage::store;
+use crate::telemetry::log::printable;
+use crate::telemetry::metrics::Metrics;
 
 /// Show what a component is and which rights it asks for, without running it
 ///
@@ -35,7 +35,7 @@ pub(super) struct Args {
     #[arg(required_unless_present = "handler")]
     source: Option<String>,
     #[arg(long, value_name = "FILE")]
-    #[arg(help = format!("The config with the handler's grants and the [[registry]] rules [default for oci: {}]", crate::config_file::USUAL))]
+    #[arg(help = format!("The config with the handler's grants and the [[registry]] rules [default for oci: {}]", crate::storage::config_file::USUAL))]
     config: Option<PathBuf>,
     /// The handler in that config
     #[arg(long, value_name = "NAME", requires = "config")]

@@ -2,11 +2,11 @@
 
 use std::process::ExitCode;
 
-use picored_core::status::{HandlerStatus, PinStatus};
+use picored_core::types::status::{HandlerStatus, PinStatus};
 
 use crate::admin::client;
 use crate::cli::ask::Daemon;
-use crate::log::printable;
+use crate::telemetry::log::printable;
 
 /// List the handlers of a running node, their state and missing rights
 ///

@@ -23,10 +23,10 @@ pub(super) use doubts::doubts;
 pub(super) use inspect::with_host;
 
 use clap::Subcommand;
-use picored_core::status::{GainStatus, HeldStatus};
+use picored_core::types::status::{GainStatus, HeldStatus};
 
 use crate::admin::HandlerChange;
-use crate::log::printable;
+use crate::telemetry::log::printable;
 
 /// Manage handlers: list, install, approve, run, write and test them
 #[derive(Debug, clap::Args)]

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
-use picored_core::name::HandlerName;
+use picored_core::types::name::HandlerName;
 
 use super::language::Language;
 

@@ -11,9 +11,9 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use picored_core::config::Config;
-use picored_core::name::HandlerName;
+use picored_core::types::name::HandlerName;
 
-use crate::config_file::{self, USUAL};
+use crate::storage::config_file::{self, USUAL};
 
 /// Remove a handler's section from the config
 ///

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use picored_core::name::HandlerName;
+use picored_core::types::name::HandlerName;
 
 use crate::admin::client;
 use crate::cli::ask::Daemon;

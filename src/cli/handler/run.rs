@@ -2,13 +2,13 @@
 
 use std::process::ExitCode;
 
-use picored_core::event::EventKind;
-use picored_core::name::{AppName, HandlerName};
-use picored_core::status::RecordedRequest;
+use picored_core::types::event::EventKind;
+use picored_core::types::name::{AppName, HandlerName};
+use picored_core::types::status::RecordedRequest;
 
 use crate::admin::{HandlerRun, client};
 use crate::cli::ask::Daemon;
-use crate::log::printable;
+use crate::telemetry::log::printable;
 
 /// Run a handler once, or show what it would write
 ///

@@ -5,13 +5,13 @@
 
 use std::fmt::Write;
 
-use picored_core::ask::{Standing, auth_lines, is_bare_key, standing};
-use picored_core::event::EventKind;
-use picored_core::name::HandlerName;
+use picored_core::permissions::ask::{Standing, auth_lines, is_bare_key, standing};
+use picored_core::types::event::EventKind;
+use picored_core::types::name::HandlerName;
 
 use super::inspect::of_section;
 use crate::handler::Description;
-use crate::log::printable;
+use crate::telemetry::log::printable;
 
 /// The section for a handler of that name and source.
 pub(super) fn granting(name: &HandlerName, source: &str, said: &Description) -> String {

@@ -9,9 +9,9 @@ use serde::Serialize;
 
 use super::component::{Component, parse, rules};
 use super::inspect::{nothing_granted, with_host};
-use crate::config_file::read_cases;
 use crate::handler::Difference;
-use crate::log::{self, printable};
+use crate::storage::config_file::read_cases;
+use crate::telemetry::log::{self, printable};
 
 /// Test a component with test cases
 ///
@@ -34,7 +34,7 @@ pub(super) struct Args {
     #[arg(required = true, value_name = "CASES")]
     files: Vec<PathBuf>,
     #[arg(long, value_name = "FILE")]
-    #[arg(help = format!("The config with the [[registry]] rules [default for oci: {}]", crate::config_file::USUAL))]
+    #[arg(help = format!("The config with the [[registry]] rules [default for oci: {}]", crate::storage::config_file::USUAL))]
     config: Option<PathBuf>,
     /// Run only cases whose name contains this text
     #[arg(long, value_name = "TEXT")]

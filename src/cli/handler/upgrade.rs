@@ -4,8 +4,8 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use picored_core::config::{Config, Reference, Signers, Source};
-use picored_core::name::HandlerName;
-use picored_core::status::{HandlerStatus, PinStatus};
+use picored_core::types::name::HandlerName;
+use picored_core::types::status::{HandlerStatus, PinStatus};
 
 use super::component::{Component, parse, unless_interrupted};
 use super::verify::minisign_keys;

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::component::{Component, parse};
 use crate::handler::anatomy;
-use crate::log::printable;
+use crate::telemetry::log::printable;
 
 /// Check the digest and the signature of a component, without installing it
 ///
@@ -26,7 +26,7 @@ pub(super) struct Args {
     #[arg(value_name = "REFERENCE|FILE")]
     source: String,
     #[arg(long, value_name = "FILE")]
-    #[arg(help = format!("The config with the [[registry]] rules [default: {}]", crate::config_file::USUAL))]
+    #[arg(help = format!("The config with the [[registry]] rules [default: {}]", crate::storage::config_file::USUAL))]
     config: Option<PathBuf>,
     /// Print JSON, for programs
     #[arg(long)]
@@ -44,8 +44,8 @@ struct Verdict {
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let config = match &args.config {
-        Some(path) => Some(crate::config_file::read(path)?),
-        None => crate::config_file::usual()?,
+        Some(path) => Some(crate::storage::config_file::read(path)?),
+        None => crate::storage::config_file::usual()?,
     };
     let source = parse(&args.source)?;
     let demanded = match &source {

@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use picored_core::config::Config;
-use picored_core::policy::{port_slip, url_help};
+use picored_core::permissions::policy::{port_slip, url_help};
 
 use super::dns::Dns;
 use super::text;

@@ -9,7 +9,7 @@ use anyhow::{Context, bail};
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 use zeroize::Zeroizing;
 
-use crate::log::printable;
+use crate::telemetry::log::printable;
 
 /// Longest secret that can be pasted, in bytes: more than any that is accepted.
 const MOST_PASTED: usize = 8192;

@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use picored_core::policy::{Cidr, Grant, Host, Origin, Scheme, Target};
+use picored_core::permissions::policy::{Cidr, Grant, Host, Origin, Scheme, Target};
 
 use super::text::quoted;
 

@@ -25,7 +25,7 @@ use self::ask::Asker;
 use self::files::{NewFiles, check_folder, is_free};
 use self::questions::Questions;
 use self::service::Service;
-use crate::store;
+use crate::storage::store;
 
 pub(super) use self::next::shell_word;
 
@@ -48,7 +48,7 @@ const CLUSTER: &str = "site";
 )]
 pub(super) struct Args {
     /// Where the config goes
-    #[arg(long, value_name = "FILE", default_value = crate::config_file::USUAL)]
+    #[arg(long, value_name = "FILE", default_value = crate::storage::config_file::USUAL)]
     out: PathBuf,
     /// Where the cluster's key is, or goes if there is none and this is the first node
     #[arg(long, value_name = "FILE", default_value = KEY)]
@@ -203,7 +203,7 @@ fn wanted_service(args: &Args, ask: &Asker) -> anyhow::Result<Option<Service>> {
 /// What is good in form and may still not be what was meant.
 fn notes(args: &Args, config: &Config) -> Vec<String> {
     if args.r#try == Some(Choice::No) {
-        return crate::doubts::without_asking(config, None);
+        return crate::diagnostics::doubts::without_asking(config, None);
     }
     // Its handler is one of picored's own, with the settings that it asks for.
     super::handler::doubts(&Config { handlers: Vec::new(), ..config.clone() })

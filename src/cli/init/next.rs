@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::answers::{Answers, NONE, PAGE};
 use super::{Args, KEY};
-use crate::config_file::USUAL;
+use crate::storage::config_file::USUAL;
 
 /// How this server is started.
 pub(super) struct Here {

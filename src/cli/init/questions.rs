@@ -2,8 +2,8 @@
 
 use std::net::{IpAddr, UdpSocket};
 
-use picored_core::name::NodeName;
-use picored_core::policy::closed_range;
+use picored_core::permissions::policy::closed_range;
+use picored_core::types::name::NodeName;
 use zeroize::Zeroizing;
 
 use super::answers::{Answers, NONE, addresses, check, place, seeds};

@@ -8,9 +8,9 @@ use std::process::Command;
 use anyhow::{Context, bail};
 
 use super::files::{NewFiles, is_free, open_to_group};
-use crate::check::account;
-use crate::config_file::USUAL;
-use crate::small_file;
+use crate::checks::account;
+use crate::storage::config_file::USUAL;
+use crate::sys::small_file;
 
 const TEMPLATE: &str = include_str!("../../../contrib/picored.service");
 /// Where systemd looks for an administrator's units.

@@ -14,15 +14,15 @@ use std::time::Duration;
 
 use anyhow::Context;
 use picored_core::config::{App, Config};
-use picored_core::event::RunEnd;
-use picored_core::policy::{Host, Target, closed_range};
+use picored_core::permissions::policy::{Host, Target, closed_range};
+use picored_core::types::event::RunEnd;
 use rustix::fs::{MemfdFlags, memfd_create};
 
 use super::answers::Answers;
 use super::text::quoted;
-use crate::check::Prober;
+use crate::checks::Prober;
 use crate::cli::handler::with_host;
-use crate::doubts::scene;
+use crate::diagnostics::doubts::scene;
 use crate::handler::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError, Secrets};
 
 /// How long the DNS handler may take to be compiled and run, which is a matter of seconds.

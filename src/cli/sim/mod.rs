@@ -87,7 +87,7 @@ enum Baseline {
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let template = match &args.config {
-        Some(path) => Template::of(&crate::config_file::read(path)?),
+        Some(path) => Template::of(&crate::storage::config_file::read(path)?),
         None => Template::website(),
     };
     let seed = args.seed.map_or_else(drawn, Ok)?;

@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use super::error::Findings;
 use super::{ConfigErrors, check};
-use crate::event::{Event, EventKind, RunEnd};
-use crate::name::{AppName, NodeName};
-use crate::policy::{Grant, Method, Target};
-use crate::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot};
-use crate::time::Wall;
+use crate::permissions::policy::{Grant, Method, Target};
+use crate::types::event::{Event, EventKind, RunEnd};
+use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot};
+use crate::types::time::Wall;
 
 /// 2026-01-31T12:00:00Z, the time of every event in a case.
 const NOON: Wall = Wall(1_769_860_800_000);

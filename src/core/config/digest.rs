@@ -8,8 +8,8 @@
 use ring::digest::{Context, SHA256};
 
 use super::{Handler, Pattern};
-use crate::digest::Digest;
-use crate::event::EventKind;
+use crate::types::digest::Digest;
+use crate::types::event::EventKind;
 
 impl Handler {
     /// The SHA-256 of the settings that decide what a run writes. The order of lists in the file does not matter.

@@ -11,15 +11,16 @@ mod error;
 mod pattern;
 mod raw;
 mod reference;
+pub mod reload;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::event::EventKind;
-use crate::name::{AppName, ClusterName, HandlerName, NodeName, SecretName};
-use crate::policy::Grant;
+use crate::permissions::policy::Grant;
+use crate::types::event::EventKind;
+use crate::types::name::{AppName, ClusterName, HandlerName, NodeName, SecretName};
 
 pub use check::{CASE_SECTIONS, DEFAULT_ADMIN_SOCKET, LONGEST_FLAP_HOLD, SECTIONS, Spoken, parse_duration};
 pub use error::{ConfigError, ConfigErrors};

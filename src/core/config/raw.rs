@@ -9,7 +9,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::error::{Findings, Reported, all};
-use crate::policy::quoted;
+use crate::permissions::policy::quoted;
 
 /// A text value and its place.
 pub(super) type Text<'t> = Spanned<&'t str>;

@@ -8,8 +8,8 @@ use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use crate::digest::Digest;
-use crate::policy::{Host, Origin, Target, quoted, url_help};
+use crate::permissions::policy::{Host, Origin, Target, quoted, url_help};
+use crate::types::digest::Digest;
 
 /// The maximum length of a repository's name, in bytes.
 const MAX_REPOSITORY: usize = 255;

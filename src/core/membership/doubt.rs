@@ -13,13 +13,13 @@ use foca::{Codec, Header, Member, Message, PostcardCodec, ProbeNumber, State, Ti
 use super::suspicion::{Accuser, LONGEST, Suspicion, Verdict, Waits};
 use super::tempo::suspicion;
 use super::{Membership, config};
-use crate::broadcast::{Accusation, News, Probe};
-use crate::defences::Defence;
-use crate::identity::Identity;
-use crate::name::NodeName;
-use crate::record::{RENEWALS, Records};
-use crate::stale::Stale;
-use crate::time::Instant;
+use crate::cluster::stale::Stale;
+use crate::membership::defences::Defence;
+use crate::protocol::broadcast::{Accusation, News, Probe};
+use crate::protocol::identity::Identity;
+use crate::protocol::record::{RENEWALS, Records};
+use crate::types::name::NodeName;
+use crate::types::time::Instant;
 
 /// A process that wakes up this late stood still, so all suspects get their whole time again. Half a suspicion timeout
 /// counts too, if that is less.

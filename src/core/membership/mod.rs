@@ -10,6 +10,7 @@
 //! - verdicts follow Lifeguard's rules (`doubt`, `suspicion`, `local_health`)
 //! - a node that was cut off can come back (`rejoin`)
 
+pub mod defences;
 mod doubt;
 mod local_health;
 mod rejoin;
@@ -34,17 +35,17 @@ use self::suspicion::Suspicions;
 pub use self::suspicion::{Accuser, Suspicion, Verdict};
 pub use self::tempo::FORGET_AFTER;
 use self::tempo::{FORGET_LATER, Tempo, config, tempo};
-use crate::broadcast::{Broadcasts, News};
+use crate::cluster::stale::Stale;
 use crate::config::Profile;
-use crate::defences::{Defence, Defences};
-use crate::identity::Identity;
-use crate::message::Standing;
-use crate::name::NodeName;
-use crate::receipt::Receipt;
-use crate::record::{MAX_BROADCAST, Record, Records};
-use crate::stale::Stale;
-use crate::time::{Instant, TimerQueue};
-use crate::wire::Report;
+use crate::membership::defences::{Defence, Defences};
+use crate::protocol::broadcast::{Broadcasts, News};
+use crate::protocol::identity::Identity;
+use crate::protocol::message::Standing;
+use crate::protocol::receipt::Receipt;
+use crate::protocol::record::{MAX_BROADCAST, Record, Records};
+use crate::protocol::wire::Report;
+use crate::types::name::NodeName;
+use crate::types::time::{Instant, TimerQueue};
 
 /// A member that this node holds for dead is told so at most this often.
 const DOWN_NOTICE_PAUSE: Duration = Duration::from_secs(1);

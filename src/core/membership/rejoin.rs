@@ -11,11 +11,11 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 use super::Membership;
-use crate::broadcast::Broadcasts;
-use crate::defences::Defence;
-use crate::identity::Identity;
-use crate::stale::Stale;
-use crate::time::{Instant, TimerQueue};
+use crate::cluster::stale::Stale;
+use crate::membership::defences::Defence;
+use crate::protocol::broadcast::Broadcasts;
+use crate::protocol::identity::Identity;
+use crate::types::time::{Instant, TimerQueue};
 
 impl Membership {
     /// Sets whether this node holds most others for dead, so that it may itself be the one that is wrong.

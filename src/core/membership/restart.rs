@@ -2,8 +2,8 @@
 
 use super::Membership;
 use super::suspicion::Suspicion;
-use crate::restart::Silence;
-use crate::time::Instant;
+use crate::protocol::restart::Silence;
+use crate::types::time::Instant;
 
 impl Membership {
     /// The members that have been silent since their suspicion began. Nothing before `awake_since` counts. Slow members

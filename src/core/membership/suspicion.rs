@@ -8,11 +8,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::broadcast::{Accusation, MAX_ACCUSERS, Probe};
-use crate::identity::Identity;
-use crate::name::NodeName;
-use crate::restart::Silence;
-use crate::time::Instant;
+use crate::protocol::broadcast::{Accusation, MAX_ACCUSERS, Probe};
+use crate::protocol::identity::Identity;
+use crate::protocol::restart::Silence;
+use crate::types::name::NodeName;
+use crate::types::time::Instant;
 
 /// An unconfirmed suspicion waits this many times the shortest wait.
 const UNCONFIRMED: f64 = 2.0;

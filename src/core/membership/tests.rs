@@ -7,8 +7,8 @@ use rand::SeedableRng;
 
 use super::tempo::{MIN_TRANSMISSIONS, suspicion};
 use super::*;
-use crate::broadcast::{Accusation, Probe};
-use crate::record::Release;
+use crate::protocol::broadcast::{Accusation, Probe};
+use crate::protocol::record::Release;
 
 fn identity(name: &str, generation: u64) -> Identity {
     let port = 7000 + name.bytes().map(u16::from).sum::<u16>();
@@ -314,7 +314,7 @@ fn a_later_version_still_reads_gossip() {
     let release = Release { major: 0, minor: 1, patch: 0 };
     let record = Record { release, ..Record::nothing(NodeName::new("a").unwrap(), 1) };
     a.broadcast(at(0), &record);
-    let receipt = crate::receipt::tests::receipt("a", 1_700_000_000_000);
+    let receipt = crate::protocol::receipt::tests::receipt("a", 1_700_000_000_000);
     a.broadcast_receipt(at(0), &receipt);
     let (accuser, probe) = (NodeName::new("a").unwrap(), Probe { asked: 3 });
     let accusation = Accusation { suspect: identity("c", 1), incarnation: 2, accuser, probe };
@@ -324,7 +324,7 @@ fn a_later_version_still_reads_gossip() {
     let (_, packet) = a.take_sends().into_iter().find(|(to, _)| to.name.as_str() == "b").unwrap();
     let hex: String = packet.iter().map(|byte| format!("{byte:02x}")).collect();
     // If this changes, the envelope's version byte must.
-    assert_eq!(hex, include_str!("../golden/gossip-6.hex").trim());
+    assert_eq!(hex, include_str!("../protocol/golden/gossip-6.hex").trim());
     b.handle_data(at(0), &packet).unwrap();
     assert_eq!((b.take_news(), b.take_receipts()), (vec![Report::from(&record)], vec![receipt]));
     assert_eq!(b.suspicion(&NodeName::new("c").unwrap()).map(|held| held.accusers.len()), Some(1));

@@ -5,9 +5,9 @@
 //! verdict. If this node was too late for that, the verdict waits for the answer, but only for one round trip.
 
 use super::Membership;
-use crate::identity::Identity;
-use crate::name::NodeName;
-use crate::time::Instant;
+use crate::protocol::identity::Identity;
+use crate::types::name::NodeName;
+use crate::types::time::Instant;
 
 /// The question goes out this many round trips before the verdict: the first packet of a connection may get lost once.
 const ASK_BEFORE: u32 = 3;

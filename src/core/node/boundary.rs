@@ -8,27 +8,27 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::agreement::Difference;
-use crate::claim::AppStanding;
+use crate::cluster::claim::AppStanding;
 use crate::config::{App, GovernorRules, Handler, Profile, Seed, TcpCheck, TwoNode};
-use crate::digest::Digest;
-use crate::envelope::{ClusterKey, Refusal};
-use crate::event::{DeliveryId, Event, Outcome, RunEnd};
-use crate::governor::Gate;
-use crate::identity::Place;
-use crate::ledger::Delivery;
-use crate::letter::Letter;
-use crate::name::{AppName, ClusterName, HandlerName, HoldName, NodeName};
-use crate::receipt::Receipt;
-use crate::record::{AppState, MAX_RECORD};
-use crate::restart::RestartNote;
-use crate::route::Connection;
-use crate::snapshot::Snapshot;
-use crate::status::{
+use crate::dispatcher::agreement::Difference;
+use crate::dispatcher::ledger::Delivery;
+use crate::dispatcher::letter::Letter;
+use crate::dispatcher::versions::Takeover;
+use crate::protocol::envelope::{ClusterKey, Refusal};
+use crate::protocol::identity::Place;
+use crate::protocol::receipt::Receipt;
+use crate::protocol::record::{AppState, MAX_RECORD};
+use crate::protocol::restart::RestartNote;
+use crate::protocol::route::Connection;
+use crate::publisher::governor::Gate;
+use crate::types::digest::Digest;
+use crate::types::event::{DeliveryId, Event, Outcome, RunEnd};
+use crate::types::name::{AppName, ClusterName, HandlerName, HoldName, NodeName};
+use crate::types::snapshot::Snapshot;
+use crate::types::status::{
     Evidence, HeldStatus, LeaderStatus, MissingAsk, NameClaimStatus, PinStatus, ProblemStatus, RenewedStatus,
 };
-use crate::time::Wall;
-use crate::versions::Takeover;
+use crate::types::time::Wall;
 
 use super::{Held, Maintained};
 
@@ -220,7 +220,7 @@ pub enum Output {
         /// Its bytes.
         data: Vec<u8>,
     },
-    /// Open a TCP connection, and read its first frame of at most [`MAX_FRAME`](crate::envelope::MAX_FRAME) bytes.
+    /// Open a TCP connection, and read its first frame of at most [`MAX_FRAME`](crate::protocol::envelope::MAX_FRAME) bytes.
     /// Frames to send follow as [`Output::Frame`]. They may be lost, and [`Input::Closed`] reports the connection's
     /// end.
     Dial {

@@ -5,22 +5,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use super::{Notice, Output};
-use crate::identity::Identity;
-use crate::ledger::ScopeKey;
-use crate::message::Message;
-use crate::name::{AppName, NodeName};
-use crate::receipt::{Receipt, Scope};
-use crate::record::ShortDigest;
-use crate::route::Route;
-use crate::time::Instant;
-use crate::vote::Out;
+use crate::dispatcher::ledger::ScopeKey;
+use crate::protocol::identity::Identity;
+use crate::protocol::message::Message;
+use crate::protocol::receipt::{Receipt, Scope};
+use crate::protocol::record::ShortDigest;
+use crate::protocol::route::Route;
+use crate::protocol::vote::Out;
+use crate::types::name::{AppName, NodeName};
+use crate::types::time::Instant;
 
 /// Members that are given up, each with the voters that it does not answer.
-pub(super) type GivenUp = BTreeMap<ShortDigest, BTreeSet<ShortDigest>>;
+pub(crate) type GivenUp = BTreeMap<ShortDigest, BTreeSet<ShortDigest>>;
 
 /// An entry in the node's table of timers.
 #[derive(Debug)]
-pub(super) enum Tick {
+pub(crate) enum Tick {
     /// The regular look at everything that nobody reports, about once a second.
     Look,
     Exchange,
@@ -38,7 +38,7 @@ pub(super) enum Tick {
 
 /// Something that an owner wants done, or has found out.
 #[derive(Debug)]
-pub(super) enum Effect {
+pub(crate) enum Effect {
     /// For the shell.
     Output(Output),
     Wake(Instant, Tick),
@@ -98,38 +98,38 @@ pub(super) enum Effect {
 
 /// The effects of one call of an owner, in order.
 #[derive(Debug, Default)]
-pub(super) struct Outbox(Vec<Effect>);
+pub(crate) struct Outbox(Vec<Effect>);
 
 impl Outbox {
-    pub(super) fn push(&mut self, effect: Effect) {
+    pub(crate) fn push(&mut self, effect: Effect) {
         self.0.push(effect);
     }
 
-    pub(super) fn output(&mut self, output: Output) {
+    pub(crate) fn output(&mut self, output: Output) {
         self.push(Effect::Output(output));
     }
 
-    pub(super) fn outputs(&mut self, outputs: impl IntoIterator<Item = Output>) {
+    pub(crate) fn outputs(&mut self, outputs: impl IntoIterator<Item = Output>) {
         self.0.extend(outputs.into_iter().map(Effect::Output));
     }
 
-    pub(super) fn notice(&mut self, notice: Notice) {
+    pub(crate) fn notice(&mut self, notice: Notice) {
         self.output(Output::Notice(notice));
     }
 
-    pub(super) fn send(&mut self, to: impl Into<Route>, message: Message) {
+    pub(crate) fn send(&mut self, to: impl Into<Route>, message: Message) {
         self.push(Effect::Send(to.into(), message));
     }
 
-    pub(super) fn wake(&mut self, at: Instant, tick: Tick) {
+    pub(crate) fn wake(&mut self, at: Instant, tick: Tick) {
         self.push(Effect::Wake(at, tick));
     }
 
-    pub(super) const fn is_empty(&self) -> bool {
+    pub(crate) const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub(super) fn take(&mut self) -> Vec<Effect> {
+    pub(crate) fn take(&mut self) -> Vec<Effect> {
         std::mem::take(&mut self.0)
     }
 }

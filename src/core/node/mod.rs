@@ -17,21 +17,15 @@
 //! A change passes through them in `Node::settle`, in five calls: `look`, `govern`, `deliver`, `dispatch`, and
 //! `on_run_done` when the run has ended.
 
-mod boundary;
-mod cluster;
-mod dispatcher;
-mod effect;
-mod election;
-mod known;
+pub(crate) mod boundary;
+pub(crate) mod effect;
 mod orders;
-mod peers;
-mod publisher;
 mod reconfigure;
 mod restart;
 mod settle;
 mod status;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod wiring;
 
 use std::collections::VecDeque;
@@ -39,21 +33,21 @@ use std::collections::VecDeque;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use self::cluster::Cluster;
-use self::dispatcher::Dispatcher;
 use self::effect::{Effect, Tick};
-use self::election::Election;
-use self::known::{Known, PERIOD, RETURN_BY};
-use self::peers::Peers;
-use self::publisher::Publisher;
-use crate::stale::Stale;
-use crate::time::{Instant, Now, TimerQueue};
+use crate::cluster::known::{Known, PERIOD, RETURN_BY};
+use crate::cluster::stale::Stale;
+use crate::dispatcher::Dispatcher;
+use crate::election::Election;
+use crate::local::Cluster;
+use crate::peers::Peers;
+use crate::publisher::Publisher;
+use crate::types::time::{Instant, Now, TimerQueue};
 
 pub use self::boundary::{Claimed, Input, Invocation, Notice, Output, Settings, SettingsError};
-pub use self::cluster::{BeatError, ForgetError, Held, HoldError, Maintained, Maintenance, NoSuchApp};
-pub use self::dispatcher::ManualError;
-pub use self::peers::MAX_REMEMBERED;
 pub use self::reconfigure::Reconfiguration;
+pub use crate::dispatcher::ManualError;
+pub use crate::local::{BeatError, ForgetError, Held, HoldError, Maintained, Maintenance, NoSuchApp};
+pub use crate::peers::MAX_REMEMBERED;
 
 /// One node.
 pub struct Node {
@@ -87,7 +81,7 @@ impl Node {
         };
         node.cluster.resume_checks(&node.known, now.at);
         let record = node.own_record(1);
-        cluster::record_fits(&record)?;
+        crate::local::record_fits(&record)?;
         node.known.membership.broadcast(now.at, &record);
         node.known.records.take(record);
         node.timers.push(node.known.membership.next_look(now.at), Tick::Look);
@@ -103,7 +97,7 @@ impl Node {
 
     /// Keeps only these defences on from now on.
     #[cfg(feature = "controls")]
-    pub fn set_defences(&mut self, defences: crate::defences::Defences) {
+    pub fn set_defences(&mut self, defences: crate::membership::defences::Defences) {
         self.known.defences = defences;
         self.known.membership.set_defences(defences);
     }

@@ -3,17 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::cluster::Cluster;
 use super::effect::Effect;
 use super::{BeatError, ForgetError, Held, HoldError, Maintenance, ManualError, NoSuchApp, Node};
 use crate::config::Drain;
-use crate::event::{DeliveryId, Event, EventKind};
-use crate::governor::Gate;
-use crate::ledger::ScopeKey;
-use crate::name::{AppName, HandlerName, HoldName, NodeName};
-use crate::record::AppState;
-use crate::snapshot::Snapshot;
-use crate::time::Now;
+use crate::dispatcher::ledger::ScopeKey;
+use crate::local::Cluster;
+use crate::protocol::record::AppState;
+use crate::publisher::governor::Gate;
+use crate::types::event::{DeliveryId, Event, EventKind};
+use crate::types::name::{AppName, HandlerName, HoldName, NodeName};
+use crate::types::snapshot::Snapshot;
+use crate::types::time::Now;
 
 impl Node {
     /// Takes a report of `app` that it is well, or why not, and returns its state from now on.

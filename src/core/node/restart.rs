@@ -1,8 +1,8 @@
-//! Ending for a restart, and going on after it. [`crate::restart`] says what outlasts it.
+//! Ending for a restart, and going on after it. [`crate::protocol::restart`] says what outlasts it.
 
 use super::Node;
-use crate::restart::RestartNote;
-use crate::time::{Instant, Now};
+use crate::protocol::restart::RestartNote;
+use crate::types::time::{Instant, Now};
 
 impl Node {
     /// Hands over the lead, and returns the note for the next start. The node must get no input after this.

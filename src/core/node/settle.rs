@@ -1,12 +1,13 @@
 //! The way of a change through the owners, after each input.
 
+use super::Node;
 use super::effect::{Effect, GivenUp};
-use super::known::{PERIOD, SETTLE_AT_MOST};
-use super::{Node, publisher};
-use crate::event::Event;
-use crate::governor::Part;
-use crate::name::AppName;
-use crate::time::Now;
+use crate::cluster::known::{PERIOD, SETTLE_AT_MOST};
+use crate::publisher;
+use crate::publisher::governor::Part;
+use crate::types::event::Event;
+use crate::types::name::AppName;
+use crate::types::time::Now;
 
 impl Node {
     /// Updates everything after an input. This is the only place that acts on changes.

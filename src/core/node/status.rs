@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 
 use super::Node;
-use super::cluster::Cluster;
-use crate::envelope::VERSION;
-use crate::name::{AppName, NodeName};
-use crate::receipt::LONGEST_AGE;
-use crate::record::ShortDigest;
-use crate::snapshot::MemberState;
-use crate::status::{AppStatus, HoldStatus, MemberStatus, Status};
-use crate::time::Wall;
-use crate::view::{Member, MemberApp};
+use crate::cluster::view::{Member, MemberApp};
+use crate::local::Cluster;
+use crate::protocol::envelope::VERSION;
+use crate::protocol::receipt::LONGEST_AGE;
+use crate::protocol::record::ShortDigest;
+use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::MemberState;
+use crate::types::status::{AppStatus, HoldStatus, MemberStatus, Status};
+use crate::types::time::Wall;
 
 impl Node {
     /// A snapshot of what this node knows and does.

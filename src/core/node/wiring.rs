@@ -1,21 +1,22 @@
 //! All that passes between the owners: the facts that each one gets, and where its effects go.
 
-use super::cluster::Cluster;
-use super::dispatcher::Dispatcher;
+use super::Node;
 use super::effect::Effect;
-use super::election::Election;
-use super::known::Known;
-use super::peers::Peers;
-use super::publisher::Publisher;
-use super::{Node, dispatcher, election};
+use crate::cluster::known::Known;
+use crate::cluster::stale::Stale;
 use crate::config::TwoNode;
-use crate::message::Message;
-use crate::name::NodeName;
-use crate::record::Record;
-use crate::route::Route;
-use crate::stale::Stale;
-use crate::time::{Instant, Now};
-use crate::vote::{Ask, Word};
+use crate::dispatcher::Dispatcher;
+use crate::election::Election;
+use crate::local::Cluster;
+use crate::peers::Peers;
+use crate::protocol::message::Message;
+use crate::protocol::record::Record;
+use crate::protocol::route::Route;
+use crate::protocol::vote::{Ask, Word};
+use crate::publisher::Publisher;
+use crate::types::name::NodeName;
+use crate::types::time::{Instant, Now};
+use crate::{dispatcher, election};
 
 pub(super) fn election_facts<'a>(
     now: Instant,

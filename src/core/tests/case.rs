@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use picored_core::config::case::{Cases, NetworkError};
-use picored_core::event::{EventKind, RunEnd, StopReason};
+use picored_core::types::event::{EventKind, RunEnd, StopReason};
 
 /// Reads a case with these lines after its name.
 fn case(lines: &str) -> picored_core::config::case::Case {

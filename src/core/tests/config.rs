@@ -13,8 +13,8 @@ use picored_core::config::{
     Check, CheckMethod, Config, ExecCheck, MAX_TEXT_LEN, Profile, Registry, RunOn, Seed, SignatureScheme, Signers,
     Source, TcpCheck, Trust,
 };
-use picored_core::event::EventKind;
-use picored_core::policy::{AuthScheme, Grant, Proxy};
+use picored_core::permissions::policy::{AuthScheme, Grant, Proxy};
+use picored_core::types::event::EventKind;
 
 /// The configs of one folder, sorted by name.
 fn configs(folder: &str) -> Vec<(String, String)> {

@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 
 use picored_core::config::Config;
-use picored_core::policy::{
+use picored_core::permissions::policy::{
     Cidr, Grant, Host, Method, Origin, PathPrefix, RefusalKind, Target, allowed_addresses, check, closed_range,
     forbidden_request_header, path_with_secret, same_header,
 };

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use picored_core::config::Config;
-use picored_core::name::HandlerName;
-use picored_core::reload::{Plan, diff};
+use picored_core::config::reload::{Plan, diff};
+use picored_core::types::name::HandlerName;
 
 const TEXT: &str = r#"
 [node]

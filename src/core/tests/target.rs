@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use picored_core::policy::{Host, MAX_URL_LEN, RefusalKind, Target, check};
+use picored_core::permissions::policy::{Host, MAX_URL_LEN, RefusalKind, Target, check};
 
 /// URLs as written, and the form that is sent.
 const CANONICAL: &[(&str, &str)] = &[

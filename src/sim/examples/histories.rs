@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
-use picored_core::name::AppName;
-use picored_core::status::Status;
+use picored_core::types::name::AppName;
+use picored_core::types::status::Status;
 use picored_sim::{CutId, Simulation, System, Template, node_name};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use picored_core::digest::Digest;
+use picored_core::dispatcher::versions::Takeover;
 use picored_core::node::{ForgetError, Input, Settings};
-use picored_core::versions::Takeover;
+use picored_core::types::digest::Digest;
 use rand::RngExt;
 
 use super::Simulation;

@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use picored_core::envelope::{MAX_DATAGRAM, MAX_FRAME, Refusal};
 use picored_core::node::{Input, Output};
-use picored_core::route::Connection;
-use picored_core::time::Instant;
+use picored_core::protocol::envelope::{MAX_DATAGRAM, MAX_FRAME, Refusal};
+use picored_core::protocol::route::Connection;
+use picored_core::types::time::Instant;
 
 use super::{Arrival, Simulation};
 use crate::network::Kind;

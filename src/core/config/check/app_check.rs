@@ -15,7 +15,7 @@ use super::super::raw::{Table, Text, as_text, did_you_mean};
 use super::super::{Check, CheckMethod, CheckTls, HttpCheck, TcpCheck, Trust};
 use super::value::{is_resolvable, not_dialable, path, required_duration};
 use super::{at_most, exec_check};
-use crate::policy::{is_header_name, port_slip, quoted, url_help};
+use crate::permissions::policy::{is_header_name, port_slip, quoted, url_help};
 
 pub(super) const KEYS: [&str; 12] = [
     "http",

@@ -11,10 +11,10 @@ use super::super::raw::{Table, Text, document};
 use super::app_check::headers;
 use super::handler::pairs;
 use super::{one_of, unique, value};
-use crate::ask;
-use crate::event::{EventKind, RunEnd, StopReason};
-use crate::name::{AppName, NodeName};
-use crate::policy::{Grant, Method, Target, quoted};
+use crate::permissions::ask;
+use crate::permissions::policy::{Grant, Method, Target, quoted};
+use crate::types::event::{EventKind, RunEnd, StopReason};
+use crate::types::name::{AppName, NodeName};
 
 /// Every section of a file of cases with its keys; the first is the file itself.
 pub const CASE_SECTIONS: [(&str, &[&str]); 5] = [
@@ -119,7 +119,7 @@ fn event(case: &Table<'_>, findings: &mut Findings) -> Result<EventParts, Report
     Ok((kind?, app?, member?))
 }
 
-fn optional_name<T: std::str::FromStr<Err = crate::name::NameError>>(
+fn optional_name<T: std::str::FromStr<Err = crate::types::name::NameError>>(
     table: &Table<'_>,
     key: &str,
     findings: &mut Findings,
@@ -189,9 +189,9 @@ fn request_line(
         let message = format!("`{key}` is not METHOD URL: \"{}\"", quoted(written));
         return Err(findings.report(text.span(), message, FORM));
     };
-    let method = method
-        .parse()
-        .map_err(|error: crate::policy::GrantError| findings.report(text.span(), error.message, error.help));
+    let method = method.parse().map_err(|error: crate::permissions::policy::GrantError| {
+        findings.report(text.span(), error.message, error.help)
+    });
     let url = ask::filled(url, config);
     if let Some(missing) = ask::unfilled(&url) {
         let message = format!("`{key}` has {{{}}}, for which the config has no value", quoted(missing));

@@ -10,7 +10,7 @@ use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, as_text};
 use super::at_most;
 use super::value::parse_path;
-use crate::policy::quoted;
+use crate::permissions::policy::quoted;
 
 /// The maximum number of arguments, with the program.
 const MAX_ARGUMENTS: usize = 64;

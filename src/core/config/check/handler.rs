@@ -14,9 +14,11 @@ use super::super::{
 use super::at_most;
 use super::secret::{Secrets, auth, proxy_login};
 use super::value::{duration, name, parse_path, path};
-use crate::event::EventKind;
-use crate::name::AppName;
-use crate::policy::{Cidr, Grant, GrantError, Host, HostPattern, Origin, Proxy, Scheme, closed_range, quoted};
+use crate::permissions::policy::{
+    Cidr, Grant, GrantError, Host, HostPattern, Origin, Proxy, Scheme, closed_range, quoted,
+};
+use crate::types::event::EventKind;
+use crate::types::name::AppName;
 
 pub(super) const KEYS: [&str; 10] =
     ["name", "source", "watch", "on", "apps", "run_on", "reconcile_every", "timeout", "config", "http"];

@@ -28,7 +28,7 @@ use super::{
     Cluster, Config, Drain, GovernorRules, MAX_APPS, MAX_EXPECT, MAX_HANDLERS, MAX_SEEDS, MAX_TEXT_LEN, Node, Profile,
     Seed, TcpCheck, TwoNode, Web,
 };
-use crate::policy::{host_name_problem, port_slip, quoted};
+use crate::permissions::policy::{host_name_problem, port_slip, quoted};
 
 /// The maximum of `flap_hold`, also after it has doubled.
 pub const LONGEST_FLAP_HOLD: Duration = Duration::from_secs(600);

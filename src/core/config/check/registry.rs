@@ -8,7 +8,7 @@ use super::super::reference::{parse_prefix, prefix_is_on_loopback};
 use super::super::{Registry, SignatureScheme, Signers};
 use super::at_most;
 use super::value::{MAX_PATH, parse_path, path};
-use crate::policy::{GrantError, Origin, Scheme, quoted};
+use crate::permissions::policy::{GrantError, Origin, Scheme, quoted};
 
 pub(super) const KEYS: [&str; 6] = ["prefix", "require", "keys", "ca_file", "plain_http", "redirects"];
 

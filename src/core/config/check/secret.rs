@@ -10,11 +10,11 @@ use super::super::raw::{Table, Text, did_you_mean};
 use super::super::{MAX_SECRETS, SecretSource};
 use super::at_most;
 use super::value::{self, parse_name};
-use crate::name::SecretName;
-use crate::policy::{
+use crate::permissions::policy::{
     Auth, AuthScheme, Host, HostPattern, Login, Origin, PLACEHOLDER, PathPrefix, Scheme, forbidden_request_header,
     quoted,
 };
+use crate::types::name::SecretName;
 
 /// The keys of a secret, which has exactly one of them.
 pub(super) const SOURCE_KEYS: [&str; 3] = ["file", "env", "credential"];

@@ -13,8 +13,8 @@ use toml::de::DeValue;
 
 use super::super::error::{Findings, Reported};
 use super::super::raw::{Table, Text, wrong_type};
-use crate::name::NameError;
-use crate::policy::{host_name_problem, port_slip, quoted};
+use crate::permissions::policy::{host_name_problem, port_slip, quoted};
+use crate::types::name::NameError;
 
 /// The maximum length of a path in bytes, as in the system.
 pub(super) const MAX_PATH: usize = 4095;

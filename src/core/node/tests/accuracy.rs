@@ -7,7 +7,7 @@ use rand::RngExt;
 use super::super::{Notice, Settings};
 use super::net::{Line, Net, What, node_name, seeds};
 use crate::config::Profile;
-use crate::event::EventKind;
+use crate::types::event::EventKind;
 
 fn renewals(net: &Net) -> Vec<usize> {
     let renewed = |line: &&Line| matches!(line.what, What::Notice(Notice::Rejoined { .. }));

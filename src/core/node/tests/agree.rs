@@ -10,9 +10,9 @@ use rand::RngExt;
 use super::super::Notice;
 use super::net::{Net, What, node_name, seeds, wanted, www};
 use crate::config::{Pattern, RunOn};
-use crate::event::{EventKind, Outcome};
-use crate::name::HandlerName;
-use crate::plan;
+use crate::dispatcher::plan;
+use crate::types::event::{EventKind, Outcome};
+use crate::types::name::HandlerName;
 
 /// A handler whose only scope belongs to the second of two nodes if both can run it.
 fn falls_to_the_second() -> HandlerName {

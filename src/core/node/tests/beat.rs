@@ -5,9 +5,9 @@ use std::time::Duration;
 use super::super::BeatError;
 use super::net::{Net, names, seeds, www};
 use crate::config::{Check, TwoNode};
-use crate::name::AppName;
 use crate::node::Reconfiguration;
-use crate::record::AppState;
+use crate::protocol::record::AppState;
+use crate::types::name::AppName;
 
 /// `www` on the first node must beat within this time.
 const TTL: Duration = Duration::from_secs(30);

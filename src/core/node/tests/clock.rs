@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::net::{Net, names};
-use crate::name::HoldName;
+use crate::types::name::HoldName;
 
 const HOUR_MS: i64 = 3_600_000;
 const LIMIT: Duration = Duration::from_secs(600);

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::net::{Net, What, node_name, seeds};
 use crate::config::Drain;
-use crate::event::{EventKind, RunEnd};
-use crate::name::AppName;
 use crate::node::Notice;
+use crate::types::event::{EventKind, RunEnd};
+use crate::types::name::AppName;
 
 const RULES: Drain = Drain { timeout: Duration::from_secs(30), wait: Duration::from_secs(20) };
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::super::{Node, Notice, Settings};
 use super::net::{Line, Net, What, names, node_name, seeds, www};
 use crate::config::{Profile, TwoNode};
-use crate::event::EventKind;
-use crate::name::NodeName;
+use crate::types::event::EventKind;
+use crate::types::name::NodeName;
 
 /// The slot of the leader.
 fn leader(net: &Net) -> usize {

@@ -1,8 +1,8 @@
 //! Every node shows the addresses in a DNS record that belong to no member, while they are there.
 
 use super::net::{Net, names, node_name, seeds};
-use crate::event::RunEnd;
 use crate::node::Input;
+use crate::types::event::RunEnd;
 
 fn shown(net: &Net, slot: usize) -> Vec<String> {
     let foreign = net.node(slot).status().foreign;

@@ -8,9 +8,9 @@ use rand::RngExt;
 use super::net::{Net, What, address, names, node_name, seeds, wanted};
 use super::reload::as_started;
 use crate::config::{Seed, TwoNode};
-use crate::event::{EventKind, RunEnd};
-use crate::governor::Gate;
 use crate::node::{ForgetError, Input, Notice, Reconfiguration, Settings};
+use crate::publisher::governor::Gate;
+use crate::types::event::{EventKind, RunEnd};
 
 /// The gates that `slot` has reported.
 fn held(net: &Net, slot: usize) -> BTreeSet<Gate> {

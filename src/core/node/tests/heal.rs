@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::super::peers::for_tests::{Exchange, one_way_each};
 use super::super::{Notice, Settings};
 use super::net::{Net, What, address, names, node_name, seeds, wanted};
 use crate::config::Seed;
-use crate::event::{EventKind, RunEnd};
 use crate::membership::FORGET_AFTER;
-use crate::snapshot::MemberState;
-use crate::time::Instant;
+use crate::peers::for_tests::{Exchange, one_way_each};
+use crate::types::event::{EventKind, RunEnd};
+use crate::types::snapshot::MemberState;
+use crate::types::time::Instant;
 
 /// How soon after a reconnection a node is heard, if it has noticed that it is cut off.
 const FIRST_ANSWER_MS: u64 = 100;

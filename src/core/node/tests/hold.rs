@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::net::{Net, node_name, seeds};
-use crate::name::HoldName;
 use crate::node::HoldError;
-use crate::record::MAX_HOLDING;
+use crate::protocol::record::MAX_HOLDING;
+use crate::types::name::HoldName;
 
 fn name(text: &str) -> HoldName {
     HoldName::new(text).unwrap()

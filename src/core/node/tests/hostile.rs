@@ -10,12 +10,12 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, RngExt};
 
 use super::net::{Net, address, node_name, seeds};
-use crate::envelope::{Cluster, ClusterKey, Sealer};
-use crate::identity::Identity;
-use crate::message::{Digest, DigestLine, Entry, Message, Part, Standing};
-use crate::name::{ClusterName, HandlerName, NodeName};
-use crate::record::{HandlerTag, MAX_RECORD, Record, Release, ShortDigest};
-use crate::wire::{Later, Report};
+use crate::protocol::envelope::{Cluster, ClusterKey, Sealer};
+use crate::protocol::identity::Identity;
+use crate::protocol::message::{Digest, DigestLine, Entry, Message, Part, Standing};
+use crate::protocol::record::{HandlerTag, MAX_RECORD, Record, Release, ShortDigest};
+use crate::protocol::wire::{Later, Report};
+use crate::types::name::{ClusterName, HandlerName, NodeName};
 
 const NODES: usize = 3;
 /// The generation of the first nodes of a settled net.

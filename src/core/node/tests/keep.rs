@@ -7,9 +7,9 @@ use std::time::Duration;
 use super::super::{ManualError, Notice};
 use super::net::{Net, What, node_name, seeds, www};
 use crate::config::{Pattern, TwoNode};
-use crate::event::{DeliveryId, EventKind, Outcome, RunEnd};
-use crate::ledger::MAX_ATTEMPTS;
-use crate::name::HandlerName;
+use crate::dispatcher::ledger::MAX_ATTEMPTS;
+use crate::types::event::{DeliveryId, EventKind, Outcome, RunEnd};
+use crate::types::name::HandlerName;
 
 fn dns() -> HandlerName {
     HandlerName::new("dns").unwrap()

@@ -19,6 +19,8 @@ mod reach;
 mod receipts;
 mod recheck;
 mod reload;
+#[cfg(test)]
+pub(crate) mod seeds;
 mod stand_in;
 mod stream;
 mod tcp;
@@ -32,9 +34,9 @@ use std::time::Duration;
 
 use super::{Input, Notice};
 use crate::config::{App, Handler, MAX_APPS, MAX_HANDLERS, Seed};
-use crate::envelope::ClusterKey;
-use crate::event::{EventKind, Outcome, RunEnd};
-use crate::name::{AppName, ClusterName, HandlerName, MAX_LEN, NodeName};
+use crate::protocol::envelope::ClusterKey;
+use crate::types::event::{EventKind, Outcome, RunEnd};
+use crate::types::name::{AppName, ClusterName, HandlerName, MAX_LEN, NodeName};
 use net::{Net, What, address, node_name, seeds, wanted, www};
 use tcp::Fate;
 

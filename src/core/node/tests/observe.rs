@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::net::{Net, What, names, node_name, seeds, www};
-use crate::event::EventKind;
 use crate::node::Notice;
-use crate::record::AppState;
-use crate::status::AppStatus;
+use crate::protocol::record::AppState;
+use crate::types::event::EventKind;
+use crate::types::status::AppStatus;
 
 fn observed(seed: u64, count: usize, observers: u8) -> Net {
     let mut net = Net::new(seed);

@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use super::net::{Net, What, address, seeds};
 use super::tcp::Fate;
 use crate::config::Seed;
-use crate::envelope::ClusterKey;
-use crate::name::ClusterName;
 use crate::node::{Notice, Settings};
-use crate::status::ProblemStatus;
+use crate::protocol::envelope::ClusterKey;
+use crate::types::name::ClusterName;
+use crate::types::status::ProblemStatus;
 
 /// The kinds of the problems that a node shows now.
 fn kinds(net: &Net, slot: usize) -> Vec<String> {

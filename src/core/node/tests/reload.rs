@@ -11,10 +11,10 @@ use rand::seq::SliceRandom;
 use super::super::{Notice, Reconfiguration, SettingsError};
 use super::net::{Net, What, address, node_name, seeds, wanted, www};
 use crate::config::{App, Check, GovernorRules, Handler, Pattern, Seed, TcpCheck, TwoNode};
-use crate::event::{EventKind, Outcome, RunEnd};
-use crate::ledger::{Delivery, ScopeKey};
-use crate::name::{AppName, HandlerName};
-use crate::record::AppState;
+use crate::dispatcher::ledger::{Delivery, ScopeKey};
+use crate::protocol::record::AppState;
+use crate::types::event::{EventKind, Outcome, RunEnd};
+use crate::types::name::{AppName, HandlerName};
 
 /// The config that `slot` started with.
 pub(super) fn as_started(net: &mut Net, slot: usize) -> Reconfiguration {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::net::{Net, node_name, seeds};
 use super::reload::as_started;
-use crate::event::{EventKind, RunEnd};
-use crate::node::dispatcher::MOST_FAILING;
+use crate::dispatcher::MOST_FAILING;
+use crate::types::event::{EventKind, RunEnd};
 
 fn retry() -> RunEnd {
     RunEnd::Retry("unreachable".into())

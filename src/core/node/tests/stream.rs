@@ -6,11 +6,11 @@ use std::net::SocketAddr;
 use super::super::{Input, Notice, Output};
 use super::net::{Net, What, node_name, seeds};
 use super::tcp::Fate;
-use crate::envelope::{Cluster, ClusterKey, MAX_DATAGRAM, MAX_FRAME, Sealer};
-use crate::event::EventKind;
-use crate::message::Message;
-use crate::name::{ClusterName, NodeName};
-use crate::route::Connection;
+use crate::protocol::envelope::{Cluster, ClusterKey, MAX_DATAGRAM, MAX_FRAME, Sealer};
+use crate::protocol::message::Message;
+use crate::protocol::route::Connection;
+use crate::types::event::EventKind;
+use crate::types::name::{ClusterName, NodeName};
 
 /// Longer than any suspicion lasts.
 const LONG: u64 = 120_000;

@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 
 use super::super::{Input, Output};
 use super::net::Net;
-use crate::envelope::{MAX_DATAGRAM, MAX_FRAME, Refusal};
-use crate::route::Connection;
+use crate::protocol::envelope::{MAX_DATAGRAM, MAX_FRAME, Refusal};
+use crate::protocol::route::Connection;
 
 /// The fate of connections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -10,9 +10,9 @@ use rand::RngExt;
 use super::super::Notice;
 use super::net::{Net, What, address, node_name, seeds, wanted, www};
 use crate::config::Seed;
-use crate::event::{EventKind, Outcome, RunEnd};
-use crate::name::{HandlerName, NodeName};
-use crate::plan::runner;
+use crate::dispatcher::plan::runner;
+use crate::types::event::{EventKind, Outcome, RunEnd};
+use crate::types::name::{HandlerName, NodeName};
 
 /// Asserts that no run left out an application that was up all the time.
 fn assert_nothing_removed(net: &Net, healthy: std::ops::Range<usize>) {

@@ -2,11 +2,11 @@
 
 use super::net::{Line, Net, What};
 use super::{Input, Notice};
-use crate::digest::Digest;
-use crate::event::{EventKind, Outcome, RunEnd, StopReason};
-use crate::name::HandlerName;
-use crate::status::HeldStatus;
-use crate::versions::Takeover;
+use crate::dispatcher::versions::Takeover;
+use crate::types::digest::Digest;
+use crate::types::event::{EventKind, Outcome, RunEnd, StopReason};
+use crate::types::name::HandlerName;
+use crate::types::status::HeldStatus;
 
 const OLD: Digest = Digest::new([1; 32]);
 const NEW: Digest = Digest::new([2; 32]);

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::super::{ForgetError, Maintenance, ManualError, NoSuchApp};
 use super::net::{Net, node_name};
-use crate::event::{DeliveryId, EventKind};
-use crate::ledger::ScopeKey;
-use crate::name::HandlerName;
+use crate::dispatcher::ledger::ScopeKey;
+use crate::types::event::{DeliveryId, EventKind};
+use crate::types::name::HandlerName;
 
 impl Net {
     /// Has `slot` forget another.

@@ -2,10 +2,10 @@
 
 use super::net::{Net, What, names, seeds};
 use crate::config::TwoNode;
-use crate::event::RunEnd;
-use crate::governor::Gate;
 use crate::node::Notice;
-use crate::record::AppState;
+use crate::protocol::record::AppState;
+use crate::publisher::governor::Gate;
+use crate::types::event::RunEnd;
 
 fn two(seed: u64) -> Net {
     let mut net = Net::new(seed);

@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use picored_core::event::RunEnd;
-use picored_core::governor::Gate;
-use picored_core::name::{AppName, NodeName};
 use picored_core::node::Notice;
-use picored_core::status::MemberStatus;
+use picored_core::publisher::governor::Gate;
+use picored_core::types::event::RunEnd;
+use picored_core::types::name::{AppName, NodeName};
+use picored_core::types::status::MemberStatus;
 use picored_sim::{LATE_AT_MOST, Mood, RUN_TIMEOUT, Simulation, System, What, node_name};
 use rand::RngExt;
 use rand::seq::SliceRandom;

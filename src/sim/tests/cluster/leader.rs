@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use picored_core::event::RunEnd;
+use picored_core::types::event::RunEnd;
 use picored_sim::{Conditions, System, Template, node_name};
 use rand::RngExt;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use picored_core::name::AppName;
+use picored_core::types::name::AppName;
 use picored_sim::node_name;
 use rand::RngExt;
 use rand::seq::SliceRandom;

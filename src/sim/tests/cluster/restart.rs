@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use picored_core::name::AppName;
-use picored_core::restart::RestartNote;
+use picored_core::protocol::restart::RestartNote;
+use picored_core::types::name::AppName;
 use picored_sim::{Simulation, System, node_name};
 use rand::RngExt;
 use rand::seq::SliceRandom;

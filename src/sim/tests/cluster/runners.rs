@@ -1,6 +1,6 @@
 //! Only some servers can write the DNS record: the others have no handler, or the provider refuses them.
 
-use picored_core::event::RunEnd;
+use picored_core::types::event::RunEnd;
 use picored_sim::{Simulation, System};
 use rand::RngExt;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use picored_core::config::{App, MAX_APPS};
-use picored_core::name::AppName;
+use picored_core::types::name::AppName;
 use picored_sim::{Report, Scenario, Simulation, System, Template};
 
 use crate::setting::{lossy, number, secs, seeds};

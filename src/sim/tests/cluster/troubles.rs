@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use picored_core::name::{AppName, NodeName};
+use picored_core::types::name::{AppName, NodeName};
 use picored_sim::{Simulation, What, node_name};
 use rand::RngExt;
 

@@ -1,8 +1,8 @@
 //! Two servers that may each act alone: with a witness, or with `trust-survivor`.
 
 use picored_core::config::{TcpCheck, TwoNode};
-use picored_core::name::AppName;
 use picored_core::node::Notice;
+use picored_core::types::name::AppName;
 use picored_sim::{System, Template, What, node_name};
 use rand::RngExt;
 

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use picored_core::envelope::ClusterKey;
-use picored_core::event::EventKind;
 use picored_core::node::Notice;
+use picored_core::protocol::envelope::ClusterKey;
+use picored_core::types::event::EventKind;
 use picored_sim::{Conditions, Fault, FaultKind, Line, Scenario, ScenarioError, Simulation, System, Template, What};
 
 use crate::setting::{lossy, nodes, secs, seeds};

@@ -2,9 +2,9 @@
 
 use super::start::{node_name, www};
 use super::{EPOCH_MS, Net};
-use crate::event::{DeliveryId, Event, EventKind, Outcome};
 use crate::node::{Invocation, Notice};
-use crate::time::Wall;
+use crate::types::event::{DeliveryId, Event, EventKind, Outcome};
+use crate::types::time::Wall;
 
 /// One thing that a node did or reported.
 #[derive(Clone, Debug)]

@@ -11,12 +11,12 @@ use crate::config::{
     App, Check, CheckMethod, GovernorRules, Handler, HttpCheck, Observe, Pattern, Profile, RunOn, Seed, Source,
     TcpCheck,
 };
-use crate::digest::Digest;
-use crate::envelope::ClusterKey;
-use crate::event::EventKind;
-use crate::name::{AppName, ClusterName, HandlerName, NodeName};
+use crate::dispatcher::versions::Takeover;
 use crate::node::{Input, Node, Settings};
-use crate::versions::Takeover;
+use crate::protocol::envelope::ClusterKey;
+use crate::types::digest::Digest;
+use crate::types::event::EventKind;
+use crate::types::name::{AppName, ClusterName, HandlerName, NodeName};
 
 pub(crate) fn address(slot: usize) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, slot as u8 + 1], 7946))

@@ -1,0 +1,52 @@
+//! What the view says about an application on one member: whether it should be published, and its endpoints.
+
+use crate::types::snapshot::Endpoint;
+
+/// An application's standing on a member. The reasons to remove it are sorted, the most certain first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum AppStanding {
+    /// Up.
+    Up,
+    /// Not known yet: the published set stays as it is.
+    Unknown,
+    /// An operator took it out: its member has left, or the application is in maintenance.
+    TakenOut,
+    /// Its member is down.
+    MemberDown,
+    /// Its own node reports that its check fails.
+    CheckFailed,
+    /// Its own node reports that it is up, but most of its observers do not reach it.
+    Unreached,
+}
+
+impl AppStanding {
+    /// Whether it has failed, as far as the cluster knows.
+    pub const fn has_failed(self) -> bool {
+        matches!(self, Self::MemberDown | Self::CheckFailed | Self::Unreached)
+    }
+
+    /// An explanation for people.
+    pub const fn explanation(self) -> &'static str {
+        match self {
+            Self::Up => "it is healthy",
+            Self::Unknown => "it has not been checked yet",
+            Self::TakenOut => "it is in maintenance, or its server leaves",
+            Self::MemberDown => "its server does not answer",
+            Self::CheckFailed => "its check fails",
+            Self::Unreached => "most of its observers cannot reach it",
+        }
+    }
+}
+
+/// An application on one member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Claim {
+    /// Its standing.
+    pub standing: AppStanding,
+    /// Whether an operator holds it: then it stays published even if it fails.
+    pub is_held: bool,
+    /// Whether its member still answers most of the voters, although the leader does not hear it.
+    pub is_doubted: bool,
+    /// Its endpoints while it is up.
+    pub endpoints: Vec<Endpoint>,
+}

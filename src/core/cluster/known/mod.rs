@@ -1,0 +1,169 @@
+//! What this node knows of itself and its cluster. All owners read it; of them only `peers` and `cluster` change it.
+
+mod evidence;
+mod published;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rand::rngs::StdRng;
+
+use crate::cluster::stale::Stale;
+use crate::cluster::view::View;
+use crate::config::Handler;
+use crate::dispatcher::ledger::ScopeKey;
+use crate::membership::Membership;
+use crate::membership::defences::Defences;
+use crate::node::boundary::{Claimed, Settings};
+use crate::protocol::envelope::{self, MAX_DATAGRAM, MAX_FRAME};
+use crate::protocol::identity::Identity;
+use crate::protocol::receipt::Receipts;
+use crate::protocol::record::{Record, Records};
+use crate::protocol::route::{Connection, Route};
+use crate::protocol::wire::Later;
+use crate::types::name::NodeName;
+use crate::types::time::{Instant, Now};
+
+pub(crate) use self::published::RETURN_BY;
+
+/// How many bytes a message's tag and length add to a packet of foca's.
+const MESSAGE_OVERHEAD: usize = 4;
+/// How often a node compares its view with one random member.
+pub(crate) const PERIOD: Duration = Duration::from_secs(30);
+/// An application whose checks never agree stays unknown for ever. Nothing else waits for it longer than this.
+pub(crate) const SETTLE_AT_MOST: Duration = Duration::from_secs(30);
+
+pub(crate) struct Known {
+    pub(crate) settings: Settings,
+    pub(crate) defences: Defences,
+    /// What this node says besides all that this release can read.
+    pub(crate) later: Later,
+    /// The members, their node states, and the view that follows from both.
+    pub(crate) membership: Membership,
+    pub(crate) records: Records,
+    pub(crate) view: View,
+    /// The members whose entry in the view may be wrong.
+    pub(crate) stale: Stale,
+    pub(crate) receipts: Receipts,
+    /// The addresses that members have published, also before this node's start.
+    pub(crate) claims: Claimed,
+    /// The time of the last call.
+    pub(crate) seen: Now,
+    pub(crate) started: Instant,
+    pub(crate) joined_at: Option<Instant>,
+    /// Whether this node has known enough to run handlers.
+    pub(crate) has_settled_in: bool,
+    pub(crate) is_leaving: bool,
+    /// Since when there has been a leader. A change of leaders is no break.
+    pub(crate) led_since: Option<Instant>,
+    /// Whether this node is the survivor of two, and may decide.
+    pub(crate) is_survivor: bool,
+}
+
+/// How many members the cluster has.
+pub(crate) struct Census {
+    /// The members that answer, including this node.
+    pub(crate) seen: usize,
+    /// Also those that are suspected or down.
+    pub(crate) listed: usize,
+    /// Also those that are known by their names or addresses alone.
+    pub(crate) size: usize,
+    /// The members that are known by their names alone.
+    pub(crate) unseen: BTreeSet<NodeName>,
+    /// Members that do not count, as they have another name now.
+    pub(crate) renamed: BTreeSet<NodeName>,
+}
+
+impl Known {
+    pub(crate) fn new(now: Now, mut settings: Settings, rng: StdRng) -> Self {
+        let identity = Identity { name: settings.name.clone(), generation: settings.boot, address: settings.advertise };
+        let max_packet = MAX_DATAGRAM - envelope::overhead(&settings.name) - MESSAGE_OVERHEAD;
+        Self {
+            defences: Defences::default(),
+            later: Later::default(),
+            membership: Membership::new(identity, settings.profile, max_packet, rng),
+            records: Records::default(),
+            view: View::default(),
+            stale: Stale::All,
+            receipts: Receipts::default(),
+            claims: std::mem::take(&mut settings.claimed),
+            seen: now,
+            started: now.at,
+            joined_at: None,
+            has_settled_in: false,
+            is_leaving: false,
+            led_since: None,
+            is_survivor: false,
+            settings,
+        }
+    }
+
+    pub(crate) const fn is_joined(&self) -> bool {
+        self.joined_at.is_some()
+    }
+
+    /// For how long there has been a leader without a break.
+    pub(crate) fn majority_for(&self, now: Instant) -> Duration {
+        self.led_since.map_or(Duration::ZERO, |since| now.since(since))
+    }
+
+    /// Whether there was a leader at the last look.
+    pub(crate) const fn sees_majority(&self) -> bool {
+        self.led_since.is_some()
+    }
+
+    /// Whether this node is a member: it has found its cluster and is not leaving it.
+    pub(crate) fn is_member(&self) -> bool {
+        self.is_joined() && !self.is_leaving
+    }
+
+    /// Whether this node may be a runner.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.has_settled_in && self.is_member()
+    }
+
+    /// Whether a member has a release that elects leaders, as far as this node knows.
+    pub(crate) fn can_answer(&self, name: &NodeName) -> bool {
+        self.records.get(name).is_none_or(|record| record.release.has_leader())
+    }
+
+    /// Whether a member has left or was forgotten.
+    pub(crate) fn is_forgotten(&self, name: &NodeName) -> bool {
+        self.records.get(name).is_some_and(|record| record.leaving.is_some())
+    }
+
+    /// How many bytes of lines or entries fit into one datagram or frame, beside the names of the range. A node that
+    /// this one dialed may not know it yet, and reads no more than a datagram's size. A node that dialed this one reads
+    /// a whole frame.
+    pub(crate) fn budget(&self, to: Route) -> usize {
+        let at_most = match to.connection() {
+            Some(Connection::Accepted(_)) => MAX_FRAME,
+            Some(Connection::Dialed(_)) | None => MAX_DATAGRAM,
+        };
+        at_most - envelope::overhead(&self.settings.name) - 160
+    }
+
+    pub(crate) fn handler(&self, key: &ScopeKey) -> Option<&Handler> {
+        self.settings.handlers.iter().find(|handler| handler.name == key.handler)
+    }
+
+    pub(crate) fn take_record(&mut self, record: Record) {
+        let name = record.node.clone();
+        let sees_down = |records: &Records| records.get(&name).map(|it| it.sees_down.clone()).unwrap_or_default();
+        let before = sees_down(&self.records);
+        if self.records.take(record) {
+            if before == sees_down(&self.records) {
+                self.stale.add(&name);
+            } else {
+                self.stale = Stale::All;
+            }
+        }
+    }
+
+    /// Takes a node state that this node has written, and gossips it.
+    pub(crate) fn spread(&mut self, now: Instant, record: Record) {
+        self.membership.broadcast(now, &record);
+        self.take_record(record);
+        self.membership.gossip(now);
+    }
+}

@@ -1,0 +1,91 @@
+//! What may be in the DNS records: the addresses that members have claimed, and the receipts of runs.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use super::Known;
+use crate::cluster::claim::AppStanding;
+use crate::config::{Handler, RunOn};
+use crate::protocol::receipt::Receipt;
+use crate::protocol::record::ShortDigest;
+use crate::types::event::EventKind;
+use crate::types::name::{AppName, NodeName};
+use crate::types::status::ReceiptStatus;
+use crate::types::time::{Instant, Now, Wall};
+
+/// How long a member from before this node's start has to return before its addresses are removed.
+pub(crate) const RETURN_BY: Duration = Duration::from_secs(240);
+
+impl Known {
+    /// Whether members from before this node's start still have time to return.
+    pub(crate) fn awaits_returns(&self, now: Instant) -> bool {
+        now.since(self.started) < RETURN_BY
+    }
+
+    /// Every address that a member ever claimed for `app`. Addresses from before this node's start are left out while
+    /// their member may still return with them. They are also left out while nothing is up here, as they may be all
+    /// that is left.
+    pub(crate) fn claimed(&self, now: Instant, app: &AppName) -> Vec<IpAddr> {
+        let mut claimed: BTreeSet<_> = self.view.claimed(app).map(|(address, _)| *address).collect();
+        let is_up = self.view.claims(app).values().any(|claim| claim.standing == AppStanding::Up);
+        if let Some(kept) = self.claims.get(app).filter(|_| is_up) {
+            // A member that is back has said what it publishes now, and nobody waits for one that was forgotten.
+            let members = self.view.members();
+            let is_back = |name: &NodeName| members.get(name).is_some_and(|member| member.handlers.is_some());
+            let is_settled = |name: &NodeName| is_back(name) || self.is_forgotten(name);
+            let awaited = kept.iter().filter(|(_, member)| !member.as_ref().is_some_and(is_settled));
+            let awaited: BTreeSet<_> =
+                awaited.filter(|_| self.awaits_returns(now)).map(|(address, _)| address).collect();
+            claimed.extend(kept.iter().map(|(address, _)| address).filter(|address| !awaited.contains(address)));
+        }
+        claimed.into_iter().collect()
+    }
+
+    /// The newest receipt of an application, from any handler that some node has, and how old it is.
+    pub(crate) fn newest_receipt(&self, now: Now, app: &AppName) -> Option<(Duration, &Receipt)> {
+        let runners = self.view.runners();
+        let newest = self.receipts.of_app(now, app, |receipt| self.keeper(&runners, receipt).is_some());
+        // The handler may have been renamed.
+        newest.or_else(|| self.receipts.of_app(now, app, |_| true))
+    }
+
+    /// The newest receipts of handlers that this node or another one has now, each with its handler if this node has
+    /// it.
+    pub(crate) fn published_last(&self) -> impl Iterator<Item = (&Receipt, Option<&Handler>)> {
+        let runners = self.view.runners();
+        self.receipts.iter().filter_map(move |receipt| Some((receipt, self.keeper(&runners, receipt)?)))
+    }
+
+    /// The handler that writes the DNS record of `receipt`, or `Some(None)` if only other nodes have it. `None` if no
+    /// node has it any more.
+    fn keeper(&self, runners: &BTreeSet<(NodeName, ShortDigest)>, receipt: &Receipt) -> Option<Option<&Handler>> {
+        let handler = self.settings.handlers.iter().find(|it| ShortDigest::of_name(&it.name) == receipt.handler);
+        let is_run = match handler {
+            Some(handler) => {
+                let keeps_record = handler.on.contains(&EventKind::Reconcile);
+                keeps_record && handler.sees(&receipt.app) && handler.run_on == RunOn::One
+            }
+            None => runners.iter().any(|(_, tag)| *tag == receipt.handler),
+        };
+        is_run.then_some(handler)
+    }
+
+    /// The newest receipts, for people.
+    pub(crate) fn receipt_status(&self) -> Vec<ReceiptStatus> {
+        let status = |(receipt, handler): (&Receipt, Option<&Handler>)| {
+            let members = self.view.claims(&receipt.app);
+            ReceiptStatus {
+                handler: handler.map(|handler| handler.name.to_string()),
+                app: receipt.app.to_string(),
+                node: receipt.node.to_string(),
+                time: Wall(receipt.epoch).rfc3339(),
+                revision: receipt.revision.clone(),
+                published: members.keys().filter(|it| receipt.has_published(it)).map(ToString::to_string).collect(),
+                // Every handler that writes a DNS record uses this key.
+                record: handler.and_then(|handler| handler.config.get("record").cloned()),
+            }
+        };
+        self.published_last().map(status).collect()
+    }
+}

@@ -1,0 +1,487 @@
+//! This node's view of the cluster, and the events that follow when it changes.
+//!
+//! Events are differences between two views, not copies of messages. So a lost, repeated or late message only changes
+//! when an event is seen. An application counts as up while its member is active and its owner reports it up. An owner
+//! that has just restarted and does not know the state yet leaves it as it was.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+
+use crate::cluster::claim::{AppStanding, Claim};
+use crate::cluster::stale::Stale;
+use crate::protocol::record::{AppState, HandlerTag, Record, ShortDigest, Version};
+use crate::types::event::{Event, EventKind};
+use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::{Endpoint, MemberInfo, MemberState};
+use crate::types::time::Wall;
+
+/// What is known about one member now.
+#[derive(Clone, Debug)]
+pub struct Fact<'a> {
+    /// Its name.
+    pub name: &'a NodeName,
+    /// The address at which it gossips.
+    pub address: SocketAddr,
+    /// Its generation.
+    pub generation: u64,
+    /// Its state according to foca.
+    pub state: MemberState,
+    /// What it reports about itself.
+    pub record: Option<&'a Record>,
+    /// Its applications that their observers report down, with the version of the newest such report.
+    pub observed: BTreeMap<AppName, Version>,
+}
+
+/// One member of the view.
+#[derive(Clone, Debug)]
+pub struct Member {
+    /// The address at which it gossips.
+    pub address: SocketAddr,
+    /// Its generation.
+    pub generation: u64,
+    /// Its state.
+    pub state: MemberState,
+    /// Its applications.
+    pub apps: BTreeMap<AppName, MemberApp>,
+    /// Whether it reports that it can run handlers now.
+    pub ready: bool,
+    /// Its handlers; `None` until it has reported about itself.
+    pub handlers: Option<Vec<HandlerTag>>,
+    /// The scopes and handlers whose runs fail on this member.
+    pub failing: Vec<ShortDigest>,
+    /// The applications and members that an operator holds on this member.
+    pub holding: Vec<ShortDigest>,
+    /// The applications of other members that it cannot reach.
+    pub sees_down: Vec<ShortDigest>,
+}
+
+impl Member {
+    /// The member's entry for this handler, if the member is active and has it.
+    pub fn handler(&self, name: ShortDigest) -> Option<&HandlerTag> {
+        self.handlers.iter().flatten().find(|tag| tag.name == name && self.state.is_active())
+    }
+
+    /// Whether the view of this member is complete: it is gone, or has reported the state of its applications, now or
+    /// in an earlier generation.
+    fn is_known(&self) -> bool {
+        let all_known = self.apps.values().all(|app| app.up || app.state != AppState::Unknown);
+        !self.state.is_active() || (self.handlers.is_some() && all_known)
+    }
+}
+
+/// An application on a member.
+#[derive(Clone, Debug)]
+pub struct MemberApp {
+    /// The state that the owner reports.
+    pub state: AppState,
+    /// Whether it counts as up.
+    pub up: bool,
+    /// When `up` last changed; unknown if that was before this node first saw the application.
+    pub since: Option<Wall>,
+    /// The port of its check.
+    pub port: u16,
+    /// The addresses to publish while it is up.
+    pub publish: Vec<IpAddr>,
+    /// How many other members must observe it.
+    pub observers: u8,
+    /// The version of the newest observer report, if the observers report it down.
+    pub observed: Option<Version>,
+}
+
+/// This node's view.
+#[derive(Debug, Default)]
+pub struct View {
+    members: BTreeMap<NodeName, Member>,
+    /// All names that were ever members, including forgotten ones.
+    seen: BTreeSet<NodeName>,
+    claimed: BTreeMap<AppName, BTreeSet<(IpAddr, NodeName)>>,
+    has_new_claims: bool,
+}
+
+impl View {
+    /// All members, by name.
+    pub fn members(&self) -> &BTreeMap<NodeName, Member> {
+        &self.members
+    }
+
+    /// Whether a node with this name was ever a member.
+    pub fn has_seen(&self, name: &NodeName) -> bool {
+        self.seen.contains(name)
+    }
+
+    /// Whether the state of every application of every active member is known. If not, endpoints may be missing here
+    /// that members with a longer history know to be up.
+    pub fn is_complete(&self) -> bool {
+        self.members.values().all(Member::is_known)
+    }
+
+    /// The members that can run handlers, each with each of its handlers.
+    pub fn runners(&self) -> BTreeSet<(NodeName, ShortDigest)> {
+        let can_run = self.members.iter().filter(|(_, member)| member.ready && member.state.is_active());
+        can_run
+            .flat_map(|(name, member)| member.handlers.iter().flatten().map(|tag| (name.clone(), tag.name)))
+            .collect()
+    }
+
+    /// The members as handlers see them.
+    pub fn infos(&self) -> Vec<MemberInfo> {
+        let info = |(name, member): (&NodeName, &Member)| MemberInfo {
+            name: name.clone(),
+            state: member.state,
+            address: member.address.ip(),
+        };
+        self.members.iter().map(info).collect()
+    }
+
+    /// All applications that any member ever had.
+    pub fn all_apps(&self) -> impl Iterator<Item = &AppName> {
+        self.claimed.keys()
+    }
+
+    /// The applications that a member has now, up or down.
+    pub fn apps(&self) -> impl Iterator<Item = &AppName> {
+        self.claimed.keys().filter(|app| self.members.values().any(|member| member.apps.contains_key(*app)))
+    }
+
+    /// The standing of `app` on each member that has it, and its endpoints there.
+    pub fn claims(&self, app: &AppName) -> BTreeMap<NodeName, Claim> {
+        let having = self.members.iter().filter_map(|(name, member)| Some((name, member, member.apps.get(app)?)));
+        // This runs for every update of any member, and mostly there are no holds, so it skips the search for them.
+        let is_any_held = self.members.values().any(|member| !member.holding.is_empty());
+        let is_held = |name: &str| is_any_held && self.holders(name).next().is_some();
+        let is_app_held = is_held(app.as_str());
+        let claims = having.map(|(name, member, app)| {
+            let is_held = is_app_held || is_held(name.as_str());
+            let standing = match (member.state, app.up, app.state) {
+                (_, true, _) => AppStanding::Up,
+                (MemberState::Left, ..) | (_, _, AppState::Maintenance) => AppStanding::TakenOut,
+                (MemberState::Down, ..) => AppStanding::MemberDown,
+                (_, _, AppState::Unknown) => AppStanding::Unknown,
+                (_, _, AppState::Down) => AppStanding::CheckFailed,
+                (_, _, AppState::Up) => AppStanding::Unreached,
+            };
+            let (member, port) = (name, app.port);
+            let endpoints = app.publish.iter().map(|&address| Endpoint { member: member.clone(), address, port });
+            (name.clone(), Claim { standing, is_held, is_doubted: false, endpoints: endpoints.collect() })
+        });
+        claims.collect()
+    }
+
+    /// The members on which an operator holds the application or member of this name. A hold on a member that is down
+    /// or stopped still counts.
+    pub fn holders(&self, name: &str) -> impl Iterator<Item = &NodeName> {
+        let tag = ShortDigest::of_held(name);
+        self.members.iter().filter(move |(_, member)| member.holding.contains(&tag)).map(|(name, _)| name)
+    }
+
+    /// Every address that any member ever claimed for `app`, and that member, sorted.
+    pub fn claimed(&self, app: &AppName) -> impl Iterator<Item = &(IpAddr, NodeName)> {
+        self.claimed.get(app).into_iter().flatten()
+    }
+
+    /// Notes the addresses that a member claims, or claimed in an earlier generation.
+    pub fn note_claims(&mut self, record: &Record) {
+        for app in &record.apps {
+            let claimed = self.claimed.entry(app.name.clone()).or_default();
+            for address in &app.publish {
+                self.has_new_claims |= claimed.insert((*address, record.node.clone()));
+            }
+        }
+    }
+
+    /// Whether new claims were noted since the last call.
+    pub fn take_new_claims(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_claims)
+    }
+
+    /// Updates the `stale` members from the facts, and returns the events. A stale member without a fact is gone. `own`
+    /// is this node, whose own coming and going is no event.
+    pub fn update<'a>(
+        &mut self,
+        wall: Wall,
+        own: &NodeName,
+        stale: &Stale,
+        facts: impl Iterator<Item = Fact<'a>>,
+    ) -> Vec<Event> {
+        let mut events = Vec::new();
+        let before = match stale {
+            Stale::These(names) => names.iter().filter_map(|name| self.members.remove_entry(name)).collect(),
+            Stale::All => std::mem::take(&mut self.members),
+        };
+        for fact in facts.filter(|fact| stale.includes(fact.name)) {
+            let before = before.get(fact.name);
+            let member_event = member_event(wall, own, before, &fact);
+            let apps = apps_after(wall, before, &fact);
+            fact.record.into_iter().for_each(|record| self.note_claims(record));
+            events.extend(member_event.clone());
+            events.extend(app_events(wall, before, &apps, &fact, member_event.as_ref()));
+            if before.is_none() {
+                self.seen.insert(fact.name.clone());
+            }
+            let Fact { address, generation, state, record, .. } = fact;
+            let (ready, handlers) = (record.is_some_and(|record| record.ready), record.map(|it| it.handlers.clone()));
+            let failing = record.map(|record| record.failing.clone()).unwrap_or_default();
+            let holding = record.map(|record| record.holding.clone()).unwrap_or_default();
+            let sees_down = record.map(|record| record.sees_down.clone()).unwrap_or_default();
+            let member = Member { address, generation, state, apps, ready, handlers, failing, holding, sees_down };
+            self.members.insert(fact.name.clone(), member);
+        }
+        events
+    }
+}
+
+fn member_event(wall: Wall, own: &NodeName, before: Option<&Member>, fact: &Fact<'_>) -> Option<Event> {
+    let was_active = before.is_some_and(|member| member.state.is_active());
+    let kind = match (was_active, fact.state) {
+        _ if fact.name == own => return None,
+        (false, state) if state.is_active() => EventKind::MemberUp,
+        (true, MemberState::Left) => EventKind::MemberLeft,
+        (true, MemberState::Down) => EventKind::MemberDown,
+        _ => return None,
+    };
+    let id = format!("{kind}/{}/{}", fact.name, fact.generation);
+    Some(Event { id, kind, app: None, member: Some(fact.name.clone()), time: wall })
+}
+
+fn apps_after(wall: Wall, before: Option<&Member>, fact: &Fact<'_>) -> BTreeMap<AppName, MemberApp> {
+    let apps = fact.record.into_iter().flat_map(|record| &record.apps);
+    // A report from an earlier generation says nothing about this one.
+    let is_said_now = fact.record.is_some_and(|record| record.is_of_life(fact.generation));
+    apps.map(|app| {
+        let was_up = before.and_then(|member| member.apps.get(&app.name)).filter(|before| before.up);
+        let is_there = fact.state.is_active();
+        let said = if is_said_now || !is_there { app.state } else { AppState::Unknown };
+        let observed = fact.observed.get(&app.name).copied().filter(|_| said == AppState::Up && is_there);
+        let after = MemberApp {
+            state: said,
+            up: said == AppState::Up && is_there && observed.is_none(),
+            since: None,
+            port: app.port,
+            publish: app.publish.clone(),
+            observers: app.observers,
+            observed,
+        };
+        let after = match (said, was_up) {
+            // The application stays as it was, at its old address: at a new one it was never seen to be up.
+            (AppState::Unknown, Some(before)) => {
+                MemberApp { up: is_there, port: before.port, publish: before.publish.clone(), ..after }
+            }
+            _ => after,
+        };
+        let before = before.and_then(|member| member.apps.get(&app.name));
+        let since = before.and_then(|before| if before.up == after.up { before.since } else { Some(wall) });
+        (app.name.clone(), MemberApp { since, ..after })
+    })
+    .collect()
+}
+
+fn app_events(
+    wall: Wall,
+    before: Option<&Member>,
+    after: &BTreeMap<AppName, MemberApp>,
+    fact: &Fact<'_>,
+    cause: Option<&Event>,
+) -> Vec<Event> {
+    let was_up = |name| before.and_then(|member| member.apps.get(name)).is_some_and(|app| app.up);
+    let is_up = |name| after.get(name).is_some_and(|app| app.up);
+    let before_names = before.into_iter().flat_map(|member| member.apps.keys());
+    let names: BTreeSet<&AppName> = before_names.chain(after.keys()).collect();
+    let changed = names.into_iter().filter(|name| was_up(*name) != is_up(*name));
+    let observed = |apps: Option<&BTreeMap<AppName, MemberApp>>, name| apps?.get(name)?.observed;
+    changed
+        .map(|name| {
+            let kind = if is_up(name) { EventKind::AppUp } else { EventKind::AppDown };
+            let id = match (cause, fact.record) {
+                // The application came or went with its member, so the id is the same on every node, as with the
+                // member's event.
+                (Some(cause), _) => format!("{}/{name}", cause.id),
+                (None, Some(record)) => {
+                    let changed =
+                        record.apps.iter().find(|app| app.name == *name).map_or(record.sequence, |app| app.changed);
+                    let id = format!("{kind}/{name}/{}/{}/{changed}", fact.name, record.boot);
+                    // The owner has reported nothing new. Nodes that heard the same observers use the same id.
+                    let word = observed(Some(after), name).or(observed(before.map(|it| &it.apps), name));
+                    match word {
+                        Some((boot, sequence)) => format!("{id}/observed/{boot}/{sequence}"),
+                        None => id,
+                    }
+                }
+                (None, None) => format!("{kind}/{name}/{}/{}", fact.name, fact.generation),
+            };
+            Event { id, kind, app: Some(name.clone()), member: Some(fact.name.clone()), time: wall }
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::record::tests::record;
+
+    fn name(text: &str) -> NodeName {
+        NodeName::new(text).unwrap()
+    }
+
+    /// The number of members on which `www` is up.
+    fn up_on(view: &View) -> usize {
+        let claims = view.claims(&AppName::new("www").unwrap());
+        claims.values().filter(|claim| claim.standing == AppStanding::Up).count()
+    }
+
+    /// One step: takes each member's name, generation, state and own report, and returns the ids of the events.
+    fn step(view: &mut View, facts: &[(&str, u64, MemberState, Option<&Record>)]) -> Vec<String> {
+        let names: Vec<_> = facts.iter().map(|fact| name(fact.0)).collect();
+        let facts = facts.iter().zip(&names).map(|(&(_, generation, state, record), name)| Fact {
+            name,
+            address: "127.0.0.1:1".parse().unwrap(),
+            generation,
+            state,
+            record,
+            observed: BTreeMap::new(),
+        });
+        view.update(Wall(0), &name("me"), &Stale::All, facts).into_iter().map(|event| event.id).collect()
+    }
+
+    use MemberState::{Alive, Down, Left, Suspect};
+
+    #[test]
+    fn a_member_comes_fails_and_returns() {
+        let mut view = View::default();
+        let up = record("a", 1, 2, AppState::Up);
+        assert_eq!(step(&mut view, &[("a", 1, Alive, None)]), ["member-up/a/1"]);
+        assert_eq!(step(&mut view, &[("a", 1, Alive, Some(&up))]), ["app-up/www/a/1/2"]);
+        assert_eq!(step(&mut view, &[("a", 1, Suspect, Some(&up))]), [""; 0]);
+        assert_eq!(step(&mut view, &[("a", 1, Down, Some(&up))]), ["member-down/a/1", "member-down/a/1/www"]);
+        assert_eq!(step(&mut view, &[("a", 1, Down, Some(&up))]), [""; 0], "once");
+        // It was taken for dead and refuted: the same boot, in which the application was up.
+        assert_eq!(step(&mut view, &[("a", 2, Alive, Some(&up))]), ["member-up/a/2", "member-up/a/2/www"]);
+    }
+
+    #[test]
+    fn a_report_from_an_earlier_boot_does_not_count() {
+        let mut view = View::default();
+        let (up, later) = (record("a", 1, 2, AppState::Up), record("a", 5000, 2, AppState::Up));
+        step(&mut view, &[("a", 1, Alive, Some(&up))]);
+        step(&mut view, &[("a", 1, Down, Some(&up))]);
+        assert_eq!(step(&mut view, &[("a", 5000, Alive, Some(&up))]), ["member-up/a/5000"]);
+        assert_eq!(step(&mut view, &[("a", 5000, Alive, Some(&later))]), ["app-up/www/a/5000/2"]);
+    }
+
+    #[test]
+    fn a_leave_is_no_failure() {
+        let mut view = View::default();
+        let up = record("a", 1, 2, AppState::Up);
+        step(&mut view, &[("a", 1, Alive, Some(&up))]);
+        assert_eq!(step(&mut view, &[("a", 1, Left, Some(&up))]), ["member-left/a/1", "member-left/a/1/www"]);
+        assert_eq!(step(&mut view, &[("a", 1, Down, Some(&up))]), [""; 0], "a member that left does not fail as well");
+    }
+
+    #[test]
+    fn this_nodes_start_is_no_event_but_its_applications_are() {
+        let mut view = View::default();
+        let up = record("me", 1, 2, AppState::Up);
+        assert_eq!(step(&mut view, &[("me", 1, Alive, Some(&up))]), ["app-up/www/me/1/2"]);
+    }
+
+    #[test]
+    fn a_quick_restart_changes_nothing_until_the_owner_reports() {
+        let mut view = View::default();
+        let (up, fresh) = (record("a", 1, 2, AppState::Up), record("a", 2, 1, AppState::Unknown));
+        step(&mut view, &[("a", 1, Alive, Some(&up))]);
+        assert_eq!(step(&mut view, &[("a", 2, Alive, Some(&fresh))]), [""; 0]);
+        assert_eq!(up_on(&view), 1);
+        let down = record("a", 2, 3, AppState::Down);
+        assert_eq!(step(&mut view, &[("a", 2, Alive, Some(&down))]), ["app-down/www/a/2/3"]);
+    }
+
+    #[test]
+    fn only_stale_members_are_updated() {
+        let (mut view, up) = (View::default(), record("a", 1, 2, AppState::Up));
+        step(&mut view, &[("a", 1, Alive, Some(&up)), ("b", 1, Alive, None)]);
+        let fact = |name, state| Fact {
+            name,
+            address: "127.0.0.1:1".parse().unwrap(),
+            generation: 1,
+            state,
+            record: None,
+            observed: BTreeMap::new(),
+        };
+        let (a, b) = (name("a"), name("b"));
+        let events = view.update(
+            Wall(0),
+            &name("me"),
+            &Stale::These([b.clone()].into()),
+            [fact(&a, Down), fact(&b, Down)].into_iter(),
+        );
+        let ids: Vec<_> = events.iter().map(|event| event.id.as_str()).collect();
+        assert_eq!(ids, ["member-down/b/1"]);
+        assert_eq!(view.members()[&a].state, Alive);
+        view.update(Wall(0), &name("me"), &Stale::These([b].into()), std::iter::empty());
+        assert_eq!(view.members().keys().collect::<Vec<_>>(), [&a], "a forgotten member is gone");
+    }
+
+    #[test]
+    fn unknown_is_not_up_for_a_newcomer() {
+        let mut view = View::default();
+        let fresh = record("a", 1, 1, AppState::Unknown);
+        assert_eq!(step(&mut view, &[("a", 1, Alive, Some(&fresh))]), ["member-up/a/1"]);
+        assert_eq!(up_on(&view), 0);
+    }
+
+    #[test]
+    fn nodes_that_hear_news_in_another_order_agree_on_ids() {
+        let up = record("a", 1, 2, AppState::Up);
+        let (mut slow, mut fast) = (View::default(), View::default());
+        let all: Vec<_> = [(Alive, None), (Alive, Some(&up)), (Down, Some(&up))]
+            .into_iter()
+            .flat_map(|(state, record)| step(&mut slow, &[("a", 1, state, record)]))
+            .collect();
+        let skipped: Vec<_> = [(Alive, Some(&up)), (Down, Some(&up))]
+            .into_iter()
+            .flat_map(|(state, record)| step(&mut fast, &[("a", 1, state, record)]))
+            .collect();
+        assert_eq!(all.last(), skipped.last());
+        assert_eq!(all[0], skipped[0]);
+    }
+
+    #[test]
+    fn since_is_when_this_node_saw_the_change() {
+        let (mut view, a, www) = (View::default(), name("a"), AppName::new("www").unwrap());
+        let record = |sequence, state| record("a", 1, sequence, state);
+        let mut since = |wall, state, record: &Record| {
+            let (name, record, address) = (&a, Some(record), "127.0.0.1:1".parse().unwrap());
+            let fact = Fact { name, address, generation: 1, state, record, observed: BTreeMap::new() };
+            view.update(Wall(wall), &NodeName::new("me").unwrap(), &Stale::All, [fact].into_iter());
+            view.members()[&a].apps[&www].since
+        };
+        assert_eq!(since(1, Alive, &record(2, AppState::Up)), None, "it was up before");
+        assert_eq!(since(2, Alive, &record(3, AppState::Down)), Some(Wall(2)));
+        assert_eq!(since(3, Alive, &record(4, AppState::Maintenance)), Some(Wall(2)), "still not up");
+        assert_eq!(since(4, Alive, &record(5, AppState::Up)), Some(Wall(4)));
+        assert_eq!(since(5, Down, &record(5, AppState::Up)), Some(Wall(5)));
+    }
+
+    #[test]
+    fn an_application_no_longer_configured_goes_down() {
+        let mut view = View::default();
+        let up = record("a", 1, 2, AppState::Up);
+        step(&mut view, &[("a", 1, Alive, Some(&up))]);
+        let none = Record { sequence: 3, apps: vec![], ..up };
+        assert_eq!(step(&mut view, &[("a", 1, Alive, Some(&none))]), ["app-down/www/a/1/3"]);
+    }
+
+    #[test]
+    fn claims_outlive_their_member_and_its_address() {
+        let mut view = View::default();
+        let first = record("a", 1, 2, AppState::Up);
+        let mut moved = record("a", 2, 1, AppState::Up);
+        moved.apps[0].publish = vec!["192.0.2.9".parse().unwrap()];
+        step(&mut view, &[("a", 1, Alive, Some(&first))]);
+        step(&mut view, &[("a", 2, Alive, Some(&moved))]);
+        step(&mut view, &[]);
+        let www = AppName::new("www").unwrap();
+        let expected: Vec<IpAddr> = vec!["192.0.2.1".parse().unwrap(), "192.0.2.9".parse().unwrap()];
+        assert_eq!(view.claimed(&www).map(|(address, _)| *address).collect::<Vec<_>>(), expected);
+        assert_eq!(up_on(&view), 0);
+    }
+}

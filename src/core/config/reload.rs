@@ -1,0 +1,278 @@
+//! The difference between two configs, for a node that is running.
+//!
+//! [`diff`] is pure, so a plan can be shown without being applied. If a key changed that only a restart can apply, the
+//! plan names it, and [`Plan::needs_restart`] forbids applying any of it: a config is applied whole or not at all. A
+//! plan never has values, because some are secret. The driver asks for it, and the node applies it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::config::{App, Cluster, Config, GovernorRules, Handler, Node, SecretSource};
+use crate::types::name::{HandlerName, SecretName};
+
+/// The effects of a reload.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Plan {
+    /// The changed keys that need a restart, as `section.key`, in the order of the documentation.
+    pub restart: Vec<String>,
+    /// The changes that a running node can apply: applications, handlers and secrets, each sorted by name, then the
+    /// cluster.
+    pub changes: Vec<Change>,
+}
+
+/// A change by a reload.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Change {
+    /// The kind of thing that changes.
+    pub what: Subject,
+    /// Its name; `None` for the cluster and the governor, which exist once.
+    pub name: Option<String>,
+    /// What happens to it.
+    pub change: Kind,
+    /// The changed keys, sorted, if it stays. A key of `[handler.config]` is `config.KEY`. `component` means that an
+    /// unchanged source has a new component.
+    pub keys: Vec<String>,
+}
+
+/// The things that can change while a node runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Subject {
+    /// An `[[app]]`.
+    App,
+    /// A `[[handler]]`.
+    Handler,
+    /// The source of a secret in `[secrets]`. Its value can change without a reload.
+    Secret,
+    /// `[cluster]`.
+    Cluster,
+    /// `[governor]`.
+    Governor,
+}
+
+/// What happens to a thing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Kind {
+    /// It is new.
+    Added,
+    /// It is removed.
+    Removed,
+    /// It stays, with changes.
+    Changed,
+    /// It stays as it is: its file has a new component, which an operator must approve.
+    Held,
+}
+
+impl Subject {
+    /// The subject's name in JSON and messages.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::App => "app",
+            Self::Handler => "handler",
+            Self::Secret => "secret",
+            Self::Cluster => "cluster",
+            Self::Governor => "governor",
+        }
+    }
+}
+
+impl Kind {
+    /// The kind's name in JSON and messages.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Added => "added",
+            Self::Removed => "removed",
+            Self::Changed => "changed",
+            Self::Held => "held",
+        }
+    }
+}
+
+impl Plan {
+    /// Whether there is no difference.
+    pub fn is_empty(&self) -> bool {
+        self.restart.is_empty() && self.changes.is_empty()
+    }
+
+    /// Whether the plan cannot be applied to a running node.
+    pub fn needs_restart(&self) -> bool {
+        !self.restart.is_empty()
+    }
+}
+
+/// For people: first the keys that need a restart, then a line for each change.
+impl fmt::Display for Plan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_empty() {
+            return f.write_str("nothing has changed");
+        }
+        let mut lines = Vec::new();
+        if self.needs_restart() {
+            lines.push(format!("needs a restart: {}", self.restart.join(", ")));
+        }
+        lines.extend(self.changes.iter().map(ToString::to_string));
+        f.write_str(&lines.join("\n"))
+    }
+}
+
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.what.as_str())?;
+        if let Some(name) = &self.name {
+            write!(f, " {name}")?;
+        }
+        write!(f, ": {}", self.change.as_str())?;
+        if self.keys.is_empty() { Ok(()) } else { write!(f, " {}", self.keys.join(", ")) }
+    }
+}
+
+/// The plan that leads from `old` to `new`. The sources of the handlers in `replaced` have another component than the
+/// one that runs.
+pub fn diff(old: &Config, new: &Config, replaced: &BTreeSet<HandlerName>) -> Plan {
+    // Here and below, the patterns have no `..`, so that a new key cannot be forgotten. Registries are left out,
+    // because only the command line uses them, and it reads the file each time.
+    let Config { node, cluster, apps, handlers, governor, metrics, web, secrets, registries: _ } = old;
+    let mut restart = node_keys(node, &new.node);
+    let (fixed, live) = cluster_keys(cluster, &new.cluster);
+    restart.extend(fixed);
+    restart.extend(differing([("metrics.listen", *metrics != new.metrics), ("web", *web != new.web)]));
+
+    let mut changes = Vec::new();
+    let by_name = |apps: &[App]| apps.iter().map(|app| (app.name.clone(), app.clone())).collect();
+    each(Subject::App, &by_name(apps), &by_name(&new.apps), |_, old, new| app_keys(old, new), &mut changes);
+    let by_name = |all: &[Handler]| all.iter().map(|handler| (handler.name.clone(), handler.clone())).collect();
+    let keys = |name: &HandlerName, old: &Handler, new: &Handler| {
+        handler_keys(old, new, replaced.contains(name) && !is_held(old, new))
+    };
+    each(Subject::Handler, &by_name(handlers), &by_name(&new.handlers), keys, &mut changes);
+    let held = new.handlers.iter().filter(|new| {
+        let old = handlers.iter().find(|old| old.name == new.name);
+        replaced.contains(&new.name) && old.is_some_and(|old| is_held(old, new))
+    });
+    changes.extend(held.map(|handler| Change {
+        what: Subject::Handler,
+        name: Some(handler.name.to_string()),
+        change: Kind::Held,
+        keys: vec!["component".to_owned()],
+    }));
+    let source = |_: &SecretName, old: &SecretSource, new: &SecretSource| differing([("source", old != new)]);
+    each(Subject::Secret, secrets, &new.secrets, source, &mut changes);
+    if !live.is_empty() {
+        changes.push(Change { what: Subject::Cluster, name: None, change: Kind::Changed, keys: live });
+    }
+    let rules = governor_keys(governor, &new.governor);
+    if !rules.is_empty() {
+        changes.push(Change { what: Subject::Governor, name: None, change: Kind::Changed, keys: rules });
+    }
+    Plan { restart, changes }
+}
+
+/// Whether a new component at the source needs approval. It does not if the source is new for the handler, or is
+/// watched.
+fn is_held(old: &Handler, new: &Handler) -> bool {
+    old.source == new.source && !old.watch && !new.watch
+}
+
+/// Collects the changes among named things.
+fn each<N: Ord + ToString, T>(
+    what: Subject,
+    old: &BTreeMap<N, T>,
+    new: &BTreeMap<N, T>,
+    keys: impl Fn(&N, &T, &T) -> Vec<String>,
+    changes: &mut Vec<Change>,
+) {
+    let names: BTreeSet<&N> = old.keys().chain(new.keys()).collect();
+    for name in names {
+        let (change, keys) = match (old.get(name), new.get(name)) {
+            (Some(old), Some(new)) => (Kind::Changed, keys(name, old, new)),
+            (None, _) => (Kind::Added, Vec::new()),
+            (_, None) => (Kind::Removed, Vec::new()),
+        };
+        if change != Kind::Changed || !keys.is_empty() {
+            changes.push(Change { what, name: Some(name.to_string()), change, keys });
+        }
+    }
+}
+
+/// The names of the keys that differ.
+fn differing<const N: usize>(keys: [(&str, bool); N]) -> Vec<String> {
+    keys.into_iter().filter(|(_, differs)| *differs).map(|(key, _)| key.to_owned()).collect()
+}
+
+/// The changed keys of `[node]`. All need a restart, because peers, sockets and state depend on them.
+fn node_keys(old: &Node, new: &Node) -> Vec<String> {
+    let Node { name, bind, advertise, state_dir, admin_socket, drain, drain_on_term } = old;
+    differing([
+        ("node.name", *name != new.name),
+        ("node.bind", *bind != new.bind),
+        ("node.advertise", *advertise != new.advertise),
+        ("node.state_dir", *state_dir != new.state_dir),
+        ("node.admin_socket", *admin_socket != new.admin_socket),
+        ("node.drain_timeout", drain.timeout != new.drain.timeout),
+        ("node.drain_wait", drain.wait != new.drain.wait),
+        ("node.drain_on_term", *drain_on_term != new.drain_on_term),
+    ])
+}
+
+/// The changed keys that need a restart, and those that do not.
+fn cluster_keys(old: &Cluster, new: &Cluster) -> (Vec<String>, Vec<String>) {
+    let Cluster { name, seeds, key_file, profile, expect, two_node, witness } = old;
+    let fixed = differing([
+        ("cluster.name", *name != new.name),
+        ("cluster.key_file", *key_file != new.key_file),
+        ("cluster.profile", *profile != new.profile),
+    ]);
+    let live = differing([
+        ("expect", *expect != new.expect),
+        ("seeds", *seeds != new.seeds),
+        ("two_node", *two_node != new.two_node),
+        ("witness", *witness != new.witness),
+    ]);
+    (fixed, live)
+}
+
+fn governor_keys(old: &GovernorRules, new: &GovernorRules) -> Vec<String> {
+    let GovernorRules { budget_ratio, panic_ratio, flap_hold } = old;
+    differing([
+        ("budget_ratio", *budget_ratio != new.budget_ratio),
+        ("flap_hold", *flap_hold != new.flap_hold),
+        ("panic_ratio", *panic_ratio != new.panic_ratio),
+    ])
+}
+
+fn app_keys(old: &App, new: &App) -> Vec<String> {
+    let App { name: _, publish, check, interval, timeout, retry_interval, rise, fall, observe } = old;
+    differing([
+        ("check", *check != new.check),
+        ("fall", *fall != new.fall),
+        ("interval", *interval != new.interval),
+        ("observe", *observe != new.observe),
+        ("publish", *publish != new.publish),
+        ("retry_interval", *retry_interval != new.retry_interval),
+        ("rise", *rise != new.rise),
+        ("timeout", *timeout != new.timeout),
+    ])
+}
+
+fn handler_keys(old: &Handler, new: &Handler, has_other_bytes: bool) -> Vec<String> {
+    let Handler { name: _, source, watch, on, apps, run_on, reconcile_every, timeout, config, http } = old;
+    let names: BTreeSet<&String> = config.keys().chain(new.config.keys()).collect();
+    let settings = names.into_iter().filter(|name| config.get(*name) != new.config.get(*name));
+    let mut keys: Vec<String> = settings.map(|name| format!("config.{name}")).collect();
+    keys.extend(differing([
+        ("apps", *apps != new.apps),
+        ("component", *source == new.source && has_other_bytes),
+        ("http", *http != new.http),
+        ("on", *on != new.on),
+        ("reconcile_every", *reconcile_every != new.reconcile_every),
+        ("run_on", *run_on != new.run_on),
+        ("source", *source != new.source),
+        ("timeout", *timeout != new.timeout),
+        ("watch", *watch != new.watch),
+    ]));
+    keys.sort();
+    keys
+}

@@ -1,0 +1,148 @@
+//! Which nodes may run a handler: those that are alive, ready, and agree with the majority on its version and config.
+//!
+//! [`agreement`](crate::dispatcher::agreement) finds the majority. This module chooses the runner of each scope from it, and
+//! reports the nodes that differ. `deliver` asks it before it queues an event, and `dispatch` before it starts a run.
+
+use std::collections::BTreeMap;
+
+use super::stand_in::{MOST_FAILING, include};
+use super::{Dispatcher, Facts};
+use crate::cluster::known::Known;
+use crate::config::{Handler, RunOn};
+use crate::dispatcher::agreement::{Agreed, Difference, agreed};
+use crate::dispatcher::ledger::ScopeKey;
+use crate::dispatcher::plan;
+use crate::node::boundary::Notice;
+use crate::node::effect::Effect;
+use crate::protocol::record::{HandlerTag, ShortDigest};
+use crate::types::name::{HandlerName, NodeName};
+
+/// A live node's claim about a handler that it has.
+#[derive(Clone, Copy)]
+struct Claim<'a> {
+    node: &'a NodeName,
+    tag: &'a HandlerTag,
+    ready: bool,
+    failing: &'a [ShortDigest],
+}
+
+impl Dispatcher {
+    fn claims<'a>(known: &'a Known, handler: &HandlerName) -> impl Iterator<Item = Claim<'a>> + Clone {
+        let (own, name) = (&known.settings.name, ShortDigest::of_name(handler));
+        known.view.members().iter().filter_map(move |(node, member)| {
+            // This node knows its own state sooner than its view does. It goes by what it has told the others, so
+            // that all choose the same runner.
+            let (tag, ready, failing) = if node == own {
+                let record = known.records.get(own)?;
+                (record.handler(name)?, record.ready, &record.failing)
+            } else {
+                (member.handler(name)?, member.ready, &member.failing)
+            };
+            Some(Claim { node, tag, ready, failing })
+        })
+    }
+
+    fn agreed(known: &Known, handler: &HandlerName) -> Option<Agreed> {
+        agreed(Self::claims(known, handler).map(|claim| (claim.node, claim.tag)))
+    }
+
+    /// The node that runs a scope. If several do, this node is named if it is one of them.
+    ///
+    /// A node that differs from the majority runs nothing, whatever `run_on` says. Even where each node runs the
+    /// handler, a node that writes something else does as much harm as a second runner of one scope.
+    pub(super) fn runner<'a>(&self, known: &'a Known, facts: &Facts<'_>, key: &ScopeKey) -> Option<&'a NodeName> {
+        let run_on = known.handler(key)?.run_on;
+        // Collected once: this takes all members, and it is needed for each scope at every change.
+        let claims: Vec<_> = Self::claims(known, &key.handler).collect();
+        let agreed = agreed(claims.iter().map(|claim| (claim.node, claim.tag)))?;
+        match run_on {
+            RunOn::One => {
+                let leader = facts.leader?;
+                // Word that the leader is ready may come later than word that it leads.
+                let is_ready = |claim: &&Claim<'_>| claim.ready || claim.node == leader;
+                let may_run = claims.iter().filter(is_ready).filter(|claim| agreed.includes(claim.tag));
+                let able = may_run.clone().filter(|claim| !include(claim.failing, key));
+                let failing = may_run.clone().count() - able.clone().count();
+                let able: Vec<_> = able.map(|claim| claim.node).collect();
+                let nodes = if able.is_empty() || failing >= MOST_FAILING {
+                    may_run.map(|claim| claim.node).collect()
+                } else {
+                    able
+                };
+                let first = || plan::runner(&key.handler, key.scope(), nodes.iter().copied());
+                nodes.iter().copied().find(|node| *node == leader).or_else(first)
+            }
+            RunOn::Every | RunOn::Subject => {
+                let own = claims.iter().find(|claim| *claim.node == known.settings.name);
+                // This node's runs wait while it has only just started, or while the component is being loaded. No
+                // other node would do them.
+                let may_run = |own: &&Claim<'_>| {
+                    agreed.includes(own.tag) || (agreed.difference(own.tag).is_none() && self.is_loading(&key.handler))
+                };
+                own.filter(may_run).map(|own| own.node)
+            }
+        }
+    }
+
+    /// Whether the runs of all nodes fail in `key`, or of so large a part that the fault is not theirs.
+    pub(super) fn has_failed_everywhere(known: &Known, key: &ScopeKey) -> bool {
+        let Some(agreed) = Self::agreed(known, &key.handler) else { return false };
+        let may_run = Self::claims(known, &key.handler).filter(|claim| claim.ready && agreed.includes(claim.tag));
+        let (failing, able): (Vec<_>, Vec<_>) = may_run.partition(|claim| include(claim.failing, key));
+        able.is_empty() || failing.len() >= MOST_FAILING
+    }
+
+    /// Whether this node runs `key` for an event about `member`. An event about no member, such as `reconcile`,
+    /// concerns all members that have the application.
+    pub(crate) fn runs(&self, known: &Known, facts: &Facts<'_>, key: &ScopeKey, member: Option<&NodeName>) -> bool {
+        let own = &known.settings.name;
+        let is_subject = || match (member, &key.app) {
+            (Some(member), _) => member == own,
+            (None, Some(app)) => known.view.members().get(own).is_some_and(|own| own.apps.contains_key(app)),
+            (None, None) => true,
+        };
+        let concerns = known.handler(key).is_some_and(|handler| handler.run_on != RunOn::Subject || is_subject());
+        concerns && self.runner(known, facts, key) == Some(own)
+    }
+
+    /// Notes whether nodes of an earlier release are members. They follow no leader.
+    pub(crate) fn note_releases(&mut self, known: &Known, has_had_leader: bool) {
+        let mut members = known.view.members().iter();
+        let has_earlier = members.any(|(name, member)| member.state.is_active() && !known.can_answer(name));
+        let is_mixed = has_earlier && has_had_leader;
+        if std::mem::replace(&mut self.is_mixed, is_mixed) != is_mixed {
+            self.out.push(Effect::Announce);
+        }
+    }
+
+    /// What this node says of its handlers.
+    pub(crate) fn handler_tags(&self, known: &Known) -> Vec<HandlerTag> {
+        let component = |handler: &Handler| self.books.get(&handler.name).and_then(|book| book.versions.current());
+        let tags = known.settings.handlers.iter().map(|handler| HandlerTag::new(handler, component(handler)));
+        // Nodes of an earlier release and those with a leader must not both write. Only nodes with the tag of the majority
+        // run a handler, so the tags differ.
+        tags.map(|tag| if self.is_mixed { tag.of_led() } else { tag }).collect()
+    }
+
+    /// Reports nodes that start to differ from the majority, and nodes that no longer do.
+    pub(super) fn tell_mismatches(&mut self, known: &Known) {
+        for Handler { name: handler, .. } in &known.settings.handlers {
+            let now = Self::find_mismatches(known, handler);
+            let Some(book) = self.books.get_mut(handler) else { continue };
+            let before = std::mem::replace(&mut book.mismatches, now.clone());
+            let over = before.keys().filter(|node| !now.contains_key(*node)).map(|node| (node.clone(), None));
+            let begun = now.iter().filter(|(node, differs)| before.get(*node) != Some(*differs));
+            let begun = begun.map(|(node, differs)| (node.clone(), Some(*differs)));
+            for (node, differs) in over.chain(begun).collect::<Vec<_>>() {
+                self.out.notice(Notice::Mismatch { handler: handler.clone(), node, differs });
+            }
+        }
+    }
+
+    fn find_mismatches(known: &Known, handler: &HandlerName) -> BTreeMap<NodeName, Difference> {
+        let Some(agreed) = Self::agreed(known, handler) else { return BTreeMap::new() };
+        Self::claims(known, handler)
+            .filter_map(|claim| Some((claim.node.clone(), agreed.difference(claim.tag)?)))
+            .collect()
+    }
+}

@@ -1,0 +1,134 @@
+//! Starting the runs that are due, and what follows from their ends.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Dispatcher, Facts};
+use crate::cluster::known::Known;
+use crate::config::{Handler, RunOn};
+use crate::dispatcher::ledger::{Delivery, ScopeKey};
+use crate::dispatcher::plan;
+use crate::node::boundary::{Invocation, Notice, Output};
+use crate::types::digest::Digest;
+use crate::types::event::{DeliveryId, EventKind, Outcome, RunEnd};
+use crate::types::name::AppName;
+use crate::types::snapshot::{EndpointSet, MemberInfo, MemberState, Snapshot};
+use crate::types::status::LastRun;
+use crate::types::time::{Instant, Now};
+
+impl Dispatcher {
+    /// The scopes whose runs need not wait. A handler that keeps a DNS record waits for the leader's decisions. If other
+    /// nodes may write that record, it also waits for its component: the set would be old when that is compiled.
+    fn may_start(&self, known: &Known, facts: &Facts<'_>) -> impl Fn(&ScopeKey) -> bool + use<> {
+        let keepers = known.settings.handlers.iter().filter(|it| it.on.contains(&EventKind::Reconcile));
+        let waiting = keepers.filter(|it| !facts.is_decided || it.run_on == RunOn::One && self.is_loading(&it.name));
+        let waiting: BTreeSet<_> = waiting.map(|it| it.name.clone()).collect();
+        move |key| !waiting.contains(&key.handler)
+    }
+
+    /// When the next run can start.
+    pub(crate) fn next_delivery(&self, known: &Known, facts: &Facts<'_>) -> Option<Instant> {
+        self.ledger.poll_timeout(self.may_start(known, facts)).filter(|_| facts.may_start)
+    }
+
+    /// Starts the runs that are due.
+    pub(crate) fn dispatch(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+        while self.next_delivery(known, facts).is_some_and(|at| at <= now.at) {
+            let may_start = self.may_start(known, facts);
+            let Some(delivery) = self.ledger.start(now.at, may_start) else { return };
+            // The members may have changed since the delivery was queued. Then the new runner has taken the scope over
+            // and reconciles it. But a handler that hears of single events only would miss this one, so it runs here.
+            // Where each node runs the handler, this node may have turned out to differ from the majority.
+            let is_own = |handler: &Handler| handler.run_on != RunOn::One && delivery.attempt == 1;
+            let looks = |handler: &Handler| handler.on.contains(&EventKind::Reconcile) || is_own(handler);
+            let is_looked_at = known.handler(&delivery.key).is_none_or(looks);
+            if is_looked_at && !self.runs(known, facts, &delivery.key, delivery.event.member.as_ref()) {
+                self.ledger.hand_over(&delivery);
+                self.end(delivery, Outcome::HandedOver, None, Duration::ZERO);
+                continue;
+            }
+            self.draft_receipt(known, facts, now, &delivery);
+            let Some(handler) = known.handler(&delivery.key) else { continue };
+            let snapshot = Arc::new(Self::snapshot(known, facts, handler, delivery.key.app.as_ref()));
+            let queued = now.at.since(delivery.since);
+            self.out.output(Output::Invoke(Box::new(Invocation { delivery, snapshot, queued })));
+        }
+    }
+
+    /// What a run of `handler` reads: the applications that it sees, and the one that the run is about even if no
+    /// member has it any more.
+    pub(crate) fn snapshot(known: &Known, facts: &Facts<'_>, handler: &Handler, about: Option<&AppName>) -> Snapshot {
+        let gone = about.filter(|about| !known.view.apps().any(|app| app == *about));
+        let sets = known.view.apps().chain(gone).filter(|app| handler.sees(app)).filter_map(|app| {
+            let endpoints = facts.governor.wanted(app)?.to_vec();
+            let revision = plan::revision(&endpoints);
+            Some((app.clone(), EndpointSet { revision, endpoints, claimed: known.claimed(known.seen.at, app) }))
+        });
+        let apps: BTreeMap<_, _> = sets.collect();
+        let members = known.view.infos();
+        let mut text = String::new();
+        for (app, set) in &apps {
+            text.extend([app.as_str(), " ", &set.revision, "\n"]);
+        }
+        for member in &members {
+            text.extend([member.name.as_str(), " ", member.state.as_str(), "\n"]);
+        }
+        let own = known.membership.identity();
+        let node = MemberInfo { name: own.name.clone(), state: MemberState::Alive, address: own.address.ip() };
+        Snapshot { node, members, apps, revision: plan::short_hash(text.as_bytes()) }
+    }
+
+    pub(crate) fn on_run_done(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        now: Now,
+        id: &DeliveryId,
+        (end, took): (RunEnd, Duration),
+        version: Option<Digest>,
+    ) {
+        if let Some((delivery, outcome)) = self.ledger.finish(now.at, id, &end, &mut self.rng) {
+            self.keep(now, &delivery, outcome, &end);
+            self.issue_receipt(known, &delivery, &end);
+            self.note_end(known, now.at, &delivery.key, &end);
+            if let RunEnd::Done { text, .. } = &end {
+                self.note_foreign(known, now, &delivery.key, text);
+            }
+            self.note_change(known, now.at, &delivery, &end);
+            if !matches!(end, RunEnd::Done { .. }) {
+                self.failed_at.insert(delivery.key.clone(), now.at);
+            } else if let Some(failed_at) = self.failed_at.remove(&delivery.key) {
+                self.look_again_after(known, failed_at, delivery.key.clone());
+            }
+            if outcome == Outcome::Dead {
+                // The DNS record is as wrong as before.
+                self.look_again_after(known, now.at, delivery.key.clone());
+            }
+            if let Some(book) = self.books.get_mut(&delivery.key.handler) {
+                book.last = Some(LastRun {
+                    event: delivery.event.kind.to_string(),
+                    scope: delivery.key.scope().to_owned(),
+                    outcome: end.word().to_owned(),
+                    text: end.text().to_owned(),
+                    time: now.wall.rfc3339(),
+                    attempt: delivery.attempt,
+                    run_ms: took.as_secs_f64() * 1000.0,
+                });
+            }
+            self.end(delivery, outcome, Some(end.clone()), took);
+            if let Some(version) = version {
+                self.judge_version(known, facts, now, &id.handler, version, &end);
+            }
+        }
+    }
+
+    /// Records an outcome. This is the only place that does.
+    pub(super) fn end(&mut self, delivery: Delivery, outcome: Outcome, end: Option<RunEnd>, took: Duration) {
+        if let Some(book) = self.books.get_mut(&delivery.key.handler) {
+            *book.outcomes.entry(outcome.as_str()).or_default() += 1;
+        }
+        self.settle_letter(&delivery, outcome);
+        self.out.notice(Notice::Ended { delivery: Box::new(delivery), outcome, end, took });
+    }
+}

@@ -1,0 +1,365 @@
+//! The ledger of deliveries: each event for a handler ends with exactly one outcome.
+//!
+//! A scope of a handler runs one delivery at a time. A delivery without an application overlaps with no other of its
+//! handler. Otherwise two runs could write the same DNS record at once.
+//!
+//! At most one delivery waits behind a running one. Every run writes the whole published set, so a newer event replaces
+//! an older one that still waits (its outcome is `superseded`).
+//!
+//! A failed delivery is tried again with exponential backoff and jitter, or when the handler asked for it, up to
+//! [`MAX_ATTEMPTS`] times in all. A delivery that a new config no longer needs ends as `cancelled`, but a run may
+//! finish. A delivery that was given up stays as a dead letter for a while, the newest [`DEAD_LETTERS`] of each
+//! handler.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rand::RngExt;
+
+use crate::dispatcher::letter::{LastEnd, Letter};
+use crate::types::event::{DeliveryId, Event, EventKind, Outcome, RunEnd};
+use crate::types::name::{AppName, HandlerName};
+use crate::types::time::{Instant, Now, Wall};
+
+/// After this many tries, about four minutes, a delivery is given up. The next event, or `reconcile`, starts again.
+pub const MAX_ATTEMPTS: u32 = 16;
+const FIRST_BACKOFF: Duration = Duration::from_secs(1);
+/// The longest backoff: a provider that is back gets the next run within half a minute.
+const MAX_BACKOFF: Duration = Duration::from_secs(20);
+/// The longest pause that a handler can ask for.
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
+/// The number of dead letters that are kept of each handler, the newest ones.
+pub const DEAD_LETTERS: usize = 32;
+/// Dead letters are kept no longer than this.
+pub const DEAD_LETTER_AGE: Duration = Duration::from_secs(72 * 3600);
+
+/// The maximum number of parallel runs of one handler: each may use all the memory that a run may have.
+const MOST_AT_ONCE: usize = 4;
+
+/// A scope of a handler, whose deliveries never overlap.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ScopeKey {
+    /// The handler.
+    pub handler: HandlerName,
+    /// The application; `None` for events without one.
+    pub app: Option<AppName>,
+}
+
+impl ScopeKey {
+    /// The scope's name: that of the application, or else of the handler.
+    pub fn scope(&self) -> &str {
+        self.app.as_ref().map_or(self.handler.as_str(), AppName::as_str)
+    }
+}
+
+/// An event for a handler.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Delivery {
+    /// The delivery's id, unique on this node.
+    pub id: DeliveryId,
+    /// The scope whose line it waits in.
+    pub key: ScopeKey,
+    /// What happened.
+    pub event: Event,
+    /// The try, from 1.
+    pub attempt: u32,
+    /// When the event came, or the retry was due.
+    pub since: Instant,
+    /// How the try before ended, or that of the delivery that this one replaced. A delivery with such an end is kept on
+    /// disk, so that a promised retry is not lost when a newer delivery replaces it.
+    pub last: Option<Box<LastEnd>>,
+}
+
+#[derive(Debug, Default)]
+struct Line {
+    running: Option<Delivery>,
+    /// The current run is not tried again, because its handler was removed.
+    is_last_try: bool,
+    waiting: Option<(Instant, Delivery)>,
+    /// The provider asked for a pause: this scope runs nothing before.
+    paused_until: Instant,
+}
+
+/// All deliveries of this node.
+#[derive(Debug, Default)]
+pub struct Ledger {
+    lines: BTreeMap<ScopeKey, Line>,
+    next_number: u64,
+    /// The dead letters, oldest first.
+    dead: Vec<Arc<Letter>>,
+}
+
+/// A delivery that runs or waits.
+#[derive(Debug)]
+pub enum Pending<'l> {
+    /// It is running.
+    Running(&'l Delivery),
+    /// It waits until this time, and until its line is free.
+    Waiting(&'l Delivery, Instant),
+}
+
+impl Ledger {
+    /// Queues `event`. Returns the waiting delivery that it replaces, which ends as superseded.
+    ///
+    /// If another delivery already waits, a `reconcile` is dropped, as it adds nothing.
+    pub fn offer(&mut self, now: Instant, key: ScopeKey, event: Event) -> Option<Delivery> {
+        let line = self.lines.entry(key.clone()).or_default();
+        if event.kind == EventKind::Reconcile && line.waiting.is_some() {
+            return None;
+        }
+        let due = Instant::max(now, line.paused_until);
+        self.put(now, due, key, event).1
+    }
+
+    /// Queues `event` for a caller that waits for its run. It runs as soon as the line is free, whatever waited there
+    /// and whatever pause was asked for. Returns its id and the delivery that it replaces.
+    pub fn offer_at_once(&mut self, now: Instant, key: ScopeKey, event: Event) -> (DeliveryId, Option<Delivery>) {
+        self.put(now, now, key, event)
+    }
+
+    fn put(&mut self, now: Instant, due: Instant, key: ScopeKey, event: Event) -> (DeliveryId, Option<Delivery>) {
+        self.next_number += 1;
+        let id = DeliveryId { handler: key.handler.clone(), number: self.next_number };
+        let line = self.lines.entry(key.clone()).or_default();
+        let before = line.waiting.take().map(|(_, before)| before);
+        let last = before.as_ref().and_then(|before| before.last.clone());
+        line.waiting = Some((due, Delivery { id: id.clone(), key, event, attempt: 1, since: now, last }));
+        (id, before)
+    }
+
+    /// The number of deliveries of `handler` that run or wait.
+    pub fn pending(&self, handler: &HandlerName) -> usize {
+        let lines = self.lines.iter().filter(|(key, _)| key.handler == *handler).map(|(_, line)| line);
+        lines.map(|line| usize::from(line.running.is_some()) + usize::from(line.waiting.is_some())).sum()
+    }
+
+    /// All deliveries that run or wait, sorted by scope.
+    pub fn all_pending(&self) -> impl Iterator<Item = Pending<'_>> {
+        self.lines.values().flat_map(|line| {
+            let waiting = line.waiting.as_ref().map(|(due, delivery)| Pending::Waiting(delivery, *due));
+            line.running.as_ref().map(Pending::Running).into_iter().chain(waiting)
+        })
+    }
+
+    /// The delivery that waits in a line.
+    pub fn waiting(&self, key: &ScopeKey) -> Option<&Delivery> {
+        self.lines.get(key)?.waiting.as_ref().map(|(_, delivery)| delivery)
+    }
+
+    /// When the next delivery is due, of those that could start and that `may_start` lets through.
+    pub fn poll_timeout(&self, may_start: impl Fn(&ScopeKey) -> bool) -> Option<Instant> {
+        let waiting = self.lines.iter().filter_map(|(key, line)| Some((key, line.waiting.as_ref()?.0)));
+        waiting.filter(|(key, _)| self.is_free(key) && may_start(key)).map(|(_, due)| due).min()
+    }
+
+    /// Whether a delivery of `key` can start: no run overlaps with it, and its handler does not run too much already.
+    fn is_free(&self, key: &ScopeKey) -> bool {
+        let runs = |other: &ScopeKey, line: &Line| line.running.is_some() && other.handler == key.handler;
+        let running = || self.lines.iter().filter(|(other, line)| runs(other, line)).map(|(other, _)| other);
+        let overlaps = |other: &ScopeKey| other.app == key.app || other.app.is_none() || key.app.is_none();
+        !running().any(overlaps) && running().count() < MOST_AT_ONCE
+    }
+
+    /// Starts the next delivery that `may_start` lets through, if one is due. It runs until [`Ledger::finish`] or [`Ledger::hand_over`] ends it.
+    pub fn start(&mut self, now: Instant, may_start: impl Fn(&ScopeKey) -> bool) -> Option<Delivery> {
+        let waiting = self.lines.iter().filter_map(|(key, line)| {
+            let (due, delivery) = line.waiting.as_ref().filter(|(due, _)| *due <= now)?;
+            Some((*due, delivery.id.number, key))
+        });
+        let (_, _, key) = waiting.filter(|(_, _, key)| self.is_free(key) && may_start(key)).min()?;
+        let key = key.clone();
+        let line = self.lines.get_mut(&key)?;
+        let (due, mut delivery) = line.waiting.take()?;
+        delivery.since = due;
+        line.is_last_try = false;
+        line.running = Some(delivery.clone());
+        Some(delivery)
+    }
+
+    /// Ends a delivery that was started and turned out to be another node's.
+    pub fn hand_over(&mut self, delivery: &Delivery) {
+        if let Some(line) = self.lines.get_mut(&delivery.key) {
+            line.running = None;
+        }
+    }
+
+    /// Cancels the deliveries that a new config no longer needs, as `is_gone` says. Returns the waiting ones. Running
+    /// ones may finish, and their line stays taken until then.
+    pub fn cancel(&mut self, is_gone: impl Fn(&ScopeKey) -> bool) -> Vec<Delivery> {
+        let mut cancelled = Vec::new();
+        for (_, line) in self.lines.iter_mut().filter(|(key, _)| is_gone(key)) {
+            cancelled.extend(line.waiting.take().map(|(_, delivery)| delivery));
+            line.is_last_try = true;
+        }
+        self.lines.retain(|key, line| line.running.is_some() || !is_gone(key));
+        cancelled
+    }
+
+    /// Retries the deliveries of `handler` now, because its new config may work. A pause that the handler asked for
+    /// still holds.
+    pub fn hurry(&mut self, now: Instant, handler: &HandlerName) {
+        for (_, line) in self.lines.iter_mut().filter(|(key, _)| key.handler == *handler) {
+            if let Some((due, _)) = &mut line.waiting {
+                *due = Instant::min(*due, Instant::max(now, line.paused_until));
+            }
+        }
+    }
+
+    /// Ends a run. Returns the delivery and its outcome; `None` if no such run is known.
+    pub fn finish(
+        &mut self,
+        now: Instant,
+        id: &DeliveryId,
+        end: &RunEnd,
+        rng: &mut impl RngExt,
+    ) -> Option<(Delivery, Outcome)> {
+        let line = self.lines.values_mut().find(|line| line.running.as_ref().is_some_and(|run| run.id == *id))?;
+        let delivery = line.running.take()?;
+        let outcome = line.after(now, &delivery, end, rng);
+        if line.is_last_try && line.waiting.is_none() {
+            self.lines.remove(&delivery.key);
+        }
+        Some((delivery, outcome))
+    }
+
+    /// Keeps the waiting delivery of a line on disk, as if it were a retry.
+    pub fn keep_waiting(&mut self, key: &ScopeKey) {
+        if let Some((_, delivery)) = self.lines.get_mut(key).and_then(|line| line.waiting.as_mut()) {
+            delivery.last.get_or_insert_with(|| Box::new(LastEnd::none()));
+        }
+    }
+
+    /// The entry to keep on disk for a delivery that waits for another try.
+    pub fn letter(&self, now: Now, key: &ScopeKey) -> Option<Letter> {
+        let line = self.lines.get(key)?;
+        let (due, delivery) = line.waiting.as_ref()?;
+        let last = LastEnd::clone(delivery.last.as_ref()?);
+        let time = now.wall.after(due.since(now.at));
+        let paused = line.paused_until >= *due && *due > now.at;
+        Some(Letter { time, paused, ..letter(delivery, Outcome::Retry, last) })
+    }
+
+    /// Keeps a delivery that was given up as a dead letter, with its outcome and the end of its last try.
+    pub fn keep_dead_letter(&mut self, now: Wall, delivery: &Delivery, outcome: Outcome, end: &RunEnd) -> Arc<Letter> {
+        let letter = Arc::new(Letter { time: now, ..letter(delivery, outcome, LastEnd::new(end)) });
+        self.dead.push(letter.clone());
+        letter
+    }
+
+    /// Drops the dead letters that are too old or too many, and returns their ids.
+    pub fn expire(&mut self, now: Wall) -> Vec<DeliveryId> {
+        let mut kept: BTreeMap<HandlerName, usize> = BTreeMap::new();
+        for letter in &self.dead {
+            *kept.entry(letter.handler.clone()).or_default() += 1;
+        }
+        let goes = |letter: &mut Arc<Letter>| {
+            let kept = kept.entry(letter.handler.clone()).or_default();
+            let goes = *kept > DEAD_LETTERS || now.since(letter.time) >= DEAD_LETTER_AGE;
+            *kept -= usize::from(goes);
+            goes
+        };
+        self.dead.extract_if(.., goes).map(|letter| letter.id()).collect()
+    }
+
+    /// The dead letters, oldest first.
+    pub fn dead(&self) -> &[Arc<Letter>] {
+        &self.dead
+    }
+
+    /// Queues a dead letter again, due at once and with all its tries. Returns `None` if a delivery already waits,
+    /// because that one is newer.
+    pub fn redeliver(&mut self, now: Instant, id: &DeliveryId) -> Option<ScopeKey> {
+        let place = self.dead.iter().position(|letter| letter.id() == *id)?;
+        let delivery = Delivery { attempt: 1, ..delivery(now, &self.dead[place]) };
+        let key = delivery.key.clone();
+        let line = self.lines.entry(key.clone()).or_default();
+        if line.waiting.is_some() {
+            return None;
+        }
+        line.waiting = Some((now, delivery));
+        self.dead.remove(place);
+        Some(key)
+    }
+
+    /// Takes over a delivery that was kept on disk before a restart. A retry waits for its time again, and replaces the
+    /// waiting delivery, which is returned. Its time is a time of day, and the clock may have been set. So a retry
+    /// never waits longer than the longest pause of its kind.
+    pub fn restore(&mut self, now: Now, letter: Letter) -> Option<Delivery> {
+        self.next_number = self.next_number.max(letter.number);
+        if letter.outcome != Outcome::Retry {
+            self.dead.push(Arc::new(letter));
+            return None;
+        }
+        let at_most = if letter.paused { MAX_RETRY_AFTER } else { MAX_BACKOFF };
+        let due = now.at + letter.time.since(now.wall).min(at_most);
+        let delivery = delivery(now.at, &letter);
+        let line = self.lines.entry(delivery.key.clone()).or_default();
+        if letter.paused {
+            line.paused_until = due;
+        }
+        line.waiting.replace((due, delivery)).map(|(_, old)| old)
+    }
+}
+
+fn letter(delivery: &Delivery, outcome: Outcome, last: LastEnd) -> Letter {
+    let Delivery { id, event, attempt, .. } = delivery;
+    Letter {
+        handler: id.handler.clone(),
+        number: id.number,
+        event: event.kind,
+        event_id: event.id.clone(),
+        app: delivery.key.app.clone(),
+        member: event.member.clone(),
+        happened: event.time,
+        attempt: *attempt,
+        time: Wall::default(),
+        paused: false,
+        outcome,
+        last,
+    }
+}
+
+/// The delivery of a letter.
+pub fn delivery(since: Instant, letter: &Letter) -> Delivery {
+    let key = ScopeKey { handler: letter.handler.clone(), app: letter.app.clone() };
+    let (attempt, last) = (letter.attempt, Some(Box::new(letter.last.clone())));
+    Delivery { id: letter.id(), key, event: letter.to_event(), attempt, since, last }
+}
+
+impl Line {
+    /// The outcome of a delivery whose run ended with `end`. A retry waits in this line again.
+    fn after(&mut self, now: Instant, delivery: &Delivery, end: &RunEnd, rng: &mut impl RngExt) -> Outcome {
+        let wait = match end {
+            RunEnd::Done { .. } => return Outcome::Done,
+            RunEnd::Permanent(_) => return Outcome::Permanent,
+            RunEnd::RetryAfter(wait, _) => {
+                let wait = Duration::min(*wait, MAX_RETRY_AFTER);
+                self.paused_until = now + wait;
+                wait
+            }
+            RunEnd::Retry(_) | RunEnd::Stopped(..) => backoff(delivery.attempt).mul_f64(rng.random_range(0.8..=1.2)),
+        };
+        if let Some((due, newer)) = &mut self.waiting {
+            *due = Instant::max(*due, self.paused_until);
+            newer.last = Some(Box::new(LastEnd::new(end)));
+            return Outcome::Superseded;
+        }
+        if self.is_last_try {
+            return Outcome::Cancelled;
+        }
+        if delivery.attempt >= MAX_ATTEMPTS {
+            return Outcome::Dead;
+        }
+        let (attempt, last) = (delivery.attempt + 1, Some(Box::new(LastEnd::new(end))));
+        self.waiting = Some((now + wait, Delivery { attempt, last, ..delivery.clone() }));
+        Outcome::Retry
+    }
+}
+
+fn backoff(attempt: u32) -> Duration {
+    FIRST_BACKOFF.saturating_mul(1 << (attempt - 1).min(16)).min(MAX_BACKOFF)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,78 @@
+//! A delivery as it is kept on disk: one that waits for another try, or one that was given up.
+//!
+//! A delivery that was never tried is only kept for handlers that run on one node and only get single events. For other
+//! handlers, the node derives it from the view again. The node writes these entries through its outputs, and gets them
+//! back at its next start.
+
+use serde::{Deserialize, Serialize};
+
+use crate::types::event::{DeliveryId, Event, EventKind, Outcome, RunEnd};
+use crate::types::name::{AppName, HandlerName, NodeName};
+use crate::types::time::Wall;
+
+/// The maximum length of a text in bytes. Longer ones are cut at a whole character.
+const MAX_TEXT: usize = 240;
+
+/// How a try ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastEnd {
+    /// `retry`, `retry-after`, `permanent`, or why the host stopped it; `untried` if no try has ended yet.
+    pub ended_as: String,
+    /// The handler's text, or its start.
+    pub text: String,
+}
+
+impl LastEnd {
+    /// No try has ended yet.
+    pub fn none() -> Self {
+        Self { ended_as: "untried".into(), text: String::new() }
+    }
+
+    /// The part of `end` that is kept.
+    pub fn new(end: &RunEnd) -> Self {
+        let text = end.text();
+        Self { ended_as: end.word().to_owned(), text: text[..text.floor_char_boundary(MAX_TEXT)].to_owned() }
+    }
+}
+
+/// A kept delivery.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Letter {
+    /// The handler.
+    pub handler: HandlerName,
+    /// The delivery's number.
+    pub number: u64,
+    /// The event's kind.
+    pub event: EventKind,
+    /// The event's id.
+    pub event_id: String,
+    /// The event's application, which is the delivery's scope.
+    pub app: Option<AppName>,
+    /// The event's member.
+    pub member: Option<NodeName>,
+    /// The event's time.
+    pub happened: Wall,
+    /// The number of the next try, or of the last one if the delivery was given up. From 1.
+    pub attempt: u32,
+    /// When the next try is due, or when the delivery was given up.
+    pub time: Wall,
+    /// Whether its scope runs nothing before that time, because the provider asked for a pause.
+    pub paused: bool,
+    /// `retry`, or how it was given up: `dead` or `permanent`.
+    pub outcome: Outcome,
+    /// How the last try ended.
+    pub last: LastEnd,
+}
+
+impl Letter {
+    /// The delivery's id.
+    pub fn id(&self) -> DeliveryId {
+        DeliveryId { handler: self.handler.clone(), number: self.number }
+    }
+
+    /// The event of the delivery.
+    pub fn to_event(&self) -> Event {
+        let (app, member) = (self.app.clone(), self.member.clone());
+        Event { id: self.event_id.clone(), kind: self.event, app, member, time: self.happened }
+    }
+}

@@ -1,0 +1,175 @@
+//! Runs that an operator orders: a normal one in the scope's queue, or a dry run beside it that shows what would be
+//! written.
+
+use std::sync::Arc;
+
+use super::{Dispatcher, Facts};
+use crate::cluster::known::Known;
+use crate::config::Handler;
+use crate::dispatcher::ledger::ScopeKey;
+use crate::node::boundary::Output;
+use crate::types::event::{DeliveryId, Event, EventKind};
+use crate::types::name::{AppName, HandlerName, NodeName};
+use crate::types::snapshot::Snapshot;
+use crate::types::time::Now;
+
+/// Why a handler is not run.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ManualError {
+    /// The config has no handler of this name.
+    #[error("this node has no handler {0}")]
+    NoHandler(HandlerName),
+    /// The node does not know enough yet, or is leaving.
+    #[error("this node {0}, so it runs no handler now")]
+    NotReady(&'static str),
+    /// The handler sees other applications, or none.
+    #[error("the handler sees no application {0}; it sees {1}")]
+    NoApp(AppName, String),
+    /// The handler sees several applications, so one must be named.
+    #[error("the handler sees several applications, say which one: {0}")]
+    WhichApp(String),
+    /// There is nothing to write.
+    #[error("{0} was never up since this node started, so there is nothing to publish")]
+    NeverUp(AppName),
+    /// Another node runs the scope, and two runs that write one DNS record would race.
+    #[error("{1} runs {0}: run this command there")]
+    Elsewhere(String, NodeName),
+    /// No node can run the scope now.
+    #[error("no node can run {0} now")]
+    Nowhere(String),
+    /// There is no such dead letter.
+    #[error("this node has no dead delivery {0}: see `picored deliveries --dead`")]
+    NotDead(DeliveryId),
+    /// A newer delivery of the same scope goes first.
+    #[error("{0} has a newer delivery waiting, {1}, which will write everything: wait until it has ended")]
+    Newer(String, DeliveryId),
+}
+
+impl Dispatcher {
+    pub(crate) fn run_now(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        now: Now,
+        handler: &HandlerName,
+        kind: EventKind,
+        app: Option<&AppName>,
+    ) -> Result<DeliveryId, ManualError> {
+        let key = Self::manual_scope(known, facts, handler, app)?;
+        self.may_run_now(known, facts, &key, None)?;
+        let event = self.manual_event(known, now, kind, &key);
+        let (id, before) = self.ledger.offer_at_once(now.at, key, event);
+        if let Some(before) = before {
+            self.supersede(now, before);
+        }
+        Ok(id)
+    }
+
+    pub(crate) fn redeliver(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        now: Now,
+        id: &DeliveryId,
+    ) -> Result<ScopeKey, ManualError> {
+        let letter = self.ledger.dead().iter().find(|letter| letter.id() == *id).cloned();
+        let letter = letter.ok_or_else(|| ManualError::NotDead(id.clone()))?;
+        let key = match &letter.app {
+            Some(app) => Self::manual_scope(known, facts, &letter.handler, Some(app))?,
+            None => ScopeKey { handler: letter.handler.clone(), app: None },
+        };
+        if known.handler(&key).is_none() {
+            return Err(ManualError::NoHandler(key.handler));
+        }
+        self.may_run_now(known, facts, &key, letter.member.as_ref())?;
+        if let Some(newer) = self.ledger.waiting(&key) {
+            return Err(ManualError::Newer(key.scope().to_owned(), newer.id.clone()));
+        }
+        let key = self.ledger.redeliver(now.at, id).ok_or_else(|| ManualError::NotDead(id.clone()))?;
+        let letter = self.ledger.letter(now, &key);
+        self.out.outputs(letter.map(Arc::new).map(Output::Keep));
+        Ok(key)
+    }
+
+    /// Whether this node knows what is published.
+    fn knows_enough(known: &Known, facts: &Facts<'_>) -> Result<(), ManualError> {
+        if !known.is_ready() {
+            return Err(ManualError::NotReady("does not know the state of the cluster's applications yet"));
+        }
+        if !facts.has_quorum {
+            return Err(ManualError::NotReady("sees no majority of its cluster"));
+        }
+        Ok(())
+    }
+
+    /// Whether this node would run a delivery of this scope about `member`.
+    fn may_run_now(
+        &self,
+        known: &Known,
+        facts: &Facts<'_>,
+        key: &ScopeKey,
+        member: Option<&NodeName>,
+    ) -> Result<(), ManualError> {
+        Self::knows_enough(known, facts)?;
+        if member.is_some() && self.runs(known, facts, key, member) {
+            return Ok(());
+        }
+        match self.runner(known, facts, key).cloned() {
+            Some(runner) if runner == known.settings.name => Ok(()),
+            Some(runner) => Err(ManualError::Elsewhere(key.scope().to_owned(), runner)),
+            None => Err(ManualError::Nowhere(key.scope().to_owned())),
+        }
+    }
+
+    pub(crate) fn dry_run(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        now: Now,
+        handler: &HandlerName,
+        kind: EventKind,
+        app: Option<&AppName>,
+    ) -> Result<(Event, Arc<Snapshot>), ManualError> {
+        let key = Self::manual_scope(known, facts, handler, app)?;
+        let event = self.manual_event(known, now, kind, &key);
+        let handler = known.handler(&key).ok_or_else(|| ManualError::NoHandler(handler.clone()))?;
+        Ok((event, Arc::new(Self::snapshot(known, facts, handler, key.app.as_ref()))))
+    }
+
+    fn manual_scope(
+        known: &Known,
+        facts: &Facts<'_>,
+        handler: &HandlerName,
+        app: Option<&AppName>,
+    ) -> Result<ScopeKey, ManualError> {
+        if !known.is_member() {
+            let why = if known.is_leaving { "is leaving the cluster" } else { "has not found its cluster yet" };
+            return Err(ManualError::NotReady(why));
+        }
+        let named = |config: &&Handler| config.name == *handler;
+        let config = known.settings.handlers.iter().find(named);
+        let config = config.ok_or_else(|| ManualError::NoHandler(handler.clone()))?;
+        let seen: Vec<&AppName> = known.view.apps().filter(|app| config.sees(app)).collect();
+        let listed = || match &seen[..] {
+            [] => "none".to_owned(),
+            seen => seen.iter().map(|app| app.as_str()).collect::<Vec<_>>().join(", "),
+        };
+        let app = match (app, &seen[..]) {
+            (Some(app), seen) if seen.contains(&app) => Some(app),
+            (Some(app), _) => return Err(ManualError::NoApp(app.clone(), listed())),
+            (None, []) => None,
+            (None, [only]) => Some(*only),
+            (None, _) => return Err(ManualError::WhichApp(listed())),
+        };
+        match app.filter(|app| facts.governor.wanted(app).is_none()) {
+            Some(app) => Self::knows_enough(known, facts).and(Err(ManualError::NeverUp(app.clone()))),
+            None => Ok(ScopeKey { handler: handler.clone(), app: app.cloned() }),
+        }
+    }
+
+    fn manual_event(&mut self, known: &Known, now: Now, kind: EventKind, key: &ScopeKey) -> Event {
+        self.next_local_event += 1;
+        let id = format!("manual/{}/{}", known.settings.name, self.next_local_event);
+        Event { id, kind, app: key.app.clone(), member: None, time: now.wall }
+    }
+}

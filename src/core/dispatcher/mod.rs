@@ -1,0 +1,173 @@
+//! From an event to the end of a run: which node runs a handler for which application, and what is owed.
+//!
+//! A scope is the queue of one handler for one application. An event about a member belongs to each application that
+//! the member has. A `reconcile` belongs to each application that the handler sees. So everything that writes one DNS
+//! record waits in one queue. An event that belongs to no application waits in the handler's own queue.
+
+mod agree;
+pub mod agreement;
+pub mod compat;
+mod deliver;
+mod dispatch;
+mod foreign;
+mod keep;
+pub mod ledger;
+pub mod letter;
+mod manual;
+pub mod plan;
+mod receipt;
+mod recheck;
+mod reconcile;
+mod replace;
+mod single;
+mod stand_in;
+mod status;
+mod upgrade;
+pub mod versions;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use rand::rngs::StdRng;
+
+use crate::dispatcher::agreement::Difference;
+use crate::dispatcher::ledger::{Ledger, Pending, ScopeKey};
+use crate::dispatcher::versions::Versions;
+use crate::node::effect::Outbox;
+use crate::protocol::identity::Place;
+use crate::protocol::receipt::Receipt;
+use crate::publisher::governor::Governor;
+use crate::types::event::{DeliveryId, Event};
+use crate::types::name::{HandlerName, NodeName};
+use crate::types::status::{HeldStatus, LastRun, LastUpgrade, MissingAsk, PinStatus};
+use crate::types::time::Instant;
+
+pub use self::manual::ManualError;
+
+#[cfg(test)]
+pub(crate) use self::stand_in::MOST_FAILING;
+
+/// What the dispatcher needs from the other owners.
+pub(crate) struct Facts<'a> {
+    /// The published sets.
+    pub(crate) governor: &'a Governor,
+    /// Whether a majority has them, and no decision is about to be made.
+    pub(crate) is_decided: bool,
+    pub(crate) leader: Option<&'a NodeName>,
+    pub(crate) has_quorum: bool,
+    /// Whether runs may start now.
+    pub(crate) may_start: bool,
+    /// Up to when all events have been delivered that other nodes deliver.
+    pub(crate) told_until: Option<Instant>,
+    /// Whether the cluster has two members and the other one is not seen.
+    pub(crate) is_one_of_two: bool,
+    /// Members that this node has only heard of since it started.
+    pub(crate) unseen: &'a BTreeSet<Place>,
+}
+
+#[derive(Debug, Default)]
+struct HandlerBook {
+    state: String,
+    missing: Vec<MissingAsk>,
+    /// When the handler reconciles next.
+    reconcile_at: Instant,
+    /// The nodes whose version or config of the handler differs from the majority's.
+    mismatches: BTreeMap<NodeName, Difference>,
+    outcomes: BTreeMap<&'static str, u64>,
+    /// How many dead letters were dropped because there were too many or they were too old.
+    dead_dropped: u64,
+    last: Option<LastRun>,
+    versions: Versions,
+    upgrade: Option<LastUpgrade>,
+    pinned: Option<Box<PinStatus>>,
+    held: Option<Box<HeldStatus>>,
+}
+
+/// The deliveries of this node, and the scopes that it runs.
+#[derive(Debug)]
+pub(crate) struct Dispatcher {
+    ledger: Ledger,
+    /// The receipt of each run in progress, to be gossiped when the run succeeds.
+    drafts: BTreeMap<DeliveryId, Receipt>,
+    books: BTreeMap<HandlerName, HandlerBook>,
+    /// The scopes that this node runs.
+    own_scopes: BTreeSet<ScopeKey>,
+    /// Events for handlers that subscribe to single events only, until this node or another one has delivered them.
+    untold: VecDeque<(Instant, ScopeKey, Event)>,
+    /// Scopes of this node that may have had another runner until now, and when that runner's last run is over.
+    look_again: BTreeMap<ScopeKey, Instant>,
+    /// The scopes whose DNS record was changed lately.
+    rechecks: BTreeMap<ScopeKey, recheck::Recheck>,
+    /// When the last failed run of a scope ended. An entry goes when a run succeeds.
+    failed_at: BTreeMap<ScopeKey, Instant>,
+    /// The scopes in which this node fails, and until when other nodes run them.
+    failing: BTreeMap<ScopeKey, Instant>,
+    /// How often all nodes had failed in a scope since a run last succeeded.
+    retries_after_all_failed: BTreeMap<ScopeKey, u32>,
+    next_local_event: u64,
+    foreign: foreign::State,
+    /// Whether a node of an earlier release, which follows no leader, is a member too.
+    is_mixed: bool,
+    rng: StdRng,
+    pub(crate) out: Outbox,
+}
+
+impl Dispatcher {
+    pub(crate) fn new(rng: StdRng) -> Self {
+        Self {
+            ledger: Ledger::default(),
+            drafts: BTreeMap::new(),
+            books: BTreeMap::new(),
+            own_scopes: BTreeSet::new(),
+            untold: VecDeque::new(),
+            look_again: BTreeMap::new(),
+            rechecks: BTreeMap::new(),
+            failed_at: BTreeMap::new(),
+            failing: BTreeMap::new(),
+            retries_after_all_failed: BTreeMap::new(),
+            next_local_event: 0,
+            foreign: foreign::State::default(),
+            is_mixed: false,
+            rng,
+            out: Outbox::default(),
+        }
+    }
+
+    /// Whether this node runs a handler for any application.
+    #[cfg(test)]
+    pub(crate) fn runs_an_app(&self) -> bool {
+        self.own_scopes.iter().any(|key| key.app.is_some())
+    }
+
+    /// Takes its scopes over again at the next look: other nodes have run them in the meantime.
+    pub(crate) fn release_scopes(&mut self) {
+        self.own_scopes.clear();
+    }
+
+    /// Whether the first attempt to load a handler has not ended yet.
+    fn is_loading(&self, handler: &HandlerName) -> bool {
+        self.books.get(handler).is_some_and(|book| book.state.is_empty())
+    }
+
+    /// Whether no event waits and nothing runs, as nearly always.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.untold.is_empty() && self.ledger.all_pending().next().is_none()
+    }
+
+    /// Whether a run is in progress.
+    pub(crate) fn is_running(&self) -> bool {
+        self.ledger.all_pending().any(|pending| matches!(pending, Pending::Running(_)))
+    }
+
+    /// Whether a run is in progress or due.
+    pub(crate) fn is_busy(&self, now: Instant) -> bool {
+        self.ledger.all_pending().any(|pending| match pending {
+            Pending::Running(_) => true,
+            Pending::Waiting(_, due) => due <= now,
+        })
+    }
+
+    /// When the next handler reconciles.
+    pub(crate) fn reconcile_at(&self) -> Option<Instant> {
+        self.books.values().map(|book| book.reconcile_at).min()
+    }
+}

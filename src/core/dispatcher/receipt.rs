@@ -1,0 +1,48 @@
+//! Receipts: after each run that writes a DNS record, the node that ran the handler gossips whom it has published.
+//!
+//! People see them in `picored status` and `picored why`. A node that drains waits until no receipt names it. Receipts outlive
+//! the process, so they stand in for decisions that restarts have lost.
+
+use std::collections::BTreeSet;
+
+use super::{Dispatcher, Facts};
+use crate::cluster::known::Known;
+use crate::config::{Handler, RunOn};
+use crate::dispatcher::ledger::Delivery;
+use crate::dispatcher::plan;
+use crate::node::effect::Effect;
+use crate::protocol::receipt::Receipt;
+use crate::protocol::record::ShortDigest;
+use crate::types::event::{EventKind, RunEnd};
+use crate::types::time::Now;
+
+impl Dispatcher {
+    /// Prepares the receipt that is gossiped if a run that starts now succeeds. A handler that only hears of single events
+    /// keeps no DNS record, and where each node runs a handler for itself, the others need no receipts.
+    pub(super) fn draft_receipt(&mut self, known: &Known, facts: &Facts<'_>, now: Now, delivery: &Delivery) {
+        let Some(app) = &delivery.key.app else { return };
+        let keeps_record = |it: &&Handler| it.run_on == RunOn::One && it.on.contains(&EventKind::Reconcile);
+        let Some(handler) = known.handler(&delivery.key).filter(keeps_record) else { return };
+        let handler = ShortDigest::of_name(&handler.name);
+        let published: BTreeSet<_> = facts.governor.published(app).cloned().collect();
+        let claims = known.view.claims(app);
+        let others = claims.keys().filter(|member| !published.contains(*member));
+        let (published, failures) = Receipt::tell(published.iter(), others, facts.governor.failures(app, now.at));
+        let revision = plan::revision(facts.governor.wanted(app).unwrap_or_default());
+        let (app, node, epoch) = (app.clone(), known.settings.name.clone(), known.receipts.next_epoch(now.wall));
+        let receipt = Receipt { handler, app, node, epoch, revision, published, failures };
+        self.drafts.insert(delivery.id.clone(), receipt);
+    }
+
+    /// Gossips the receipt of a run that has succeeded, if it says anything new or the DNS record has changed. Otherwise
+    /// the older one keeps its time.
+    pub(super) fn issue_receipt(&mut self, known: &Known, delivery: &Delivery, end: &RunEnd) {
+        let draft = self.drafts.remove(&delivery.id).filter(|_| matches!(end, RunEnd::Done { .. }));
+        let has_changed = matches!(end, RunEnd::Done { changed: true, .. });
+        let held = |receipt: &Receipt| known.receipts.get(&receipt.scope());
+        let is_new = |receipt: &Receipt| has_changed || held(receipt).is_none_or(|held| !receipt.says_the_same(held));
+        if let Some(receipt) = draft.filter(is_new) {
+            self.out.push(Effect::Receipt(receipt));
+        }
+    }
+}

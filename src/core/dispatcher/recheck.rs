@@ -1,0 +1,69 @@
+//! After a run has changed a DNS record, the handler reads it again.
+//!
+//! A provider may accept a change and lose it, or carry out an older one up to a minute late. The next regular
+//! `reconcile` is minutes away, so one more follows soon after the change. If that one changes the DNS record again,
+//! the next waits twice as long. A provider that never keeps a change must not use up its quota of requests.
+
+use std::time::Duration;
+
+use super::{Dispatcher, Facts};
+use crate::cluster::known::Known;
+use crate::dispatcher::ledger::{Delivery, ScopeKey};
+use crate::node::effect::Tick;
+use crate::types::event::{EventKind, RunEnd};
+use crate::types::time::{Instant, Now};
+
+/// A change that is carried out a minute late is visible by then.
+const AFTER: Duration = Duration::from_secs(65);
+
+/// The next reconcile of a changed DNS record.
+#[derive(Debug)]
+pub(crate) struct Recheck {
+    due: Instant,
+    /// The time between the change and `due`.
+    pause: Duration,
+}
+
+impl Dispatcher {
+    /// Plans another reconcile if a run has changed something.
+    pub(super) fn note_change(
+        &mut self,
+        known: &Known,
+        now: Instant,
+        Delivery { key, event, .. }: &Delivery,
+        end: &RunEnd,
+    ) {
+        let (RunEnd::Done { changed, .. }, Some(handler)) = (end, known.handler(key)) else { return };
+        let every = handler.reconcile_every;
+        let last = self.rechecks.get(key).map(|last| (last.due <= now, last.pause));
+        if !changed {
+            if let Some((true, _)) = last {
+                self.rechecks.remove(key);
+            }
+            return;
+        }
+        let pause = match last.filter(|_| event.kind == EventKind::Reconcile) {
+            Some((true, pause)) => pause * 2,
+            // The next one is due anyway.
+            Some((false, _)) => return,
+            None => AFTER,
+        };
+        let pause = pause.min(every);
+        // The regular reconcile comes as soon.
+        let due = if pause < every { now + pause } else { now };
+        self.rechecks.insert(key.clone(), Recheck { due, pause });
+        if due > now {
+            self.out.wake(due, Tick::Recheck(key.clone()));
+        }
+    }
+
+    /// If several times were set for this scope, the last one counts. Two nodes that are cut off from each other may
+    /// both write, and would undo each other's changes for ever, so they skip this.
+    pub(crate) fn on_recheck(&mut self, known: &Known, facts: &Facts<'_>, now: Now, key: &ScopeKey) {
+        if !self.own_scopes.contains(key) || facts.is_one_of_two {
+            self.rechecks.remove(key);
+        } else if self.rechecks.get(key).is_some_and(|recheck| recheck.due <= now.at) {
+            self.reconcile_scope(known, facts, now, key);
+        }
+    }
+}

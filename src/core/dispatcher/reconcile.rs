@@ -1,0 +1,143 @@
+//! Reconciling: runs that compare a DNS record with the whole published set, and so make up for whatever went wrong
+//! before. They come at regular times, after a change without an event, and when a node takes a scope over.
+
+use std::time::Duration;
+
+use rand::RngExt;
+
+use super::{Dispatcher, Facts};
+use crate::cluster::known::Known;
+use crate::config::{Handler, RunOn};
+use crate::dispatcher::ledger::ScopeKey;
+use crate::dispatcher::plan;
+use crate::node::boundary::Output;
+use crate::node::effect::Tick;
+use crate::types::event::{Event, EventKind};
+use crate::types::name::{AppName, HandlerName};
+use crate::types::snapshot::MemberState;
+use crate::types::time::{Instant, Now};
+
+/// A provider may carry out a request this long after the run that sent it has ended.
+const STILL_DONE: Duration = Duration::from_secs(5);
+/// By then nearly all nodes know a new node state: this is three rounds of gossip.
+const HEAR_OF_EACH_OTHER: Duration = Duration::from_millis(600);
+
+impl Dispatcher {
+    /// Whether this node runs a scope in place of the missing one of two nodes. If that one is alive after all, what it
+    /// writes last must stay.
+    fn is_substitute(known: &Known, facts: &Facts<'_>, key: &ScopeKey) -> bool {
+        let is_for_one = known.handler(key).is_some_and(|handler| handler.run_on == RunOn::One);
+        // A node that was not seen since this node started may still be alive.
+        let unseen = facts.unseen.iter().map(|(name, _)| name);
+        let own = &known.settings.name;
+        let members = known.view.members().iter().filter(|(_, member)| member.state != MemberState::Left);
+        let others: Vec<_> = members.map(|(name, _)| name).chain(unseen).filter(|name| *name != own).collect();
+        let is_first = || plan::runner(&key.handler, key.scope(), others.iter().copied().chain([own])) == Some(own);
+        is_for_one && facts.is_one_of_two && (others.is_empty() || !is_first())
+    }
+
+    /// Has the handlers reconcile these applications, in the scopes that this node runs.
+    pub(crate) fn reconcile_apps(&mut self, known: &Known, facts: &Facts<'_>, now: Now, apps: &[AppName]) {
+        let is_one = |key: &&ScopeKey| key.app.as_ref().is_some_and(|app| apps.contains(app));
+        let keys: Vec<_> = self.own_scopes.iter().filter(is_one).cloned().collect();
+        for key in keys {
+            self.reconcile_scope(known, facts, now, &key);
+        }
+    }
+
+    /// Reconciles the scopes that this node takes over, as it does not know what became of their deliveries.
+    ///
+    /// A run of the previous runner may still be in progress, and write older data last. So this node reconciles once
+    /// more when no such run can be left.
+    pub(super) fn take_over(&mut self, known: &Known, facts: &Facts<'_>, now: Now, new: &[ScopeKey]) {
+        for key in new {
+            self.reconcile_scope(known, facts, now, key);
+            // The previous runner may start a last run before it hears of this.
+            self.look_again_after(known, now.at + HEAR_OF_EACH_OTHER, key.clone());
+        }
+    }
+
+    /// Has a scope reconciled when everything that was requested before `at` must have been carried out: after the
+    /// longest run and a little more.
+    pub(super) fn look_again_after(&mut self, known: &Known, at: Instant, key: ScopeKey) {
+        if let Some(handler) = known.handler(&key) {
+            let over = at + handler.timeout + STILL_DONE;
+            if over <= known.seen.at {
+                return;
+            }
+            self.out.wake(over, Tick::LookAgain(key.clone()));
+            let last = self.look_again.entry(key).or_insert(over);
+            *last = over.max(*last);
+        }
+    }
+
+    /// If several times were set for this scope, the last one counts.
+    pub(crate) fn on_look_again(&mut self, known: &Known, facts: &Facts<'_>, now: Now, key: &ScopeKey) {
+        if self.look_again.get(key).is_some_and(|over| *over <= now.at) {
+            self.look_again.remove(key);
+            if self.own_scopes.contains(key) {
+                self.reconcile_scope(known, facts, now, key);
+            }
+        }
+    }
+
+    pub(super) fn reconcile_scope(&mut self, known: &Known, facts: &Facts<'_>, now: Now, key: &ScopeKey) {
+        let Some(handler) = known.handler(key).filter(|handler| handler.on.contains(&EventKind::Reconcile)) else {
+            return;
+        };
+        // An application that was never up has nothing to reconcile. The handler's own queue is reconciled only if the
+        // handler sees no application.
+        let wanted = match &key.app {
+            Some(app) => facts.governor.wanted(app).is_some(),
+            None => !known.view.apps().any(|app| handler.sees(app)),
+        };
+        if wanted {
+            self.next_local_event += 1;
+            let id = format!("{}/{}/{}", EventKind::Reconcile, known.settings.name, self.next_local_event);
+            let event = Event { id, kind: EventKind::Reconcile, app: key.app.clone(), member: None, time: now.wall };
+            self.put_in_line(now, key.clone(), event);
+        }
+    }
+
+    pub(crate) fn schedule_reconcile(&mut self, now: Instant, handler: &Handler) {
+        let wait = handler.reconcile_every.mul_f64(self.rng.random_range(0.9..=1.1));
+        self.books.entry(handler.name.clone()).or_default().reconcile_at = now + wait;
+    }
+
+    /// Has the handlers reconcile whose interval is over.
+    pub(crate) fn reconcile_due(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+        let is_due = |handler: &Handler| self.books.get(&handler.name).is_some_and(|book| book.reconcile_at <= now.at);
+        let due: Vec<_> = known.settings.handlers.iter().filter(|handler| is_due(handler)).cloned().collect();
+        for handler in due {
+            self.schedule_reconcile(now.at, &handler);
+            if self.books.get(&handler.name).is_some_and(|book| book.versions.current().is_none()) {
+                // Other nodes that have it run it, so no delivery on this node would try to load it again.
+                self.out.output(Output::Load(handler.name.clone()));
+            }
+            // A run that failed in place of the missing one of two nodes still has to be repeated.
+            let is_due =
+                |it: &Self, key: &ScopeKey| !Self::is_substitute(known, facts, key) || it.failed_at.contains_key(key);
+            self.reconcile_where(known, facts, now, |it, key| key.handler == handler.name && is_due(it, key));
+        }
+    }
+
+    /// Has a handler reconcile every scope of its own that this node runs.
+    pub(super) fn reconcile(&mut self, known: &Known, facts: &Facts<'_>, now: Now, handler: &HandlerName) {
+        self.reconcile_where(known, facts, now, |_, key| key.handler == *handler);
+    }
+
+    pub(crate) fn reconcile_where(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        now: Now,
+        is_one: impl Fn(&Self, &ScopeKey) -> bool,
+    ) {
+        if known.is_member() {
+            let keys: Vec<_> = self.own_scopes.iter().filter(|key| is_one(self, key)).cloned().collect();
+            for key in keys {
+                self.reconcile_scope(known, facts, now, &key);
+            }
+        }
+    }
+}

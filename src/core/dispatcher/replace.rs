@@ -1,0 +1,43 @@
+//! Taking other handlers while the node runs.
+
+use std::time::Duration;
+
+use super::{Dispatcher, Facts};
+use crate::cluster::known::Known;
+use crate::config::Handler;
+use crate::dispatcher::ledger::ScopeKey;
+use crate::types::event::Outcome;
+use crate::types::time::Now;
+
+impl Dispatcher {
+    /// Follows a change of the handlers from `old`. What stays is found by its name.
+    pub(crate) fn replace_handlers(&mut self, known: &Known, facts: &Facts<'_>, now: Now, old: &[Handler]) {
+        let handlers = &known.settings.handlers;
+        self.own_scopes.retain(|key| has_place(handlers, key));
+        self.failed_at.retain(|key, _| has_place(handlers, key));
+        for delivery in self.ledger.cancel(|key| !has_place(handlers, key)) {
+            self.end(delivery, Outcome::Cancelled, None, Duration::ZERO);
+        }
+        self.books.retain(|name, _| handlers.iter().any(|handler| handler.name == *name));
+        for handler in handlers {
+            let before = old.iter().find(|before| before.name == handler.name);
+            // A new handler's scopes are taken over like any scope that comes to this node.
+            if before.is_none_or(|before| before.reconcile_every != handler.reconcile_every) {
+                self.schedule_reconcile(now.at, handler);
+            }
+            if before.is_some_and(|before| before != handler) {
+                self.ledger.hurry(now.at, &handler.name);
+                self.reconcile(known, facts, now, &handler.name);
+            }
+        }
+        // The cause of failed runs may be fixed.
+        self.failing.clear();
+        self.retries_after_all_failed.clear();
+    }
+}
+
+/// Whether the config has a handler for deliveries of this scope.
+pub(super) fn has_place(handlers: &[Handler], key: &ScopeKey) -> bool {
+    let handler = handlers.iter().find(|handler| handler.name == key.handler);
+    handler.is_some_and(|handler| key.app.as_ref().is_none_or(|app| handler.sees(app)))
+}

@@ -1,0 +1,138 @@
+//! Nodes whose runs fail: another node runs their scopes.
+//!
+//! A node may be alive and still unable to run a scope: its way to the provider is blocked, its address is not allowed,
+//! or its handler does not load. It says so in its node state, and another node runs the scope for a while. All nodes that
+//! see the same states choose the same stand-in.
+//!
+//! If many nodes fail, the fault lies elsewhere, and the leader goes on trying. Soon the others may try again too, as the
+//! leader may also have a fault of its own.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::Dispatcher;
+use crate::cluster::known::Known;
+use crate::config::{Handler, RunOn};
+use crate::dispatcher::ledger::ScopeKey;
+use crate::node::effect::{Effect, Tick};
+use crate::protocol::receipt::Scope;
+use crate::protocol::record::{MAX_FAILING, ShortDigest};
+use crate::types::event::{EventKind, RunEnd, StopReason};
+use crate::types::name::HandlerName;
+use crate::types::status::FailingStatus;
+use crate::types::time::Instant;
+
+/// How long a node does not run a scope after its run failed, unless no other node is left.
+const STANDS_BACK: Duration = Duration::from_secs(300);
+/// How long it waits instead once all nodes have failed. This doubles each time until a run succeeds.
+const RETRY_AFTER_ALL_FAILED: Duration = Duration::from_secs(4);
+/// The longest such wait.
+const LONGEST_RETRY: Duration = Duration::from_secs(60);
+/// If this many nodes fail in one scope, or all there are, the fault is not theirs. Fewer may have a reason each: some
+/// cannot reach the provider, and others failed because the provider was away for a moment.
+pub(crate) const MOST_FAILING: usize = 8;
+
+impl Dispatcher {
+    /// Records from the end of a run in `key` whether this node can run that scope.
+    pub(super) fn note_end(&mut self, known: &Known, now: Instant, key: &ScopeKey, end: &RunEnd) {
+        let has_failed = match end {
+            RunEnd::Done { .. } => false,
+            // This says nothing about the node: the run was to stop, or the provider said when to retry.
+            RunEnd::Stopped(StopReason::Fenced, _) | RunEnd::RetryAfter(..) => return,
+            RunEnd::Retry(_) | RunEnd::Permanent(_) | RunEnd::Stopped(..) => true,
+        };
+        if has_failed {
+            self.stand_back(known, now, [key.clone()]);
+        } else {
+            self.retries_after_all_failed.remove(key);
+            if self.failing.remove(key).is_some() {
+                self.out.push(Effect::Announce);
+            }
+        }
+    }
+
+    /// Leaves these scopes to other nodes for a while.
+    fn stand_back(&mut self, known: &Known, now: Instant, keys: impl IntoIterator<Item = ScopeKey>) {
+        // A stand-in starts by reconciling everything. A handler that hears of single events only must hear of this one
+        // here.
+        let has_stand_in = |it: &Handler| it.run_on == RunOn::One && it.on.contains(&EventKind::Reconcile);
+        let (until, mut changed) = (now + STANDS_BACK, false);
+        for key in keys {
+            if known.handler(&key).is_some_and(has_stand_in) {
+                self.out.wake(until, Tick::EndFailing(key.clone()));
+                changed |= self.failing.insert(key, until).is_none();
+            }
+        }
+        if changed {
+            self.out.push(Effect::Announce);
+        }
+    }
+
+    /// Lets this node try again soon in scopes where all nodes have failed.
+    pub(crate) fn retry_after_all_failed(&mut self, known: &Known, now: Instant) {
+        let soon = |key: &ScopeKey| {
+            let times = self.retries_after_all_failed.get(key).copied().unwrap_or_default().min(16);
+            now + LONGEST_RETRY.min(RETRY_AFTER_ALL_FAILED * (1 << times))
+        };
+        let all = self.failing.iter().map(|(key, until)| (key, *until, soon(key)));
+        let late = all.filter(|(key, until, soon)| until > soon && Self::has_failed_everywhere(known, key));
+        let late: Vec<_> = late.map(|(key, _, soon)| (key.clone(), soon)).collect();
+        for (key, soon) in late {
+            *self.retries_after_all_failed.entry(key.clone()).or_default() += 1;
+            self.out.wake(soon, Tick::EndFailing(key.clone()));
+            self.failing.insert(key, soon);
+        }
+    }
+
+    /// Lets this node run a scope again when its wait is over. After several failures the last one counts.
+    pub(crate) fn end_failing(&mut self, now: Instant, key: &ScopeKey) {
+        if self.failing.get(key).is_some_and(|until| *until <= now) {
+            self.failing.remove(key);
+            self.out.push(Effect::Announce);
+        }
+    }
+
+    /// The members that report failed runs of `handler`, each with the scope.
+    pub(super) fn failing_status(known: &Known, handler: &Handler) -> Vec<FailingStatus> {
+        let name = ShortDigest::of_name(&handler.name);
+        let apps = known.view.apps().filter(|app| handler.sees(app)).map(|app| app.as_str());
+        let scopes: Vec<_> = apps.chain([handler.name.as_str()]).collect();
+        let members = known.view.members().iter().filter(|(_, member)| member.handler(name).is_some());
+        let failing = members.flat_map(|(node, member)| member.failing.iter().map(move |tag| (node, *tag)));
+        let status = failing.filter_map(|(node, tag)| {
+            let scope = scopes.iter().find(|scope| tag == ShortDigest::of_scope(&handler.name, scope));
+            let scope = scope.map(ToString::to_string);
+            (scope.is_some() || tag == name).then(|| FailingStatus { node: node.to_string(), scope })
+        });
+        status.collect()
+    }
+
+    /// The failed scopes for this node's state. A node that fails in more than one scope of a handler is taken to fail
+    /// in all.
+    pub(crate) fn failing_tags(&self) -> Vec<ShortDigest> {
+        let mut scopes: BTreeMap<&HandlerName, Vec<&ScopeKey>> = BTreeMap::new();
+        for key in self.failing.keys() {
+            scopes.entry(&key.handler).or_default().push(key);
+        }
+        let tags = scopes.into_iter().map(|(handler, keys)| match keys[..] {
+            [key] => ShortDigest::of_scope(handler, key.scope()),
+            _ => ShortDigest::of_name(handler),
+        });
+        tags.take(MAX_FAILING).collect()
+    }
+
+    /// Another node's run has succeeded, so the provider works again.
+    pub(crate) fn note_written(&mut self, (handler, app): &Scope) {
+        let is_it = |key: &ScopeKey| key.app.as_ref() == Some(app) && ShortDigest::of_name(&key.handler) == *handler;
+        self.retries_after_all_failed.retain(|key, _| !is_it(key));
+    }
+}
+
+/// Whether one of `tags` stands for `key`, or for every scope of its handler.
+pub(super) fn include(tags: &[ShortDigest], key: &ScopeKey) -> bool {
+    // There are nearly always no tags, and then nothing is computed.
+    let is_it = |tag: &ShortDigest| {
+        *tag == ShortDigest::of_scope(&key.handler, key.scope()) || *tag == ShortDigest::of_name(&key.handler)
+    };
+    tags.iter().any(is_it)
+}

@@ -1,0 +1,84 @@
+//! What the status says of the handlers and their deliveries.
+
+use std::sync::Arc;
+
+use super::Dispatcher;
+use crate::cluster::known::Known;
+use crate::dispatcher::ledger::Pending;
+use crate::dispatcher::letter::{LastEnd, Letter};
+use crate::types::status::{DeliveryStatus, HandlerStatus, MismatchStatus};
+use crate::types::time::Now;
+
+/// The state of a handler that is ready but differs from the majority's.
+const CONFIG_MISMATCH: &str = "config-mismatch";
+
+impl Dispatcher {
+    pub(crate) fn handler_status(&self, known: &Known) -> Vec<HandlerStatus> {
+        let handlers = known.settings.handlers.iter().map(|handler| {
+            let book = self.books.get(&handler.name);
+            HandlerStatus {
+                name: handler.name.to_string(),
+                source: handler.source.to_string(),
+                state: book.map_or_else(String::new, |book| {
+                    // The reason why it cannot be loaded matters more.
+                    let is_odd =
+                        book.versions.current().is_some() && book.mismatches.contains_key(&known.settings.name);
+                    if is_odd { CONFIG_MISMATCH.into() } else { book.state.clone() }
+                }),
+                run_on: handler.run_on.as_str().into(),
+                mismatches: book
+                    .into_iter()
+                    .flat_map(|book| &book.mismatches)
+                    .map(|(node, differs)| MismatchStatus { node: node.to_string(), differs: differs.as_str().into() })
+                    .collect(),
+                failing: Self::failing_status(known, handler),
+                missing: book.map_or_else(Vec::new, |book| book.missing.clone()),
+                version: book.and_then(|book| book.versions.current()).map(|version| version.to_string()),
+                watched: handler.watch,
+                pin: book.map_or("", |book| book.pin(handler)).to_owned(),
+                pinned: book.and_then(|book| book.pinned.as_deref().cloned()),
+                held: book.and_then(|book| book.held.as_deref().cloned()),
+                upgrade: book.and_then(|book| book.upgrade.clone()),
+                pending: self.ledger.pending(&handler.name),
+                dead: self.ledger.dead().iter().filter(|letter| letter.handler == handler.name).count(),
+                dead_dropped: book.map_or(0, |book| book.dead_dropped),
+                outcomes: book
+                    .into_iter()
+                    .flat_map(|book| &book.outcomes)
+                    .map(|(outcome, count)| ((*outcome).to_owned(), *count))
+                    .collect(),
+                last: book.and_then(|book| book.last.clone()),
+            }
+        });
+        handlers.collect()
+    }
+
+    /// The deliveries that run or wait.
+    pub(crate) fn delivery_status(&self, known: &Known) -> Vec<DeliveryStatus> {
+        self.ledger.all_pending().map(|pending| Self::one_delivery_status(known, &pending)).collect()
+    }
+
+    pub(crate) fn dead_letters(&self) -> &[Arc<Letter>] {
+        self.ledger.dead()
+    }
+
+    fn one_delivery_status(known: &Known, pending: &Pending<'_>) -> DeliveryStatus {
+        let Now { at, wall } = known.seen;
+        let (delivery, state, time) = match *pending {
+            Pending::Running(delivery) => (delivery, "running", wall.before(at.since(delivery.since))),
+            Pending::Waiting(delivery, due) => (delivery, "waiting", wall.after(due.since(at)).before(at.since(due))),
+        };
+        DeliveryStatus {
+            delivery: delivery.id.to_string(),
+            handler: delivery.key.handler.to_string(),
+            scope: delivery.key.scope().to_owned(),
+            event: delivery.event.kind.to_string(),
+            event_id: delivery.event.id.clone(),
+            member: delivery.event.member.as_ref().map(ToString::to_string),
+            state: state.to_owned(),
+            attempt: delivery.attempt,
+            time: time.rfc3339(),
+            last: delivery.last.as_deref().filter(|last| **last != LastEnd::none()).cloned(),
+        }
+    }
+}

@@ -1,0 +1,239 @@
+//! Following the leader: what it has decided, and until when this node may act by its word.
+//!
+//! A node that runs a handler but does not lead asks the leader first, and again while the run lasts. A node without a
+//! vote asks now and then.
+
+use std::time::Duration;
+
+use super::elect::AGAIN;
+use super::voters::is_seen;
+use super::{Election, Facts};
+use crate::cluster::known::{Known, PERIOD};
+use crate::cluster::view::Member;
+use crate::node::boundary::Notice;
+use crate::node::effect::Effect;
+use crate::protocol::message::Message;
+use crate::protocol::route::Route;
+use crate::protocol::vote::{Stamp, Word};
+use crate::protocol::wire;
+use crate::publisher::governor::Part;
+use crate::types::name::NodeName;
+use crate::types::snapshot::MemberState;
+use crate::types::status::LeaderStatus;
+use crate::types::time::{Instant, Now, Wall};
+
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    /// When the leader last told this node that it leads.
+    pub(super) heard: Option<Instant>,
+    /// Until when this node may act by the leader's last answer.
+    permit: Instant,
+    /// The newest decisions that a majority has, as the leader said when this node asked.
+    accepted: Stamp,
+    /// The leader has delivered all events up to then.
+    told_until: Option<Instant>,
+    /// When this node last asked the leader.
+    questioned: Instant,
+    /// When this node first knew of the leader. The leader's ballot may come from a clock that was ahead.
+    pub(super) known_since: Wall,
+    /// The leader that was reported last.
+    reported: Option<NodeName>,
+    /// Whether there was a leader at the last look. The published sets depend on it.
+    had_quorum: bool,
+    /// Since when there has been a leader, and when there last was one. A change of leaders is no break.
+    pub(super) led_since: Option<(Instant, Instant)>,
+}
+
+impl State {
+    /// Ends what the leader has allowed.
+    pub(super) fn end_permit(&mut self) {
+        self.permit = Instant::default();
+    }
+}
+
+impl Election {
+    /// Whether another node leads, as far as this one knows.
+    fn follows(&self, known: &Known) -> bool {
+        self.leader(known).is_some_and(|leader| *leader != known.settings.name)
+    }
+
+    /// Up to when all events have been delivered that other nodes deliver.
+    pub(crate) fn told_until(&self, now: Instant) -> Option<Instant> {
+        // The leader hears no more of it. By then the other node has done it, or has failed.
+        if self.leads(now) { Some(now.before(self.lead.lease())) } else { self.follow.told_until }
+    }
+
+    pub(super) fn note_word(&mut self, now: Instant, owed_for: Duration) {
+        self.follow.heard = Some(now);
+        self.follow.told_until = Some(now.before(owed_for));
+    }
+
+    /// Until when this node may act for the cluster: as the leader, or by the leader's last answer. No other node leads
+    /// before.
+    pub(crate) fn acts_until(&self, known: &Known, now: Instant) -> Option<Instant> {
+        self.lead.leads_until(now).or_else(|| self.may_act(known, now).then_some(self.follow.permit))
+    }
+
+    /// Whether this node may act for the cluster now.
+    pub(crate) fn may_act(&self, known: &Known, now: Instant) -> bool {
+        self.leads(now) || now < self.follow.permit && self.follows(known)
+    }
+
+    /// Whether a majority has the leader's decisions as this node knows them, so that a handler may write them.
+    pub(crate) fn is_accepted(&self) -> bool {
+        if self.lead.is_elected() { self.lead.is_accepted() } else { self.follow.accepted == self.lead.stamp() }
+    }
+
+    /// Whether there is a leader, so that a majority of the cluster is alive.
+    pub(crate) fn has_quorum(&self, known: &Known, now: Instant) -> bool {
+        let is_told = self.follow.heard.is_some_and(|told| now.since(told) < self.patience(known));
+        self.lead.leads(now) || is_told && self.follows(known)
+    }
+
+    /// How long this node believes in a leader that it does not hear. Without a vote it hears of the leader only now and
+    /// then.
+    fn patience(&self, known: &Known) -> Duration {
+        if self.lead.is_voter(&known.settings.name) { self.lead.lease() * 2 } else { PERIOD * 3 }
+    }
+
+    /// Whether the leader is there for others, but has not answered this node for long. Then another node must run the
+    /// handlers.
+    pub(crate) fn misses_leader(&self, known: &Known) -> bool {
+        self.follows(known)
+            && self.follow.heard.is_none_or(|told| known.seen.at.since(told) >= self.patience(known) * 3)
+    }
+
+    /// When this node asks the leader whether it may act: if something is due or runs, or if the leader does not ask it.
+    pub(super) fn follow_timeout(&self, known: &Known, facts: &Facts<'_>) -> Option<Instant> {
+        if !self.follows(known) || known.is_leaving {
+            return None;
+        }
+        let lease = self.lead.lease();
+        let again = self.follow.questioned + lease / AGAIN;
+        if facts.is_busy {
+            Some(if self.is_accepted() { again.max(self.follow.permit.before(lease / 4)) } else { again })
+        } else if self.lead.is_voter(&known.settings.name) {
+            // The leader renews its lease with the voters that get datagrams.
+            let is_degraded = known.view.members().get(self.leader(known)?)?.state == MemberState::Degraded;
+            is_degraded.then(|| self.follow.heard.map_or(again, |told| again.max(told + lease)))
+        } else {
+            Some(self.follow.heard.map_or(again, |told| again.max(told + PERIOD)))
+        }
+    }
+
+    /// Asks the leader whether it leads, and what it has decided, if that is due.
+    pub(super) fn follow_due(&mut self, known: &Known, facts: &Facts<'_>, now: Instant) {
+        if self.follow_timeout(known, facts).is_none_or(|at| at > now) {
+            return;
+        }
+        self.follow.questioned = now;
+        if let Some(leader) = self.leader(known).cloned() {
+            self.out.push(Effect::Tell(leader, self.question(now)));
+        }
+    }
+
+    /// Asks a member what has been decided, as this node has just joined.
+    pub(crate) fn ask_for_decisions(&mut self, known: &Known, now: Instant) {
+        let first = known.membership.active().next().map(|member| member.address);
+        if let Some(address) = first {
+            self.out.send(address, self.question(now));
+        }
+    }
+
+    fn question(&self, now: Instant) -> Message {
+        Message::Follow { known: self.lead.stamp(), sent: now.since_origin() }
+    }
+
+    pub(crate) fn on_follow(&mut self, known: &Known, now: Instant, from: Route, theirs: &Stamp, sent: Duration) {
+        if known.is_joined() {
+            self.send_word(known, now, from, theirs, sent);
+        }
+    }
+
+    /// Sends the decisions that are newer than `theirs`, and says for how long this node leads.
+    pub(super) fn send_word(&mut self, known: &Known, now: Instant, to: Route, theirs: &Stamp, sent: Duration) {
+        let (state, stamp) = (self.lead.state(), self.lead.stamp());
+        let fits = wire::size(state) <= known.budget(to);
+        let state = (stamp > *theirs && fits).then(|| state.clone());
+        let leads_for = self.lead.leads_until(now).map_or(Duration::ZERO, |until| until.since(now));
+        // The node fills it in.
+        let owed_for = Duration::ZERO;
+        let is_accepted = self.lead.is_accepted();
+        self.out.send(to, Message::Word(Word { sent, leads_for, owed_for, stamp, is_accepted, state }));
+    }
+
+    pub(crate) fn on_word(&mut self, known: &Known, now: Now, from: Route, sender: &NodeName, word: Word) {
+        let before = self.lead.stamp();
+        word.state.into_iter().for_each(|state| self.lead.learn(state));
+        if word.stamp > self.lead.stamp() {
+            self.fetch_decisions(now.at, from);
+        } else {
+            self.out.push(Effect::Close(from));
+        }
+        self.note_decisions(known, now, &before);
+        let is_leader = self.lead.state().ballot.as_ref().is_some_and(|ballot| ballot.node == *sender);
+        if is_leader && !word.leads_for.is_zero() {
+            self.note_word(now.at, word.owed_for);
+            if !word.sent.is_zero() {
+                // The leader had this time left when it answered, which was after this node asked.
+                let asked = Instant::from_origin(word.sent.min(now.at.since_origin()));
+                self.follow.permit = self.follow.permit.max(asked + word.leads_for.min(self.lead.lease()));
+                if word.is_accepted {
+                    self.follow.accepted = word.stamp;
+                }
+            }
+        }
+    }
+
+    /// Gets decisions that are too large for a datagram over TCP.
+    pub(super) fn fetch_decisions(&mut self, now: Instant, from: Route) {
+        if let Some(address) = from.dialable() {
+            self.out.push(Effect::Fetch(address, self.question(now)));
+        }
+    }
+
+    /// Notes since when there has been a leader, and reports another one.
+    pub(crate) fn note_majority(&mut self, known: &Known, now: Instant) {
+        let (has, patience) = (self.has_quorum(known, now), self.lead.lease() * 2);
+        if std::mem::replace(&mut self.follow.had_quorum, has) != has {
+            self.out.push(Effect::Govern);
+        }
+        let led = self.follow.led_since.filter(|(_, last)| has || now.since(*last) < patience);
+        self.follow.led_since = match led {
+            Some((since, last)) => Some((since, if has { now } else { last })),
+            None => has.then_some((now, now)),
+        };
+        let leader = self.leader(known).filter(|_| has);
+        let is_told = self.follow.reported.as_ref() == leader || known.is_leaving;
+        if !is_told && (has || self.follow.led_since.is_none()) {
+            self.follow.reported = leader.cloned();
+            self.out.notice(Notice::Leader(self.leader_status(known).map(Box::new)));
+        }
+    }
+
+    /// The leader and its voters, for people.
+    pub(crate) fn leader_status(&self, known: &Known) -> Option<LeaderStatus> {
+        let leader = self.leader(known).filter(|_| self.has_quorum(known, known.seen.at))?;
+        let is_there =
+            |(name, member): &(&NodeName, &Member)| is_seen(member) && self.lead.is_voter(name) || *name == leader;
+        let voters = known.view.members().iter().filter(is_there).map(|(name, _)| name.to_string());
+        let since = self.lead.state().ballot.as_ref().map_or(0, |ballot| ballot.time.min(self.follow.known_since.0));
+        Some(LeaderStatus { name: leader.to_string(), since: Wall(since).rfc3339(), voters: voters.collect() })
+    }
+
+    /// Since when there has been a leader.
+    pub(crate) fn led_since(&self) -> Option<Instant> {
+        self.follow.led_since.map(|(since, _)| since)
+    }
+
+    /// What this node has to do with decisions.
+    pub(crate) fn part(&self, known: &Known, now: Instant) -> Part {
+        if self.leads(now) {
+            Part::Leads
+        } else if self.has_quorum(known, now) {
+            Part::Follows
+        } else {
+            Part::Waits
+        }
+    }
+}

@@ -1,0 +1,244 @@
+//! Three voters, and every order of events: each message may come late, again, out of order or never.
+//!
+//! All clocks always show [`NOW`]. A tick makes everything that a node remembers one second older. So the same situation
+//! looks the same at any time, and the number of situations is finite.
+
+use stateright::{Checker, HasDiscoveries, Model, Property};
+
+use super::*;
+
+const NOW: Instant = Instant::from_origin(Duration::from_secs(60));
+const TICK: Duration = Duration::from_secs(1);
+const VOTERS: usize = 3;
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Packet {
+    /// To every voter.
+    Ask(Ask),
+    /// From a voter to the node of the ballot.
+    Answer(usize, Answer),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct World {
+    nodes: Vec<Lead>,
+    /// How far each clock is ahead of the slowest.
+    ahead: [u8; VOTERS],
+    network: Vec<Packet>,
+    restarts: u8,
+    decisions: u64,
+    /// The most decisions that a majority has accepted.
+    accepted: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Action {
+    Tick(Option<usize>),
+    Campaign(usize),
+    Renew(usize),
+    Decide(usize),
+    Deliver(usize, Box<Packet>),
+    /// A node starts again, and gets the state from another one.
+    Restart(usize, usize),
+}
+
+/// What may happen.
+#[derive(Clone, Debug, Default)]
+struct Cluster {
+    ballots: u64,
+    restarts: u8,
+    decisions: u64,
+    is_drifting: bool,
+    /// Whether a node that restarts knows what it has granted.
+    has_notes: bool,
+}
+
+fn number(node: &NodeName) -> usize {
+    (0..VOTERS).find(|number| name(*number) == *node).unwrap()
+}
+
+/// The number of decisions that a state contains.
+fn decided(state: &State) -> u64 {
+    state.out.len() as u64
+}
+
+impl Cluster {
+    fn older(&self, world: &mut World, id: usize) {
+        let node = &mut world.nodes[id];
+        let oldest = NOW.before(node.trusted);
+        let age = |sent: Instant| sent.before(TICK).max(oldest);
+        node.until = node.until.before(TICK).max(NOW);
+        node.grants.values_mut().for_each(|grant| grant.sent = age(grant.sent));
+        for packet in &mut world.network {
+            let (ballot, sent) = match packet {
+                Packet::Ask(ask) => (&ask.ballot, &mut ask.sent),
+                Packet::Answer(_, answer) => (&answer.ballot, &mut answer.sent),
+            };
+            if number(&ballot.node) == id {
+                *sent = age(Instant::from_origin(*sent)).since_origin();
+            }
+        }
+    }
+
+    /// Sends a node's question to all. Its own voter answers at once.
+    fn send(&self, world: &mut World, id: usize) {
+        let Some(ask) = world.nodes[id].ask(NOW, &name(VOTERS)) else { return };
+        let answer = world.nodes[id].on_ask(NOW, &ask);
+        world.nodes[id].on_answer(&name(id), &answer);
+        self.put(world, Packet::Ask(ask));
+    }
+
+    /// Of messages that differ in their age only the youngest matters.
+    fn put(&self, world: &mut World, packet: Packet) {
+        let without_age = |packet: &Packet| match packet.clone() {
+            Packet::Ask(ask) => Packet::Ask(Ask { sent: Duration::ZERO, leads: false, ..ask }),
+            Packet::Answer(from, answer) => Packet::Answer(from, Answer { sent: Duration::ZERO, ..answer }),
+        };
+        let new = without_age(&packet);
+        world.network.retain(|other| without_age(other) != new);
+        world.network.push(packet);
+        world.network.sort_by_cached_key(|packet| format!("{packet:?}"));
+    }
+}
+
+impl Model for Cluster {
+    type State = World;
+    type Action = Action;
+
+    fn init_states(&self) -> Vec<World> {
+        let mut nodes = nodes(VOTERS);
+        for node in &mut nodes {
+            // A lease of three ticks. Clocks may be one tick apart.
+            node.lease = TICK * 3;
+            node.trusted = TICK;
+            node.until = NOW;
+        }
+        // It starts with a leader, elected by two.
+        let mut world =
+            World { nodes, ahead: [0; VOTERS], network: Vec::new(), restarts: 0, decisions: 0, accepted: 0 };
+        world.nodes[1].campaign(Wall(0));
+        for _ in 0..2 {
+            for voter in 0..2 {
+                let ask = world.nodes[1].ask(NOW, &name(VOTERS)).unwrap();
+                let answer = world.nodes[voter].on_ask(NOW, &ask);
+                world.nodes[1].on_answer(&name(voter), &answer);
+            }
+        }
+        assert!(world.nodes[1].leads(NOW));
+        vec![world]
+    }
+
+    fn actions(&self, world: &World, actions: &mut Vec<Action>) {
+        actions.push(Action::Tick(None));
+        for (id, node) in world.nodes.iter().enumerate() {
+            if self.is_drifting && world.ahead[id] == 0 {
+                actions.push(Action::Tick(Some(id)));
+            }
+            if node.latest < self.ballots && node.bound_until().is_none_or(|until| until <= NOW) {
+                actions.push(Action::Campaign(id));
+            }
+            if node.is_elected() {
+                actions.push(Action::Renew(id));
+            }
+            if world.decisions < self.decisions && node.leads(NOW) && node.is_accepted() {
+                actions.push(Action::Decide(id));
+            }
+            if world.restarts < self.restarts {
+                actions.extend((0..VOTERS).filter(|other| *other != id).map(|other| Action::Restart(id, other)));
+            }
+        }
+        for packet in &world.network {
+            match packet {
+                Packet::Ask(ask) => {
+                    let others = (0..VOTERS).filter(|id| *id != number(&ask.ballot.node));
+                    actions.extend(others.map(|id| Action::Deliver(id, Box::new(packet.clone()))));
+                }
+                Packet::Answer(_, answer) => {
+                    actions.push(Action::Deliver(number(&answer.ballot.node), Box::new(packet.clone())));
+                }
+            }
+        }
+    }
+
+    fn next_state(&self, last: &World, action: Action) -> Option<World> {
+        let mut world = last.clone();
+        match action {
+            Action::Tick(None) => (0..VOTERS).for_each(|id| self.older(&mut world, id)),
+            Action::Tick(Some(id)) => {
+                self.older(&mut world, id);
+                world.ahead[id] += 1;
+                let slowest = *world.ahead.iter().min().unwrap();
+                world.ahead.iter_mut().for_each(|ahead| *ahead -= slowest);
+            }
+            Action::Campaign(id) => {
+                world.nodes[id].campaign(Wall(0));
+                self.send(&mut world, id);
+            }
+            Action::Renew(id) => self.send(&mut world, id),
+            Action::Decide(id) => {
+                world.decisions += 1;
+                let out = crate::protocol::vote::Out { app: tag(1), member: tag(2), since: world.decisions, weight: 0 };
+                world.nodes[id].decide(|state| state.out.push(out));
+                self.send(&mut world, id);
+            }
+            Action::Deliver(to, packet) => match *packet {
+                Packet::Ask(ask) => {
+                    let answer = world.nodes[to].on_ask(NOW, &ask);
+                    // A refusal without news is as good as a loss.
+                    if answer.granted || answer.newer.is_some() {
+                        self.put(&mut world, Packet::Answer(to, answer));
+                    }
+                }
+                Packet::Answer(from, answer) => {
+                    if world.nodes[to].on_answer(&name(from), &answer) {
+                        self.send(&mut world, to);
+                    }
+                }
+            },
+            Action::Restart(id, other) => {
+                let before = &world.nodes[id];
+                let mut node = Lead::new(NOW + before.lease, name(id), before.boot + 1, before.lease);
+                if self.has_notes {
+                    node = node.bound_by(NOW, &before.granted(NOW));
+                }
+                node.trusted = before.trusted;
+                node.expect(VOTERS);
+                node.learn(world.nodes[other].state.clone());
+                node.latest = world.nodes[other].latest;
+                world.nodes[id] = node;
+                world.restarts += 1;
+            }
+        }
+        let leaders = world.nodes.iter().filter(|node| node.leads(NOW) && node.is_accepted());
+        world.accepted = leaders.map(|node| decided(&node.state)).fold(world.accepted, u64::max);
+        (world != *last).then_some(world)
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        fn leaders(world: &World) -> impl Iterator<Item = &Lead> {
+            world.nodes.iter().filter(|node| node.leads(NOW))
+        }
+        vec![
+            Property::always("never two leaders", |_, world| leaders(world).count() < 2),
+            Property::always("a leader knows what was accepted", |cluster: &Self, world| {
+                cluster.restarts > 0 || leaders(world).all(|node| decided(&node.state) >= world.accepted)
+            }),
+            Property::sometimes("another leader follows", |_, world| leaders(world).any(|node| node.latest > 1)),
+        ]
+    }
+}
+
+/// Checks all histories of this many steps.
+fn check(cluster: Cluster, steps: usize) {
+    let checker = cluster.checker().threads(2).target_max_depth(steps + 2);
+    let checker = checker.finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
+    checker.assert_properties();
+}
+
+#[test]
+fn there_are_never_two_leaders() {
+    check(Cluster { ballots: 2, is_drifting: true, ..Cluster::default() }, 7);
+    check(Cluster { ballots: 2, decisions: 1, ..Cluster::default() }, 7);
+    check(Cluster { ballots: 2, restarts: 1, ..Cluster::default() }, 6);
+    check(Cluster { ballots: 2, restarts: 1, has_notes: true, ..Cluster::default() }, 6);
+}

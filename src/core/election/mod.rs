@@ -1,0 +1,115 @@
+//! Which node leads, and which nodes vote.
+
+mod elect;
+mod follow;
+pub mod lead;
+mod size;
+mod voters;
+
+use std::collections::BTreeMap;
+
+use rand::rngs::StdRng;
+
+use crate::cluster::known::Known;
+use crate::election::lead::Lead;
+use crate::node::boundary::Settings;
+use crate::node::effect::Outbox;
+use crate::protocol::record::ShortDigest;
+use crate::protocol::restart::Lease;
+use crate::protocol::vote::State;
+use crate::types::name::NodeName;
+use crate::types::time::{Instant, Now};
+
+/// What the election needs from the other owners.
+pub(crate) struct Facts<'a> {
+    /// When this node last heard each member itself.
+    pub(crate) heard: &'a BTreeMap<NodeName, Instant>,
+    /// What this node did not hear before then says nothing about the others.
+    pub(crate) awake_since: Instant,
+    /// Whether this node was away and does not know yet what the others hold.
+    pub(crate) is_reuniting: bool,
+    /// Whether this node may decide if it is the only one left of two.
+    pub(crate) is_trusted: bool,
+    /// Since when the leader wants to know whether a member is dead.
+    pub(crate) doubts_since: Option<Instant>,
+    /// Whether handlers wait for that answer.
+    pub(crate) is_asking: bool,
+    /// Whether a run is in progress or due.
+    pub(crate) is_busy: bool,
+}
+
+/// This node as a voter, a candidate, the leader or a follower.
+#[derive(Debug)]
+pub(crate) struct Election {
+    lead: Lead,
+    attempts: elect::State,
+    follow: follow::State,
+    size: size::State,
+    /// Which members do not answer each voter, and when the voter said so.
+    silent: BTreeMap<NodeName, (Instant, Vec<ShortDigest>)>,
+    rng: StdRng,
+    pub(crate) out: Outbox,
+}
+
+impl Election {
+    pub(crate) fn new(now: Instant, settings: &Settings, rng: StdRng) -> Self {
+        Self {
+            lead: elect::lead(now, settings),
+            attempts: elect::State::default(),
+            follow: follow::State::default(),
+            size: size::State::default(),
+            silent: BTreeMap::new(),
+            rng,
+            out: Outbox::default(),
+        }
+    }
+
+    /// What the leader has decided, as far as this node knows.
+    pub(crate) fn decisions(&self) -> &State {
+        self.lead.state()
+    }
+
+    /// The voters that this node has not seen since it started, and that nobody has forgotten.
+    pub(crate) fn unseen_voters(&self, known: &Known) -> impl Iterator<Item = &NodeName> {
+        self.lead.named_voters().filter(|name| !known.view.members().contains_key(*name) && !known.is_forgotten(name))
+    }
+
+    /// Whether there has ever been a leader.
+    pub(crate) fn has_had_leader(&self) -> bool {
+        self.decisions().ballot.is_some()
+    }
+
+    /// Since when enough nodes are there to elect a leader.
+    pub(crate) fn enough_since(&self) -> Option<Instant> {
+        self.size.enough_since
+    }
+
+    /// Lets this node take part in elections from now on.
+    pub(crate) fn stand_in_line(&mut self, now: Instant) {
+        self.attempts.next_try = self.attempts.next_try.max(now);
+    }
+
+    /// Lets this node vote for others only: it is about to leave.
+    pub(crate) fn retire(&mut self) {
+        self.lead.retire();
+    }
+
+    /// What binds this voter beyond its end.
+    pub(crate) fn granted(&self, now: Instant) -> Lease {
+        self.lead.granted(now)
+    }
+
+    /// Asks the voters or the leader, if that is due.
+    pub(crate) fn handle_timeout(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+        self.elect_due(known, facts, now);
+        self.follow_due(known, facts, now.at);
+    }
+
+    /// When to look again at the election, or to ask the leader.
+    pub(crate) fn poll_timeout(&self, known: &Known, facts: &Facts<'_>) -> Option<Instant> {
+        [self.elect_timeout(known, facts), self.follow_timeout(known, facts), self.recount_at()]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+}

@@ -1,0 +1,81 @@
+//! How many members the cluster has. A majority is more than half of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Election, Facts};
+use crate::cluster::known::{Census, Known};
+use crate::types::name::NodeName;
+use crate::types::snapshot::MemberState;
+use crate::types::time::Instant;
+
+#[derive(Debug, Default)]
+pub(super) struct State {
+    /// How many members the cluster has, dead or alive, as far as this node knows.
+    known_size: usize,
+    /// Whether the cluster once had as many members as the config expects.
+    has_seen_all: bool,
+    /// How many members are seen, including this node.
+    seen: usize,
+    /// When they were counted.
+    at: Instant,
+    /// The members that count although this node has not seen them since it started.
+    pub(super) unseen: BTreeSet<NodeName>,
+    /// Since when enough nodes are there to elect a leader.
+    pub(super) enough_since: Option<Instant>,
+    /// The members that have left or were forgotten, and when this node first knew of it.
+    pub(super) left_since: BTreeMap<NodeName, Instant>,
+}
+
+impl Election {
+    /// How many members there are, dead or alive, as far as this node knows. Once the expected number was there, the
+    /// members are known, and one that leaves is no longer missed.
+    pub(crate) fn known_size(&self, known: &Known) -> usize {
+        let expected = if self.size.has_seen_all { 0 } else { known.settings.expect };
+        self.size.known_size.max(expected)
+    }
+
+    /// Takes over a new number of expected members.
+    pub(crate) fn set_expected_size(&mut self, known: &Known, expect: usize) {
+        self.size.has_seen_all &= expect <= known.settings.expect;
+    }
+
+    /// Whether the cluster has two members and the other one is not seen.
+    pub(crate) fn is_one_of_two(&self, known: &Known) -> bool {
+        self.known_size(known) == 2 && self.size.seen == 1
+    }
+
+    /// Takes the size of the cluster, and finds the voters that do not exist any more.
+    pub(crate) fn count(&mut self, known: &Known, facts: &Facts<'_>, now: Instant, census: Census) {
+        let Census { seen, listed, size, renamed: mut gone, unseen } = census;
+        self.size.unseen = unseen;
+        let counted = &mut self.size;
+        counted.has_seen_all |= listed.max(known.settings.remembered.len()) >= known.settings.expect;
+        (counted.known_size, counted.seen, counted.at) = (size, seen, now);
+        self.note_left(known, now);
+        // What a member granted before it left may still count.
+        let is_over = |since: Instant| now.since(since) >= self.lead.lease();
+        let left = self.size.left_since.iter();
+        let left = left.filter(|(name, since)| is_over(**since) || self.has_resigned(known, name));
+        gone.extend(left.map(|(name, _)| name.clone()));
+        self.lead.set_gone(gone);
+        self.lead.expect(self.known_size(known));
+        self.rank(known);
+        let has_enough = seen > self.lead.needed() || self.may_go_on_alone(known, facts);
+        let enough_since = self.size.enough_since.filter(|_| has_enough);
+        self.size.enough_since = enough_since.or(has_enough.then_some(now));
+    }
+
+    fn note_left(&mut self, known: &Known, now: Instant) {
+        let is_back = |name: &NodeName| known.view.members().get(name).is_some_and(|it| it.state != MemberState::Left);
+        let left = known.records.iter().filter(|record| record.leaving.is_some() && !is_back(&record.node));
+        let before = &self.size.left_since;
+        let left = left.map(|record| (record.node.clone(), *before.get(&record.node).unwrap_or(&now)));
+        self.size.left_since = left.filter(|(name, _)| *name != known.settings.name).collect();
+    }
+
+    /// When to count again, because the vote of a member that has left ends.
+    pub(crate) fn recount_at(&self) -> Option<Instant> {
+        let ends = self.size.left_since.values().map(|since| *since + self.lead.lease());
+        ends.filter(|at| *at > self.size.at).min()
+    }
+}

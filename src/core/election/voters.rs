@@ -1,0 +1,225 @@
+//! Who votes, and what the voters say of the other members: a member that a majority of them does not hear is dead.
+//!
+//! Of two servers one may go on alone, if the config allows it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::{Election, Facts};
+use crate::cluster::known::Known;
+use crate::cluster::view::Member;
+use crate::node::effect::{Effect, GivenUp};
+use crate::protocol::record::ShortDigest;
+use crate::protocol::vote::{Agreed, Ballot, MOST_AGREED, MOST_VOTERS, Out, Voters};
+use crate::types::name::NodeName;
+use crate::types::snapshot::MemberState;
+use crate::types::time::{Instant, Now};
+
+/// A voter that has been down for this long is replaced if there are other members to choose from.
+const REPLACE_AFTER: Duration = Duration::from_secs(60);
+/// A voter reports at most this many members that do not answer it.
+const MOST_SILENT: usize = 128;
+
+impl Election {
+    /// Decides as the leader which members are out, and tells the others. If nothing has changed, it asks them about the
+    /// members that are newly `doubted`.
+    pub(crate) fn decide(&mut self, known: &Known, now: Now, out: Vec<Out>, given_up: &GivenUp, doubted: bool) {
+        let is_new = out != self.lead.state().out;
+        if is_new {
+            let agreed = self.who_agreed(&out, given_up);
+            self.lead.decide(|state| (state.out, state.agreed) = (out, agreed));
+        }
+        if is_new || doubted {
+            self.tell_all(known, now);
+        }
+    }
+
+    /// Adds new members to the voters, and replaces voters that are dead. Only the leader does so.
+    pub(crate) fn tend_voters(&mut self, known: &Known, now: Now) {
+        if !self.lead.leads(now.at) || !self.lead.is_accepted() || known.is_leaving {
+            return;
+        }
+        if self.lead.state().before.is_some() {
+            self.lead.decide(|state| state.before = None);
+            return self.tell_all(known, now);
+        }
+        let wanted = self.wanted_voters(known, now.at);
+        if self.lead.state().voters != Voters::These(wanted.clone()) {
+            if self.lead.named_voters().count() == 1 {
+                // The new voter may have led alone too.
+                self.out.push(Effect::Reunited);
+            }
+            self.change_voters(wanted);
+            self.tell_all(known, now);
+        }
+    }
+
+    /// The first leader names the voters before anybody hears of its state. Else a newcomer could take itself for the
+    /// majority.
+    pub(super) fn name_voters(&mut self, known: &Known, now: Instant) {
+        self.change_voters(self.wanted_voters(known, now));
+    }
+
+    fn change_voters(&mut self, wanted: BTreeSet<NodeName>) {
+        self.lead.decide(|state| {
+            state.before = Some(std::mem::replace(&mut state.voters, Voters::These(wanted)));
+        });
+    }
+
+    /// The members that should vote from now on.
+    fn wanted_voters(&self, known: &Known, now: Instant) -> BTreeSet<NodeName> {
+        let is_dead = |name: &NodeName| {
+            known.membership.verdict(name).is_some_and(|verdict| now.since(verdict.since) >= REPLACE_AFTER)
+        };
+        // Nodes of an earlier release cannot answer yet. They will when they are upgraded.
+        let can_vote = |name: &NodeName| known.records.get(name).is_some();
+        let is_new = |name: &NodeName| !self.lead.is_voter(name);
+        // A voter keeps its vote while it is dead, and while its node state is still on the way.
+        let members = known.view.members().iter();
+        let is_silent = |member: &Member| matches!(member.state, MemberState::Suspect | MemberState::Down);
+        let members = members.filter(|(name, it)| !is_new(name) || can_vote(name) && !is_silent(it));
+        let (left, there): (Vec<_>, Vec<_>) = members.partition(|(_, member)| member.state == MemberState::Left);
+        let mut there: Vec<_> = there
+            .into_iter()
+            .map(|(name, _)| (name != &known.settings.name, is_dead(name), is_new(name), name))
+            .collect();
+        // A voter that this node has not seen since its start is like a dead one.
+        let unseen = self.size.unseen.iter().filter(|name| !is_new(name));
+        there.extend(unseen.map(|name| (true, true, false, name)));
+        there.sort();
+        there.truncate(MOST_VOTERS);
+        // The member that left last stays on the list. While it is away it does not count. If it returns while there is no
+        // leader, it can vote at once. Two such members could elect a second leader.
+        let spare = left.into_iter().map(|(name, _)| name);
+        let spare = spare.max_by_key(|name| (!is_new(name), self.size.left_since.get(*name)));
+        let spare = spare.filter(|_| there.len() < MOST_VOTERS);
+        there.iter().map(|(.., name)| *name).chain(spare).cloned().collect()
+    }
+
+    /// The members that have been suspected or down for most of a suspicion, and have not refuted it.
+    pub(super) fn silent(&self, known: &Known, facts: &Facts<'_>, now: Instant) -> Vec<ShortDigest> {
+        let shortest = known.membership.shortest_suspicion();
+        let members = known.membership.members().filter(|(_, standing)| standing.down || standing.suspect);
+        let silent = members.filter(|(identity, _)| {
+            let since = known.membership.silent_since(&identity.name);
+            let Some(since) = since.map(|since| since.max(facts.awake_since)) else { return false };
+            // A member that still sends datagrams may only be slow.
+            let is_heard = facts.heard.get(&identity.name).copied().is_some_and(|heard| heard >= since);
+            let patience = if is_heard { shortest * 3 } else { shortest * 2 / 3 };
+            let needs = known.membership.refutes_within(&identity.name, since);
+            now.since(since) >= patience.max(needs) && !known.records.has_left(identity)
+        });
+        let mut silent: Vec<_> = silent.map(|(identity, _)| ShortDigest::of_node(&identity.name)).collect();
+        if silent.len() > MOST_SILENT {
+            // The leader has taken out the others already.
+            silent.sort_by_key(|member| self.lead.state().out.iter().any(|out| out.member == *member));
+            silent.truncate(MOST_SILENT);
+        }
+        silent
+    }
+
+    /// The members that do not answer a majority of the voters, each with these voters. If not all members vote, most of
+    /// the voters may be in a small part of a split cluster. So most members must have answered the leader as well.
+    pub(crate) fn given_up(&self, known: &Known, facts: &Facts<'_>, now: Instant) -> GivenUp {
+        if self.known_size(known) > MOST_VOTERS {
+            let Some(since) = facts.doubts_since else { return GivenUp::new() };
+
+            let members = known.view.members().iter();
+            let there = members.filter(|(name, it)| is_seen(it) && Self::was_heard(known, facts, name, since)).count();
+            if there * 2 <= self.known_size(known) {
+                return GivenUp::new();
+            }
+        }
+        let own = self.silent(known, facts, now);
+        let is_recent = |said: Instant| now.since(said) < self.lead.lease() * 2;
+        let others = self.silent.iter().filter(|(name, (said, _))| is_recent(*said) && self.lead.counts(name));
+        let others = others.map(|(name, (_, silent))| (name, silent));
+        let mut votes = GivenUp::new();
+        for (voter, silent) in [(&known.settings.name, &own)].into_iter().chain(others) {
+            for member in silent {
+                votes.entry(*member).or_default().insert(ShortDigest::of_node(voter));
+            }
+        }
+        votes.retain(|_, voters| voters.len() > self.lead.needed());
+        votes
+    }
+
+    /// Who agreed about the dead members that are out now. What was noted when they were taken out stays.
+    fn who_agreed(&self, out: &[Out], given_up: &GivenUp) -> Vec<Agreed> {
+        let before = &self.lead.state().agreed;
+        let is_noted = |member: &ShortDigest| before.iter().any(|it| it.member == *member);
+        let new = given_up.iter().filter(|(member, _)| !is_noted(member));
+        let new = new.map(|(member, voters)| Agreed { member: *member, voters: voters.iter().copied().collect() });
+        let all = new.chain(before.iter().cloned());
+        all.filter(|agreed| out.iter().any(|out| out.member == agreed.member)).take(MOST_AGREED).collect()
+    }
+
+    /// The members that a dead one did not answer when the leader took it out of DNS.
+    pub(crate) fn agreed_on(&self, known: &Known, name: &NodeName, member: &Member) -> Vec<String> {
+        let tag = ShortDigest::of_node(name);
+        let agreed = self.decisions().agreed.iter().find(|it| member.state == MemberState::Down && it.member == tag);
+        let is_one = |name: &&NodeName| agreed.is_some_and(|it| it.voters.contains(&ShortDigest::of_node(name)));
+        known.view.members().keys().filter(is_one).map(ToString::to_string).collect()
+    }
+
+    /// In a larger cluster than there are voters, asks all members that were not heard since then.
+    pub(super) fn call_roll(&mut self, known: &Known, facts: &Facts<'_>, since: Instant) {
+        if self.known_size(known) > MOST_VOTERS {
+            let members = known.view.members().iter();
+            let silent =
+                members.filter(|(name, it)| it.state.is_active() && !Self::was_heard(known, facts, name, since));
+            silent.for_each(|(name, _)| self.out.push(Effect::Challenge(name.clone())));
+        }
+    }
+
+    fn was_heard(known: &Known, facts: &Facts<'_>, member: &NodeName, since: Instant) -> bool {
+        *member == known.settings.name || facts.heard.get(member).copied().is_some_and(|heard| heard >= since)
+    }
+
+    /// Whether enough others are alive to elect another leader when this node has left.
+    pub(crate) fn can_be_replaced(&self, known: &Known) -> bool {
+        let others = known.view.members().iter().filter(|(name, _)| **name != known.settings.name);
+        let mut voters = others.filter(|(name, it)| it.state.is_active() && self.can_vote(known, name));
+        let alive = voters.clone().filter(|(_, it)| is_seen(it)).count();
+        voters.next().is_none() || alive * 2 > self.known_size(known) - 1
+    }
+
+    /// Whether there is a leader now, but none without this node.
+    pub(crate) fn is_irreplaceable(&self, known: &Known, now: Instant) -> bool {
+        self.has_quorum(known, now) && !self.can_be_replaced(known)
+    }
+
+    /// Whether this node may go on alone, as the other one of two is gone.
+    pub(crate) fn may_go_on_alone(&self, known: &Known, facts: &Facts<'_>) -> bool {
+        self.is_one_of_two(known) && facts.is_trusted
+    }
+
+    /// Lets this node lead without the other one of two, if that one is gone and the config allows it, and for as long as
+    /// the witness answers.
+    pub(crate) fn go_on_alone(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+        if self.is_one_of_two(known) && !facts.is_trusted && self.lead.needed() == 0 && self.lead.is_candidate() {
+            self.lead.give_up();
+            return self.note_leader(known, now);
+        }
+        // The other one may lead, and be there after all.
+        let is_free = self.lead.bound_until().is_none_or(|until| until <= now.at);
+        let is_enough = self.lead.needed() == 0 && self.lead.is_voter(&known.settings.name);
+        let needs_other = is_free && !is_enough && !self.lead.leads(now.at);
+        if needs_other && known.is_ready() && self.may_go_on_alone(known, facts) {
+            self.lead.force(now.wall, [known.settings.name.clone()].into());
+            self.begin_to_lead(known, now);
+        }
+    }
+
+    /// Whether a member left after it had handed over the lead. It voted for nobody else, and counts no more.
+    pub(super) fn has_resigned(&self, known: &Known, name: &NodeName) -> bool {
+        let record = known.records.get(name).filter(|record| record.leaving.is_some());
+        let is_its = |ballot: &Ballot| record.is_some_and(|record| (&ballot.node, ballot.boot) == (name, record.boot));
+        self.attempts.resigned.as_ref().is_some_and(is_its)
+    }
+}
+
+/// Whether a member answers.
+pub(super) fn is_seen(member: &Member) -> bool {
+    matches!(member.state, MemberState::Alive | MemberState::Degraded)
+}

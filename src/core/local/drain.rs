@@ -1,0 +1,107 @@
+//! Draining: a node that is about to stop first takes its applications out of DNS, and stays until clients no longer
+//! use its addresses.
+//!
+//! The applications count as in maintenance, so only the gate `never-empty` can delay their removal. Meanwhile the node
+//! is a normal member and goes on running its scopes. When the receipts say that it is not published any more, it waits
+//! while resolvers may still remember the old DNS record, and then leaves.
+
+use std::time::Duration;
+
+use super::Cluster;
+use crate::cluster::known::Known;
+use crate::config::{App, Drain};
+use crate::node::boundary::Notice;
+use crate::node::effect::Effect;
+use crate::protocol::receipt::Receipt;
+use crate::types::time::{Instant, Now};
+
+/// The node stays at least this long, so that it can be asked whether it is still published.
+const SHOWN: Duration = Duration::from_secs(3);
+/// A node that stops although the majority needs it waits at most this long until it is out of the DNS record.
+const AT_MOST: Duration = Duration::from_secs(3);
+
+#[derive(Debug)]
+pub(super) struct Draining {
+    rules: Drain,
+    /// When it stops waiting until it is no longer published.
+    deadline: Instant,
+    /// When it leaves. Set once it is no longer published, or the deadline is over.
+    leaves_at: Option<Instant>,
+    /// Whether it waits for nothing but the change of the DNS record.
+    is_brief: bool,
+}
+
+impl Cluster {
+    /// Whether this node waits until it is out of DNS, to leave then.
+    pub(crate) const fn is_draining(&self) -> bool {
+        self.draining.is_some()
+    }
+
+    pub(crate) fn drain(&mut self, known: &Known, now: Now, rules: Drain) {
+        if !known.is_leaving && self.draining.is_none() {
+            let deadline = now.at + rules.timeout;
+            self.draining = Some(Draining { rules, deadline, leaves_at: None, is_brief: false });
+            self.out.push(Effect::Announce);
+        }
+    }
+
+    /// Leaves. If too few others are alive to elect a leader, nobody could take its addresses out afterwards. So it
+    /// has them taken out first.
+    pub(crate) fn leave(&mut self, known: &Known, now: Instant, is_irreplaceable: bool) {
+        let is_brief = self.draining.as_ref().is_some_and(|draining| draining.is_brief);
+        if is_irreplaceable && Self::is_published(known) && !known.is_leaving {
+            if !is_brief {
+                let rules = Drain { timeout: AT_MOST, wait: Duration::ZERO };
+                self.draining = Some(Draining { rules, deadline: now + AT_MOST, leaves_at: None, is_brief: true });
+                self.out.push(Effect::Announce);
+            }
+        } else {
+            self.out.push(Effect::Leave);
+        }
+    }
+
+    pub(crate) fn drain_due(&mut self, known: &Known, now: Instant) {
+        let Some(draining) = self.draining.as_ref().filter(|_| !known.is_leaving) else { return };
+        match draining.leaves_at {
+            // A receipt of a run that published it came late.
+            Some(_) if now < draining.deadline && Self::is_published(known) => {
+                self.draining = Some(Draining { leaves_at: None, ..*draining });
+            }
+            Some(at) if at <= now => self.out.push(Effect::Leave),
+            Some(_) => {}
+            None => {
+                let is_out = !Self::is_published(known);
+                if is_out || draining.deadline <= now {
+                    // If no handler publishes the applications, no client has to forget them. Otherwise `SHOWN` lets
+                    // the waiting command see the result.
+                    let waits = Self::is_handled(known) && !draining.is_brief;
+                    let wait = if waits { draining.rules.wait.max(SHOWN) } else { Duration::ZERO };
+                    self.draining = Some(Draining { leaves_at: Some(now + wait), ..*draining });
+                    self.out.notice(Notice::Drained { is_out, wait });
+                }
+            }
+        }
+    }
+
+    pub(super) fn drain_ends(&self, known: &Known) -> Option<Instant> {
+        let draining = self.draining.as_ref().filter(|_| !known.is_leaving)?;
+        Some(draining.leaves_at.unwrap_or(draining.deadline))
+    }
+
+    /// Whether a handler, here or on another node, publishes an application of this node.
+    fn is_handled(known: &Known) -> bool {
+        let is_seen = |app: &App| known.settings.handlers.iter().any(|handler| handler.sees(&app.name));
+        known.settings.apps.iter().any(is_seen) || Self::own_published(known).next().is_some()
+    }
+
+    /// The newest receipts of the applications that this node has.
+    fn own_published(known: &Known) -> impl Iterator<Item = &Receipt> {
+        let is_own = |receipt: &&Receipt| known.settings.apps.iter().any(|app| app.name == receipt.app);
+        known.published_last().map(|(receipt, _)| receipt).filter(is_own)
+    }
+
+    /// Whether any receipt says that this node is published.
+    fn is_published(known: &Known) -> bool {
+        Self::own_published(known).any(|receipt| receipt.has_published(&known.settings.name))
+    }
+}

@@ -1,0 +1,77 @@
+//! Forgetting members that are gone for good.
+//!
+//! A member that is down counts for the quorum until it is forgotten. That happens by itself after 72 h, while there
+//! is a leader. To forget a member, a node gossips in its place that this generation of it has left. If
+//! the member returns, it has a newer generation and is a member again.
+
+use super::Cluster;
+use crate::cluster::known::Known;
+use crate::membership::FORGET_AFTER;
+use crate::protocol::record::{RENEWALS, Record};
+use crate::types::name::NodeName;
+use crate::types::snapshot::MemberState;
+use crate::types::time::{Instant, Now};
+
+/// Why a member is not forgotten.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ForgetError {
+    /// No member has this name.
+    #[error("no member is named {0}")]
+    Unknown(NodeName),
+    /// The member is not down.
+    #[error("{0} is {1}: only a member that is down can be forgotten; {how}", how = how_to_be_down(*.1))]
+    NotDown(NodeName, MemberState),
+}
+
+fn how_to_be_down(state: MemberState) -> &'static str {
+    match state {
+        MemberState::Suspect => "wait until it is, some seconds from now",
+        _ => "stop picored there",
+    }
+}
+
+impl Cluster {
+    pub(crate) fn forget(known: &mut Known, now: Now, name: &NodeName, is_unseen: bool) -> Result<(), ForgetError> {
+        let generation = match known.view.members().get(name) {
+            Some(member) if member.state == MemberState::Left && member.holding.is_empty() => return Ok(()),
+            Some(member) if matches!(member.state, MemberState::Down | MemberState::Left) => member.generation,
+            Some(member) => return Err(ForgetError::NotDown(name.clone(), member.state)),
+            // A member that was not seen since this node started is missed all the same. Other nodes may have heard of
+            // its last generation.
+            None if known.is_forgotten(name) => return Ok(()),
+            None => match known.records.get(name) {
+                Some(record) => record.boot.saturating_add(RENEWALS),
+                None if is_unseen => 0,
+                None => return Err(ForgetError::Unknown(name.clone())),
+            },
+        };
+        Self::say_gone(known, now.at, name, generation);
+        Ok(())
+    }
+
+    /// Forgets the members that have been down for [`FORGET_AFTER`], if this node sees a majority.
+    pub(crate) fn forget_the_long_gone(known: &mut Known, now: Instant) {
+        for (name, generation) in Self::long_gone(known, now) {
+            Self::say_gone(known, now, &name, generation);
+        }
+    }
+
+    /// The members that have been down for that long, with their generation.
+    pub(crate) fn long_gone(known: &Known, now: Instant) -> Vec<(NodeName, u64)> {
+        let is_long = |name: &NodeName| {
+            known.membership.verdict(name).is_some_and(|verdict| now.since(verdict.since) >= FORGET_AFTER)
+        };
+        let down = known.view.members().iter().filter(|(_, member)| member.state == MemberState::Down);
+        let gone = down.filter(|(name, _)| known.sees_majority() && is_long(name));
+        gone.map(|(name, member)| (name.clone(), member.generation)).collect()
+    }
+
+    fn say_gone(known: &mut Known, now: Instant, name: &NodeName, generation: u64) {
+        let said = known.records.get(name).cloned();
+        let mut record = said.unwrap_or_else(|| Record::nothing(name.clone(), generation));
+        record.sequence = record.sequence.saturating_add(1);
+        record.leaving = Some(generation);
+        record.holding.clear();
+        known.spread(now, record);
+    }
+}

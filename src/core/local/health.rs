@@ -1,0 +1,448 @@
+//! The health of this node's own applications: when to check them, and what the results mean.
+//!
+//! `rise` good checks in a row make an application up, and `fall` bad ones make it down, as in HAProxy. While the last
+//! result contradicts the state, the next check does not wait for the whole `interval`. It starts one `retry_interval`
+//! after the start of the last one, or at its end if that is later. The default `retry_interval` is the `timeout`. So
+//! an application that hangs is down within `timeout * fall` of the first check that it did not answer.
+//!
+//! An application with a `ttl` is not checked. It sends beats, which count as good checks. If a beat is late or reports
+//! a failure, the application is down at once.
+
+use std::time::Duration;
+
+use rand::RngExt;
+
+use crate::config::{App, Check, Spoken};
+use crate::protocol::record::AppState;
+use crate::protocol::restart::Checked;
+use crate::types::time::Instant;
+
+/// If this node looks for a beat this much too late, it was asleep itself, and may not have read the beat yet.
+const OVERSLEPT: Duration = Duration::from_millis(100);
+/// The time to read such a beat.
+const TO_READ: Duration = Duration::from_secs(1);
+
+/// The health of one application.
+#[derive(Debug)]
+pub struct Health {
+    state: AppState,
+    in_a_row: u32,
+    last_was_good: Option<bool>,
+    reason: String,
+    started: Instant,
+    turn: Turn,
+}
+
+/// What happens next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Turn {
+    /// The next check starts at this time.
+    Due(Instant),
+    /// The check with this number is running.
+    Running(u64),
+    /// The application must beat by this time, or is late.
+    Beat(Instant),
+    /// The same, after this node was asleep at the first deadline.
+    LastCall(Instant),
+    /// The application is late, and this node waits for its next beat.
+    Late,
+}
+
+impl Turn {
+    fn first(now: Instant, check: &Check) -> Self {
+        match check {
+            Check::Http(_) | Check::Tcp(_) | Check::Exec(_) => Self::Due(now),
+            Check::Ttl(ttl) => Self::Beat(now + *ttl),
+        }
+    }
+}
+
+impl Health {
+    /// An application whose state is unknown. Its first check is due at once, its first beat within one `ttl`.
+    pub fn new(now: Instant, check: &Check) -> Self {
+        Self {
+            state: AppState::Unknown,
+            in_a_row: 0,
+            last_was_good: None,
+            reason: String::new(),
+            started: now,
+            turn: Turn::first(now, check),
+        }
+    }
+
+    /// The results so far, for the next life of this node.
+    pub fn checked(&self, app: &App) -> Checked {
+        Checked {
+            config: fingerprint(app),
+            is_up: (self.state != AppState::Unknown).then_some(self.state == AppState::Up),
+            failures: if self.last_was_good == Some(false) { self.in_a_row } else { 0 },
+            reason: self.reason.clone(),
+        }
+    }
+
+    /// Goes on with the results from before a restart. `None` if they are of another application or config.
+    pub fn resumed(now: Instant, app: &App, checked: &Checked) -> Option<Self> {
+        (checked.config == fingerprint(app)).then(|| Self {
+            state: checked.is_up.map_or(AppState::Unknown, |is_up| if is_up { AppState::Up } else { AppState::Down }),
+            in_a_row: checked.failures,
+            last_was_good: Some(false),
+            reason: checked.reason.clone(),
+            ..Self::new(now, &app.check)
+        })
+    }
+
+    /// Starts over with another check, due as with [`Self::new`]. The state stays until the new check has enough
+    /// results to change it, because a wrong removal is worse than a late one. Results of the old check no longer
+    /// count, even if one is still running.
+    pub fn start_over(&mut self, now: Instant, check: &Check) {
+        (self.in_a_row, self.last_was_good, self.turn) = (0, None, Turn::first(now, check));
+    }
+
+    /// The application's state.
+    pub fn state(&self) -> AppState {
+        self.state
+    }
+
+    /// The reason of the last failed check.
+    pub fn reason(&self) -> &str {
+        &self.reason
+    }
+
+    /// The number of the running check.
+    pub fn running(&self) -> Option<u64> {
+        match self.turn {
+            Turn::Running(number) => Some(number),
+            _ => None,
+        }
+    }
+
+    /// When the next check is due, or a beat will be late. `None` while a check runs, or when the beat is already late.
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        match self.turn {
+            Turn::Due(next) | Turn::Beat(next) | Turn::LastCall(next) => Some(next),
+            Turn::Running(_) | Turn::Late => None,
+        }
+    }
+
+    /// Makes the next check due now, if none is running.
+    pub fn hurry(&mut self, now: Instant) {
+        if let Turn::Due(next) = &mut self.turn {
+            *next = now.min(*next);
+        }
+    }
+
+    /// Starts the due check as `number`, which must be new. Returns false if none is due.
+    pub fn start_check(&mut self, now: Instant, number: u64) -> bool {
+        let due = matches!(self.turn, Turn::Due(next) if next <= now);
+        if due {
+            self.turn = Turn::Running(number);
+            self.started = now;
+        }
+        due
+    }
+
+    /// Takes in the result of check `number`, if that is the current one. Returns whether the state changed.
+    pub fn finish_check(
+        &mut self,
+        now: Instant,
+        number: u64,
+        app: &App,
+        result: &Result<(), String>,
+        rng: &mut impl RngExt,
+    ) -> bool {
+        if self.turn != Turn::Running(number) {
+            return false;
+        }
+        let changed = self.count(result, app.rise, app.fall);
+        let says = if result.is_ok() { AppState::Up } else { AppState::Down };
+        let wait =
+            if self.state == says { app.interval.mul_f64(rng.random_range(0.9..=1.1)) } else { app.retry_interval() };
+        self.turn = Turn::Due(Instant::max(now, self.started + wait));
+        changed
+    }
+
+    /// Takes in a beat of the application, which has this `ttl`. Returns whether the state changed.
+    pub fn beat(&mut self, now: Instant, app: &App, ttl: Duration, result: &Result<(), String>) -> bool {
+        self.turn = Turn::Beat(now + ttl);
+        self.count(result, app.rise, 1)
+    }
+
+    /// Checks whether the beat of the application, which has this `ttl`, is late. If this node was asleep at the
+    /// deadline, the application's machine may have been too. Then the application gets that time again, once. Returns
+    /// whether the state changed.
+    pub fn look_for_beat(&mut self, now: Instant, app: &App, ttl: Duration) -> bool {
+        match self.turn {
+            Turn::Beat(by) if now.since(by) > OVERSLEPT => {
+                self.turn = Turn::LastCall(now + Duration::min(now.since(by) + TO_READ, ttl));
+                false
+            }
+            Turn::Beat(by) | Turn::LastCall(by) if by <= now => {
+                self.turn = Turn::Late;
+                self.count(&Err(format!("no beat within {}", Spoken(ttl))), app.rise, 1)
+            }
+            _ => false,
+        }
+    }
+
+    /// Counts one result. Returns whether the state changed.
+    fn count(&mut self, result: &Result<(), String>, rise: u32, fall: u32) -> bool {
+        let good = result.is_ok();
+        self.in_a_row = if self.last_was_good == Some(good) { self.in_a_row.saturating_add(1) } else { 1 };
+        self.last_was_good = Some(good);
+        if let Err(reason) = result {
+            self.reason.clone_from(reason);
+        }
+        let (verdict, needed) = if good { (AppState::Up, rise) } else { (AppState::Down, fall) };
+        let changed = self.state != verdict && self.in_a_row >= needed;
+        if changed {
+            self.state = verdict;
+        }
+        changed
+    }
+}
+
+/// A hash of what is checked and published. Another release may compute another one, and then checks again.
+fn fingerprint(app: &App) -> u64 {
+    crate::protocol::wire::short_hash(format!("{:?}", (&app.name, &app.publish, &app.check)).as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::TcpCheck;
+    use crate::types::name::AppName;
+    use rand::SeedableRng;
+    use rand::rngs::StdRng;
+
+    fn app() -> App {
+        App {
+            name: AppName::new("www").unwrap(),
+            publish: vec![],
+            check: Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: 80 }),
+            interval: Duration::from_secs(5),
+            timeout: Duration::from_secs(2),
+            retry_interval: None,
+            rise: 2,
+            fall: 3,
+            observe: None,
+        }
+    }
+
+    /// Runs checks on a virtual clock until `until_ms`. `answer` gets the start of each check, and returns whether it
+    /// is good and how long it takes. Returns the changes of state, with their times in ms.
+    fn run(until_ms: u64, answer: impl FnMut(u64) -> (bool, u64)) -> Vec<(u64, AppState)> {
+        run_app(&app(), until_ms, answer)
+    }
+
+    fn run_app(app: &App, until_ms: u64, mut answer: impl FnMut(u64) -> (bool, u64)) -> Vec<(u64, AppState)> {
+        let mut rng = StdRng::seed_from_u64(3);
+        let mut health = Health::new(Instant::default(), &app.check);
+        let mut verdicts = Vec::new();
+        while let Some(due) = health.poll_timeout() {
+            let start = due.since_origin().as_millis() as u64;
+            if start >= until_ms {
+                break;
+            }
+            assert!(health.start_check(due, start));
+            assert!(!health.start_check(due, start + 1), "never two at once");
+            let (good, took) = answer(start);
+            let end = due + Duration::from_millis(took);
+            if health.finish_check(end, start, app, &if good { Ok(()) } else { Err("bad".into()) }, &mut rng) {
+                verdicts.push((end.since_origin().as_millis() as u64, health.state()));
+            }
+        }
+        verdicts
+    }
+
+    #[test]
+    fn an_application_starts_unknown_and_rises_quickly() {
+        assert_eq!(Health::new(Instant::default(), &app().check).state(), AppState::Unknown);
+        assert_eq!(run(20_000, |_| (true, 10)), [(2010, AppState::Up)]);
+    }
+
+    #[test]
+    fn an_unknown_application_can_go_down() {
+        assert_eq!(run(20_000, |_| (false, 10)), [(4010, AppState::Down)]);
+    }
+
+    #[test]
+    fn a_hanging_application_is_down_within_timeout_times_fall() {
+        let mut first_swallowed = None;
+        let verdicts = run(40_000, |start| {
+            if start < 15_000 {
+                (true, 10)
+            } else {
+                first_swallowed.get_or_insert(start);
+                (false, 2000)
+            }
+        });
+        let (down, state) = verdicts[1];
+        assert_eq!(state, AppState::Down);
+        assert_eq!(down - first_swallowed.unwrap(), 6000);
+    }
+
+    #[test]
+    fn a_retry_interval_sets_the_pace_of_bad_checks() {
+        let seconds = Duration::from_secs;
+        for (retry, refused, hanging) in [(None, 4, 6), (Some(1), 2, 6), (Some(5), 10, 12)] {
+            let app = App { retry_interval: retry.map(seconds), ..app() };
+            assert_eq!(app.time_to_down(), Some((seconds(refused), seconds(hanging))), "{retry:?}");
+            for (took, expected) in [(0, refused), (2000, hanging)] {
+                let (down, _) = run_app(&app, 40_000, |_| (false, took))[0];
+                assert_eq!(down, expected * 1000, "{retry:?}, {took} ms each");
+            }
+        }
+    }
+
+    #[test]
+    fn one_bad_answer_changes_nothing() {
+        let mut n = 0;
+        let verdicts = run(120_000, |_| {
+            n += 1;
+            (n % 4 != 0, 10)
+        });
+        assert_eq!(verdicts, [(2010, AppState::Up)]);
+        let mut n = 0;
+        let verdicts = run(120_000, |_| {
+            n += 1;
+            (n % 2 == 0, 10)
+        });
+        assert_eq!(verdicts, [], "never two in a row, so the state stays unknown");
+    }
+
+    #[test]
+    fn settled_checks_keep_the_interval_with_a_tenth_of_jitter() {
+        let mut starts = Vec::new();
+        run(100_000, |start| {
+            starts.push(start);
+            (true, 10)
+        });
+        let gaps: Vec<_> = starts[2..].windows(2).map(|w| w[1] - w[0]).collect();
+        assert!(gaps.iter().all(|gap| (4499..=5501).contains(gap)), "{gaps:?}");
+        assert!(gaps.windows(2).any(|w| w[0] != w[1]), "jittered");
+    }
+
+    #[test]
+    fn a_result_of_an_unknown_check_is_ignored() {
+        let mut health = Health::new(Instant::default(), &app().check);
+        let mut rng = StdRng::seed_from_u64(3);
+        for _ in 0..9 {
+            assert!(!health.finish_check(Instant::default(), 0, &app(), &Ok(()), &mut rng));
+        }
+        assert_eq!(health.state(), AppState::Unknown);
+    }
+
+    #[test]
+    fn a_changed_check_keeps_the_state_until_it_has_results() {
+        let (mut rng, app) = (StdRng::seed_from_u64(3), app());
+        let mut health = Health::new(Instant::default(), &app.check);
+        let mut number = 0;
+        let mut check = |health: &mut Health, good: bool| {
+            number += 1;
+            let due = health.poll_timeout().unwrap();
+            assert!(health.start_check(due, number));
+            health.finish_check(due, number, &app, &if good { Ok(()) } else { Err("bad".into()) }, &mut rng);
+            (due, health.state())
+        };
+        for _ in 0..2 {
+            check(&mut health, true);
+        }
+        for _ in 0..2 {
+            assert_eq!(check(&mut health, false).1, AppState::Up);
+        }
+        // A check of the old kind is still running when the check changes.
+        let due = health.poll_timeout().unwrap();
+        assert!(health.start_check(due, 99));
+        health.start_over(due, &app.check);
+        let mut other = StdRng::seed_from_u64(4);
+        assert!(!health.finish_check(due, 99, &app, &Err("bad".into()), &mut other));
+        let states: Vec<_> = (0..3).map(|_| check(&mut health, false)).collect();
+        assert_eq!(states[0], (due, AppState::Up), "the new check starts at once and counts from zero");
+        assert_eq!((states[1].1, states[2].1), (AppState::Up, AppState::Down));
+    }
+
+    const TTL: Duration = Duration::from_secs(30);
+
+    fn at(ms: u64) -> Instant {
+        Instant::from_origin(Duration::from_millis(ms))
+    }
+
+    fn beating(rise: u32) -> (App, Health) {
+        let app = App { check: Check::Ttl(TTL), rise, ..app() };
+        let health = Health::new(at(0), &app.check);
+        (app, health)
+    }
+
+    #[test]
+    fn a_beat_keeps_an_application_up_until_the_next_is_late() {
+        let (app, mut health) = beating(1);
+        assert!(!health.start_check(at(5000), 1), "an application that beats is not checked");
+        assert!(health.beat(at(5000), &app, TTL, &Ok(())));
+        for beat in [34_999, 64_998] {
+            assert!(!health.look_for_beat(at(beat), &app, TTL));
+            assert!(!health.beat(at(beat), &app, TTL, &Ok(())));
+        }
+        assert_eq!((health.state(), health.poll_timeout()), (AppState::Up, Some(at(94_998))));
+        assert!(!health.look_for_beat(at(94_997), &app, TTL));
+        assert!(health.look_for_beat(at(94_998), &app, TTL));
+        assert_eq!((health.state(), health.reason()), (AppState::Down, "no beat within 30s"));
+        assert_eq!(health.poll_timeout(), None, "it is down until its next beat");
+        assert!(!health.look_for_beat(at(200_000), &app, TTL));
+        assert!(health.beat(at(200_000), &app, TTL, &Ok(())));
+        assert_eq!((health.state(), health.poll_timeout()), (AppState::Up, Some(at(230_000))));
+    }
+
+    #[test]
+    fn an_application_that_never_beats_is_down_after_one_ttl() {
+        let (app, mut health) = beating(1);
+        assert_eq!((health.state(), health.poll_timeout()), (AppState::Unknown, Some(at(30_000))));
+        assert!(health.look_for_beat(at(30_000), &app, TTL));
+        assert_eq!(health.state(), AppState::Down);
+    }
+
+    #[test]
+    fn a_reported_failure_counts_at_once_and_recovery_needs_rise() {
+        let (app, mut health) = beating(2);
+        let failure = Err("disk full".to_owned());
+        assert!(!health.beat(at(0), &app, TTL, &Ok(())));
+        assert!(health.beat(at(1000), &app, TTL, &Ok(())));
+        assert!(health.beat(at(2000), &app, TTL, &failure));
+        assert_eq!((health.state(), health.reason()), (AppState::Down, "disk full"));
+        assert!(!health.beat(at(3000), &app, TTL, &Ok(())));
+        assert!(!health.look_for_beat(at(33_000), &app, TTL));
+        assert!(!health.beat(at(40_000), &app, TTL, &Ok(())), "that was too late to be the second in a row");
+        assert!(health.beat(at(69_999), &app, TTL, &Ok(())));
+        assert_eq!(health.state(), AppState::Up);
+    }
+
+    #[test]
+    fn a_node_that_was_asleep_extends_the_deadline_once() {
+        let (app, mut health) = beating(1);
+        health.beat(at(0), &app, TTL, &Ok(()));
+        assert!(!health.look_for_beat(at(34_000), &app, TTL));
+        assert_eq!((health.state(), health.poll_timeout()), (AppState::Up, Some(at(39_000))));
+        // The second deadline is final, even if this node is late again.
+        assert!(health.look_for_beat(at(50_000), &app, TTL));
+
+        let (app, mut health) = beating(1);
+        health.beat(at(0), &app, TTL, &Ok(()));
+        assert!(!health.look_for_beat(at(3_600_000), &app, TTL));
+        assert_eq!(health.poll_timeout(), Some(at(3_630_000)), "one ttl at most");
+        assert!(!health.beat(at(3_630_000), &app, TTL, &Ok(())));
+        assert_eq!((health.state(), health.poll_timeout()), (AppState::Up, Some(at(3_660_000))));
+    }
+
+    #[test]
+    fn a_check_that_becomes_a_beat_keeps_the_verdict_until_it_is_late() {
+        let (app, mut health) = beating(1);
+        health.beat(at(0), &app, TTL, &Ok(()));
+        let asked = self::app();
+        health.start_over(at(1000), &asked.check);
+        assert_eq!((health.state(), health.poll_timeout()), (AppState::Up, Some(at(1000))));
+        assert!(health.start_check(at(1000), 7));
+        assert_eq!(health.running(), Some(7));
+        health.start_over(at(2000), &app.check);
+        assert_eq!((health.running(), health.state(), health.poll_timeout()), (None, AppState::Up, Some(at(32_000))));
+        assert!(health.look_for_beat(at(32_000), &app, TTL));
+    }
+}

@@ -1,0 +1,73 @@
+//! Leaving: the node tells every member directly, and asks whether it knows, until all do or the time is up.
+//!
+//! If a process ended right after its message, its peers would miss it for seconds, and its end would look like a
+//! failure. Runs in progress may also finish in that time, as no other node would send what a notifier was about to.
+//!
+//! Only the node state says that a node leaves. foca's own message for it is the same as for a failure, and travels
+//! separately. A member that heard it first would report a failure. So foca goes on until the process ends, and later
+//! finds the node gone.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::Cluster;
+use crate::cluster::known::Known;
+use crate::node::boundary::Output;
+use crate::node::effect::{Effect, Tick};
+use crate::protocol::identity::Place;
+use crate::types::name::NodeName;
+use crate::types::time::Instant;
+
+/// How often members that do not know yet are told again.
+const TELL_AGAIN: Duration = Duration::from_millis(250);
+/// After this time the process may end, even if not all members know.
+const AT_MOST: Duration = Duration::from_secs(3);
+
+#[derive(Debug)]
+pub(crate) struct Leaving {
+    until: Instant,
+    told: bool,
+    ignorant: BTreeMap<NodeName, SocketAddr>,
+}
+
+impl Cluster {
+    /// Starts to leave. Besides the members, the peers that are `introduced` know this node.
+    pub(crate) fn say_goodbye(&mut self, known: &mut Known, now: Instant, introduced: Vec<Place>) {
+        if self.leaving.is_some() {
+            return;
+        }
+        let active = known.membership.active().map(|identity| (identity.name.clone(), identity.address));
+        let ignorant = introduced.into_iter().chain(active).collect();
+        known.is_leaving = true;
+        self.leaving = Some(Leaving { until: now + AT_MOST, told: false, ignorant });
+        self.out.push(Effect::Announce);
+        self.spread_leave(now);
+    }
+
+    pub(crate) fn spread_leave(&mut self, now: Instant) {
+        let Some(leaving) = self.leaving.as_ref().filter(|leaving| !leaving.told) else { return };
+        leaving.ignorant.values().for_each(|to| self.out.push(Effect::Goodbye(*to)));
+        self.out.wake(now + TELL_AGAIN, Tick::SpreadLeave);
+    }
+
+    pub(crate) fn note_leave_known(&mut self, member: &NodeName) {
+        if let Some(leaving) = &mut self.leaving {
+            leaving.ignorant.remove(member);
+        }
+    }
+
+    /// Until when this node may take to leave. `None` if it stays, or has left.
+    pub(crate) fn leaves_by(&self) -> Option<Instant> {
+        self.leaving.as_ref().filter(|leaving| !leaving.told).map(|leaving| leaving.until)
+    }
+
+    /// Lets the process end if all members know and it is not needed any more, or if the time is up.
+    pub(crate) fn end_leave(&mut self, now: Instant, is_needed: bool) {
+        let Some(leaving) = &mut self.leaving else { return };
+        if now >= leaving.until || (leaving.ignorant.is_empty() && !is_needed) {
+            leaving.told = true;
+            self.out.output(Output::Left);
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! Maintenance: an operator removes this node's applications from DNS, for a while or until they are put back.
+//!
+//! The node state names maintenance as the application's state, so that every member acts on it. The application is not
+//! up, and only the gate `never-empty` can delay its removal. Its checks go on. Maintenance survives a restart.
+
+use std::time::Duration;
+
+use super::Cluster;
+use crate::cluster::known::Known;
+use crate::node::boundary::Output;
+use crate::node::effect::Effect;
+use crate::types::name::AppName;
+use crate::types::time::{Instant, Now, Wall};
+
+/// An application in maintenance, and when that ends by itself.
+pub type Maintained = (AppName, Option<Wall>);
+
+/// This node has no such application.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this node has no application {0}; it has {1}")]
+pub struct NoSuchApp(AppName, String);
+
+/// The result of a change of maintenance.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Maintenance {
+    /// The applications that are in maintenance now.
+    pub apps: Vec<Maintained>,
+    /// Those of them that stay published because they are up nowhere else.
+    pub kept: Vec<AppName>,
+}
+
+impl Cluster {
+    pub(crate) fn maintain(
+        &mut self,
+        known: &mut Known,
+        now: Now,
+        app: Option<&AppName>,
+        on: bool,
+        limit: Option<Duration>,
+    ) -> Result<Vec<Maintained>, NoSuchApp> {
+        let own: Vec<AppName> = known.settings.apps.iter().map(|app| app.name.clone()).collect();
+        let apps = match app {
+            None => own,
+            Some(app) if own.contains(app) => vec![app.clone()],
+            Some(app) => return Err(Self::no_such_app(known, app)),
+        };
+        self.follow_clock(known, now);
+        let until = limit.map(|limit| now.wall.after(limit));
+        for app in apps {
+            self.clock.counts_maintenance(&app);
+            match on {
+                true => drop(known.settings.maintained.insert(app, until)),
+                false => drop(known.settings.maintained.remove(&app)),
+            }
+        }
+        self.maintenance_changed(known);
+        Ok(known.settings.maintained.iter().map(|(app, until)| (app.clone(), *until)).collect())
+    }
+
+    pub(super) fn no_such_app(known: &Known, app: &AppName) -> NoSuchApp {
+        let names: Vec<_> = known.settings.apps.iter().map(|own| own.name.as_str()).collect();
+        NoSuchApp(app.clone(), if names.is_empty() { "none".to_owned() } else { names.join(", ") })
+    }
+
+    /// When the next maintenance ends by itself, or earlier: the clock may be set until then, so it is checked again
+    /// within a minute.
+    pub(super) fn maintenance_ends(known: &Known) -> Option<Instant> {
+        Self::in_at_most_a_minute(known, known.settings.maintained.values())
+    }
+
+    pub(super) fn in_at_most_a_minute<'a>(
+        known: &Known,
+        times: impl Iterator<Item = &'a Option<Wall>>,
+    ) -> Option<Instant> {
+        let next = times.flatten().min()?;
+        Some(known.seen.at + next.since(known.seen.wall).min(Duration::from_secs(60)))
+    }
+
+    pub(super) fn maintenance_due(&mut self, known: &mut Known, now: Now) {
+        let before = known.settings.maintained.len();
+        known.settings.maintained.retain(|_, until| until.is_none_or(|until| until > now.wall));
+        if known.settings.maintained.len() != before {
+            self.maintenance_changed(known);
+        }
+    }
+
+    fn maintenance_changed(&mut self, known: &Known) {
+        self.keep_maintenance(known);
+        self.out.push(Effect::Announce);
+    }
+
+    /// Ends the maintenance of applications that this node no longer has, so that they are not in maintenance if they
+    /// return.
+    pub(crate) fn end_foreign_maintenance(&mut self, known: &mut Known) {
+        let (apps, maintained) = (&known.settings.apps, &mut known.settings.maintained);
+        let before = maintained.len();
+        maintained.retain(|name, _| apps.iter().any(|app| app.name == *name));
+        if maintained.len() != before {
+            self.keep_maintenance(known);
+        }
+    }
+
+    pub(super) fn keep_maintenance(&mut self, known: &Known) {
+        let maintained = known.settings.maintained.iter().map(|(app, until)| (app.clone(), *until)).collect();
+        self.out.output(Output::Maintain(maintained));
+    }
+}

@@ -1,0 +1,89 @@
+//! What this node says of itself and hears of the others: checks, node states, and the orders of operators.
+
+mod beat;
+mod claimed;
+mod clock;
+mod drain;
+mod forget;
+pub mod health;
+mod hold;
+mod leave;
+mod look;
+mod maintain;
+mod observe;
+mod own;
+mod witness;
+
+use rand::rngs::StdRng;
+
+use crate::cluster::known::Known;
+use crate::local::health::Health;
+use crate::node::boundary::Settings;
+use crate::node::effect::Outbox;
+use crate::types::time::{Instant, Now};
+
+pub use self::beat::BeatError;
+pub use self::forget::ForgetError;
+pub use self::hold::{Held, HoldError};
+pub use self::maintain::{Maintained, Maintenance, NoSuchApp};
+pub(crate) use self::own::record_fits;
+
+/// The checks of this node, and its way out of the cluster.
+#[derive(Debug)]
+pub(crate) struct Cluster {
+    /// In the order of the applications in the settings.
+    health: Vec<Health>,
+    checks_started: u64,
+    observe: observe::State,
+    witness: Option<witness::Witness>,
+    /// When the claims were last written to the disk.
+    claims_kept: Option<Instant>,
+    clock: clock::State,
+    /// Whether this node was joined at its last look at the cluster.
+    looked_joined: bool,
+    draining: Option<drain::Draining>,
+    leaving: Option<leave::Leaving>,
+    rng: StdRng,
+    pub(crate) out: Outbox,
+}
+
+impl Cluster {
+    pub(crate) fn new(now: Now, settings: &Settings, rng: StdRng) -> Self {
+        Self {
+            health: settings.apps.iter().map(|app| Health::new(now.at, &app.check)).collect(),
+            checks_started: 0,
+            observe: observe::State::default(),
+            witness: settings.witness.clone().map(|check| witness::Witness::new(now.at, check)),
+            claims_kept: None,
+            clock: clock::State::new(now, settings),
+            looked_joined: false,
+            draining: None,
+            leaving: None,
+            rng,
+            out: Outbox::default(),
+        }
+    }
+
+    /// Starts the checks that are due, and ends the orders whose time is over.
+    pub(crate) fn handle_timeout(&mut self, known: &mut Known, now: Now) {
+        if !known.is_leaving {
+            self.start_checks(known, now.at);
+            self.ask_witness(now.at);
+            self.start_observing(now.at);
+            self.look_for_beats(known, now.at);
+        }
+        self.maintenance_due(known, now);
+        self.holds_due(known, now);
+    }
+
+    /// When a check is due, or an order of an operator ends.
+    pub(crate) fn poll_timeout(&self, known: &Known) -> Option<Instant> {
+        let orders = [Self::maintenance_ends(known), Self::hold_ends(known), self.drain_ends(known)];
+        let health = self.health.iter().filter_map(Health::poll_timeout).min();
+        let witness = self.witness.as_ref().and_then(|witness| witness.poll_timeout(known.seen.at));
+        let checks = [health, witness, self.observe.poll_timeout()];
+        // A leaving node checks nothing.
+        let checks = checks.into_iter().filter(|_| !known.is_leaving);
+        orders.into_iter().chain(checks).flatten().min()
+    }
+}

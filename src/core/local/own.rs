@@ -1,0 +1,123 @@
+//! What this node says of itself: the checks of its own applications, and its node state.
+
+use std::collections::BTreeMap;
+
+use super::Cluster;
+use crate::cluster::known::Known;
+use crate::config::App;
+use crate::local::health::Health;
+use crate::node::boundary::{Notice, Output, SettingsError};
+use crate::node::effect::Effect;
+use crate::protocol::record::{AppRecord, AppState, MAX_RECORD, Record, Release};
+use crate::protocol::restart::Checked;
+use crate::protocol::wire::{self, Report};
+use crate::types::time::Instant;
+
+impl Cluster {
+    pub(super) fn start_checks(&mut self, known: &Known, now: Instant) {
+        for (app, health) in known.settings.apps.iter().zip(&mut self.health) {
+            let number = self.checks_started + 1;
+            if health.start_check(now, number) {
+                self.checks_started = number;
+                self.out.output(Output::Check { number, app: Box::new(app.clone()) });
+            }
+        }
+    }
+
+    pub(crate) fn on_check_done(&mut self, known: &mut Known, now: Instant, number: u64, result: Result<(), String>) {
+        self.on_witness_done(known, now, number, &result);
+        self.on_observed(known, now, number, &result);
+        let (mut apps, rng) = (known.settings.apps.iter().zip(&mut self.health), &mut self.rng);
+        if let Some(index) = apps.position(|(app, health)| health.finish_check(now, number, app, &result, rng)) {
+            self.verdict_changed(known, index);
+        }
+    }
+
+    /// Reports a changed verdict on the application at `index`.
+    pub(super) fn verdict_changed(&mut self, known: &Known, index: usize) {
+        let (app, health) = (known.settings.apps[index].name.clone(), &self.health[index]);
+        let state = health.state();
+        let reason = if state == AppState::Down { health.reason().to_owned() } else { String::new() };
+        self.out.notice(Notice::Health { app, state, reason });
+        self.out.push(Effect::Announce);
+    }
+
+    pub(crate) fn own_record(&self, known: &Known, sequence: u64) -> Record {
+        let before = known.records.get(&known.settings.name);
+        let apps = known.settings.apps.iter().zip(&self.health).map(|(app, health)| {
+            let is_maintained = self.draining.is_some() || known.settings.maintained.contains_key(&app.name);
+            let state = if is_maintained { AppState::Maintenance } else { health.state() };
+            let before = before.and_then(|record| record.apps.iter().find(|it| it.name == app.name));
+            let changed = before.filter(|it| it.state == state).map_or(sequence, |it| it.changed);
+            AppRecord { state, changed, ..AppRecord::new(app) }
+        });
+        Record {
+            node: known.settings.name.clone(),
+            boot: known.settings.boot,
+            sequence,
+            leaving: self.leaving.as_ref().map(|_| known.membership.identity().generation),
+            apps: apps.collect(),
+            // Other owners know these.
+            ready: false,
+            handlers: Vec::new(),
+            failing: Vec::new(),
+            holding: Self::holding_tags(known),
+            sees_down: self.sees_down_tags(),
+            release: Release::OWN,
+            later: known.later.clone(),
+        }
+    }
+
+    /// What the checks have found so far.
+    pub(crate) fn checked(&self, known: &Known) -> Vec<Checked> {
+        known.settings.apps.iter().zip(&self.health).map(|(app, health)| health.checked(app)).collect()
+    }
+
+    /// Goes on with what the checks had found before a restart.
+    pub(crate) fn resume_checks(&mut self, known: &Known, now: Instant) {
+        let Some(note) = &known.settings.restart_note else { return };
+        self.observe.recalled = note.observed.iter().cloned().collect();
+        for (index, app) in known.settings.apps.iter().enumerate() {
+            if let Some(health) = note.checks.iter().find_map(|checked| Health::resumed(now, app, checked)) {
+                self.health[index] = health;
+            }
+            if self.health[index].state() != AppState::Unknown {
+                self.verdict_changed(known, index);
+            }
+        }
+    }
+
+    /// Takes other applications. What stays is found by its name.
+    pub(crate) fn replace_apps(&mut self, known: &mut Known, now: Instant, apps: Vec<App>) {
+        let old = std::mem::take(&mut known.settings.apps).into_iter().zip(std::mem::take(&mut self.health));
+        let mut old: BTreeMap<_, _> = old.map(|(app, health)| (app.name.clone(), (app, health))).collect();
+        let mut unwanted = Vec::new();
+        let health = apps.iter().map(|app| match old.remove(&app.name) {
+            Some((before, mut health)) => {
+                if is_checked_otherwise(&before, app) {
+                    unwanted.extend(health.running());
+                    health.start_over(now, &app.check);
+                }
+                health
+            }
+            None => Health::new(now, &app.check),
+        });
+        self.health = health.collect();
+        unwanted.extend(old.values().filter_map(|(_, health)| health.running()));
+        self.out.outputs(unwanted.into_iter().map(|number| Output::EndCheck { number }));
+        known.settings.apps = apps;
+        self.end_foreign_maintenance(known);
+        self.reset_observed(known);
+    }
+}
+
+/// Whether the node can tell others all of this.
+pub(crate) fn record_fits(record: &Record) -> Result<(), SettingsError> {
+    let size = wire::size(&Report::from(record));
+    if size > MAX_RECORD { Err(SettingsError::RecordTooLarge(size)) } else { Ok(()) }
+}
+
+/// Whether the application's check has changed, so that earlier results say nothing about it.
+fn is_checked_otherwise(before: &App, after: &App) -> bool {
+    App { publish: before.publish.clone(), observe: before.observe.clone(), ..after.clone() } != *before
+}

@@ -1,0 +1,142 @@
+//! A witness for two nodes: an address that each of them reaches in its own way, such as the provider's gateway.
+//!
+//! Of two nodes neither one is a majority. If the other node is missing and the witness answers, this node's own
+//! network works, and it decides alone. The witness says nothing about the other node, which may be alive and reach the
+//! witness too.
+//!
+//! So each node may remove the other one, once. The first node in rank for a scope has the last word there: the other
+//! one does not reconcile after it again. The quorum disk of cluster managers is similar, but it arbitrates, and an
+//! operator has to run it.
+
+use std::time::Duration;
+
+use super::Cluster;
+use crate::cluster::known::Known;
+use crate::cluster::stale::Stale;
+use crate::config::{App, Check, TcpCheck};
+use crate::local::health::Health;
+use crate::node::boundary::{Notice, Output};
+use crate::protocol::record::AppState;
+use crate::types::name::AppName;
+use crate::types::status::WitnessStatus;
+use crate::types::time::Instant;
+
+/// How often the witness is asked while it is needed.
+const NEEDED: Duration = Duration::from_secs(1);
+/// How often it is asked otherwise, so that an operator learns in time if it does not answer.
+const AT_REST: Duration = Duration::from_secs(60);
+/// How long an answer may take.
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// This many failures in a row are reported.
+const FALL: u32 = 3;
+/// How long an answer counts, from the time of the question.
+const COUNTS: Duration = Duration::from_secs(3);
+
+/// This node's witness. It is probed like an application.
+#[derive(Debug)]
+pub(crate) struct Witness {
+    app: App,
+    health: Health,
+    asked: Instant,
+    /// When the last good answer was asked for.
+    attested: Option<Instant>,
+}
+
+impl Witness {
+    pub(crate) fn new(now: Instant, check: TcpCheck) -> Self {
+        let check = Check::Tcp(check);
+        Self {
+            health: Health::new(now, &check),
+            app: App {
+                name: AppName::new("witness").expect("letters"),
+                publish: Vec::new(),
+                check,
+                interval: AT_REST,
+                timeout: TIMEOUT,
+                retry_interval: None,
+                rise: 1,
+                fall: FALL,
+                observe: None,
+            },
+            asked: now,
+            attested: None,
+        }
+    }
+
+    fn attests(&self, now: Instant) -> bool {
+        self.attested.is_some_and(|asked| now.since(asked) < COUNTS)
+    }
+
+    /// When the witness is to be asked next, or when its last answer stops counting.
+    pub(crate) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
+        let ends = self.attested.filter(|_| self.attests(now)).map(|asked| asked + COUNTS);
+        [self.health.poll_timeout(), ends].into_iter().flatten().min()
+    }
+}
+
+impl Cluster {
+    /// Whether the witness has just answered.
+    pub(crate) fn is_attested(&self, now: Instant) -> bool {
+        self.witness.as_ref().is_some_and(|witness| witness.attests(now))
+    }
+
+    /// Takes over another witness, or none.
+    pub(crate) fn replace_witness(&mut self, known: &mut Known, now: Instant, witness: Option<TcpCheck>) {
+        if known.settings.witness != witness {
+            let before = std::mem::replace(&mut self.witness, witness.clone().map(|check| Witness::new(now, check)));
+            let running = before.and_then(|before| before.health.running());
+            self.out.outputs(running.map(|number| Output::EndCheck { number }));
+            known.settings.witness = witness;
+        }
+    }
+
+    /// Asks the witness more often while it is needed.
+    pub(crate) fn need_witness(&mut self, now: Instant, is_needed: bool) {
+        let Some(witness) = &mut self.witness else { return };
+        let interval = if is_needed { NEEDED } else { AT_REST };
+        if std::mem::replace(&mut witness.app.interval, interval) != interval && is_needed {
+            witness.health.hurry(now);
+        }
+    }
+
+    pub(super) fn ask_witness(&mut self, now: Instant) {
+        let Some(witness) = &mut self.witness else { return };
+        let number = self.checks_started + 1;
+        if witness.health.start_check(now, number) {
+            (self.checks_started, witness.asked) = (number, now);
+            self.out.output(Output::AskWitness { number, app: Box::new(witness.app.clone()) });
+        }
+    }
+
+    /// Takes the result of a check that may have been the witness's.
+    pub(super) fn on_witness_done(
+        &mut self,
+        known: &mut Known,
+        now: Instant,
+        number: u64,
+        result: &Result<(), String>,
+    ) {
+        let Some(witness) = self.witness.as_mut().filter(|it| it.health.running() == Some(number)) else {
+            return;
+        };
+        if result.is_ok() {
+            witness.attested = Some(witness.asked);
+        }
+        if witness.app.interval == NEEDED {
+            // The consequences are drawn in one place.
+            known.stale = Stale::All;
+        }
+        if witness.health.finish_check(now, number, &witness.app, result, &mut self.rng) {
+            let state = witness.health.state();
+            let reason = if state == AppState::Down { witness.health.reason().to_owned() } else { String::new() };
+            self.out.notice(Notice::Witness { state, reason });
+        }
+    }
+
+    pub(crate) fn witness_status(&self) -> Option<WitnessStatus> {
+        let witness = self.witness.as_ref()?;
+        let Check::Tcp(TcpCheck { host, port }) = &witness.app.check else { return None };
+        let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
+        Some(WitnessStatus { address: format!("{host}:{port}"), state: witness.health.state().as_str().into() })
+    }
+}

@@ -1,0 +1,456 @@
+//! Finding the cluster, and choosing the peer to compare views with.
+//!
+//! Only the address of a seed is known at first. So the node greets that address, the seed answers with its name, and
+//! foca joins by that name. Then both compare their views (`compare`). This brings a newcomer up to date, asks a
+//! restarted member for its state, repairs what gossip lost, and reunites a split cluster.
+//!
+//! A node is joined once it has taken over a member's view. Before that it decides nothing.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::IteratorRandom;
+
+use super::Peers;
+use super::missing::MAX_REMEMBERED;
+use super::range::{Range, cover_everything};
+use super::stream::About;
+use crate::cluster::known::{Known, PERIOD};
+use crate::cluster::stale::Stale;
+use crate::config::Seed;
+use crate::membership::defences::Defence;
+use crate::node::boundary::{Notice, Output, Settings};
+use crate::node::effect::{Effect, Tick};
+use crate::protocol::identity::{Identity, Place};
+use crate::protocol::message::{Message, Rest};
+use crate::protocol::route::Route;
+use crate::types::name::NodeName;
+use crate::types::snapshot::MemberState;
+use crate::types::time::{Instant, Now};
+
+/// How often a node that looks for its cluster asks again.
+pub(super) const RETRY: Duration = Duration::from_secs(1);
+
+/// How often a member looks for missing members.
+const LOOK_FOR_MISSING: Duration = Duration::from_secs(30);
+/// A member greets a seed that it has never met at this fraction of its own age, if that is sooner.
+const LOOK_FOR_SEEDS_PART: u32 = 10;
+/// How often a member looks up the names of its seeds.
+const RESOLVE_AGAIN: Duration = Duration::from_secs(300);
+/// How many missing members are greeted at a time.
+const MISSING_AT_ONCE: usize = 3;
+/// How many addresses of one name are greeted.
+const ADDRESSES_OF_A_NAME: usize = 8;
+/// A greeting gets no answer after this time.
+const FORGET_GREETING: Duration = Duration::from_secs(10);
+/// While every peer that answers is still looking for the cluster itself, this node waits this long for a member.
+/// Datagrams get lost, and a node that goes on without the rest of its cluster publishes only a part of it.
+const PATIENCE: Duration = Duration::from_secs(10);
+/// A node without seeds is its own cluster if it has heard nobody by then. Members that knew it before a restart would
+/// speak to it: each probes it every few seconds.
+const LISTEN: Duration = Duration::from_secs(3);
+
+/// A peer's view, as far as it is known while this node joins.
+#[derive(Debug, Default)]
+pub(super) struct Peer {
+    pub(super) address: Option<SocketAddr>,
+    /// When the peer last said that it has joined the cluster.
+    joined: Option<Instant>,
+    /// The ranges of names in which the peer holds nothing that this node lacks.
+    matched: Vec<Range>,
+    /// For how many scopes the peer has a receipt, once it has said so.
+    pub(super) receipts: Option<u16>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    pub(super) started: Instant,
+    /// Seeds that are given as addresses and are not this node.
+    seed_addresses: BTreeSet<SocketAddr>,
+    /// The addresses found for seeds that are given as names, a few for each.
+    named: BTreeMap<(String, u16), BTreeSet<SocketAddr>>,
+    /// Addresses whose members have left or were forgotten, and where no member was seen since.
+    deserted: BTreeSet<SocketAddr>,
+    /// The members as they were last kept for the next start.
+    pub(super) remembered: BTreeSet<Place>,
+    /// Whether a member has come up or moved since then.
+    pub(super) has_met: bool,
+    /// Remembered members that were not seen since this node started. Some were remembered by this node, others by the
+    /// nodes that told it. A place is dropped when any member is seen at its address.
+    pub(super) unseen: BTreeSet<Place>,
+    resolved: Option<Instant>,
+    /// The seeds whose names are being looked up. A resolver that hangs must not be asked again and again.
+    looking_up: BTreeSet<(String, u16)>,
+    /// When each greeting was sent, and to which address.
+    greetings: HashMap<u64, (Instant, SocketAddr)>,
+    /// When to look next for the cluster or for missing members.
+    next_contact: Instant,
+    pub(super) peers: BTreeMap<NodeName, Peer>,
+}
+
+impl State {
+    pub(crate) fn new(now: Instant, settings: &Settings) -> Self {
+        let remembered: BTreeSet<_> = settings.remembered.iter().take(MAX_REMEMBERED).cloned().collect();
+        let mut state = Self { started: now, remembered: remembered.clone(), ..Self::default() };
+        state.miss(remembered.into_iter().collect(), (&settings.name, settings.advertise));
+        state.look_among(now, &settings.seeds, settings.advertise);
+        state
+    }
+
+    /// Looks for the cluster at these seeds from now on, and starts at once.
+    pub(crate) fn look_among(&mut self, now: Instant, seeds: &[Seed], own: SocketAddr) {
+        let addresses = seeds.iter().filter_map(|seed| match seed {
+            Seed::Address(address) => Some(*address),
+            Seed::Name(..) => None,
+        });
+        self.seed_addresses = addresses.filter(|address| *address != own).collect();
+        (self.resolved, self.next_contact) = (None, now);
+        let names = seeds.iter().filter_map(|seed| match seed {
+            Seed::Address(_) => None,
+            Seed::Name(name, port) => Some((name.clone(), *port)),
+        });
+        self.named = names.map(|name| (name, BTreeSet::new())).collect();
+    }
+
+    /// Whether a seed has this address.
+    pub(super) fn is_seed(&self, address: &SocketAddr) -> bool {
+        self.seed_addresses.contains(address) || self.named.values().any(|found| found.contains(address))
+    }
+
+    /// The addresses of the seeds, without those whose members have left.
+    pub(crate) fn seeds(&self) -> impl Iterator<Item = SocketAddr> {
+        let all = self.seed_addresses.iter().chain(self.named.values().flatten());
+        all.filter(|address| !self.deserted.contains(address)).copied()
+    }
+
+    /// Whether no seed is left that could be another node. A name that leads to this node alone may have led to others,
+    /// unless an operator has forgotten them.
+    fn is_seedless(&self, own: SocketAddr) -> bool {
+        let is_clear = self.named.is_empty() || !self.deserted.is_empty();
+        is_clear && self.seeds().all(|address| address == own) && self.unresolved().next().is_none()
+    }
+
+    /// Waits no longer for the node at this address.
+    pub(crate) fn desert(&mut self, address: SocketAddr) {
+        self.deserted.insert(address);
+    }
+
+    /// Seeds that are given as names and for which no address was found.
+    pub(super) fn unresolved(&self) -> impl Iterator<Item = &(String, u16)> {
+        self.named.iter().filter(|(_, found)| found.is_empty()).map(|(name, _)| name)
+    }
+
+    /// How many other nodes the seeds stand for, without those that have left. `known` holds the state of the members
+    /// at their addresses. A name without an address stands for one node.
+    pub(crate) fn count_seeds(&mut self, own: SocketAddr, known: &BTreeMap<SocketAddr, MemberState>) -> usize {
+        let addresses: BTreeSet<_> = self.seed_addresses.iter().chain(self.named.values().flatten()).copied().collect();
+        self.deserted.retain(|address| !known.contains_key(address));
+        let has_left = |address: &&SocketAddr| known.get(*address) == Some(&MemberState::Left);
+        self.deserted.extend(addresses.iter().filter(has_left));
+        let others = addresses.difference(&self.deserted).filter(|address| **address != own).count();
+        others + self.named.values().filter(|found| found.is_empty()).count()
+    }
+
+    pub(super) fn has_greeted(&self, nonce: u64) -> bool {
+        self.greetings.contains_key(&nonce)
+    }
+
+    pub(super) fn next_contact(&self) -> Instant {
+        self.next_contact
+    }
+}
+
+/// The addresses of one name that may be different nodes. If some have the same IP version as this node's own address,
+/// only those count. A loopback address, which is a machine's name for itself, means this node.
+pub(crate) fn one_way_each(own: SocketAddr, mut addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
+    for address in &mut addresses {
+        if address.ip().is_loopback() && !own.ip().is_loopback() {
+            *address = own;
+        }
+    }
+    if addresses.iter().any(|address| address.is_ipv4() == own.is_ipv4()) {
+        addresses.retain(|address| address.is_ipv4() == own.is_ipv4());
+    }
+    addresses
+}
+
+impl Peers {
+    /// Records how many receipts a peer has, and which members it misses. This may come just after this node has
+    /// joined, and the missing members count all the same.
+    pub(super) fn note_rest(&mut self, known: &mut Known, now: Instant, peer: &NodeName, rest: Rest) {
+        self.exchange.miss(rest.unseen, (&known.settings.name, known.settings.advertise));
+        if known.is_joined() {
+            return self.out.push(Effect::Govern);
+        }
+        self.exchange.peers.entry(peer.clone()).or_default().receipts = Some(rest.known);
+        self.consider_joined(known, now);
+    }
+
+    /// Looks for the cluster, or for missing members, if that is due.
+    pub(super) fn contact_due(&mut self, known: &mut Known, now: Instant) {
+        if self.exchange.next_contact() <= now {
+            self.contact(known, now);
+        }
+    }
+
+    /// Does not wait for the next round, because something is wrong with this node's view.
+    pub(super) fn contact_soon(&mut self, now: Instant) {
+        self.exchange.next_contact = self.exchange.next_contact.min(now + RETRY);
+    }
+
+    fn contact(&mut self, known: &mut Known, now: Instant) {
+        let joined = known.is_joined();
+        self.exchange.greetings.retain(|_, (sent, _)| now.since(*sent) < FORGET_GREETING);
+        let active: BTreeSet<SocketAddr> = known.membership.active().map(|identity| identity.address).collect();
+        let mut addresses: Vec<_> = self.exchange.seed_addresses.difference(&active).copied().collect();
+        let missing = known.membership.members().filter(|(identity, standing)| {
+            let left = known.records.get(&identity.name).is_some_and(|record| record.leaving.is_some());
+            standing.down && !left
+        });
+        let missing: Vec<_> = missing.map(|(identity, _)| identity.address).collect();
+        addresses.extend(missing.into_iter().sample(&mut self.rng, MISSING_AT_ONCE));
+        addresses.extend(self.unmet_seeds(known).filter(|_| joined));
+        addresses.sort_unstable();
+        addresses.dedup();
+        // Members from the last run may start after this node, and know nothing of it.
+        let unseen = self.exchange.remembered.iter().map(|(_, address)| *address);
+        let is_other = |address: &SocketAddr| *address != known.settings.advertise && !active.contains(address);
+        let unseen = unseen.filter(|address| is_other(address) && !addresses.contains(address));
+        let unseen = unseen.sample(&mut self.rng, MISSING_AT_ONCE);
+        addresses.extend(unseen);
+        if !joined || known.defences.has(Defence::Greeting) {
+            self.greet(known, now, addresses);
+        }
+        let lookup_due = self.exchange.resolved.is_none_or(|last| now.since(last) >= RESOLVE_AGAIN);
+        if active.is_empty() || lookup_due {
+            self.exchange.resolved = Some(now);
+            for seed in &known.settings.seeds {
+                if let Seed::Name(name, port) = seed
+                    && self.exchange.looking_up.insert((name.clone(), *port))
+                {
+                    self.out.output(Output::Resolve { name: name.clone(), port: *port });
+                }
+            }
+        }
+        if !joined {
+            self.compare_while_joining(known, now);
+            // Seeds and remembered members separately: many that are long gone must not delay a seed that is alive.
+            let State { seed_addresses, remembered, .. } = &self.exchange;
+            let unseen = remembered.iter().map(|(_, address)| *address);
+            let unseen = unseen.filter(|address| !seed_addresses.contains(address)).collect();
+            self.greet_by_stream(known, now, seed_addresses.iter().copied().collect());
+            self.greet_by_stream(known, now, unseen);
+        }
+        let mut wait = if known.is_ready() { self.jittered(LOOK_FOR_MISSING) } else { RETRY };
+        if self.unmet_seeds(known).next().is_some() {
+            // That seed may be about to start, and to form a second cluster with its own seeds.
+            wait = wait.min(RETRY.max(now.since(self.exchange.started) / LOOK_FOR_SEEDS_PART));
+        }
+        let wait = self.heal.look_after(now).map_or(wait, |soon| soon.min(wait));
+        self.exchange.next_contact = now + wait;
+    }
+
+    /// Seeds that have never answered since this node started to look for them, and whose address no member has.
+    pub(super) fn unmet_seeds(&self, known: &Known) -> impl Iterator<Item = SocketAddr> {
+        let is_member = |seed: &SocketAddr| known.view.members().values().any(|member| member.address == *seed);
+        self.exchange
+            .seeds()
+            .filter(move |seed| *seed != known.settings.advertise && !self.reach.has_answered(seed) && !is_member(seed))
+    }
+
+    pub(crate) fn on_resolved(
+        &mut self,
+        known: &Known,
+        now: Instant,
+        name: String,
+        port: u16,
+        addresses: Vec<SocketAddr>,
+    ) {
+        self.exchange.looking_up.remove(&(name.clone(), port));
+        let addresses = one_way_each(known.settings.advertise, addresses);
+        if let Some(found) = self.exchange.named.get_mut(&(name, port)) {
+            if !addresses.is_empty() {
+                *found = addresses.iter().copied().take(ADDRESSES_OF_A_NAME).collect();
+            }
+            self.greet_by_stream(known, now, addresses.clone());
+            self.greet(known, now, addresses);
+        }
+    }
+
+    /// Greets the nodes at `addresses`.
+    pub(super) fn greet(&mut self, known: &Known, now: Instant, addresses: Vec<SocketAddr>) {
+        if known.is_leaving {
+            return;
+        }
+        let own = known.settings.advertise;
+        let limit = ADDRESSES_OF_A_NAME.max(self.exchange.seed_addresses.len() + 2 * MISSING_AT_ONCE);
+        for to in addresses.into_iter().filter(|address| *address != own).take(limit) {
+            let nonce = self.rng.random();
+            self.exchange.greetings.insert(nonce, (now, to));
+            let identity = known.membership.identity().clone();
+            self.send(to, &Message::Hello { nonce, identity });
+        }
+    }
+
+    /// Greets a few addresses over TCP. This starts with the second round of the search, if no node has answered a
+    /// datagram.
+    fn greet_by_stream(&mut self, known: &Known, now: Instant, addresses: Vec<SocketAddr>) {
+        if known.is_joined() || now.since(self.exchange.started) < RETRY || !self.exchange.peers.is_empty() {
+            return;
+        }
+        let others = addresses.into_iter().filter(|address| *address != known.settings.advertise);
+        for to in others.sample(&mut self.rng, MISSING_AT_ONCE) {
+            if let Some(route) = self.dial(known, now, to, About::Greeting) {
+                let nonce = self.rng.random();
+                self.exchange.greetings.insert(nonce, (now, to));
+                let identity = known.membership.identity().clone();
+                self.send(route, &Message::Hello { nonce, identity });
+            }
+        }
+    }
+
+    pub(super) fn on_hello(&mut self, known: &Known, now: Now, from: Route, nonce: u64, identity: &Identity) {
+        let own = known.membership.identity().clone();
+        if *identity == own {
+            // The seed is this node, at another of its addresses.
+            self.take_greeted(nonce);
+            return;
+        }
+        if known.is_leaving {
+            return;
+        }
+        if identity.name == own.name {
+            // Two nodes have one name. A node that is joined keeps it; of two that are joining, the one that started
+            // first.
+            if known.is_joined() || own.generation < identity.generation {
+                self.tell_claimant(from, nonce, own.address);
+                self.note_claim(now, own.address, from.peer());
+            }
+            return;
+        }
+        self.send(from, &Message::Welcome { nonce, identity: own });
+    }
+
+    /// Whether an answer belongs to a greeting that this node has sent.
+    pub(super) fn take_greeted(&mut self, nonce: u64) -> bool {
+        let greeted = self.exchange.greetings.remove(&nonce);
+        greeted.inspect(|(_, to)| self.note_greeted(*to)).is_some()
+    }
+
+    pub(super) fn on_welcome(&mut self, known: &mut Known, now: Instant, from: Route, nonce: u64, identity: Identity) {
+        let was_greeted = self.take_greeted(nonce);
+        if !was_greeted || identity.name == known.settings.name || known.is_leaving {
+            return;
+        }
+        let to = identity.address;
+        self.note_answer(known, now, &identity);
+        if !known.is_joined() {
+            self.exchange.peers.entry(identity.name.clone()).or_default().address = Some(to);
+        }
+        known.membership.announce(now, identity);
+        if from.connection().is_some() {
+            self.go_on_to_exchange(known, from);
+            return;
+        }
+        // A joining node asks over UDP and TCP at once: a quick answer matters more than a complete one.
+        if !self.exchange_by_stream(known, now, to) || !known.is_joined() {
+            self.send_digest(known, to, None, None, true);
+        }
+    }
+
+    /// Asks a member that came up or restarted for its node state. A newcomer does not ask, as it learns all members
+    /// from the one that it joins by. It sends them its own state instead, which is sooner than gossip.
+    pub(super) fn meet(&mut self, known: &Known, now: Instant, identity: &Identity) {
+        if known.joined_at.is_none_or(|joined| now.since(joined) < RETRY) {
+            let entry = Self::own_entry(known);
+            return self.send_entries(known, identity.address, vec![entry]);
+        }
+        let range = Some(identity.name.clone());
+        if !known.defences.has(Defence::Exchange) {
+            return;
+        }
+        self.send_digest(known, identity.address, range.clone(), range, true);
+    }
+
+    pub(crate) fn exchange_with_somebody(&mut self, known: &Known, now: Instant) {
+        let peer = known.membership.active().map(|identity| identity.address).choose(&mut self.rng);
+        if let Some(peer) = peer.filter(|_| !known.is_leaving && known.defences.has(Defence::Exchange))
+            && !self.exchange_by_stream(known, now, peer)
+        {
+            self.send_summary(known, peer);
+        }
+        let wait = self.jittered(PERIOD);
+        self.out.wake(now + wait, Tick::Exchange);
+    }
+
+    fn compare_while_joining(&mut self, known: &mut Known, now: Instant) {
+        self.consider_joined(known, now);
+        for peer in self.exchange.peers.values_mut() {
+            peer.matched.clear();
+        }
+        let peers: Vec<_> = known.membership.active().map(|identity| identity.address).take(MISSING_AT_ONCE).collect();
+        for peer in peers {
+            self.send_digest(known, peer, None, None, true);
+        }
+    }
+
+    /// Records what a peer's digest says while this node joins, and the range in which the peer has nothing more.
+    pub(super) fn note_view(
+        &mut self,
+        known: &mut Known,
+        now: Instant,
+        peer: &NodeName,
+        address: SocketAddr,
+        joined: bool,
+        matched: Option<Range>,
+    ) {
+        let peer = self.exchange.peers.entry(peer.clone()).or_default();
+        (peer.joined, peer.address) = (joined.then_some(now), Some(address));
+        if let Some(range) = matched {
+            peer.matched.push(range);
+            self.consider_joined(known, now);
+        }
+    }
+
+    /// Decides whether this node is joined. It is when one of these holds:
+    ///
+    /// - it holds all that a member holds;
+    /// - no member is heard, and it holds all that every seed holds;
+    /// - no member is heard for a while, and it holds all that one peer holds;
+    /// - it has no seeds, or their members were forgotten, and nobody speaks to it;
+    /// - it is one of two nodes that may act alone, and hears nobody for a while.
+    fn consider_joined(&mut self, known: &mut Known, now: Instant) {
+        if known.is_joined() {
+            return;
+        }
+        let matched: Vec<_> = self.exchange.peers.values().filter(|peer| cover_everything(&peer.matched)).collect();
+        let is_recent = |since: Instant| now.since(since) < PATIENCE;
+        let has_receipts = |peer: &Peer| peer.receipts.is_some_and(|count| known.receipts.len() >= count.into());
+        // Not all receipts of a later version may be readable here.
+        let is_told = |peer: &Peer| has_receipts(peer) || !is_recent(self.exchange.started);
+        let by_member = matched.iter().any(|peer| peer.joined.is_some() && is_told(peer));
+        let member_heard = self.exchange.peers.values().any(|peer| peer.joined.is_some_and(is_recent));
+        let names = known.settings.seeds.iter().filter(|seed| matches!(seed, Seed::Name(..))).count();
+        let matches = |seed: &SocketAddr| matched.iter().any(|peer| peer.address == Some(*seed) && is_told(peer));
+        let all_seeds = names == 0 && self.exchange.seed_addresses.iter().all(matches);
+        let patience_over = !member_heard && !is_recent(self.exchange.started);
+        let found = !matched.is_empty() && (by_member || (all_seeds && !member_heard) || patience_over);
+        let unheard = self.exchange.peers.is_empty() && known.membership.active().next().is_none();
+        let is_alone = self.exchange.is_seedless(known.settings.advertise)
+            && unheard
+            && now.since(self.exchange.started) >= LISTEN;
+        // The other one of two nodes may be dead.
+        let is_silent = self.hearing.last_heard.is_none_or(|heard| !is_recent(heard));
+        let is_survivor = is_silent && patience_over && known.is_survivor;
+        if found || is_alone || is_survivor {
+            known.joined_at = Some(now);
+            self.exchange.peers.clear();
+            self.recall_receipts(known, now);
+            known.stale = Stale::All;
+            self.out.push(Effect::Joined);
+            self.out.notice(Notice::Joined { members: known.membership.active().count() + 1 });
+        }
+    }
+}

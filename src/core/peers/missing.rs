@@ -1,0 +1,189 @@
+//! Members that were there and are not seen now. They count for the majority, so that one part of a cluster that
+//! restarts does not take itself for the whole. Their names outlive the process.
+//!
+//! A node may remember nobody, because it or its disk is new. Then it learns from the others which members they miss,
+//! before it is joined.
+
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use super::Peers;
+use super::exchange::State;
+use crate::cluster::known::{Census, Known};
+use crate::cluster::view::Member;
+use crate::membership::FORGET_AFTER;
+use crate::node::boundary::Output;
+use crate::protocol::identity::{Identity, Place};
+use crate::protocol::record::Record;
+use crate::protocol::wire;
+use crate::types::name::NodeName;
+use crate::types::snapshot::MemberState;
+use crate::types::time::Instant;
+
+/// How many members are remembered for the next start.
+pub const MAX_REMEMBERED: usize = 64;
+/// How many bytes of a message the missing members may take, beside the receipts.
+const ROOM: usize = 600;
+
+/// Which generation was last at each address. A member that is there now counts as the latest possible one.
+pub(crate) struct Taken(BTreeMap<SocketAddr, u64>);
+
+impl Taken {
+    /// Whether another member has been at `address` since `generation`. Then the old one is the same node under a new
+    /// name.
+    pub(crate) fn since(&self, address: SocketAddr, generation: u64) -> bool {
+        self.0.get(&address).is_some_and(|last| *last > generation)
+    }
+}
+
+impl State {
+    /// Whether this node started so recently that members which were dead then are not forgotten yet.
+    fn is_recent(&self, now: Instant) -> bool {
+        now.since(self.started) < FORGET_AFTER
+    }
+
+    /// How many members of the last run this node has not seen since. After [`FORGET_AFTER`] a majority waits for none of
+    /// them. A node without one may itself be cut off.
+    pub(crate) fn count_unseen(&mut self, now: Instant, majority: bool, is_known: impl Fn(&Place) -> bool) -> usize {
+        let is_awaited = self.is_recent(now) || !majority;
+        self.unseen.retain(|place| is_awaited && !is_known(place));
+        self.unseen.len()
+    }
+
+    /// Adds members that another node misses.
+    pub(super) fn miss(&mut self, places: Vec<Place>, (name, address): (&NodeName, SocketAddr)) {
+        let room = MAX_REMEMBERED.saturating_sub(self.unseen.len());
+        // A member at the address of a missing one is that node under a new name, unless it was also known by its own
+        // name.
+        let is_known = places.iter().any(|place| place.0 == *name);
+        let others = places.into_iter().filter(|place| place.0 != *name && (is_known || place.1 != address));
+        self.unseen.extend(others.take(room));
+    }
+}
+
+impl Peers {
+    /// Has the members kept for the next start if they changed. A node that has just lost most others only adds to
+    /// the list.
+    pub(crate) fn remember(&mut self, known: &Known, now: Instant) {
+        if !known.is_joined() || known.is_leaving {
+            return;
+        }
+        // A dead member may return, and counts until then unless another one is at its address. So does a member that
+        // was not seen since the start.
+        let taken = LazyCell::new(|| Self::taken(known));
+        let is_replaced = |identity: &Identity| taken.since(identity.address, identity.generation);
+        let there = known.membership.members().filter(|(identity, _)| !known.records.has_left(identity));
+        let there = there.filter(|(identity, standing)| !standing.down || !is_replaced(identity));
+        let there = there.map(|(identity, _)| identity).chain([known.membership.identity()]);
+        let there = there.map(|identity| (identity.name.clone(), identity.address));
+        let mut there: BTreeSet<_> = there.chain(self.exchange.unseen.iter().cloned()).collect();
+        if self.heal.look_after(now).is_some() {
+            there.retain(|(name, _)| self.exchange.remembered.iter().all(|(kept, _)| kept != name));
+            there.extend(self.exchange.remembered.iter().cloned());
+        }
+        let (old, new) = (there.intersection(&self.exchange.remembered), there.difference(&self.exchange.remembered));
+        let members: BTreeSet<_> = old.chain(new).take(MAX_REMEMBERED).cloned().collect();
+        if members != self.exchange.remembered {
+            self.out.output(Output::Remember(members.iter().cloned().collect()));
+            self.exchange.remembered = members;
+        }
+    }
+
+    /// Which generation was last at each address. This goes through all members, so call it only if a member is
+    /// missing.
+    pub(super) fn taken(known: &Known) -> Taken {
+        let mut taken = BTreeMap::from([(known.membership.identity().address, u64::MAX)]);
+        for (identity, standing) in known.membership.members() {
+            let has_left = known.records.has_left(identity);
+            if has_left || !standing.down {
+                let last = taken.entry(identity.address).or_default();
+                *last = if has_left { identity.generation.max(*last) } else { u64::MAX };
+            }
+        }
+        Taken(taken)
+    }
+
+    /// The members that this node misses, for other nodes. A node that sees a majority does without them, and so may
+    /// others.
+    pub(super) fn missed(&self, known: &Known) -> Vec<Place> {
+        if known.sees_majority() {
+            return Vec::new();
+        }
+        let mut room = ROOM;
+        let fits = |place: &&Place| {
+            let size = wire::size(*place);
+            let fits = size <= room;
+            room = room.saturating_sub(size);
+            fits
+        };
+        self.exchange.unseen.iter().take_while(fits).cloned().collect()
+    }
+
+    /// Adds to the `size` of the cluster the members that are not there, and are known by their names or addresses alone.
+    /// `gone` are the members that have another name now.
+    fn count_missing(&mut self, known: &Known, now: Instant, size: usize, gone: &BTreeSet<NodeName>) -> usize {
+        let (members, remembered) = (known.view.members(), &known.settings.remembered);
+        let exchange = &self.exchange;
+        let mut at_seeds = BTreeMap::new();
+        // A seed that leaves before this node has joined may have had a cluster, so it is still missed.
+        let counts = |member: &Member| member.state != MemberState::Left || known.is_joined();
+        let seeds = members.iter().filter(|(name, it)| !gone.contains(*name) && exchange.is_seed(&it.address));
+        for (name, member) in seeds.filter(|(_, member)| counts(member)) {
+            let state = if *name == known.settings.name { MemberState::Alive } else { member.state };
+            // Another member may have taken the address of one that has left.
+            at_seeds.entry(member.address).and_modify(|there| *there = state.min(*there)).or_insert(state);
+        }
+
+        let forgotten = exchange.unseen.iter().filter(|(name, _)| known.is_forgotten(name));
+        for (_, address) in forgotten.filter(|(_, address)| exchange.is_seed(address)) {
+            at_seeds.entry(*address).or_insert(MemberState::Left);
+        }
+        let is_new = |address: &SocketAddr| {
+            let is_known = |name: &NodeName| remembered.iter().any(|(it, _)| it == name);
+            !remembered.is_empty() && members.iter().any(|(name, it)| it.address == *address && !is_known(name))
+        };
+        // A new member at the address of a missing one is that node under a new name.
+        let is_known =
+            |(name, address): &Place| members.contains_key(name) || known.is_forgotten(name) || is_new(address);
+        let (hidden, has_majority) = (self.hidden(known, now).len(), known.sees_majority());
+        let exchange = &mut self.exchange;
+        let seeds = exchange.count_seeds(known.settings.advertise, &at_seeds);
+        let unseen = exchange.count_unseen(now, has_majority, is_known).max(hidden);
+        (size + unseen).max(seeds + 1)
+    }
+
+    /// The members that are known by their node state alone. A node in one part of a split cluster does not tell
+    /// newcomers of members that it takes for dead, as it may be wrong. It does pass on their node states.
+    fn hidden<'a>(&self, known: &'a Known, now: Instant) -> Vec<&'a NodeName> {
+        if known.records.len() <= known.view.members().len() || !self.exchange.is_recent(now) {
+            return Vec::new();
+        }
+        let hidden = |record: &&Record| record.leaving.is_none() && !known.view.has_seen(&record.node);
+        known.records.iter().filter(hidden).map(|record| &record.node).collect()
+    }
+
+    /// Counts the members.
+    pub(crate) fn census(&mut self, known: &Known, now: Instant) -> Census {
+        let (mut seen, mut size) = (0, 0);
+        let taken = LazyCell::new(|| Self::taken(known));
+        let mut missed_at = BTreeSet::new();
+        let mut gone = BTreeSet::new();
+        for (name, member) in known.view.members() {
+            // This node counts as present until it has left: its runs may finish.
+            let state = if *name == known.settings.name { MemberState::Alive } else { member.state };
+            let mut is_other = || taken.since(member.address, member.generation) || !missed_at.insert(member.address);
+            if state == MemberState::Down && is_other() {
+                // Another member is at its address now: the same node under a new name.
+                gone.insert(name.clone());
+                continue;
+            }
+            seen += usize::from(matches!(state, MemberState::Alive | MemberState::Degraded));
+            size += usize::from(state != MemberState::Left);
+        }
+        self.forget_heard(known.view.members());
+        let (listed, size) = (size, self.count_missing(known, now, size, &gone));
+        let unseen = self.exchange.unseen.iter().map(|(name, _)| name).chain(self.hidden(known, now));
+        Census { seen, listed, size, unseen: unseen.cloned().collect(), renamed: gone }
+    }
+}

@@ -1,0 +1,227 @@
+//! Problems that keep this node from its cluster, or put the cluster at risk. They are looked for once a second, shown
+//! in `picored status` while they last, and logged when they start and end.
+//!
+//! Each rule below names what does not answer, over which protocol, and what to check. None relies on the word of a
+//! stranger alone, and none sends anything.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::Peers;
+use super::reach::Seed;
+use super::stream::Unanswered;
+use crate::cluster::known::Known;
+use crate::config::RunOn;
+use crate::node::boundary::Notice;
+use crate::protocol::envelope::Refusal;
+use crate::protocol::record::ShortDigest;
+use crate::types::name::{HandlerName, NodeName};
+use crate::types::snapshot::MemberState;
+use crate::types::status::ProblemStatus;
+use crate::types::time::{Instant, Now};
+
+/// A problem that ends sooner is not reported.
+const LASTS: Duration = Duration::from_secs(10);
+/// How often to look while there is no problem.
+const AT_REST: Duration = Duration::from_secs(5);
+
+/// The subject of a problem. Each subject is reported once, even if its text changes.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Subject {
+    Seed(SocketAddr),
+    SeedName(String, u16),
+    Udp,
+    Tcp,
+    Strangers,
+    Handler(Option<HandlerName>),
+    NoHandler,
+}
+
+impl Subject {
+    const fn kind(&self) -> &'static str {
+        match self {
+            Self::Seed(_) | Self::SeedName(..) => "seed",
+            Self::Udp => "udp",
+            Self::Tcp => "tcp",
+            Self::Strangers => "strangers",
+            Self::Handler(_) => "one-handler",
+            Self::NoHandler => "no-handler",
+        }
+    }
+
+    /// Whether the problem has already lasted long enough when it is found.
+    const fn is_certain(&self) -> bool {
+        matches!(self, Self::Udp | Self::Tcp)
+    }
+}
+
+/// How another node differs if its messages are refused for this reason, and what to do.
+const fn differs(refusal: Refusal) -> (&'static str, &'static str) {
+    match refusal {
+        Refusal::Cluster => ("another cluster.name", "Make cluster.name the same on both"),
+        Refusal::Version => ("another release of picored", "Install the same release on both"),
+        _ => ("another cluster key", "Copy the file of cluster.key_file from one server to the other"),
+    }
+}
+
+/// What is wrong, and what to check.
+type Words = (String, String);
+
+#[derive(Debug)]
+struct Problem {
+    since: Now,
+    is_reported: bool,
+    words: Words,
+}
+
+impl Problem {
+    fn status(&self, subject: &Subject) -> ProblemStatus {
+        let (text, remedy) = self.words.clone();
+        ProblemStatus { kind: subject.kind().into(), since: self.since.wall.rfc3339(), text, remedy }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    found: BTreeMap<Subject, Problem>,
+    looked: Option<Instant>,
+}
+
+impl Peers {
+    /// Looks for problems, and reports those that have started or ended.
+    pub(super) fn look_for_problems(&mut self, known: &Known, now: Now) {
+        let is_quiet = self.problems.found.is_empty() && known.is_joined() && !self.is_hard_to_reach();
+        let wait = if is_quiet { AT_REST } else { Duration::ZERO };
+        if known.is_leaving || self.problems.looked.is_some_and(|looked| now.at.since(looked) < wait) {
+            return;
+        }
+        self.problems.looked = Some(now.at);
+        let mut before = std::mem::take(&mut self.problems.found);
+        let mut notices = Vec::new();
+        for (subject, words) in self.find_problems(known, now.at) {
+            let old = before.remove(&subject);
+            let (since, was_reported) = old.map_or((now, false), |old| (old.since, old.is_reported));
+            let is_reported = was_reported || subject.is_certain() || now.at.since(since.at) >= LASTS;
+            let problem = Problem { since, is_reported, words };
+            if is_reported && !was_reported {
+                notices.push(Notice::Problem { problem: Box::new(problem.status(&subject)), is_over: false });
+            }
+            self.problems.found.insert(subject, problem);
+        }
+        let over = before.iter().filter(|(_, problem)| problem.is_reported);
+        notices.extend(over.map(|(subject, problem)| {
+            let problem = Box::new(problem.status(subject));
+            Notice::Problem { problem, is_over: true }
+        }));
+        notices.into_iter().for_each(|notice| self.out.notice(notice));
+    }
+
+    pub(crate) fn problem_status(&self) -> Vec<ProblemStatus> {
+        let reported = self.problems.found.iter().filter(|(_, problem)| problem.is_reported);
+        reported.map(|(subject, problem)| problem.status(subject)).collect()
+    }
+
+    fn find_problems(&mut self, known: &Known, now: Instant) -> Vec<(Subject, Words)> {
+        let mut found = self.silent_seeds(known);
+        found.extend(self.udp_problem(known, now).map(|words| (Subject::Udp, words)));
+        found.extend(self.tcp_problem(known, now).map(|words| (Subject::Tcp, words)));
+        found.extend(self.strangers(known, now).map(|words| (Subject::Strangers, words)));
+        found.extend(Self::lone_handlers(known));
+        found
+    }
+
+    fn silent_seeds(&self, known: &Known) -> Vec<(Subject, Words)> {
+        let silent = self.unmet_seeds(known);
+        let mut found: Vec<_> = silent.map(|seed| (Subject::Seed(seed), self.silent_seed(seed))).collect();
+        found.extend(self.exchange.unresolved().map(|(name, port)| {
+            let text = format!("no address was found for the seed {name}:{port}");
+            let remedy = "Check the name in cluster.seeds, and the DNS resolver of this server.".to_owned();
+            (Subject::SeedName(name.clone(), *port), (text, remedy))
+        }));
+        found
+    }
+
+    fn silent_seed(&self, seed: SocketAddr) -> Words {
+        let Seed { refused, by_stream, .. } = self.reach.seed(&seed);
+        if let Some(refusal) = refused {
+            let (what, remedy) = differs(refusal);
+            let text = format!("the seed {seed} has {what} than this node, so they refuse each other's messages");
+            return (text, format!("{remedy}."));
+        }
+        let text = match by_stream {
+            Some(Unanswered::Refused) => "does not answer over UDP, and refuses TCP connections",
+            Some(Unanswered::Silent) => "answers neither over UDP nor over TCP",
+            Some(Unanswered::Cut) => "does not answer over UDP, and ends each TCP connection without an answer",
+            Some(Unanswered::Mute) => "does not answer over UDP, and accepts TCP connections but never answers",
+            None => "does not answer over UDP",
+        };
+        let port = seed.port();
+        let remedy = match by_stream {
+            Some(Unanswered::Refused) => {
+                "Check that picored runs there, and that cluster.seeds has the right address and port.".to_owned()
+            }
+            Some(Unanswered::Cut | Unanswered::Mute) => {
+                "Compare cluster.name and the file of cluster.key_file on both \
+                                                         servers, and check that the address is one of picored."
+                    .to_owned()
+            }
+            Some(Unanswered::Silent) | None => format!(
+                "Check the address in cluster.seeds, that the server is up, and that firewalls let port {port} through \
+                 for UDP and TCP. Remove a seed that no longer exists: it counts for the majority."
+            ),
+        };
+        (format!("the seed {seed} {text}"), remedy)
+    }
+
+    /// Whether this node is alone, and refuses the messages of another node.
+    fn strangers(&self, known: &Known, now: Instant) -> Option<Words> {
+        let is_alone = known.membership.active().next().is_none();
+        let (from, refusal) = self.reach.stranger(now).filter(|_| is_alone)?;
+        let (what, remedy) = differs(refusal);
+        let text = format!("this node is alone, and a node at {from} has {what}, so its messages are refused");
+        Some((text, format!("If it belongs to this cluster: {remedy}.")))
+    }
+
+    /// Handlers that only one server has, or only dead ones.
+    fn lone_handlers(known: &Known) -> Vec<(Subject, Words)> {
+        let own = &known.settings.name;
+        if !known.is_joined() || known.membership.active().next().is_none() {
+            return Vec::new();
+        }
+        let members = || known.view.members().iter().filter(|(_, member)| member.state != MemberState::Left);
+        let remedy = |handler: &str| {
+            format!(
+                "Give a second server the same [[handler]] section{handler}: it takes over when the first one dies."
+            )
+        };
+        if known.settings.handlers.is_empty() {
+            let has_some = |name: &&NodeName| known.records.get(name).is_some_and(|record| !record.handlers.is_empty());
+            let holders: Vec<_> = members().filter(|(name, _)| has_some(name)).collect();
+            return match holders[..] {
+                [(holder, _), ..] if holders.iter().all(|(_, member)| member.state == MemberState::Down) => {
+                    let text = "all servers with handlers are down: nothing updates the DNS record".to_owned();
+                    let remedy = format!("Repair {holder}, or give this server its [[handler]] sections and reload.");
+                    vec![(Subject::NoHandler, (text, remedy))]
+                }
+                [(holder, _)] => {
+                    let text = format!("only {holder} has handlers: if it dies, nothing updates the DNS record");
+                    vec![(Subject::Handler(None), (text, remedy("")))]
+                }
+                _ => Vec::new(),
+            };
+        }
+        let for_one = known.settings.handlers.iter().filter(|handler| handler.run_on == RunOn::One);
+        let is_lone = |name: &HandlerName| {
+            let name = ShortDigest::of_name(name);
+            let has_it = |member: &NodeName| known.records.get(member).is_some_and(|it| it.handler(name).is_some());
+            !members().any(|(member, _)| member != own && has_it(member))
+        };
+        let lone = for_one.map(|handler| &handler.name).filter(|name| is_lone(name));
+        let problem = |name: &HandlerName| {
+            let text = format!("only {own} has the handler {name}: if this server dies, no other node runs it");
+            (Subject::Handler(Some(name.clone())), (text, remedy(&format!(" for {name}"))))
+        };
+        lone.map(problem).collect()
+    }
+}

@@ -1,0 +1,90 @@
+//! Passing on what was published: the receipts of runs, and the addresses that members have claimed.
+
+use super::Peers;
+use super::compare::in_parts;
+use crate::cluster::known::Known;
+use crate::node::boundary::Output;
+use crate::node::effect::Effect;
+use crate::protocol::message::{Message, Rest};
+use crate::protocol::receipt::Receipt;
+use crate::protocol::route::Route;
+use crate::protocol::wire;
+use crate::types::name::NodeName;
+use crate::types::time::Instant;
+
+impl Peers {
+    /// Takes the receipts from when this node last ran, unless there are newer ones.
+    pub(super) fn recall_receipts(&mut self, known: &mut Known, now: Instant) {
+        let kept = std::mem::take(&mut known.settings.receipts);
+        self.take_receipts(known, now, kept);
+    }
+
+    /// Has the receipts kept for the next start if they say anything new. The kept ones are not overwritten before they
+    /// were recalled.
+    pub(crate) fn keep_receipts(&mut self, known: &mut Known) {
+        if known.settings.receipts.is_empty() && known.receipts.take_news() {
+            self.out.output(Output::KeepReceipts(known.receipts.iter().cloned().collect()));
+        }
+    }
+
+    /// A peer has sent its receipts.
+    pub(super) fn on_receipts(
+        &mut self,
+        known: &mut Known,
+        now: Instant,
+        sender: &NodeName,
+        told: Vec<Receipt>,
+        rest: Option<Rest>,
+    ) {
+        let count = told.len();
+        self.take_receipts(known, now, told);
+        self.note_receipts(known, now, sender, count, rest.as_ref().map(|rest| rest.known));
+        if let Some(rest) = rest.filter(|_| !known.has_settled_in) {
+            self.note_rest(known, now, sender, rest);
+        }
+    }
+
+    /// Takes receipts that other nodes have issued.
+    pub(super) fn take_receipts(&mut self, known: &mut Known, now: Instant, receipts: Vec<Receipt>) {
+        for receipt in receipts.into_iter().filter(Receipt::is_sound) {
+            known.membership.broadcast_receipt(now, &receipt);
+            if !receipt.revision.is_empty() {
+                self.out.push(Effect::Written(receipt.scope()));
+            }
+            if known.receipts.take(now, receipt) {
+                self.out.push(Effect::Govern);
+            }
+        }
+    }
+
+    /// Sends the receipts to a node that looks for its cluster or was away from it.
+    pub(super) fn send_receipts(&mut self, known: &Known, to: Route) {
+        let count = u16::try_from(known.receipts.len()).unwrap_or(u16::MAX);
+        let mut rest = Some(Rest { known: count, unseen: self.missed(known) });
+        let room = known.budget(to).saturating_sub(wire::size(&rest));
+        let mut parts = in_parts(known.receipts.iter().cloned(), room);
+        if parts.is_empty() {
+            parts.push(Vec::new());
+        }
+        for told in parts {
+            self.send(to, &Message::Receipts { told, rest: rest.take() });
+        }
+    }
+
+    /// Tells a newcomer what members have ever claimed.
+    pub(super) fn send_claims(&mut self, known: &Known, to: Route) {
+        let claims = known.claims.iter();
+        let claims = claims.flat_map(|(app, addresses)| addresses.iter().map(|(address, _)| (app.clone(), *address)));
+        for claims in in_parts(claims, known.budget(to)) {
+            self.send(to, &Message::Claims(claims));
+        }
+    }
+
+    /// Gossips the receipt of a run on this node.
+    pub(crate) fn spread_receipt(known: &mut Known, now: Instant, receipt: &Receipt) {
+        if known.receipts.take(now, receipt.clone()) {
+            known.membership.broadcast_receipt(now, receipt);
+            known.membership.gossip(now);
+        }
+    }
+}

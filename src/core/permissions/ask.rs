@@ -1,0 +1,436 @@
+//! Compares what a handler asks for with what its section of the config grants.
+//!
+//! A handler lists its needs in `describe`. The list grants nothing, and what it leaves out is still refused. It only
+//! tells an operator in advance what will be refused, and which lines would change that. `handler inspect` shows all
+//! asks, the daemon those that are missing.
+
+use std::collections::BTreeMap;
+
+use crate::config::Handler;
+use crate::permissions::policy::{Grant, GrantError, HostPattern, Method, Origin, PathPrefix, Target, quoted};
+use crate::types::event::EventKind;
+
+/// Whether an ask is granted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Standing {
+    /// It is granted.
+    Granted,
+    /// It is not granted, and a call that needs it is refused. The value has the lines of the handler's section that
+    /// would grant it.
+    Missing(String),
+    /// A value of `[handler.config]` or a secret of a grant is not set. The ask's reason says whether the handler needs
+    /// it.
+    Unset(String),
+    /// It cannot be granted: this version does not know it, or it is not written correctly. The value says why.
+    Unknown(String),
+}
+
+impl Standing {
+    /// The standing in one word: `granted`, `missing`, `unset` or `unknown`.
+    pub const fn as_str(&self) -> &'static str {
+        match self {
+            Self::Granted => "granted",
+            Self::Missing(_) => "missing",
+            Self::Unset(_) => "unset",
+            Self::Unknown(_) => "unknown",
+        }
+    }
+
+    /// What to add to the config, or why that does not help; empty if it is granted.
+    pub fn remedy(&self) -> &str {
+        match self {
+            Self::Granted => "",
+            Self::Missing(lines) | Self::Unset(lines) | Self::Unknown(lines) => lines,
+        }
+    }
+}
+
+/// The functions of the contract's `cluster`. Every handler may call all of them.
+const CLUSTER: [&str; 5] = ["node", "members", "apps", "endpoints", "revision"];
+
+/// Whether an ask of this kind and value is granted to `handler`. Templates (`{key}`) are filled from its config.
+pub fn standing(kind: &str, value: &str, handler: &Handler) -> Standing {
+    match kind {
+        "event" => event(value, handler),
+        "http" => http(value, handler).unwrap_or_else(|standing| standing),
+        "config" if handler.config.contains_key(value) => Standing::Granted,
+        "config" => config_lines(value).map_or_else(no_key, Standing::Unset),
+        "cluster" if CLUSTER.contains(&value) => Standing::Granted,
+        "cluster" => Standing::Unknown(format!("the cluster has no function {}", quoted(value))),
+        "keyvalue" => Standing::Granted,
+        "secret" => secret(value, handler),
+        _ => Standing::Unknown("this version of picored cannot grant anything of this kind".into()),
+    }
+}
+
+/// `None` if `key` is not a valid config key: a malicious component could write a line of its own.
+fn config_lines(key: &str) -> Option<String> {
+    is_bare_key(key).then(|| format!("[handler.config]\n{key} = \"...\""))
+}
+
+/// Whether `key` needs no quotes in TOML.
+pub fn is_bare_key(key: &str) -> bool {
+    !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte))
+}
+
+fn no_key() -> Standing {
+    Standing::Unknown("a key of the config has letters, digits, `-` and `_`".into())
+}
+
+/// A `secret` ask names the scheme with which a secret is sent. The handler never sees the secret, so it may work
+/// without.
+fn secret(scheme: &str, handler: &Handler) -> Standing {
+    if handler.http.iter().filter_map(|grant| grant.auth.as_ref()).any(|auth| auth.scheme.as_str() == scheme) {
+        return Standing::Granted;
+    }
+    match auth_lines(scheme) {
+        Some(lines) => Standing::Unset(format!("# add to its [[handler.http]]; NAME is a name in [secrets]\n{lines}")),
+        None => Standing::Unknown("this version of picored has no such scheme".into()),
+    }
+}
+
+/// The lines of a `[[handler.http]]` that send the secret `NAME` with its requests, with examples for the operator's
+/// own values. `None` if there is no such scheme.
+pub fn auth_lines(scheme: &str) -> Option<String> {
+    let (paths, keys) = match scheme {
+        "bearer" | "token" => ("", ""),
+        "basic" => ("", "user = \"picored\", "),
+        "header" => ("", "header = \"X-API-Key\", "),
+        "path" => ("paths = [\"/hooks/{secret}\"]\n", ""),
+        "hmac-sha256-header" => ("", "header = \"X-Hub-Signature-256\", "),
+        "sigv4" => ("", "access_key_id = \"AKIAIOSFODNN7EXAMPLE\", region = \"us-east-1\", service = \"route53\", "),
+        _ => return None,
+    };
+    Some(format!("{paths}auth = {{ scheme = \"{scheme}\", {keys}secret = \"NAME\" }}"))
+}
+
+fn event(pattern: &str, handler: &Handler) -> Standing {
+    let mut wanted = EventKind::ALL.into_iter().filter(|kind| kind.fits(pattern)).peekable();
+    if wanted.peek().is_none() {
+        return Standing::Unknown("this version of picored has no such event".into());
+    }
+    if wanted.all(|kind| handler.on.contains(&kind)) {
+        return Standing::Granted;
+    }
+    let known = handler.on.iter().filter(|kind| !kind.fits(pattern)).map(|kind| kind.as_str());
+    let list: Vec<String> = known.chain([pattern]).map(|kind| format!("\"{kind}\"")).collect();
+    Standing::Missing(format!("on = [{}]", list.join(", ")))
+}
+
+/// The narrowest grant for an `http` ask, as an operator would write it who knows which `requests` will come. The
+/// requests only matter if the ask leaves a segment of the path open. Then the grant has the segments of the requests.
+///
+/// The ask's [standing] if nothing can be granted.
+pub fn granted(value: &str, handler: &Handler, requests: &[Target]) -> Result<Grant, Standing> {
+    let asked = Asked::read(value, handler)?;
+    let path = asked.target.path();
+    let paths = if path.contains(OPEN) {
+        let meant = requests.iter().filter(|request| asked.origin.matches(request));
+        meant.filter_map(|request| beginning(request, path, &handler.config)).collect()
+    } else {
+        vec![PathPrefix::of(&asked.target)]
+    };
+    Ok(asked.grant(paths))
+}
+
+/// The start of a request's path that is as long as `path`, if it matches `path`, whose templates match any segment. A
+/// request above `path` was not asked for.
+fn beginning(request: &Target, path: &str, config: &BTreeMap<String, String>) -> Option<PathPrefix> {
+    let path = path.trim_end_matches('/');
+    let length = path.split('/').count();
+    let segments: Vec<&str> = request.path().split('/').take(length).collect();
+    if segments.len() < length || segments.iter().skip(1).any(|segment| segment.is_empty()) {
+        return None;
+    }
+    let prefix: PathPrefix = segments.join("/").parse().ok()?;
+    prefix.for_config(config).iter().any(|spelled| covers(spelled, path)).then_some(prefix)
+}
+
+/// A segment of the path without a value in the config matches any segment.
+fn http(value: &str, handler: &Handler) -> Result<Standing, Standing> {
+    let asked = Asked::read(value, handler)?;
+    let grants = handler.http.iter();
+    let grants = grants.filter(|grant| grant.origin.covers(&asked.origin) && grant.methods.contains(&asked.method));
+    let mut paths = grants.flat_map(|grant| grant.for_config(&handler.config).paths);
+    if paths.any(|prefix| covers(&prefix, asked.target.path())) {
+        return Ok(Standing::Granted);
+    }
+    let narrowest = vec![PathPrefix::of(&asked.target)];
+    let lines = asked.grant(narrowest).to_string().replace(OPEN, "{").replace(CLOSE, "}");
+    Ok(Standing::Missing(match unfilled(&lines) {
+        Some(key) => format!("{lines}\n# replace {{{key}}} with its value"),
+        None => lines,
+    }))
+}
+
+/// An ask of the kind `http`: `METHOD URL`, where the URL is a prefix.
+struct Asked {
+    method: Method,
+    origin: Origin,
+    /// Only its path is used. It may have templates.
+    target: Target,
+}
+
+impl Asked {
+    fn read(value: &str, handler: &Handler) -> Result<Self, Standing> {
+        let unknown = |why: String| Standing::Unknown(why);
+        let form = || unknown("this is not METHOD URL".into());
+        let (method, template) = value.split_once(' ').ok_or_else(form)?;
+        let method = method.parse().map_err(|error: GrantError| unknown(error.to_string()))?;
+        let url = filled(template.trim(), &handler.config);
+        let (scheme, rest) = url.split_once("://").ok_or_else(|| match unfilled(&url) {
+            Some(key) => config_lines(key).map_or_else(no_key, Standing::Missing),
+            None => form(),
+        })?;
+        let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        if let Some(key) = unfilled(authority) {
+            return Err(config_lines(key).map_or_else(no_key, Standing::Missing));
+        }
+        let origin = format!("{scheme}://{authority}").parse();
+        let origin = origin.map_err(|error: GrantError| unknown(error.to_string()))?;
+        let target = Target::canonical(&format!("http://host{path}")).map_err(|refusal| unknown(refusal.reason))?;
+        Ok(Self { method, origin, target })
+    }
+
+    fn grant(self, paths: Vec<PathPrefix>) -> Grant {
+        let allow_private = match &self.origin.host {
+            HostPattern::Exact(host) => Grant::private_ranges(host),
+            HostPattern::Below(_) => Vec::new(),
+        };
+        Grant {
+            origin: self.origin,
+            methods: vec![self.method],
+            paths,
+            allow_private,
+            auth: None,
+            ca_file: None,
+            proxy: None,
+        }
+    }
+}
+
+// Braces in a canonical path.
+const OPEN: &str = "%7B";
+const CLOSE: &str = "%7D";
+
+/// Whether every request below `path` is below `prefix`. Templates in `path` match any segment.
+fn covers(prefix: &PathPrefix, path: &str) -> bool {
+    let mut path = path.split('/');
+    let prefix = if prefix.as_str() == "/" { "" } else { prefix.as_str() };
+    prefix.split('/').all(|own| path.next().is_some_and(|segment| segment.contains(OPEN) || segment == own))
+}
+
+/// The template with the config's values for its keys. `{key=default}` stands for the default if there is no value. An
+/// empty value counts as missing, as handlers do. A value at the start of a URL may end with a slash. A value in a path
+/// may repeat the segment before it: in `/hostedzone/{zone_id}`, both `/hostedzone/Z1` and `hostedzone/Z1` stand for `Z1`.
+pub fn filled(template: &str, config: &BTreeMap<String, String>) -> String {
+    let mut text = String::new();
+    let mut rest = template;
+    while let Some((key, before, after)) = next_key(rest) {
+        text += before;
+        let (name, default) = key.split_once('=').map_or((key, None), |(name, default)| (name, Some(default)));
+        match config.get(name).map(String::as_str).filter(|value| !value.is_empty()).or(default) {
+            Some(value) if text.is_empty() => text += value.trim_end_matches('/'),
+            Some(value) => text += without_segment(value.trim(), &text),
+            None => text += &format!("{{{key}}}"),
+        }
+        rest = after;
+    }
+    text + rest
+}
+
+/// The value without the path segment that is already right before it.
+fn without_segment<'a>(value: &'a str, before: &str) -> &'a str {
+    let segment =
+        before.strip_suffix('/').and_then(|path| path.rsplit('/').next()).filter(|segment| !segment.is_empty());
+    let Some((first, rest)) = value.trim_start_matches('/').split_once('/') else { return value };
+    // Amazon's identifiers repeat it too: `arn:aws:route53:::hostedzone/Z1`.
+    let repeats = |segment| first.strip_suffix(segment).is_some_and(|rest| rest.is_empty() || rest.ends_with(':'));
+    if segment.is_some_and(repeats) { rest } else { value }
+}
+
+/// The first key of a template, and the text before and after it.
+fn next_key(template: &str) -> Option<(&str, &str, &str)> {
+    let (before, rest) = template.split_once('{')?;
+    let (key, after) = rest.split_once('}')?;
+    Some((key, before, after))
+}
+
+/// The first key in a text that had no value.
+pub(crate) fn unfilled(text: &str) -> Option<&str> {
+    next_key(text).map(|(key, ..)| key)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+    use crate::permissions::policy::AuthScheme;
+
+    fn config(handler: &str) -> Handler {
+        let text = format!(
+            "[node]\nname = \"a\"\nbind = \"127.0.0.1:7946\"\n[cluster]\nname = \"c\"\n[[handler]]\nname = \"dns\"\n\
+             source = \"builtin:dns-powerdns\"\n{handler}\n[secrets]\ntoken = {{ env = \"TOKEN\" }}\n\
+             NAME = {{ env = \"NAME\" }}\n"
+        );
+        let config = Config::parse(&text).unwrap_or_else(|errors| panic!("{text}\n{errors}"));
+        config.handlers.into_iter().next().unwrap()
+    }
+
+    const HANDLER: &str = "on = [\"app-*\", \"reconcile\"]
+[handler.config]
+api = \"http://127.0.0.1:8081/\"
+zone = \"example.org.\"
+odd = \"a//b\"
+none = \"\"
+[[handler.http]]
+allow = \"http://127.0.0.1:8081\"
+methods = [\"GET\"]
+paths = [\"/api/v1/servers/localhost/zones/example.org.\", \"/list\"]
+allow_private = [\"127.0.0.1/32\"]
+[[handler.http]]
+allow = \"https://*.example.org\"
+methods = [\"POST\"]
+[[handler.http]]
+allow = \"https://api.example.net\"
+auth = { scheme = \"bearer\", secret = \"token\" }";
+
+    #[test]
+    fn asks_are_compared_with_the_handlers_section() {
+        let handler = config(HANDLER);
+        for (kind, value, expected) in [
+            ("event", "app-*", "granted"),
+            ("event", "app-up", "granted"),
+            ("event", "member-*", "missing"),
+            ("event", "*", "missing"),
+            ("event", "user", "unknown"),
+            ("config", "zone", "granted"),
+            ("config", "ttl", "unset"),
+            ("cluster", "endpoints", "granted"),
+            ("cluster", "shutdown", "unknown"),
+            ("keyvalue", "default", "granted"),
+            ("secret", "bearer", "granted"),
+            ("secret", "basic", "unset"),
+            ("secret", "x\" }", "unknown"),
+            ("root", "", "unknown"),
+            ("http", "GET {api}/api/v1/servers/localhost/zones/{zone}", "granted"),
+            ("http", "GET {api}/api/v1/servers/{server}/zones/{zone}", "granted"),
+            ("http", "GET {api}/api/v1/servers/{server}/zones/{zone}/export?x=1", "granted"),
+            ("http", "GET {api}/list/{unset}", "granted"),
+            ("http", "GET {api}/{unset}", "granted"),
+            ("http", "PATCH {api}/api/v1/servers/{server}/zones/{zone}", "missing"),
+            ("http", "GET {api}/api/v1/servers/{server}/zones", "missing"),
+            ("http", "GET {api}/", "missing"),
+            ("http", "GET {other}/x", "missing"),
+            ("http", "GET {other=http://127.0.0.1:8081}/list", "granted"),
+            ("http", "GET {none=http://127.0.0.1:8081/}/list", "granted"),
+            ("http", "GET {api=http://other.example}/api/v1/servers/{server=localhost}/zones/{zone}", "granted"),
+            ("http", "GET {api}/api/v1/servers/{server=second}/zones/{zone}", "missing"),
+            ("http", "GET {none}/x", "missing"),
+            ("http", "GET http://{host}:80/x", "missing"),
+            ("http", "POST https://api.example.org/x", "granted"),
+            ("http", "POST https://*.example.org/", "granted"),
+            ("http", "POST https://*.api.example.org/", "granted"),
+            ("http", "POST https://*.org/", "missing"),
+            ("http", "POST https://example.org/", "missing"),
+            ("http", "GET {api}/{odd}", "unknown"),
+            ("http", "GET http://*/", "unknown"),
+            ("http", "get http://a.example/", "unknown"),
+            ("http", "GET", "unknown"),
+            ("http", "GET a.example", "unknown"),
+        ] {
+            let standing = standing(kind, value, &handler);
+            assert_eq!(standing.as_str(), expected, "{kind} {value}: {standing:?}");
+            assert_eq!(standing.remedy().is_empty(), standing == Standing::Granted);
+        }
+    }
+
+    #[test]
+    fn a_zone_has_many_spellings() {
+        let section = |zone: &str, path: &str| {
+            config(&format!(
+                "[handler.config]\nzone = \"{zone}\"\n[[handler.http]]\nallow = \"https://a.example\"\npaths = [\"{path}\"]"
+            ))
+        };
+        for (zone, path, expected) in [
+            ("example.org", "/zones/example.org.", "granted"),
+            ("example.org.", "/zones/example.org", "granted"),
+            ("Example.ORG", "/zones/example.org.", "granted"),
+            (" example.org ", "/zones/EXAMPLE.org", "granted"),
+            ("/zones/example.org", "/zones/example.org", "granted"),
+            ("arn:x:::zones/Z1", "/zones/Z1", "granted"),
+            ("/domains/Z1", "/zones/Z1", "unknown"),
+            ("myzones/Z1", "/zones/Z1", "missing"),
+            ("example.org", "/zones/example.com", "missing"),
+            ("Z1", "/zones/z1", "missing"),
+        ] {
+            let standing = standing("http", "GET https://a.example/zones/{zone}/rrsets", &section(zone, path));
+            assert_eq!(standing.as_str(), expected, "{zone} by {path}: {standing:?}");
+        }
+    }
+
+    #[test]
+    fn an_ask_becomes_the_narrowest_grant() {
+        let handler = config(HANDLER);
+        let requests = ["http://127.0.0.1:8081/api/v1/servers/localhost/zones/example.org.?a=b", "http://b/servers/b"];
+        let requests = requests.map(|url| Target::canonical(url).unwrap());
+        for (value, allowed, refused) in [
+            ("GET {api}/list", "http://127.0.0.1:8081/list/1", "http://127.0.0.1:8081/lists"),
+            ("GET {api}/api/v1/servers/{server}/zones", requests[0].to_string().as_str(), "http://127.0.0.1:8081/api"),
+            (
+                "GET {api}/api/v1/servers/{server}/zones",
+                "http://127.0.0.1:8081/api/v1/servers/localhost/zones",
+                "http://b/",
+            ),
+            ("GET http://b/{any}/b", "http://b/servers/b", "http://b/server/b"),
+            ("GET http://b/{any}/", "http://b/servers/b", "http://b/"),
+        ] {
+            let grant = granted(value, &handler, &requests).unwrap();
+            let allows = |url: &str| grant.allows(&"GET".parse().unwrap(), &Target::canonical(url).unwrap());
+            assert!(allows(allowed) && !allows(refused), "{value}: {grant}");
+            assert!(!grant.allows(&"PATCH".parse().unwrap(), &Target::canonical(allowed).unwrap()));
+        }
+        for value in
+            ["GET http://c/{any}", "GET {api}/api/v1/servers/{server}/zones/{any}/export", "GET http://b/{a}/b/c"]
+        {
+            assert_eq!(granted(value, &handler, &requests).unwrap().paths, [], "{value}: no request needs it");
+        }
+        let undotted = ["http://127.0.0.1:8081/servers/localhost/zones/example.org"];
+        let undotted = undotted.map(|url| Target::canonical(url).unwrap());
+        let grant = granted("GET {api}/servers/{server}/zones/{zone}", &handler, &undotted).unwrap();
+        assert_eq!(grant.paths.len(), 1, "the config has the zone with a final dot");
+        assert_eq!(granted("GET {base}/x", &handler, &[]).unwrap_err().as_str(), "missing");
+        assert_eq!(granted("GET", &handler, &[]).unwrap_err().as_str(), "unknown");
+    }
+
+    #[test]
+    fn the_lines_for_a_secret_are_valid_config() {
+        for scheme in AuthScheme::NAMES {
+            let Standing::Unset(lines) = standing("secret", scheme, &config("")) else { panic!("{scheme} is unset") };
+            let handler = config(&format!("[[handler.http]]\nallow = \"https://api.example.org\"\n{lines}"));
+            assert_eq!(standing("secret", scheme, &handler), Standing::Granted, "{lines}");
+        }
+    }
+
+    #[test]
+    fn the_suggested_lines_grant_the_ask() {
+        let handler = config(HANDLER);
+        for value in
+            ["PATCH {api}/api/v1/servers/a/zones/{zone}", "GET {api}/", "POST https://*.org/", "GET http://[::1]/a/"]
+        {
+            let Standing::Missing(lines) = standing("http", value, &handler) else { panic!("{value} is missing") };
+            assert_eq!(standing("http", value, &config(&format!("{HANDLER}\n{lines}"))), Standing::Granted, "{lines}");
+        }
+        let Standing::Missing(line) = standing("event", "member-*", &handler) else { panic!("it is missing") };
+        assert_eq!(line, "on = [\"app-up\", \"app-down\", \"reconcile\", \"member-*\"]");
+        assert_eq!(standing("event", "member-*", &config(&line)), Standing::Granted);
+
+        let template = standing("http", "PATCH {api}/zones/{server}", &handler);
+        assert_eq!(
+            template.remedy(),
+            "[[handler.http]]\nallow = \"http://127.0.0.1:8081\"\nmethods = [\"PATCH\"]\npaths = [\"/zones/{server}\"]\n\
+             allow_private = [\"127.0.0.1/32\"]\n# replace {server} with its value"
+        );
+        assert_eq!(standing("http", "GET {base}/x", &handler).remedy(), "[handler.config]\nbase = \"...\"");
+    }
+}

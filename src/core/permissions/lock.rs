@@ -1,0 +1,481 @@
+//! Which component a handler may run: an entry of `picored.lock`, and the rules for components that wait for approval.
+//!
+//! A new component must come from the same place as the pinned one, and may not import or ask for more. Otherwise it
+//! waits for an operator's approval. A component's asks grant nothing, as grants decide what it may do. But no
+//! component gains a right unnoticed. The shell reads, writes and loads the files.
+
+use std::collections::BTreeSet;
+
+use semver::Version;
+use serde::{Deserialize, Serialize};
+
+use crate::config::{Handler, Reference, Source};
+use crate::permissions::ask;
+use crate::types::digest::Digest;
+use crate::types::status::{GainStatus, HeldStatus};
+
+/// Interfaces that toolchains and standard libraries import whether they use them or not. The host gives them no files,
+/// environment or sockets. A name that ends with `/` matches all names that start with it.
+const IDLE_IMPORTS: [&str; 8] = [
+    "wasi:cli/",
+    "wasi:clocks/",
+    "wasi:filesystem/",
+    "wasi:http/types",
+    "wasi:io/",
+    "wasi:logging/",
+    "wasi:random/",
+    "wasi:sockets/",
+];
+
+/// The name of an imported interface without its version, or `None` if the import gives no rights. An interface that
+/// was renamed since an earlier draft has its present name.
+pub fn telling_import(name: &str) -> Option<&str> {
+    let name = match name.split('@').next().unwrap_or(name) {
+        "wasi:config/runtime" => "wasi:config/store",
+        name => name,
+    };
+    let is_idle = |idle: &str| if idle.ends_with('/') { name.starts_with(idle) } else { name == idle };
+    (!IDLE_IMPORTS.into_iter().any(is_idle)).then_some(name)
+}
+
+/// A component and its rights.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pin {
+    /// The component's digest.
+    pub sha256: Digest,
+    /// Its own name for itself.
+    pub name: String,
+    /// Its own version.
+    pub version: String,
+    /// The reference by which it was fetched from a registry, or the file that was sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reference: Option<String>,
+    /// The signer whose signature was verified, if there was one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signer: Option<String>,
+    /// The interfaces that it imports, by [`telling_import`].
+    pub imports: BTreeSet<String>,
+    /// Its asks: kind and value with a space between them.
+    pub asks: BTreeSet<String>,
+}
+
+impl Pin {
+    /// The imports and asks that this component has and `other` does not.
+    pub fn gains<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a String> {
+        self.imports.difference(&other.imports).chain(self.asks.difference(&other.asks))
+    }
+
+    /// Whether this is an older version of `other` according to their own versions. Components with different names or
+    /// invalid versions are not compared.
+    pub fn is_older_than(&self, other: &Self) -> bool {
+        let versions = version(&self.version).zip(version(&other.version));
+        self.name == other.name && versions.is_some_and(|(own, others)| own.cmp_precedence(&others).is_lt())
+    }
+}
+
+/// A semantic version, or the start of one: `1.0` is `1.0.0`.
+fn version(text: &str) -> Option<Version> {
+    let (numbers, rest) = text.split_at(text.find(['-', '+']).unwrap_or(text.len()));
+    let missing = 2_usize.checked_sub(numbers.matches('.').count())?;
+    Version::parse(&format!("{numbers}{}{rest}", ".0".repeat(missing))).ok()
+}
+
+/// How far an operator has approved a new component.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Consent {
+    /// Not at all: its source just has a new component.
+    None,
+    /// An operator installed it without seeing its rights.
+    SameRights,
+    /// An operator has seen its rights and approved it.
+    Full,
+}
+
+/// The entry of one handler. For a built-in component it only has the rights, and for a watched file nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Locked {
+    /// The source, as the config writes it.
+    pub source: String,
+    /// The digest of the source's file at the last look. Another digest is news.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_sha256: Option<Digest>,
+    /// The component that runs; `None` if it is the built-in one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pinned: Option<Pin>,
+    /// The component that ran before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before: Option<Pin>,
+    /// The component that waits for approval.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held: Option<Pin>,
+    /// The component that ran with an earlier source, or the built-in one that runs. While nothing is pinned, new
+    /// components are compared with its rights.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced: Option<Pin>,
+    /// Whether the pinned component is unknown because the lock file was damaged. Then every component needs approval.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_lost: bool,
+}
+
+impl Locked {
+    /// An empty entry for the handler's source.
+    pub fn new(handler: &Handler) -> Self {
+        Self { source: handler.source.to_string(), ..Self::default() }
+    }
+
+    /// The entry for the handler as the config has it now.
+    pub fn of_now(known: Option<Self>, handler: &Handler) -> Self {
+        match known {
+            // The config may now name the fetched component in another way.
+            Some(known) if known.is_of(handler) => Self { source: handler.source.to_string(), ..known },
+            known => Self {
+                is_lost: known.as_ref().is_some_and(|known| known.is_lost),
+                replaced: known.and_then(|known| known.pinned.or(known.replaced)),
+                ..Self::new(handler)
+            },
+        }
+    }
+
+    /// Whether the entry is for this handler's source. It is also if the config now names another artifact that was
+    /// already fetched.
+    pub fn is_of(&self, handler: &Handler) -> bool {
+        let fetched = || self.pinned.as_ref()?.reference.as_ref()?.parse().ok();
+        let is_same = match &handler.source {
+            Source::Oci(wanted) => fetched().is_some_and(|fetched| wanted.names(&fetched)),
+            _ => false,
+        };
+        !handler.watch && (is_same || self.source == handler.source.to_string())
+    }
+
+    /// Whether the entry is empty.
+    pub fn is_empty(&self) -> bool {
+        self.pinned.is_none() && self.held.is_none() && self.replaced.is_none() && !self.is_lost
+    }
+
+    /// All components of the entry.
+    pub fn components(&self) -> impl Iterator<Item = &Pin> {
+        [&self.pinned, &self.before, &self.held].into_iter().flatten()
+    }
+
+    /// Whether a source file with this digest has a new component.
+    pub fn is_news(&self, now: &Digest) -> bool {
+        self.source_sha256.as_ref() != Some(now) && self.pinned.as_ref().is_none_or(|pinned| pinned.sha256 != *now)
+    }
+
+    /// Pins `new` and returns true, or lets it wait for approval. `own` is the component that runs if none is pinned.
+    pub fn offer(&mut self, new: Pin, consent: Consent, own: Option<&Pin>) -> bool {
+        let is_pinned = self.pinned.as_ref().is_some_and(|pinned| pinned.sha256 == new.sha256);
+        if consent == Consent::None {
+            // The file's earlier component no longer waits: an operator would not find it there any more.
+            let known = self.source_sha256.replace(new.sha256);
+            self.held.take_if(|held| Some(held.sha256) == known);
+            if !is_pinned {
+                self.held = Some(new);
+            }
+            return is_pinned;
+        }
+        let is_odd = |own: &Pin| new.gains(own).next().is_some() || self.oddity(&new, own).is_some();
+        if consent == Consent::SameRights && !is_pinned && self.measure(own).is_some_and(is_odd) {
+            self.held = Some(new);
+            return false;
+        }
+        (self.held, self.replaced, self.is_lost) = (None, None, false);
+        let before = self.pinned.replace(new);
+        if !is_pinned {
+            self.before = before;
+        }
+        true
+    }
+
+    /// What else an operator must know before a component from a registry gets the rights of the one before. Its asks
+    /// do not prove who wrote it.
+    fn oddity(&self, new: &Pin, own: &Pin) -> Option<&'static str> {
+        let reference = |text: &str| text.parse::<Reference>().ok();
+        let new = reference(new.reference.as_ref()?)?;
+        let (own, source) = (own.reference.as_deref().and_then(reference), reference(&self.source));
+        let place = |it: &Reference| (it.registry().to_owned(), it.repository().to_owned());
+        if source.as_ref().is_some_and(|source| source.digest().is_some() && source.names(&new)) {
+            return None;
+        }
+        if ![&own, &source].into_iter().flatten().any(|known| place(known) == place(&new)) {
+            return Some("it comes from another repository");
+        }
+        let is_moved = |own: &Reference| place(own) == place(&new) && own.tag() == new.tag() && own != &new;
+        let before = self.before.as_ref().and_then(|before| reference(before.reference.as_ref()?));
+        let known = [own, before].into_iter().flatten().any(|known| known.tag().is_some() && is_moved(&known));
+        known.then_some("its tag named another component before")
+    }
+
+    /// The component whose rights a new one may have without approval; `None` if there was none yet.
+    pub fn measure<'a>(&'a self, own: Option<&'a Pin>) -> Option<&'a Pin> {
+        self.pinned.as_ref().or(own).or(self.replaced.as_ref())
+    }
+
+    /// Pins the component that was pinned before. If there was none, the built-in one runs.
+    pub fn go_back(&mut self) {
+        self.pinned = self.before.take();
+    }
+
+    /// The component that waits for approval, and the rights that it would gain. `own` is the component that runs if
+    /// none is pinned.
+    pub fn held_status(&self, own: Option<&Pin>, handler: &Handler) -> Option<HeldStatus> {
+        let held = self.held.as_ref()?;
+        let own = self.measure(own);
+        let imports = held.imports.iter().filter(|import| own.is_none_or(|own| !own.imports.contains(*import)));
+        let imports = imports.map(|import| GainStatus { right: format!("import {import}"), ..GainStatus::default() });
+        let asks = held.asks.iter().filter(|ask| own.is_none_or(|own| !own.asks.contains(*ask)));
+        let asks = asks.map(|right| {
+            let (kind, value) = right.split_once(' ').unwrap_or((right, ""));
+            let standing = ask::standing(kind, value, handler);
+            let (standing, remedy) = (Some(standing.as_str().to_owned()), standing.remedy().to_owned());
+            GainStatus { right: right.clone(), standing, remedy }
+        });
+        let gains: Vec<_> = imports.chain(asks).collect();
+        let oddity = own.and_then(|own| self.oddity(held, own));
+        let reason = match (Some(held.sha256) == self.source_sha256, gains.is_empty()) {
+            _ if self.is_lost => "picored.lock was damaged, so it is not known what may run",
+            (true, true) => "its file has a new component",
+            (true, false) => "its file has a new component, which asks for more",
+            (false, true) => oddity.unwrap_or("another component was running when it was installed"),
+            (false, false) => "it asks for more than the one that runs",
+        };
+        let reason = match oddity.filter(|oddity| reason != *oddity) {
+            Some(oddity) => format!("{reason}, and {oddity}"),
+            None => reason.to_owned(),
+        };
+        Some(HeldStatus {
+            version: held.sha256.to_string(),
+            says: format!("{} {}", held.name, held.version),
+            reason,
+            is_older: own.is_some_and(|own| held.is_older_than(own)),
+            gains,
+        })
+    }
+}
+
+/// Whether the component of a handler must be pinned before it runs. A built-in one is replaced with the program. A
+/// watched file is for development, so any component in it runs.
+pub fn needs_pin(handler: &Handler) -> bool {
+    !handler.watch && !matches!(handler.source, Source::Builtin(_))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+
+    fn pin(number: u8, version: &str, imports: &[&str], asks: &[&str]) -> Pin {
+        let set = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
+        let (name, version, sha256) = ("dns".to_owned(), version.to_owned(), Digest::new([number; 32]));
+        Pin { sha256, name, version, reference: None, signer: None, imports: set(imports), asks: set(asks) }
+    }
+
+    fn plain(number: u8) -> Pin {
+        pin(number, "1.0.0", &[], &[])
+    }
+
+    /// The numbers of the pinned, the earlier and the waiting component; 0 for none.
+    fn numbers(locked: &Locked) -> [u8; 3] {
+        [&locked.pinned, &locked.before, &locked.held].map(|pin| pin.as_ref().map_or(0, |pin| pin.sha256.bytes()[0]))
+    }
+
+    #[test]
+    fn harmless_imports_and_versions_are_ignored() {
+        for (import, telling) in [
+            ("picored:handler/http@0.1.0", Some("picored:handler/http")),
+            ("picored:handler/cluster@0.1.7", Some("picored:handler/cluster")),
+            ("wasi:http/outgoing-handler@0.2.12", Some("wasi:http/outgoing-handler")),
+            ("wasi:keyvalue/store@0.2.0-draft", Some("wasi:keyvalue/store")),
+            ("wasi:config/runtime@0.2.0-draft", Some("wasi:config/store")),
+            ("wasi:clicks/store", Some("wasi:clicks/store")),
+            ("wasi:http/types-of-mine@0.2.0", Some("wasi:http/types-of-mine")),
+            ("odd", Some("odd")),
+            ("wasi:http/types@0.2.3", None),
+            ("wasi:cli/terminal-stdin@0.2.3", None),
+            ("wasi:filesystem/preopens@0.2.0", None),
+            ("wasi:sockets/tcp@0.2.0", None),
+        ] {
+            assert_eq!(telling_import(import), telling, "{import}");
+        }
+    }
+
+    #[test]
+    fn only_a_component_that_wants_more_needs_approval() {
+        let own = || pin(1, "1.0.0", &["a:b/http"], &["event app-*", "http GET {api}/x"]);
+        let (imports, asks) = (["a:b/http", "a:b/store"], ["event app-*", "http GET {api}/x", "http POST {api}/x"]);
+        for (new, fits) in [
+            (pin(2, "1.0.0", &imports[..1], &asks[..2]), true),
+            (pin(2, "1.0.0", &[], &asks[1..2]), true),
+            (pin(2, "1.0.0", &[], &[]), true),
+            (pin(2, "1.0.0", &imports, &asks[..2]), false),
+            (pin(2, "1.0.0", &imports[1..], &[]), false),
+            (pin(2, "1.0.0", &imports[..1], &asks), false),
+            (pin(2, "1.0.0", &[], &["http GET {api}"]), false),
+        ] {
+            // The result is the same for a pinned and a built-in component.
+            let mut locked = Locked { pinned: Some(own()), ..Locked::default() };
+            assert_eq!(locked.offer(new.clone(), Consent::SameRights, None), fits, "{new:?}");
+            assert_eq!(numbers(&locked), if fits { [2, 1, 0] } else { [1, 0, 2] });
+            let mut locked = Locked::default();
+            assert_eq!(locked.offer(new.clone(), Consent::SameRights, Some(&own())), fits, "{new:?}");
+            assert_eq!(numbers(&locked), if fits { [2, 0, 0] } else { [0, 0, 2] });
+            // It may run once the operator has seen its rights. If nothing runs yet, there is nothing to compare it
+            // with.
+            assert!(locked.offer(new.clone(), Consent::Full, Some(&own())));
+            assert!(Locked::default().offer(new, Consent::SameRights, None));
+        }
+    }
+
+    #[test]
+    fn a_damaged_lock_needs_an_operators_approval() {
+        let lost = Locked { is_lost: true, source: "file:/a.wasm".into(), ..Locked::default() };
+        assert!(!lost.is_empty());
+        let mut approved = lost;
+        assert!(approved.offer(plain(1), Consent::Full, None));
+        assert_eq!((approved.is_lost, numbers(&approved)), (false, [1, 0, 0]));
+    }
+
+    #[test]
+    fn another_repository_or_a_moved_tag_needs_approval() {
+        let fetched = |number, from: &str| {
+            let reference = Some(format!("oci://{from}@sha256:{}", Digest::new([number; 32])));
+            Pin { reference, ..plain(number) }
+        };
+        for (source, old, new, oddity) in [
+            ("oci://a.example/dns:1", "a.example/dns:1", "a.example/dns:2", None),
+            ("oci://a.example/dns:1", "a.example/dns:1", "b.example/dns:2", Some("it comes from another repository")),
+            ("oci://b.example/dns:1", "a.example/dns:1", "b.example/dns:1", None),
+            (
+                "oci://a.example/dns:1",
+                "a.example/dns:1",
+                "a.example/dns:1",
+                Some("its tag named another component before"),
+            ),
+            ("file:/a.wasm", "a.example/dns", "a.example/dns", None),
+        ] {
+            let mut locked = Locked { source: source.into(), pinned: Some(fetched(1, old)), ..Locked::default() };
+            assert_eq!(locked.offer(fetched(2, new), Consent::SameRights, None), oddity.is_none(), "{source} {new}");
+            let text = "[node]\nname = \"a\"\nbind = \"127.0.0.1:7946\"\n[cluster]\nname = \"c\"\n[[handler]]\n\
+                        name = \"dns\"\nsource = \"file:/a.wasm\"";
+            let handler = Config::parse(text).unwrap().handlers.remove(0);
+            assert_eq!(locked.held_status(None, &handler).map(|held| held.reason), oddity.map(str::to_owned));
+            assert!(locked.offer(fetched(2, new), Consent::Full, None), "it may run once the operator has seen it");
+        }
+        // A built-in component or a file has no repository, so a component from a registry counts as another's.
+        let mut locked = Locked::default();
+        assert!(!locked.offer(fetched(2, "b.example/dns:2"), Consent::SameRights, Some(&plain(1))));
+    }
+
+    #[test]
+    fn a_component_of_another_source_needs_approval() {
+        let config = |source: &str| {
+            let head = "[node]\nname = \"n\"\nbind = \"127.0.0.1:7946\"\n[cluster]\nname = \"c\"\n";
+            let text = format!("{head}[[handler]]\nname = \"dns\"\nsource = \"{source}\"\n");
+            Config::parse(&text).unwrap().handlers.remove(0)
+        };
+        let [old, new] = ["oci://a.example/dns:1", "oci://a.example/dns:2"].map(config);
+        let greedy = || pin(2, "2.0.0", &["a:b/http"], &[]);
+        let mut locked = Locked { pinned: Some(plain(1)), ..Locked::new(&old) };
+        // It is offered twice, with a restart between.
+        for _ in 0..2 {
+            locked = Locked::of_now(Some(locked), &new);
+            assert!(!locked.offer(greedy(), Consent::SameRights, None));
+            assert_eq!((numbers(&locked), &*locked.source), ([0, 0, 2], "oci://a.example/dns:2"));
+        }
+        assert!(locked.offer(greedy(), Consent::Full, None));
+        assert_eq!((numbers(&locked), locked.replaced), ([2, 0, 0], None));
+    }
+
+    #[test]
+    fn a_changed_file_needs_approval_until_it_changes_back() {
+        let digest = |number| Digest::new([number; 32]);
+        let mut locked = Locked { source_sha256: Some(digest(1)), pinned: Some(plain(1)), ..Locked::default() };
+        assert!(!locked.is_news(&digest(1)) && locked.is_news(&digest(2)));
+        assert!(!locked.offer(plain(2), Consent::None, None));
+        assert_eq!(numbers(&locked), [1, 0, 2]);
+        assert!(!locked.is_news(&digest(2)), "it is already known and waiting");
+        assert!(!locked.offer(plain(3), Consent::None, None));
+        assert_eq!(numbers(&locked), [1, 0, 3]);
+        assert!(locked.offer(plain(1), Consent::None, None), "the old one is back");
+        assert_eq!(numbers(&locked), [1, 0, 0]);
+        // A component that an operator has sent keeps waiting, whatever the file does.
+        assert!(!locked.offer(pin(4, "1.0.0", &["a:b/c"], &[]), Consent::SameRights, None));
+        assert!(locked.offer(plain(1), Consent::None, None));
+        assert_eq!(numbers(&locked), [1, 0, 4]);
+    }
+
+    #[test]
+    fn the_component_before_is_kept_for_a_rollback() {
+        let mut locked = Locked::default();
+        for number in [1, 2, 3, 3] {
+            assert!(locked.offer(plain(number), Consent::SameRights, None));
+        }
+        assert_eq!(numbers(&locked), [3, 2, 0]);
+        locked.go_back();
+        assert_eq!(numbers(&locked), [2, 0, 0]);
+        locked.go_back();
+        assert!(locked.is_empty());
+    }
+
+    #[test]
+    fn only_versions_of_one_component_are_compared() {
+        for (new, old, is_older) in [
+            ("1.9.0", "1.10.0", true),
+            ("1.10.0", "1.9.0", false),
+            ("1.0.0", "1.0.0", false),
+            ("1.0.0-rc.1", "1.0.0", true),
+            ("1.0.0+2", "1.0.0+3", false),
+            ("1.0", "2.0.0", true),
+            ("1.9", "1.10", true),
+            ("1", "1.0.0", false),
+            ("2", "1.9", false),
+            ("1.0-rc.1", "1.0", true),
+            ("yesterday", "1.0.0", false),
+            ("1.0.0.1", "2.0.0", false),
+            ("", "1.0.0", false),
+        ] {
+            assert_eq!(pin(1, new, &[], &[]).is_older_than(&pin(2, old, &[], &[])), is_older, "{new} after {old}");
+        }
+        let other = Pin { name: "webhook".into(), ..pin(1, "0.1.0", &[], &[]) };
+        assert!(!other.is_older_than(&plain(2)));
+    }
+
+    #[test]
+    fn a_waiting_component_shows_its_new_rights() {
+        let text = "[node]\nname = \"a\"\nbind = \"127.0.0.1:7946\"\n[cluster]\nname = \"c\"\n[[handler]]\n\
+                    name = \"dns\"\nsource = \"builtin:dns-powerdns\"\non = [\"app-*\"]";
+        let handler = Config::parse(text).unwrap().handlers.remove(0);
+        let mut locked = Locked::new(&handler);
+        assert_eq!(locked.held_status(None, &handler), None);
+        let own = pin(1, "1.1.0", &["a:b/c"], &["event app-up"]);
+        let new = pin(2, "1.0.0", &["a:b/c", "a:b/d"], &["event app-down", "event app-up", "event member-up"]);
+        assert!(!locked.offer(new, Consent::SameRights, Some(&own)));
+        let held = locked.held_status(Some(&own), &handler).unwrap();
+        assert_eq!((held.says.as_str(), held.is_older), ("dns 1.0.0", true));
+        let gains: Vec<_> = held.gains.iter().map(|gain| (gain.right.as_str(), gain.standing.as_deref())).collect();
+        let [granted, missing] = ["granted", "missing"].map(Some);
+        assert_eq!(gains, [("import a:b/d", None), ("event app-down", granted), ("event member-up", missing)]);
+        assert!(held.gains[2].remedy.starts_with("on = ["), "{held:?}");
+    }
+
+    #[test]
+    fn an_entry_is_for_one_source_and_never_a_watched_file() {
+        let text = "[node]\nname = \"a\"\nbind = \"127.0.0.1:7946\"\n[cluster]\nname = \"c\"\n[[handler]]\n\
+                    name = \"dns\"\nsource = \"file:/a.wasm\"";
+        let handler = Config::parse(text).unwrap().handlers.remove(0);
+        let locked = Locked::new(&handler);
+        assert!(locked.is_of(&handler) && needs_pin(&handler));
+        let other = Handler { source: Source::File("/b.wasm".into()), ..handler.clone() };
+        assert!(!locked.is_of(&other) && needs_pin(&other));
+        // The config may follow what was installed from a registry.
+        let fetched = Some(format!("oci://a.example/dns:2@sha256:{}", Digest::new([2; 32])));
+        let locked = Locked { pinned: Some(Pin { reference: fetched, ..plain(1) }), ..Locked::new(&other) };
+        for (source, is_of) in [("a.example/dns:2", true), ("a.example/dns:1", false), ("b.example/dns:2", false)] {
+            let source = Source::Oci(format!("oci://{source}").parse().unwrap());
+            assert_eq!(locked.is_of(&Handler { source, ..handler.clone() }), is_of);
+        }
+        let watched = Handler { watch: true, ..handler.clone() };
+        assert!(!locked.is_of(&watched) && !needs_pin(&watched));
+        assert!(!needs_pin(&Handler { source: Source::Builtin("dns-powerdns".into()), ..handler }));
+    }
+}

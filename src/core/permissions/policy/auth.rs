@@ -1,0 +1,129 @@
+//! The secret that the handler host adds to a granted request, and its place there: the schemes, the placeholder in
+//! paths, and the header's text.
+//!
+//! A grant has the name of a secret, never its value. Values are passed in as arguments. The config reads [`Auth`], and
+//! the handler host applies it to the same request that the grant allowed.
+
+use std::fmt;
+
+use super::{Refusal, Target};
+use crate::types::name::SecretName;
+
+/// The text in a component's URL, and in a grant's `paths`, that the secret replaces.
+pub const PLACEHOLDER: &str = "{secret}";
+/// The placeholder in a canonical path.
+pub(crate) const CANONICAL_PLACEHOLDER: &str = "%7Bsecret%7D";
+
+/// `auth` of a grant: the secret that is sent with each request that the grant allows, and how.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Auth {
+    /// How it is sent.
+    pub scheme: AuthScheme,
+    /// The secret's name in `[secrets]`.
+    pub secret: SecretName,
+}
+
+/// How a secret is sent with a request. If the component sets the same header, its value is dropped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AuthScheme {
+    /// `Authorization: Bearer SECRET`
+    Bearer,
+    /// `Authorization: Token SECRET`
+    Token,
+    /// `Authorization: Basic ...`, with this user and the secret as password.
+    Basic {
+        /// The user's name, without a colon or control character.
+        user: String,
+    },
+    /// The secret is the whole value of this header.
+    Header {
+        /// The header, in lower case.
+        header: String,
+    },
+    /// The percent-encoded secret replaces [`PLACEHOLDER`] in the path.
+    Path,
+    /// This header has the value `sha256=` plus the HMAC-SHA256 of the request's body with the secret, in lower-case
+    /// hexadecimal.
+    HmacSha256Header {
+        /// The header, in lower case.
+        header: String,
+    },
+    /// AWS Signature Version 4 in `Authorization`, over the method, path, query, body and time of the request. The
+    /// secret is the secret access key.
+    SigV4 {
+        /// The access key's id.
+        access_key_id: String,
+        /// The service's region.
+        region: String,
+        /// The service's name in signatures.
+        service: String,
+    },
+}
+
+impl AuthScheme {
+    /// The schemes as the config writes them.
+    pub const NAMES: [&'static str; 7] = ["bearer", "token", "basic", "header", "path", "hmac-sha256-header", "sigv4"];
+
+    /// The scheme as the config writes it.
+    pub const fn as_str(&self) -> &'static str {
+        match self {
+            Self::Bearer => "bearer",
+            Self::Token => "token",
+            Self::Basic { .. } => "basic",
+            Self::Header { .. } => "header",
+            Self::Path => "path",
+            Self::HmacSha256Header { .. } => "hmac-sha256-header",
+            Self::SigV4 { .. } => "sigv4",
+        }
+    }
+
+    /// The header that it sets, in lower case.
+    pub fn header(&self) -> Option<&str> {
+        match self {
+            Self::Bearer | Self::Token | Self::Basic { .. } | Self::SigV4 { .. } => Some("authorization"),
+            Self::Header { header } | Self::HmacSha256Header { header } => Some(header),
+            Self::Path => None,
+        }
+    }
+
+    /// Whether a reader of the request learns the secret, or could compute it.
+    pub const fn discloses(&self) -> bool {
+        !matches!(self, Self::HmacSha256Header { .. } | Self::SigV4 { .. })
+    }
+}
+
+impl fmt::Display for AuthScheme {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
+}
+
+/// Whether some servers take two header names for the same. Letter case never matters, and CGI programs cannot tell `_`
+/// from `-`.
+pub fn same_header(a: &str, b: &str) -> bool {
+    let plain = |byte: u8| if byte == b'_' { b'-' } else { byte.to_ascii_lowercase() };
+    a.bytes().map(plain).eq(b.bytes().map(plain))
+}
+
+/// The path and query of `target` with the placeholder replaced by `secret`. All characters but unreserved ones are
+/// percent-encoded, so that the secret stays inside its segment. Placeholders in the query stay.
+///
+/// # Errors
+/// `Invalid` if the path does not have the placeholder exactly once.
+pub fn path_with_secret(target: &Target, secret: &[u8]) -> Result<String, Refusal> {
+    let count = target.path().matches(CANONICAL_PLACEHOLDER).count();
+    if count != 1 {
+        return Err(Refusal::invalid(format!(
+            "the path has {PLACEHOLDER} {count} times, but its grant needs it exactly once"
+        )));
+    }
+    let mut encoded = String::with_capacity(3 * secret.len());
+    for byte in secret {
+        match byte {
+            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => encoded.push(char::from(*byte)),
+            byte => encoded.push_str(&format!("%{byte:02X}")),
+        }
+    }
+    // The first match is in the path, which comes before the query.
+    Ok(target.path_and_query().replacen(CANONICAL_PLACEHOLDER, &encoded, 1))
+}

@@ -1,0 +1,401 @@
+//! The node state: what each node reports about itself and its applications. Each node writes only its own.
+//!
+//! A record always has the whole state and replaces the older one, so a lost record does no harm. The record with the
+//! higher (boot, sequence) is newer. Nodes pass on records that are new to them in foca's broadcasts. Now and then each
+//! node also compares its records with those of one other (see [`crate::node`]). A record that is too large for a
+//! datagram travels in parts (see [`crate::protocol::wire`]).
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::IpAddr;
+
+use ring::digest;
+use serde::{Deserialize, Serialize};
+
+use crate::protocol::identity::Identity;
+use crate::protocol::wire::Later;
+use crate::types::digest::Digest;
+use crate::types::name::{AppName, HandlerName, NodeName};
+
+/// The maximum length of a broadcast in bytes, so that it fits into one datagram with foca's header.
+pub const MAX_BROADCAST: usize = 820;
+/// The maximum length of a whole record in bytes, so that it fits into one frame with everything around it.
+pub const MAX_RECORD: usize = 15 << 10;
+/// The maximum number of failing scopes and handlers that a record names.
+pub const MAX_FAILING: usize = 8;
+/// The maximum number of applications and members that an operator can hold on one node.
+pub const MAX_HOLDING: usize = 4;
+/// The maximum number of other members' applications that a node reports as unreachable.
+pub const MAX_SEES_DOWN: usize = 4;
+/// The maximum size of a handler in a record, in bytes.
+const HANDLER_BYTES: usize = 13;
+/// A process uses at most this many generations above its boot; the boot of the next process is higher.
+pub const RENEWALS: u64 = 1024;
+/// The maximum number of records that a node keeps; a cluster has a few hundred nodes.
+pub const MAX_RECORDS: usize = 4096;
+
+/// An application's health, as its own node reports it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum AppState {
+    /// Not yet checked often enough since the owner started, or no beat yet.
+    Unknown,
+    /// Healthy.
+    Up,
+    /// Unhealthy.
+    Down,
+    /// An operator has taken it out, whatever its checks say.
+    Maintenance,
+}
+
+impl AppState {
+    /// The state's name in JSON, events and metrics.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Unknown => "unknown",
+            Self::Up => "up",
+            Self::Down => "down",
+            Self::Maintenance => "maintenance",
+        }
+    }
+}
+
+/// An application in a record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AppRecord {
+    /// Its name.
+    pub name: AppName,
+    /// Its health.
+    pub state: AppState,
+    /// The record's sequence when the state last changed: part of the event's id.
+    pub changed: u64,
+    /// The port of its check; 0 if the check uses none.
+    pub port: u16,
+    /// The addresses to publish while it is up.
+    pub publish: Vec<IpAddr>,
+    /// How many other members must observe it.
+    pub observers: u8,
+    /// What only a later release can read.
+    pub later: Later,
+}
+
+impl AppRecord {
+    /// The application as `app` describes it, not yet checked.
+    pub fn new(app: &crate::config::App) -> Self {
+        Self {
+            name: app.name.clone(),
+            state: AppState::Unknown,
+            changed: 0,
+            port: app.check.port(),
+            publish: app.publish.clone(),
+            observers: app.observe.as_ref().map_or(0, |observe| observe.observers),
+            later: Later::default(),
+        }
+    }
+
+    /// How many bytes of [`MAX_RECORD`] it takes at most.
+    pub fn size(&self) -> usize {
+        const NAME: usize = 1;
+        const STATE_AND_CHANGED: usize = 6;
+        const PORT_AND_OBSERVERS: usize = 4;
+        const LENGTHS: usize = 3;
+        let addresses = self.publish.iter().map(|address| if address.is_ipv4() { 5 } else { 17 }).sum::<usize>();
+        NAME + self.name.as_str().len() + STATE_AND_CHANGED + PORT_AND_OBSERVERS + LENGTHS + addresses
+    }
+}
+
+/// The part of [`MAX_RECORD`] that is left for applications on a node with the most handlers.
+pub const ROOM_FOR_APPS: usize = MAX_RECORD - CONDITION - HANDLER_BYTES * crate::config::MAX_HANDLERS;
+
+/// The maximum size of what a node says besides its applications and handlers, with the lengths of all lists. A node
+/// changes its state less than 2^28 times in a boot.
+const CONDITION: usize = crate::types::name::MAX_LEN
+    + 1
+    + 7
+    + 4
+    + 8
+    + 1
+    + (4 * MAX_FAILING + 1)
+    + (4 * MAX_HOLDING + 1)
+    + (4 * MAX_SEES_DOWN + 1)
+    + 30;
+
+const _: () = assert!(
+    CONDITION + 5 * crate::config::MAX_APPS <= MAX_BROADCAST,
+    "the condition and the health of all applications fit into a datagram"
+);
+
+/// The first four bytes of a SHA-256, because a record has no room for more. Two different inputs look alike once in
+/// four billion times. That is enough against mistakes, and only holders of the cluster's key can write records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct ShortDigest([u8; 4]);
+
+impl ShortDigest {
+    /// The short form of `digest`.
+    pub const fn new(digest: &[u8; 32]) -> Self {
+        let [a, b, c, d, ..] = *digest;
+        Self([a, b, c, d])
+    }
+
+    /// The digest of a node's name.
+    pub(crate) fn of_node(name: &NodeName) -> Self {
+        Self::of_bytes(name.as_str().as_bytes())
+    }
+
+    /// The digest of a handler's name, which is the same on every node.
+    pub fn of_name(name: &HandlerName) -> Self {
+        Self::of_bytes(name.as_str().as_bytes())
+    }
+
+    /// The digest of the name of an application or member that an operator holds.
+    pub(crate) fn of_held(name: &str) -> Self {
+        Self::of_bytes(name.as_bytes())
+    }
+
+    /// The digest of an application on a member.
+    pub(crate) fn of_sight(app: &AppName, member: &NodeName) -> Self {
+        Self::of_bytes([app.as_str(), member.as_str()].join("\0").as_bytes())
+    }
+
+    /// The digest of a handler's scope.
+    pub fn of_scope(handler: &HandlerName, scope: &str) -> Self {
+        // Names have no zero byte, so different parts never give the same text.
+        Self::of_bytes([handler.as_str(), scope].join("\0").as_bytes())
+    }
+
+    fn of_bytes(bytes: &[u8]) -> Self {
+        let hash = digest::digest(&digest::SHA256, bytes);
+        Self::new(hash.as_ref().try_into().expect("SHA-256 has 32 bytes"))
+    }
+}
+
+/// A handler in a record: its name, config and component.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct HandlerTag {
+    /// Its name.
+    pub name: ShortDigest,
+    /// [`Handler::digest`](crate::config::Handler::digest).
+    pub config: ShortDigest,
+    /// SHA-256 of the component; `None` while none is loaded.
+    pub component: Option<ShortDigest>,
+}
+
+impl HandlerTag {
+    /// The tag of `handler`, running the component with this digest.
+    pub fn new(handler: &crate::config::Handler, component: Option<Digest>) -> Self {
+        let config = ShortDigest::new(handler.digest().bytes());
+        Self {
+            name: ShortDigest::of_name(&handler.name),
+            config,
+            component: component.map(|it| ShortDigest::new(it.bytes())),
+        }
+    }
+}
+
+impl HandlerTag {
+    /// The tag of the same handler on a node that follows a leader, while other nodes do not.
+    pub fn of_led(self) -> Self {
+        let ShortDigest([a, b, c, d]) = self.config;
+        Self { config: ShortDigest([!a, b, c, d]), ..self }
+    }
+}
+
+/// A release of picored, as its version says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Release {
+    /// The first number.
+    pub major: u16,
+    /// The second one.
+    pub minor: u16,
+    /// The third one.
+    pub patch: u16,
+}
+
+impl Release {
+    /// The release that this code belongs to.
+    pub const OWN: Self = Self {
+        major: number(env!("CARGO_PKG_VERSION_MAJOR")),
+        minor: number(env!("CARGO_PKG_VERSION_MINOR")),
+        patch: number(env!("CARGO_PKG_VERSION_PATCH")),
+    };
+
+    /// Whether nodes of this release elect a leader. Earlier ones each decide by themselves.
+    pub fn has_leader(self) -> bool {
+        (self.major, self.minor) >= (0, 2)
+    }
+}
+
+const fn number(text: &str) -> u16 {
+    match u16::from_str_radix(text, 10) {
+        Ok(number) => number,
+        Err(_) => panic!("a part of a version is a number"),
+    }
+}
+
+impl fmt::Display for Release {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}.{}", self.major, self.minor, self.patch)
+    }
+}
+
+/// Everything that one node reports about itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Record {
+    /// Its owner.
+    pub node: NodeName,
+    /// The owner's boot.
+    pub boot: u64,
+    /// A number that grows with each change within a boot.
+    pub sequence: u64,
+    /// The owner's generation when it announced that it leaves.
+    pub leaving: Option<u64>,
+    /// The owner's applications.
+    pub apps: Vec<AppRecord>,
+    /// Whether the owner can run handlers now. It cannot until it knows the state of the cluster's applications.
+    pub ready: bool,
+    /// The owner's handlers.
+    pub handlers: Vec<HandlerTag>,
+    /// The scopes whose runs failed lately on the owner, or the handler if several of its scopes fail. Other nodes run
+    /// them. At most [`MAX_FAILING`].
+    pub failing: Vec<ShortDigest>,
+    /// The applications and members that an operator holds on the owner: they stay published even if they fail. At most
+    /// [`MAX_HOLDING`].
+    pub holding: Vec<ShortDigest>,
+    /// The applications of other members that the owner observes and cannot reach any more. At most [`MAX_SEES_DOWN`].
+    pub sees_down: Vec<ShortDigest>,
+    /// The release that the owner runs.
+    pub release: Release,
+    /// What only a later release can read.
+    pub later: Later,
+}
+
+impl Record {
+    /// The record of a node that has not reported anything yet.
+    pub(crate) fn nothing(node: NodeName, boot: u64) -> Self {
+        Self {
+            node,
+            boot,
+            sequence: 0,
+            leaving: None,
+            apps: Vec::new(),
+            ready: false,
+            handlers: Vec::new(),
+            failing: Vec::new(),
+            holding: Vec::new(),
+            sees_down: Vec::new(),
+            release: Release::OWN,
+            later: Later::default(),
+        }
+    }
+
+    /// The record's version: newer records of the same node have a higher one.
+    pub fn version(&self) -> Version {
+        (self.boot, self.sequence)
+    }
+
+    /// Whether the owner wrote it in the process that has this generation: the boot itself or a renewal of it.
+    pub fn is_of_life(&self, generation: u64) -> bool {
+        (self.boot..=self.boot.saturating_add(RENEWALS)).contains(&generation)
+    }
+
+    /// The entry of the handler with this name.
+    pub fn handler(&self, name: ShortDigest) -> Option<&HandlerTag> {
+        self.handlers.iter().find(|tag| tag.name == name)
+    }
+}
+
+/// Boot and sequence: larger is newer.
+pub type Version = (u64, u64);
+
+/// The newest known record of each node.
+#[derive(Debug, Default)]
+pub struct Records {
+    by_node: BTreeMap<NodeName, Record>,
+}
+
+impl Records {
+    /// Stores `record` if it is news. If there are [`MAX_RECORDS`], a new node takes the place of the oldest one that has
+    /// left, or is refused.
+    pub fn take(&mut self, record: Record) -> bool {
+        match self.by_node.get(&record.node) {
+            Some(held) if held.version() >= record.version() => return false,
+            None if self.by_node.len() >= MAX_RECORDS => {
+                let left = self.by_node.values().filter(|held| held.leaving.is_some()).min_by_key(|held| held.boot);
+                let is_older = |left: &&Record| record.leaving.is_none() || left.boot < record.boot;
+                let Some(left) = left.filter(is_older).map(|left| left.node.clone()) else { return false };
+                self.by_node.remove(&left);
+            }
+            _ => {}
+        }
+        self.by_node.insert(record.node.clone(), record);
+        true
+    }
+
+    /// The record of `node`.
+    pub fn get(&self, node: &NodeName) -> Option<&Record> {
+        self.by_node.get(node)
+    }
+
+    /// Whether the member announced that it leaves, in this generation or a later one.
+    pub fn has_left(&self, member: &Identity) -> bool {
+        self.get(&member.name).and_then(|record| record.leaving).is_some_and(|left| left >= member.generation)
+    }
+
+    /// The number of records.
+    pub fn len(&self) -> usize {
+        self.by_node.len()
+    }
+
+    /// Whether there are no records.
+    pub fn is_empty(&self) -> bool {
+        self.by_node.is_empty()
+    }
+
+    /// All records, by node.
+    pub fn iter(&self) -> impl Iterator<Item = &Record> {
+        self.by_node.values()
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    pub(crate) fn record(node: &str, boot: u64, sequence: u64, state: AppState) -> Record {
+        let app = AppRecord {
+            name: AppName::new("www").unwrap(),
+            state,
+            changed: sequence,
+            port: 80,
+            publish: vec!["192.0.2.1".parse().unwrap()],
+            observers: 0,
+            later: Later::default(),
+        };
+        Record { sequence, apps: vec![app], ..Record::nothing(NodeName::new(node).unwrap(), boot) }
+    }
+
+    #[test]
+    fn only_news_is_taken() {
+        let mut records = Records::default();
+        assert!(records.take(record("a", 1, 5, AppState::Up)));
+        assert!(!records.take(record("a", 1, 5, AppState::Down)), "same version");
+        assert!(!records.take(record("a", 1, 4, AppState::Down)), "older");
+        assert!(records.take(record("a", 2, 1, AppState::Down)), "a new boot starts again");
+        assert!(!records.take(record("a", 1, 9, AppState::Up)), "an old boot is over");
+        assert_eq!(records.iter().count(), 1);
+    }
+
+    #[test]
+    fn records_of_new_nodes_have_a_limit() {
+        let mut records = Records::default();
+        for i in 0..MAX_RECORDS {
+            assert!(records.take(record(&format!("n{i}"), 1, 1, AppState::Up)));
+        }
+        assert!(!records.take(record("late", 1, 1, AppState::Up)));
+        assert!(records.take(record("n7", 1, 2, AppState::Up)), "known nodes can still report");
+        let left = |node: &str, boot: u64| Record { leaving: Some(boot), ..record(node, boot, 3, AppState::Up) };
+        assert!(records.take(left("n7", 1)) && records.take(left("n8", 2)));
+        assert!(records.take(record("late", 1, 1, AppState::Up)), "the first one that left makes room");
+        assert!(!records.take(left("n7", 1)), "it does not come back");
+        assert!(records.get(&NodeName::new("n8").unwrap()).is_some() && records.len() == MAX_RECORDS);
+    }
+}

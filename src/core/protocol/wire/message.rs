@@ -1,0 +1,40 @@
+//! The bytes of messages.
+
+use super::{Wire, alone, fields, kinds};
+use crate::protocol::identity::Identity;
+use crate::protocol::message::{Digest, DigestLine, Entry, Message, Part, Rest, Standing};
+
+fields!(fixed Identity { name, generation, address });
+fields!(fixed Standing { generation, down, incarnation, suspect });
+fields!(fixed DigestLine { node, standing, record });
+fields!(fixed Digest { from, to, reply, joined, lines });
+fields!(fixed Part { to, hash });
+fields!(fixed Entry { member, record });
+fields!(fixed Rest { known, unseen });
+
+kinds!(Message {
+    0 Gossip(packet),
+    1 Hello { nonce, identity },
+    2 Welcome { nonce, identity },
+    3 NameTaken { nonce, holder },
+    4 Challenge { nonce },
+    5 Response { nonce },
+    6 Digest(digest),
+    7 Entries(entries),
+    8 Suspected { identity, incarnation },
+    9 Summary(parts),
+    10 Differing(ranges),
+    11 Receipts { told, rest },
+    12 Claims(claims),
+    13 Foreign { handler, app, addresses },
+    14 Unreached { address },
+    15 Outdated { latest, scatter },
+    16 NameContested { nonce, holder, claimant },
+    17 Namesake { majority_for, address },
+    18 Ask(ask),
+    19 Answer(answer),
+    20 Follow { known, sent },
+    21 Word(word),
+});
+
+alone!(Message, 22 kinds);

@@ -1,0 +1,190 @@
+//! A node state as it travels.
+//!
+//! The node's own condition and the health of its applications change often, and always fit into a datagram. The
+//! descriptions of its applications and handlers rarely change, but can be long. If everything together does not fit,
+//! the longer of these two lists is replaced by its digest. A node that already has that list needs nothing more;
+//! another one asks for the whole state over TCP.
+
+use std::net::IpAddr;
+
+use super::{Later, Wire, bytes, fields, kinds, read_sized, short_hash, size, write_sized};
+use crate::protocol::record::{AppRecord, AppState, HandlerTag, Record, Release, ShortDigest, Version};
+use crate::types::name::{AppName, NodeName};
+
+/// What a node says of itself, as far as it travels.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report {
+    node: NodeName,
+    boot: u64,
+    sequence: u64,
+    leaving: Option<u64>,
+    ready: bool,
+    failing: Vec<ShortDigest>,
+    holding: Vec<ShortDigest>,
+    sees_down: Vec<ShortDigest>,
+    /// The state of each application, and the sequence at which it last changed.
+    health: Vec<(AppState, u64)>,
+    apps: List<Description>,
+    handlers: List<HandlerTag>,
+    release: Release,
+    later: Later,
+}
+
+/// A list, or its digest.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum List<T> {
+    Whole(Vec<T>),
+    /// The start of its SHA-256.
+    Digest(u64),
+}
+
+/// An application without its health.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Description {
+    name: AppName,
+    port: u16,
+    publish: Vec<IpAddr>,
+    observers: u8,
+    later: Later,
+}
+
+fields!(growing Report {
+    node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release, later
+});
+fields!(growing Description { name, port, publish, observers, later });
+fields!(fixed HandlerTag { name, config, component });
+fields!(fixed Release { major, minor, patch });
+kinds!(AppState { 0 Unknown, 1 Up, 2 Down, 3 Maintenance });
+
+impl<T: Wire> Wire for List<T> {
+    fn write(&self, to: &mut Vec<u8>) {
+        match self {
+            Self::Whole(items) => {
+                true.write(to);
+                items.write(to);
+            }
+            Self::Digest(digest) => (false, *digest).write(to),
+        }
+    }
+
+    fn read(from: &mut &[u8]) -> Option<Self> {
+        Some(if bool::read(from)? { Self::Whole(Wire::read(from)?) } else { Self::Digest(Wire::read(from)?) })
+    }
+}
+
+impl<T: Wire + Clone> List<T> {
+    /// The list, or the one that a node already has if that is the same.
+    fn complete(self, known: impl FnOnce() -> Option<Vec<T>>) -> Option<Vec<T>> {
+        match self {
+            Self::Whole(items) => Some(items),
+            Self::Digest(digest) => known().filter(|items| self::digest(items) == digest),
+        }
+    }
+
+    /// The bytes that its digest would save.
+    fn savings(&self) -> usize {
+        match self {
+            Self::Whole(items) => size(items).saturating_sub(size(&u64::MAX)),
+            Self::Digest(_) => 0,
+        }
+    }
+
+    fn shorten(&mut self) {
+        if let Self::Whole(items) = self {
+            *self = Self::Digest(digest(items));
+        }
+    }
+}
+
+fn digest<T: Wire>(items: &Vec<T>) -> u64 {
+    short_hash(&bytes(items))
+}
+
+impl From<&AppRecord> for Description {
+    fn from(AppRecord { name, port, publish, observers, later, .. }: &AppRecord) -> Self {
+        Self { name: name.clone(), port: *port, publish: publish.clone(), observers: *observers, later: later.clone() }
+    }
+}
+
+fn descriptions(apps: &[AppRecord]) -> Vec<Description> {
+    apps.iter().map(Description::from).collect()
+}
+
+impl From<&Record> for Report {
+    /// The whole state.
+    fn from(record: &Record) -> Self {
+        let Record { node, boot, sequence, leaving, ready, failing, holding, sees_down, release, later, .. } =
+            record.clone();
+        let health = record.apps.iter().map(|app| (app.state, app.changed)).collect();
+        let apps = List::Whole(descriptions(&record.apps));
+        let handlers = List::Whole(record.handlers.clone());
+        Self {
+            node,
+            boot,
+            sequence,
+            leaving,
+            ready,
+            failing,
+            holding,
+            sees_down,
+            health,
+            apps,
+            handlers,
+            release,
+            later,
+        }
+    }
+}
+
+impl Report {
+    /// The node that says it.
+    pub fn node(&self) -> &NodeName {
+        &self.node
+    }
+
+    /// The version of the state.
+    pub fn version(&self) -> Version {
+        (self.boot, self.sequence)
+    }
+
+    /// The node's generation if it said that it leaves.
+    pub(crate) fn leaving(&self) -> Option<u64> {
+        self.leaving
+    }
+
+    /// The same in at most `at_most` bytes, which must leave room for everything but the two lists.
+    #[must_use]
+    pub fn within(mut self, at_most: usize) -> Self {
+        while size(&self) > at_most && self.apps.savings().max(self.handlers.savings()) > 0 {
+            if self.apps.savings() > self.handlers.savings() { self.apps.shorten() } else { self.handlers.shorten() }
+        }
+        self
+    }
+
+    /// The whole state. Lists that did not travel are taken from an earlier state of the same node. None if that has
+    /// others.
+    pub fn complete(self, known: Option<&Record>) -> Option<Record> {
+        let Self { node, boot, sequence, leaving, ready, failing, holding, sees_down, release, later, .. } = self;
+        let apps = self.apps.complete(|| known.map(|known| descriptions(&known.apps)))?;
+        let handlers = self.handlers.complete(|| known.map(|known| known.handlers.clone()))?;
+        let apps = apps.into_iter().zip(self.health).map(|(app, (state, changed))| {
+            let Description { name, port, publish, observers, later } = app;
+            AppRecord { name, state, changed, port, publish, observers, later }
+        });
+        let apps = apps.collect();
+        Some(Record {
+            node,
+            boot,
+            sequence,
+            leaving,
+            apps,
+            ready,
+            handlers,
+            failing,
+            holding,
+            sees_down,
+            release,
+            later,
+        })
+    }
+}

@@ -1,0 +1,210 @@
+#![allow(clippy::unwrap_used, reason = "a test's own values")]
+
+use super::*;
+use crate::config::{MAX_APPS, MAX_HANDLERS};
+use crate::protocol::identity::Identity;
+use crate::protocol::message::{Digest, DigestLine, Entry, Message, Part, Rest, Standing};
+use crate::protocol::record::tests::record;
+use crate::protocol::record::{
+    AppState, HandlerTag, MAX_BROADCAST, MAX_FAILING, MAX_HOLDING, MAX_RECORD, MAX_SEES_DOWN, ROOM_FOR_APPS, Record,
+    Release,
+};
+use crate::protocol::vote::{
+    Agreed, Answer, Ask, Ballot, LATEST, MOST_AGREED, MOST_OUT, MOST_VOTERS, Out, State, Voters, Wish, Word,
+};
+
+/// One message of each kind, in the order of the format.
+fn one_of_each() -> Vec<Message> {
+    let name = |text: &str| NodeName::new(text).unwrap();
+    let address = "203.0.113.5:7946".parse().unwrap();
+    let identity = Identity { name: name("web1"), generation: 1_700_000_000_000, address };
+    let standing = Standing { generation: 1_700_000_000_000, down: false, incarnation: 3, suspect: true };
+    let line = DigestLine { node: name("web1"), standing: Some(standing), record: Some((1_700_000_000_000, 7)) };
+    let (from, to) = (Some(name("web1")), None);
+    let release = Release { major: 0, minor: 1, patch: 0 };
+    let record = Record { release, ..record("web1", 1_700_000_000_000, 7, AppState::Up) };
+    let ballot = Ballot { time: 1_700_000_000_000, node: name("web1"), boot: 1_700_000_000_000 };
+    let tag = ShortDigest::new(&[7; 32]);
+    let state = State {
+        ballot: Some(ballot.clone()),
+        step: 7,
+        voters: Voters::These([name("web1"), name("web2")].into()),
+        before: Some(Voters::Any(3)),
+        out: vec![Out { app: tag, member: tag, since: 1_700_000_000, weight: 16 }],
+        agreed: vec![Agreed { member: tag, voters: vec![tag] }],
+    };
+    vec![
+        Message::Gossip(vec![1, 2, 3]),
+        Message::Hello { nonce: 7, identity: identity.clone() },
+        Message::Welcome { nonce: 7, identity: identity.clone() },
+        Message::NameTaken { nonce: 7, holder: "[2001:db8::1]:7946".parse().unwrap() },
+        Message::Challenge { nonce: u64::MAX },
+        Message::Response { nonce: 0 },
+        Message::Digest(Digest { from, to, reply: true, joined: false, lines: vec![line] }),
+        Message::Entries(vec![Entry {
+            member: Some((identity.clone(), standing)),
+            record: Some(Report::from(&record)),
+        }]),
+        Message::Suspected { identity, incarnation: 3 },
+        Message::Summary(vec![Part { to: Some(name("web1")), hash: 1 }, Part { to: None, hash: u64::MAX }]),
+        Message::Differing(vec![(None, Some(name("web1"))), (Some(name("web2")), None)]),
+        Message::Receipts {
+            told: vec![crate::protocol::receipt::tests::receipt("web1", 1_700_000_000_000)],
+            rest: Some(Rest { known: 1, unseen: vec![(name("web2"), address)] }),
+        },
+        Message::Claims(vec![(AppName::new("www").unwrap(), "203.0.113.5".parse().unwrap())]),
+        Message::Foreign {
+            handler: ShortDigest::new(&[7; 32]),
+            app: AppName::new("www").unwrap(),
+            addresses: vec!["198.51.100.9".parse().unwrap()],
+        },
+        Message::Unreached { address },
+        Message::Outdated { latest: 1_700_000_000_000, scatter: 7 },
+        Message::NameContested { nonce: Some(7), holder: address, claimant: "192.0.2.9:7946".parse().unwrap() },
+        Message::Namesake { majority_for: 86_400_000, address },
+        Message::Ask(Ask {
+            ballot: ballot.clone(),
+            sent: Duration::from_secs(9),
+            lease: Duration::from_millis(3500),
+            leads: true,
+            owed_for: Duration::from_millis(900),
+            wish: Wish::Lease(7, Some(state.clone())),
+        }),
+        Message::Answer(Answer {
+            ballot: ballot.clone(),
+            sent: Duration::from_secs(9),
+            granted: false,
+            step: 0,
+            promised: Some(ballot.clone()),
+            newer: Some(state.stamp()),
+            state: None,
+            silent: vec![ShortDigest::new(&[7; 32])],
+        }),
+        Message::Follow { known: (None, 0), sent: Duration::from_secs(9) },
+        Message::Word(Word {
+            sent: Duration::from_secs(9),
+            leads_for: Duration::from_millis(2400),
+            owed_for: Duration::ZERO,
+            stamp: state.stamp(),
+            is_accepted: true,
+            state: Some(state),
+        }),
+    ]
+}
+
+#[test]
+fn a_later_version_still_reads_these() {
+    let hex = |message: &Message| message.encode().iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let messages = one_of_each();
+    assert!(messages.iter().all(|message| Message::decode(&message.encode()).as_ref() == Some(message)));
+    let lines: Vec<_> = messages.iter().map(hex).collect();
+    // If this changes, the envelope's version byte must.
+    assert_eq!(lines.join("\n"), include_str!("../golden/messages-6.hex").trim());
+}
+
+#[test]
+fn the_largest_decisions_fit_into_a_message() {
+    let voter = |number: usize| NodeName::new(&format!("{number:x>63}")).unwrap();
+    let ballot = Ballot { time: LATEST, node: voter(1), boot: u64::MAX };
+    let tag = ShortDigest::new(&[7; 32]);
+    let state = State {
+        ballot: Some(ballot.clone()),
+        step: u64::MAX,
+        voters: Voters::These((0..MOST_VOTERS).map(voter).collect()),
+        before: Some(Voters::These((100..100 + MOST_VOTERS).map(voter).collect())),
+        out: vec![Out { app: tag, member: tag, since: 4_000_000_000, weight: u8::MAX }; MOST_OUT],
+        agreed: vec![Agreed { member: tag, voters: vec![tag; MOST_VOTERS] }; MOST_AGREED],
+    };
+    // A message has some more fields, and is sealed.
+    assert!(size(&state) + 400 < crate::protocol::envelope::MAX_FRAME, "{}", size(&state));
+}
+
+#[test]
+fn a_message_that_is_cut_off_is_refused_and_bytes_of_a_later_release_are_skipped() {
+    let identity = Identity {
+        name: NodeName::new("web1").unwrap(),
+        generation: 9,
+        address: "[2001:db8::1]:7946".parse().unwrap(),
+    };
+    let message = Message::Hello { nonce: 7, identity };
+    let mut bytes = message.encode();
+    for length in 0..bytes.len() {
+        assert_eq!(Message::decode(&bytes[..length]), None, "cut to {length}");
+    }
+    bytes.extend(b"a later field");
+    assert_eq!(Message::decode(&bytes), Some(message));
+    assert!(!Message::is_later(&bytes) && Message::is_later(&[one_of_each().len() as u8]) && !Message::is_later(&[]));
+}
+
+#[test]
+fn there_is_always_a_higher_ballot() {
+    let ballot = |time| bytes(&Ballot { time, node: NodeName::new("web1").unwrap(), boot: 1 });
+    let read = |time| Ballot::read(&mut &ballot(time)[..]).map(|ballot| ballot.time);
+    assert_eq!((read(LATEST), read(LATEST + 1), read(u64::MAX)), (Some(LATEST), None, None));
+}
+
+#[test]
+fn a_wrong_length_allocates_nothing() {
+    const HUGE: [u8; 9] = [0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x10];
+    // Of bytes, and of items that could each be empty.
+    for kind in [0, 10] {
+        assert_eq!(Message::decode(&[&[kind][..], &HUGE].concat()), None);
+    }
+}
+
+/// The state of a node with `apps` applications and a few handlers.
+fn large(apps: usize) -> Record {
+    let mut large = record("web1", 1, 7, AppState::Up);
+    large.apps = vec![large.apps[0].clone(); apps];
+    let tag = ShortDigest::new(&[1; 32]);
+    large.handlers = vec![HandlerTag { name: tag, config: tag, component: Some(tag) }; 5];
+    large
+}
+
+#[test]
+fn what_a_later_release_says_is_passed_on() {
+    let mut said = large(2);
+    (said.later, said.apps[1].later) = (Later::new(b"of the node"), Later::new(b"of an application"));
+    let mut bytes = bytes(&Report::from(&said));
+    let heard = Report::read(&mut &bytes[..]).and_then(|report| report.complete(None));
+    assert_eq!(heard.as_ref(), Some(&said));
+    // The length in front shows where it ends.
+    bytes.push(0);
+    assert_eq!(Report::read(&mut &bytes[..]), Some(Report::from(&said)));
+}
+
+#[test]
+fn a_large_state_travels_without_what_its_receiver_has() {
+    let before = large(MAX_APPS);
+    let mut now = Record { sequence: 8, ..before.clone() };
+    now.apps[3].state = AppState::Down;
+    let report = Report::from(&now);
+    assert!(size(&report) > MAX_BROADCAST && report.clone().within(MAX_RECORD) == report);
+    let short = report.within(MAX_BROADCAST);
+    assert!(size(&short) <= MAX_BROADCAST);
+    assert_eq!(short.clone().complete(Some(&before)), Some(now));
+    assert_eq!(short.clone().complete(None), None);
+    assert_eq!(short.complete(Some(&large(MAX_APPS - 1))), None, "it had another list");
+}
+
+#[test]
+fn the_largest_config_fits() {
+    let longest = "x".repeat(crate::types::name::MAX_LEN);
+    let mut largest = Record { sequence: 1 << 28, leaving: Some(1 << 48), boot: 1 << 48, ..large(MAX_APPS) };
+    largest.node = NodeName::new(&longest).unwrap();
+    let tag = ShortDigest::new(&[1; 32]);
+    largest.handlers = vec![largest.handlers[0]; MAX_HANDLERS];
+    (largest.failing, largest.holding, largest.sees_down) =
+        (vec![tag; MAX_FAILING], vec![tag; MAX_HOLDING], vec![tag; MAX_SEES_DOWN]);
+    let mut taken = 0;
+    for app in &mut largest.apps {
+        app.name = AppName::new(&longest).unwrap();
+        (app.port, app.changed) = (u16::MAX, (1 << 28) - 1);
+        app.publish = vec!["2001:db8::1".parse().unwrap(); 8];
+        taken += app.size();
+    }
+    assert!(taken <= ROOM_FOR_APPS, "{taken}");
+    let report = Report::from(&largest);
+    let (whole, short) = (size(&report), size(&report.within(MAX_BROADCAST)));
+    assert!(whole <= MAX_RECORD && short < MAX_BROADCAST, "{whole}, {short}");
+}

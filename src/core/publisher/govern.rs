@@ -1,0 +1,174 @@
+//! What the governor needs to know about the cluster, and what follows from its decisions.
+//!
+//! The leader decides which members are published, and the other nodes take over its decisions. A member that is down is
+//! taken out once it does not answer a majority of the voters either. A member that was out returns when the leader has
+//! heard it itself, as others may be wrong about it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::{Facts, Publisher, Unheard};
+use crate::cluster::claim::{AppStanding, Claim};
+use crate::cluster::known::Known;
+use crate::node::boundary::Notice;
+use crate::node::effect::Effect;
+use crate::protocol::record::ShortDigest;
+use crate::publisher::governor::{Conditions, Part};
+use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::MemberState;
+use crate::types::time::{Instant, Now};
+
+/// A member that the leader cannot hear itself returns after this many probe periods, if others hear it.
+const HEARSAY_PROBES: u32 = 10;
+
+impl Publisher {
+    /// Whether the published sets may change although nothing happened since the last look.
+    pub(crate) fn govern_due(&self, known: &Known, now: Instant) -> bool {
+        self.has_news || self.govern_timeout(known).is_some_and(|due| due <= now)
+    }
+
+    /// When to look at the published sets although nothing happened.
+    pub(super) fn govern_timeout(&self, known: &Known) -> Option<Instant> {
+        let looked = self.looked;
+        let doubts = self.doubted.values().map(|since| *since + Self::decided_within(known));
+        let asked = self.unheard.values().filter_map(|it| it.asked);
+        let asked = asked.map(|at| at + known.membership.probe_period());
+        let doubts = doubts.filter(|at| *at > looked);
+        [self.governor.poll_timeout(), doubts.min(), asked.min()].into_iter().flatten().min()
+    }
+
+    /// Since when the leader has asked about the member that was last doubted.
+    pub(crate) fn doubts_since(&self) -> Option<Instant> {
+        self.doubted.values().max().copied()
+    }
+
+    /// Whether the leader waits for the voters to say that a member is down.
+    pub(crate) fn is_asking(&self, known: &Known, now: Instant) -> bool {
+        self.doubts_since().is_some_and(|since| now.since(since) < Self::decided_within(known))
+    }
+
+    /// How long handlers wait for a decision that is about to be made: by then each voter knows whether a member answers.
+    fn decided_within(known: &Known) -> Duration {
+        known.membership.shortest_suspicion()
+    }
+
+    /// Whether the published sets are decided, so that handlers can act on them.
+    pub(crate) fn is_decided(&self, known: &Known, now: Instant) -> bool {
+        self.undecided_since.is_none_or(|since| now.since(since) >= Self::decided_within(known))
+    }
+
+    /// When [`Self::is_decided`] may change by itself.
+    pub(super) fn decided_at(&self, known: &Known) -> Option<Instant> {
+        self.undecided_since.map(|since| since + Self::decided_within(known)).filter(|at| *at > known.seen.at)
+    }
+
+    /// How an application stands on each of its members, as far as the leader believes it.
+    fn app_claims(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        now: Instant,
+        app: &AppName,
+    ) -> BTreeMap<NodeName, Claim> {
+        let (mut claims, patience) = (known.view.claims(app), Self::decided_within(known));
+        let published: BTreeSet<_> = self.governor.published(app).cloned().collect();
+        for (member, claim) in claims.iter_mut().filter(|(member, _)| **member != known.settings.name) {
+            match claim.standing {
+                AppStanding::Up if !published.contains(member) => {
+                    let failure = self.governor.failure(app, member, now);
+                    let since = failure.map(|(ago, _)| now.before(ago)).unwrap_or_default();
+                    let is_suspect =
+                        known.view.members().get(member).is_some_and(|it| it.state == MemberState::Suspect);
+                    if is_suspect || facts.heard.get(member).copied().is_none_or(|heard| heard < since) {
+                        let new = Unheard { since: now, asked: None, looked: now };
+                        let unheard = self.unheard.entry(member.clone()).or_insert(new);
+                        unheard.looked = now;
+                        // Perhaps only the way between the two is broken.
+                        if is_suspect || now.since(unheard.since) < known.membership.probe_period() * HEARSAY_PROBES {
+                            claim.standing = AppStanding::Unknown;
+                        }
+                    }
+                }
+                AppStanding::MemberDown if published.contains(member) && !self.given_up.contains(member) => {
+                    let since = *self.doubted.entry(member.clone()).or_insert(now);
+                    if now.since(since) < patience {
+                        claim.standing = AppStanding::Unknown;
+                    } else {
+                        claim.is_doubted = true;
+                    }
+                }
+                _ => {}
+            }
+        }
+        claims
+    }
+
+    /// Asks the members that may return once they are heard.
+    fn ask_unheard(&mut self, known: &Known, now: Instant) {
+        let period = known.membership.probe_period();
+        self.unheard.retain(|_, unheard| unheard.looked == now);
+        let is_due = |unheard: &Unheard| unheard.asked.is_none_or(|asked| now.since(asked) >= period);
+        for (name, unheard) in self.unheard.iter_mut().filter(|(_, unheard)| is_due(unheard)) {
+            unheard.asked = Some(now);
+            self.out.push(Effect::Challenge(name.clone()));
+        }
+    }
+
+    /// Updates the published sets, and returns the applications whose set changed.
+    pub(crate) fn govern(&mut self, known: &Known, facts: &Facts<'_>, time: Now) -> Vec<AppName> {
+        let now = time.at;
+        (self.has_news, self.looked) = (false, now);
+        let Facts { part, given_up, .. } = *facts;
+        let is_down = |name: &NodeName| known.view.members().get(name).is_some_and(|it| it.state == MemberState::Down);
+        self.doubted.retain(|name, _| part == Part::Leads && is_down(name));
+        let doubted = self.doubted.len();
+        if part != Part::Leads {
+            self.unheard.clear();
+        }
+        let is_given_up =
+            |name: &NodeName| self.given_up.contains(name) || given_up.contains_key(&ShortDigest::of_node(name));
+        let down = known.view.members().keys().filter(|name| part == Part::Leads && is_down(name));
+        self.given_up = down.filter(|name| is_given_up(name)).cloned().collect();
+        let apps: Vec<_> = known.view.all_apps().cloned().collect();
+        let mut seen = Vec::new();
+        for app in apps {
+            let claims = known.view.claims(&app);
+            self.adopt(known, facts, time, &app, &claims);
+            let claims = if part == Part::Leads { self.app_claims(known, facts, now, &app) } else { claims };
+            seen.push((app, claims));
+        }
+        self.must_adopt &= part != Part::Leads;
+        self.doubted.retain(|name, _| !self.given_up.contains(name));
+        let conditions = Conditions { now, part, rules: known.settings.governor };
+        let updates = self.governor.update(&conditions, seen.into_iter());
+        let mut changed = Vec::new();
+        for (app, update) in updates {
+            for (member, reason, standing) in update.delayed {
+                self.out.notice(Notice::Held { app: app.clone(), member, reason, standing });
+            }
+            for (member, reason) in update.released {
+                let is_published = self.governor.published(&app).any(|published| *published == member);
+                self.out.notice(Notice::Released { app: app.clone(), member, reason, is_published });
+            }
+            if update.changed {
+                changed.push(app);
+            }
+        }
+        // A member that may return and is alive answers within one probe period.
+        let period = known.membership.probe_period();
+        let may_return = self.unheard.values().any(|it| it.looked == now && now.since(it.since) < period);
+        let is_told_soon = part == Part::Follows && self.governor.is_undecided();
+        let is_undecided = self.is_asking(known, now) || may_return || is_told_soon;
+        self.undecided_since = self.undecided_since.or(Some(now)).filter(|_| is_undecided);
+        if part == Part::Leads {
+            self.ask_unheard(known, now);
+            let is_doubted = self.doubted.len() > doubted;
+            self.out.push(Effect::Decide {
+                out: self.outs(known, facts, time),
+                given_up: given_up.clone(),
+                is_doubted,
+            });
+        }
+        changed
+    }
+}

@@ -1,0 +1,455 @@
+//! Decides which endpoints an application's DNS record must have: those where the application is up, plus those that
+//! must not be removed yet.
+//!
+//! A wrong removal is worse than a late one, so each removal must pass the gates, in the order of [`Gate`]. The first
+//! closed gate keeps the endpoints published. The less certain the reason for a removal, the more gates apply:
+//!
+//! | reason | gates |
+//! |---|---|
+//! | an operator wants it (a leave, maintenance, an application that is gone from its node's config) | never empty |
+//! | its member is down | also: operator, quorum |
+//! | its own node reports that its check fails | also: panic |
+//! | most of its observers do not reach it | also: budget |
+//!
+//! Additions pass at once, except for a member that has failed several times lately. A gate opens by itself when its
+//! cause is over.
+//!
+//! Other programs have the same gates:
+//! - never an empty answer: external-dns once deleted a whole zone
+//! - a budget for removals: octoDNS refuses plans over 30%
+//! - a panic floor: Envoy, gdnsd
+//! - a delay before a flapping server is published again: gdnsd
+//!
+//! Members are published and removed whole, with all their addresses.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use crate::cluster::claim::{AppStanding, Claim};
+use crate::config::{GovernorRules, LONGEST_FLAP_HOLD};
+use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::Endpoint;
+use crate::types::time::Instant;
+
+/// A removal counts against the budget for this time, unless the member returns earlier.
+const BUDGET_WINDOW: Duration = Duration::from_secs(300);
+/// The panic gate needs at least this many members: in a smaller cluster one or two failed checks would close it.
+const PANIC_FROM: usize = 6;
+/// The weight of a member's failures halves in this time.
+const HALF_LIFE: Duration = Duration::from_secs(600);
+/// A member whose failures weigh this much must stay up for a while before it is published again.
+const FLAPS: f64 = 1.5;
+
+/// The gate that delays a change of the published set. If several gates are closed, the first one in this order counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Gate {
+    /// The application is up nowhere: the last set stays.
+    NeverEmpty,
+    /// An operator holds the application or the member.
+    Operator,
+    /// There is no leader, or no majority finds that the member is down.
+    Quorum,
+    /// The member failed more than once lately, and has not been up for long enough since.
+    Flap,
+    /// Too many members were removed lately.
+    Budget,
+    /// Too many checks fail at once.
+    Panic,
+}
+
+impl Gate {
+    /// All gates, in order.
+    pub const ALL: [Self; 6] = [Self::NeverEmpty, Self::Operator, Self::Quorum, Self::Flap, Self::Budget, Self::Panic];
+
+    /// The gate's name in JSON, events and metrics.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::NeverEmpty => "never-empty",
+            Self::Operator => "operator",
+            Self::Quorum => "quorum",
+            Self::Flap => "flap",
+            Self::Budget => "budget",
+            Self::Panic => "panic",
+        }
+    }
+
+    /// An explanation for people.
+    pub const fn explanation(self) -> &'static str {
+        match self {
+            Self::NeverEmpty => "it stays in DNS: no server is healthy, and a record is never emptied",
+            Self::Operator => "it stays in DNS: an operator holds it",
+            Self::Quorum => "it stays in DNS: no majority of the cluster agrees that it is down",
+            Self::Flap => "it stays out of DNS: it failed repeatedly, and must stay healthy for a while first",
+            Self::Budget => {
+                "it stays in DNS: only its observers report it down, and too many others were removed within 5 minutes"
+            }
+            Self::Panic => "it stays in DNS: too many checks fail at once to be believed",
+        }
+    }
+}
+
+impl fmt::Display for Gate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
+}
+
+/// What this node has to do with a decision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Part {
+    /// It is the leader, and decides.
+    Leads,
+    /// Another node leads. This one only finds out which gates delay a change.
+    Follows,
+    /// There is no leader.
+    Waits,
+}
+
+/// The state that all applications share.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Conditions {
+    /// Now.
+    pub now: Instant,
+    /// This node's part.
+    pub part: Part,
+    /// How careful removals are.
+    pub rules: GovernorRules,
+}
+
+/// The result of an update.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Update {
+    /// Whether the published set changed.
+    pub changed: bool,
+    /// Members for which a gate has closed, or another gate than before, and how the application stands there.
+    pub delayed: Vec<(NodeName, Gate, AppStanding)>,
+    /// Members whose gate has opened.
+    pub released: Vec<(NodeName, Gate)>,
+}
+
+/// A member that was removed because of a failure.
+#[derive(Clone, Copy, Debug)]
+struct Failure {
+    at: Instant,
+    /// How much the member's failures weighed at that time: one each, halved every [`HALF_LIFE`].
+    weight: f64,
+    /// When the member came up again, if it is not published yet.
+    up_since: Option<Instant>,
+    /// Whether the member has been published again since.
+    is_back: bool,
+}
+
+impl Failure {
+    fn weight(&self, now: Instant) -> f64 {
+        self.weight * libm::exp2(-now.since(self.at).as_secs_f64() / HALF_LIFE.as_secs_f64())
+    }
+
+    /// When the member may be published again, if it stays up.
+    fn returns_at(&self, rules: &GovernorRules) -> Option<Instant> {
+        Some(self.up_since? + self.flap_delay(rules))
+    }
+
+    /// How long the member must stay up before it is published again.
+    fn flap_delay(&self, rules: &GovernorRules) -> Duration {
+        if self.weight < FLAPS {
+            return Duration::ZERO;
+        }
+        let doublings = (self.weight - FLAPS).floor().clamp(0.0, 16.0) as u32;
+        rules.flap_hold.saturating_mul(1 << doublings).min(LONGEST_FLAP_HOLD)
+    }
+}
+
+/// What other nodes have done with a member.
+#[derive(Clone, Copy, Debug)]
+pub enum Past {
+    /// They publish it.
+    Published,
+    /// They removed it because it failed: how long ago, and how much its failures weighed then.
+    Failed(Duration, f64),
+    /// They do not publish it. If it failed, that was too long ago to count.
+    Out,
+}
+
+/// The published members and their endpoints.
+type Published = BTreeMap<NodeName, Vec<Endpoint>>;
+
+#[derive(Debug, Default)]
+struct Governed {
+    published: Published,
+    failures: BTreeMap<NodeName, Failure>,
+    delays: BTreeMap<NodeName, Gate>,
+    wanted: Vec<Endpoint>,
+    /// Whether the set changed by a decision of the leader since the last update.
+    has_adopted: bool,
+    /// Whether the leader is about to publish or remove a member.
+    is_undecided: bool,
+}
+
+/// The published sets of all applications.
+#[derive(Debug, Default)]
+pub struct Governor {
+    apps: BTreeMap<AppName, Governed>,
+    /// When the next gate may open just because time passes.
+    next: Option<Instant>,
+}
+
+impl Governor {
+    /// The endpoints to publish for `app`, sorted by member and address; `None` if it was never up.
+    pub fn wanted(&self, app: &AppName) -> Option<&[Endpoint]> {
+        self.apps.get(app).map(|governed| &*governed.wanted).filter(|wanted| !wanted.is_empty())
+    }
+
+    /// The members of `app` whose publishing or removal is delayed, and the gate that delays it.
+    pub fn delays(&self, app: &AppName) -> impl Iterator<Item = (&NodeName, Gate)> {
+        self.apps.get(app).into_iter().flat_map(|governed| &governed.delays).map(|(member, gate)| (member, *gate))
+    }
+
+    /// The members whose endpoints are published for `app`.
+    pub fn published(&self, app: &AppName) -> impl Iterator<Item = &NodeName> {
+        self.apps.get(app).into_iter().flat_map(|governed| governed.published.keys())
+    }
+
+    /// The members that were removed from `app` because they failed, and are not back: how long ago, and how much their
+    /// failures weighed.
+    pub fn failures(&self, app: &AppName, now: Instant) -> impl Iterator<Item = (&NodeName, Duration, f64)> {
+        let governed = self.apps.get(app).into_iter();
+        let out = governed.flat_map(|governed| {
+            governed.failures.iter().filter(|(member, _)| !governed.published.contains_key(*member))
+        });
+        out.map(move |(member, failure)| (member, now.since(failure.at), failure.weight))
+    }
+
+    /// How long ago this member was removed from `app` because it failed, and how much its failures weighed.
+    pub fn failure(&self, app: &AppName, member: &NodeName, now: Instant) -> Option<(Duration, f64)> {
+        self.failures(app, now).find(|(failed, ..)| *failed == member).map(|(_, ago, weight)| (ago, weight))
+    }
+
+    /// Takes over what the leader has decided. `past` says what is known of a member.
+    pub fn adopt(
+        &mut self,
+        now: Instant,
+        app: &AppName,
+        claims: &BTreeMap<NodeName, Claim>,
+        past: impl Fn(&NodeName) -> Option<Past>,
+    ) {
+        let governed = self.apps.entry(app.clone()).or_default();
+        for (member, claim) in claims {
+            match past(member) {
+                Some(Past::Published) => {
+                    governed.published.entry(member.clone()).or_insert_with(|| claim.endpoints.clone());
+                }
+                Some(Past::Failed(ago, weight)) => {
+                    governed.published.remove(member);
+                    let at = now.before(ago);
+                    let up_since = governed.failures.get(member).and_then(|known| known.up_since);
+                    let up_since = up_since.filter(|since| *since > at);
+                    governed.failures.insert(member.clone(), Failure { at, weight, up_since, is_back: false });
+                }
+                Some(Past::Out) => drop(governed.published.remove(member)),
+                None => {}
+            }
+        }
+        let before = std::mem::take(&mut governed.wanted);
+        governed.set_wanted();
+        governed.has_adopted |= before != governed.wanted;
+    }
+
+    /// Whether the leader is about to publish or remove a member.
+    pub fn is_undecided(&self) -> bool {
+        self.apps.values().any(|governed| governed.is_undecided)
+    }
+
+    /// When to call [`Self::update`] again even if nothing happens.
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        self.next
+    }
+
+    /// Decides again for all applications. `seen` has each application's claim on every member that has it.
+    pub fn update(
+        &mut self,
+        conditions: &Conditions,
+        seen: impl Iterator<Item = (AppName, BTreeMap<NodeName, Claim>)>,
+    ) -> Vec<(AppName, Update)> {
+        self.next = None;
+        let updates = seen.map(|(app, claims)| {
+            let governed = self.apps.entry(app.clone()).or_default();
+            let update = governed.update(conditions, &claims);
+            self.next = [self.next, governed.next(conditions)].into_iter().flatten().min();
+            (app, update)
+        });
+        updates.filter(|(_, update)| *update != Update::default()).collect()
+    }
+}
+
+impl Governed {
+    fn update(&mut self, conditions: &Conditions, claims: &BTreeMap<NodeName, Claim>) -> Update {
+        let now = conditions.now;
+        self.is_undecided = false;
+        let leads = conditions.part == Part::Leads;
+        self.update_failures(now, claims);
+        let standing = |member: &NodeName| claims.get(member).map_or(AppStanding::TakenOut, |claim| claim.standing);
+        let mut delays = BTreeMap::new();
+        let mut published = Published::new();
+        let is_flapping = |member: &NodeName| self.delays.get(member) == Some(&Gate::Flap);
+        for (member, claim) in claims {
+            match claim.standing {
+                AppStanding::Up if self.published.contains_key(member) => {
+                    published.insert(member.clone(), claim.endpoints.clone());
+                }
+                AppStanding::Up if self.may_return(conditions, member) => {
+                    if leads {
+                        published.insert(member.clone(), claim.endpoints.clone());
+                    }
+                    self.is_undecided |= !leads;
+                }
+                AppStanding::Up => drop(delays.insert(member.clone(), Gate::Flap)),
+                AppStanding::Unknown if is_flapping(member) => drop(delays.insert(member.clone(), Gate::Flap)),
+                _ => {}
+            }
+        }
+        if published.is_empty() && leads {
+            // A member that may fail again is better than an empty set.
+            delays.clear();
+            let up = claims.iter().filter(|(_, claim)| claim.standing == AppStanding::Up);
+            published.extend(up.map(|(member, claim)| (member.clone(), claim.endpoints.clone())));
+        }
+        let mut removed = Vec::new();
+        if published.is_empty() {
+            // A member that an operator takes out is removed all the same, if a member that an operator holds is left.
+            let is_left = |member: &NodeName| standing(member) != AppStanding::TakenOut;
+            let is_held = |member: &NodeName| claims.get(member).is_some_and(|claim| claim.is_held);
+            let has_held = self.published.keys().any(|member| is_left(member) && is_held(member));
+            published = self.published.clone();
+            published.retain(|member, _| is_left(member) || !has_held);
+            let down = published.keys().filter(|member| standing(member) != AppStanding::Unknown);
+            delays.extend(down.map(|member| (member.clone(), Gate::NeverEmpty)));
+        } else {
+            let mut budget = self.budget(conditions, claims, &published);
+            let mut left = published.len() + self.published.keys().filter(|it| !published.contains_key(*it)).count();
+            let mut leaving: Vec<_> = self.published.iter().filter(|it| standing(it.0) != AppStanding::Up).collect();
+            // Certain failures use up the budget before uncertain ones.
+            leaving.sort_by_key(|(member, _)| standing(member));
+            for (member, endpoints) in leaving {
+                let is_held = claims.get(member).is_some_and(|claim| claim.is_held);
+                let is_doubted = claims.get(member).is_some_and(|claim| claim.is_doubted);
+                let gate = match standing(member) {
+                    AppStanding::TakenOut => None,
+                    AppStanding::Unknown | AppStanding::Up => {
+                        published.insert(member.clone(), endpoints.clone());
+                        continue;
+                    }
+                    _ if is_held => Some(Gate::Operator),
+                    _ if conditions.part == Part::Waits || is_doubted => Some(Gate::Quorum),
+                    AppStanding::Unreached if budget == 0 => Some(Gate::Budget),
+                    AppStanding::CheckFailed | AppStanding::Unreached
+                        if is_panic(&conditions.rules, size(claims), left - 1) =>
+                    {
+                        Some(Gate::Panic)
+                    }
+                    _ if conditions.part == Part::Follows => {
+                        published.insert(member.clone(), endpoints.clone());
+                        self.is_undecided = true;
+                        continue;
+                    }
+                    AppStanding::MemberDown | AppStanding::CheckFailed | AppStanding::Unreached => {
+                        budget = budget.saturating_sub(1);
+                        removed.push(member.clone());
+                        None
+                    }
+                };
+                match gate {
+                    None => left -= 1,
+                    Some(gate) => {
+                        delays.insert(member.clone(), gate);
+                        published.insert(member.clone(), endpoints.clone());
+                    }
+                }
+            }
+        }
+        for member in removed {
+            let before = self.failures.get(&member).map_or(0.0, |failure| failure.weight(now));
+            self.failures.insert(member, Failure { at: now, weight: before + 1.0, up_since: None, is_back: false });
+        }
+        self.take(published, delays, standing)
+    }
+
+    fn take(
+        &mut self,
+        published: Published,
+        delays: BTreeMap<NodeName, Gate>,
+        standing: impl Fn(&NodeName) -> AppStanding,
+    ) -> Update {
+        let delayed = delays.iter().filter(|(member, gate)| self.delays.get(*member) != Some(*gate));
+        let delayed = delayed.map(|(member, gate)| (member.clone(), *gate, standing(member))).collect();
+        let released = self.delays.iter().filter(|(member, _)| !delays.contains_key(*member));
+        let released = released.map(|(member, gate)| (member.clone(), *gate)).collect();
+        let has_changed = published != self.published;
+        (self.published, self.delays) = (published, delays);
+        if has_changed {
+            self.set_wanted();
+        }
+        let changed = std::mem::take(&mut self.has_adopted) || has_changed;
+        Update { changed, delayed, released }
+    }
+
+    fn set_wanted(&mut self) {
+        self.wanted = self.published.values().flatten().cloned().collect();
+        self.wanted.sort();
+    }
+
+    fn update_failures(&mut self, now: Instant, claims: &BTreeMap<NodeName, Claim>) {
+        self.failures.retain(|member, failure| {
+            let standing = claims.get(member).map(|claim| claim.standing);
+            let is_up = standing == Some(AppStanding::Up);
+            // A member whose state is unknown at the moment has not failed again.
+            let is_unbroken = is_up || standing == Some(AppStanding::Unknown);
+            failure.up_since = failure.up_since.filter(|_| is_unbroken).or(is_up.then_some(now));
+            failure.is_back |= self.published.contains_key(member);
+            // A failure that weighs next to nothing no longer counts for the budget either.
+            failure.weight(now) >= 0.1
+        });
+    }
+
+    fn may_return(&self, conditions: &Conditions, member: &NodeName) -> bool {
+        let returns_at = self.failures.get(member).and_then(|failure| failure.returns_at(&conditions.rules));
+        returns_at.is_none_or(|at| at <= conditions.now)
+    }
+
+    /// How many more members may be removed, if those in `published` stay.
+    fn budget(&self, conditions: &Conditions, claims: &BTreeMap<NodeName, Claim>, published: &Published) -> usize {
+        let at_once = ((size(claims) as f64 * conditions.rules.budget_ratio) as usize).max(1);
+        at_once
+            .saturating_sub(self.spent(conditions.now).filter(|(member, _)| !published.contains_key(*member)).count())
+    }
+
+    /// The removals that count against the budget: of members that are not back.
+    fn spent(&self, now: Instant) -> impl Iterator<Item = (&NodeName, Instant)> {
+        let is_out = |member, failure: &Failure| !failure.is_back && !self.published.contains_key(member);
+        let out = self.failures.iter().filter(move |(member, failure)| is_out(*member, failure));
+        out.map(|(member, failure)| (member, failure.at)).filter(move |(_, at)| now.since(*at) < BUDGET_WINDOW)
+    }
+
+    /// When the next gate may open just because time passes.
+    fn next(&self, conditions: &Conditions) -> Option<Instant> {
+        let ends = self.delays.iter().filter_map(|(member, gate)| match gate {
+            Gate::Flap => self.failures.get(member)?.returns_at(&conditions.rules),
+            Gate::Budget => self.spent(conditions.now).map(|(_, at)| at + BUDGET_WINDOW).min(),
+            Gate::NeverEmpty | Gate::Operator | Gate::Quorum | Gate::Panic => None,
+        });
+        ends.filter(|end| *end > conditions.now).min()
+    }
+}
+
+/// The number of members that have the application.
+fn size(claims: &BTreeMap<NodeName, Claim>) -> usize {
+    claims.values().filter(|claim| claim.standing != AppStanding::TakenOut).count()
+}
+
+/// Whether so few members would be left that the checks are more likely wrong than the members.
+fn is_panic(rules: &GovernorRules, size: usize, left: usize) -> bool {
+    size >= PANIC_FROM && (left as f64) < size as f64 * rules.panic_ratio
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,96 @@
+//! Which members are published for each application. The leader decides, and the other nodes follow it.
+
+mod govern;
+pub mod governor;
+mod past;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::cluster::known::Known;
+use crate::node::effect::{GivenUp, Outbox};
+use crate::publisher::governor::{Governor, Part};
+use crate::types::name::{AppName, NodeName};
+use crate::types::time::Instant;
+
+/// What the publisher needs from the other owners.
+pub(crate) struct Facts<'a> {
+    pub(crate) part: Part,
+    /// What the leader has decided so far.
+    pub(crate) decisions: &'a crate::protocol::vote::State,
+    /// The members that a majority does not hear. Only the leader knows them.
+    pub(crate) given_up: &'a GivenUp,
+    /// Whether this node stood still or was cut off within the last exchange of views.
+    pub(crate) was_away: bool,
+    /// When this node last heard each member itself.
+    pub(crate) heard: &'a BTreeMap<NodeName, Instant>,
+}
+
+/// A member that may return, and that the leader has not heard itself since it failed.
+#[derive(Clone, Copy, Debug)]
+struct Unheard {
+    since: Instant,
+    /// When it was last asked.
+    asked: Option<Instant>,
+    /// The last look at the published sets at which this was so.
+    looked: Instant,
+}
+
+/// The published sets, and what this node waits for before it changes them.
+#[derive(Debug, Default)]
+pub(crate) struct Publisher {
+    governor: Governor,
+    /// The members of each application that this node has met since it joined.
+    met: BTreeMap<AppName, BTreeSet<NodeName>>,
+    /// When the published sets were last looked at.
+    looked: Instant,
+    /// Whether the leader or a voter has said something new since then.
+    has_news: bool,
+    /// Whether this node has just been elected, and must first take over what was decided before.
+    must_adopt: bool,
+    /// Members that are down here, and for which a majority has not said so yet. With the time of the first question.
+    doubted: BTreeMap<NodeName, Instant>,
+    /// Members that are down, and that a majority has given up.
+    given_up: BTreeSet<NodeName>,
+    /// Members that may return once they are heard.
+    unheard: BTreeMap<NodeName, Unheard>,
+    /// Since when a decision is about to be made.
+    undecided_since: Option<Instant>,
+    pub(crate) out: Outbox,
+}
+
+impl Publisher {
+    /// The published sets, to be read.
+    pub(crate) const fn governor(&self) -> &Governor {
+        &self.governor
+    }
+
+    /// The members that are down, although no majority has said so yet.
+    pub(crate) fn doubted(&self) -> impl Iterator<Item = &NodeName> {
+        self.doubted.keys()
+    }
+
+    /// Forgets what was decided from an incomplete view. Nothing has been published by it.
+    pub(crate) fn start_over(&mut self) {
+        (self.governor, self.met) = (Governor::default(), BTreeMap::new());
+    }
+
+    /// Has the published sets looked at again, although no member has changed.
+    pub(crate) const fn look_again(&mut self) {
+        self.has_news = true;
+    }
+
+    /// A member that was not heard since it failed is heard.
+    pub(crate) fn note_heard(&mut self, member: &NodeName) {
+        self.has_news |= self.unheard.remove(member).is_some();
+    }
+
+    /// This node has been elected. What the leader before it has decided counts, not what this node believed.
+    pub(crate) const fn begin_to_lead(&mut self, is_first: bool) {
+        self.must_adopt = !is_first;
+    }
+
+    /// When the published sets may change, or are decided, although nothing happens.
+    pub(crate) fn poll_timeout(&self, known: &Known) -> Option<Instant> {
+        [self.govern_timeout(known), self.decided_at(known)].into_iter().flatten().min()
+    }
+}

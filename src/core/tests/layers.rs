@@ -1,0 +1,139 @@
+//! Checks the layers of the code: no module imports one of a higher layer, and modules of one layer do not import each
+//! other. A module that is not listed here fails the test: add it to its layer.
+#![expect(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test of the sources reads the sources")]
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+/// One layer. Its modules may import each other only if `together` is set.
+struct Layer {
+    name: &'static str,
+    together: bool,
+    /// Module paths, separated by spaces. A submodule belongs to the longest listed path that contains it.
+    modules: &'static str,
+}
+
+const fn together(name: &'static str, modules: &'static str) -> Layer {
+    Layer { name, together: true, modules }
+}
+
+const fn separate(name: &'static str, modules: &'static str) -> Layer {
+    Layer { name, together: false, modules }
+}
+
+/// From the bottom up.
+const CORE: &[Layer] = &[
+    together(
+        "values",
+        "types config permissions protocol cluster membership::defences dispatcher::letter dispatcher::compat",
+    ),
+    separate(
+        "state machines",
+        "config::reload protocol::contacts membership cluster::view local::health election::lead publisher::governor \
+         dispatcher::agreement dispatcher::ledger dispatcher::plan dispatcher::versions",
+    ),
+    together("shared by the owners", "cluster::known node::boundary node::effect"),
+    separate("owners", "peers local election publisher dispatcher"),
+    separate("node", "node"),
+];
+
+const SHELL: &[Layer] = &[
+    separate("system", "sys"),
+    separate("network", "net"),
+    separate("telemetry", "telemetry"),
+    separate("storage", "storage"),
+    separate("services", "admin checks handler registry"),
+    separate("diagnostics", "diagnostics"),
+    separate("status page", "web"),
+    separate("daemon", "daemon"),
+    separate("demo", "demo"),
+    separate("command line", "cli"),
+];
+
+fn sources(path: &Path, found: &mut Vec<PathBuf>) {
+    for entry in std::fs::read_dir(path).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            sources(&path, found);
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            found.push(path);
+        }
+    }
+}
+
+/// The paths that a source file names after `crate::`, with one level of braces expanded.
+fn imports(text: &str) -> BTreeSet<String> {
+    let code: String = text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
+    let path =
+        |text: &str| -> String { text.chars().take_while(|c| c.is_alphanumeric() || "_:".contains(*c)).collect() };
+    let expand = |rest: &str| {
+        let prefix = path(rest);
+        match rest[prefix.len()..].strip_prefix('{').and_then(|list| list.split('}').next()) {
+            Some(list) => list.split(',').map(|item| prefix.clone() + &path(item.trim())).collect(),
+            None => vec![prefix],
+        }
+    };
+    code.split("crate::").skip(1).flat_map(expand).filter(|path| !path.ends_with(':')).collect()
+}
+
+/// The layer of `path`, and the listed module that contains it.
+fn place(layers: &[Layer], path: &str) -> Option<(usize, &'static str)> {
+    let listed = layers.iter().enumerate().flat_map(|(at, it)| it.modules.split(' ').map(move |module| (at, module)));
+    let contains = |module: &str| format!("{path}::").starts_with(&format!("{module}::"));
+    listed.filter(|(_, module)| contains(module)).max_by_key(|(_, module)| module.len())
+}
+
+fn check(root: &str, layers: &[Layer]) {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(root);
+    let (mut files, mut wrong, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
+    sources(&root, &mut files);
+    for file in files {
+        let path = file.strip_prefix(&root).unwrap().with_extension("").to_str().unwrap().replace('/', "::");
+        // Other crates, and the roots of this one.
+        if ["core", "sim", "tests", "lib", "main"].contains(&path.split("::").next().unwrap()) {
+            continue;
+        }
+        let Some((layer, module)) = place(layers, &path) else {
+            wrong.push(format!("{path} is in no layer of this test"));
+            continue;
+        };
+        seen.insert(module);
+        for import in imports(&std::fs::read_to_string(&file).unwrap()) {
+            // Property tests of all layers draw their seeds there.
+            let import = Some(import).filter(|import| !import.starts_with("node::tests::seeds"));
+            let Some((other, imported)) = import.and_then(|import| place(layers, &import)) else { continue };
+            if imported != module && (other > layer || (other == layer && !layers[layer].together)) {
+                wrong.push(format!("{path} ({}) imports {imported} ({})", layers[layer].name, layers[other].name));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    let listed: BTreeSet<_> = layers.iter().flat_map(|layer| layer.modules.split(' ')).collect();
+    assert_eq!(seen, listed, "every listed module exists");
+}
+
+#[test]
+fn the_core_keeps_its_layers() {
+    check("", CORE);
+}
+
+#[test]
+fn the_shell_keeps_its_layers() {
+    check("..", SHELL);
+}
+
+#[test]
+fn only_peers_and_local_change_what_the_node_knows() {
+    let mut files = Vec::new();
+    for owner in ["election", "publisher", "dispatcher"] {
+        sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(owner), &mut files);
+    }
+    files.retain(|file| std::fs::read_to_string(file).unwrap().contains("&mut Known"));
+    assert_eq!(files, [] as [PathBuf; 0]);
+}
+
+#[test]
+fn imports_are_found_in_code_only() {
+    let text = "use crate::a::View;\n// crate::b\nuse crate::c::{\n    d,\n    E,\n};\nlet x = crate::f::g(&[]);";
+    assert_eq!(Vec::from_iter(imports(text)), ["a::View", "c::E", "c::d", "f::g"]);
+}

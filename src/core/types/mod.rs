@@ -1,0 +1,8 @@
+//! Value types that every other module uses: names, time, events, and what handlers and operators see.
+
+pub mod digest;
+pub mod event;
+pub mod name;
+pub mod snapshot;
+pub mod status;
+pub mod time;

@@ -1,0 +1,96 @@
+//! The snapshot that a run of a handler sees: the view of the cluster at the start of the run.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::IpAddr;
+
+use serde::Serialize;
+
+use crate::types::name::{AppName, NodeName};
+
+/// A member's state, as this node sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum MemberState {
+    /// It answers.
+    Alive,
+    /// It answers only over TCP, as no datagrams get through. It counts as alive.
+    Degraded,
+    /// It does not answer, but counts as alive until the suspicion timeout is over.
+    Suspect,
+    /// It has failed.
+    Down,
+    /// It has left on purpose.
+    Left,
+}
+
+impl MemberState {
+    /// The state's name in JSON, events and metrics.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Alive => "alive",
+            Self::Degraded => "degraded",
+            Self::Suspect => "suspect",
+            Self::Down => "down",
+            Self::Left => "left",
+        }
+    }
+
+    /// Whether the member counts as present: it is alive, or not declared down yet.
+    pub const fn is_active(self) -> bool {
+        matches!(self, Self::Alive | Self::Degraded | Self::Suspect)
+    }
+}
+
+impl fmt::Display for MemberState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
+}
+
+/// One member, as handlers see it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberInfo {
+    /// Its name.
+    pub name: NodeName,
+    /// Its state.
+    pub state: MemberState,
+    /// The address at which it gossips.
+    pub address: IpAddr,
+}
+
+/// One address of an application on a member.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Endpoint {
+    /// The member.
+    pub member: NodeName,
+    /// The address to publish.
+    pub address: IpAddr,
+    /// The port of the application's check.
+    pub port: u16,
+}
+
+/// The published set of an application.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct EndpointSet {
+    /// The revision: two are equal exactly if the endpoints are equal.
+    pub revision: String,
+    /// The endpoints, sorted by member and address.
+    pub endpoints: Vec<Endpoint>,
+    /// Every address that a known member ever claimed for this application, sorted. With it, a handler can tell the
+    /// cluster's own values in a DNS record from those of others.
+    pub claimed: Vec<IpAddr>,
+}
+
+/// Everything that a run can read about the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Snapshot {
+    /// The node on which the handler runs.
+    pub node: MemberInfo,
+    /// All known members, this node among them, by name.
+    pub members: Vec<MemberInfo>,
+    /// The applications that the handler may see.
+    pub apps: BTreeMap<AppName, EndpointSet>,
+    /// The revision of the whole snapshot.
+    pub revision: String,
+}

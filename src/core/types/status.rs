@@ -1,0 +1,589 @@
+//! A node's status: the answers of the admin socket, and of `picored members` and `picored status`.
+//!
+//! Plain data with stable names; programs read it as JSON.
+
+use std::fmt;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::dispatcher::letter::{LastEnd, Letter};
+
+/// The whole answer.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Status {
+    /// This node's name.
+    pub node: String,
+    /// The cluster's name.
+    pub cluster: String,
+    /// `joining` until a seed has answered and its view has been taken over, then `joined`; `draining` while it waits
+    /// for its visitors to go, and `leaving` at the end.
+    pub state: String,
+    /// All known members, this node among them, by name.
+    pub members: Vec<MemberStatus>,
+    /// Whether a majority of the cluster is alive and has a leader. Without one nothing is removed from DNS, and no
+    /// handler runs.
+    #[serde(default)]
+    pub quorum: bool,
+    /// The leader, if there is one.
+    #[serde(default)]
+    pub leader: Option<LeaderStatus>,
+    /// How many members the majority is counted from, dead or alive.
+    #[serde(default)]
+    pub known_size: usize,
+    /// The members that this node has not seen since it started. They are not in `members`, and count all the same.
+    #[serde(default)]
+    pub unseen: Vec<String>,
+    /// The witness, if there is one.
+    #[serde(default)]
+    pub witness: Option<WitnessStatus>,
+    /// Servers that stay in DNS though they fail, or out of it though they are healthy, by application and member.
+    #[serde(default)]
+    pub holds: Vec<HoldStatus>,
+    /// What operators hold.
+    #[serde(default)]
+    pub operator_holds: Vec<OperatorHoldStatus>,
+    /// Another live node with this node's name, which cannot join.
+    #[serde(default)]
+    pub name_claim: Option<NameClaimStatus>,
+    /// When this node last had to join again because its peers refused it.
+    #[serde(default)]
+    pub renewed: Option<RenewedStatus>,
+    /// What was written last, by handler and application.
+    #[serde(default)]
+    pub receipts: Vec<ReceiptStatus>,
+    /// What keeps this node from its cluster, or puts the cluster at risk; nothing if all is well.
+    #[serde(default)]
+    pub problems: Vec<ProblemStatus>,
+    /// Certificates that end within two weeks, as this node's checks and handlers met them.
+    #[serde(default)]
+    pub certificates: Vec<CertificateStatus>,
+    /// Addresses in DNS records that belong to no member, by application.
+    #[serde(default)]
+    pub foreign: Vec<ForeignStatus>,
+    /// The handlers, in the order of the config.
+    pub handlers: Vec<HandlerStatus>,
+    /// Datagrams and frames by fate: `sent`, `accepted`, and a name for each reason of refusal.
+    pub datagrams: std::collections::BTreeMap<String, u64>,
+    /// Deliveries that run or wait, by handler and scope; `/v1/deliveries` has them.
+    #[serde(skip)]
+    pub deliveries: Vec<DeliveryStatus>,
+    /// Deliveries that were given up, the oldest first; `/v1/deliveries` has them.
+    #[serde(skip)]
+    pub dead: Vec<Arc<Letter>>,
+}
+
+impl Status {
+    /// A receipt with this node in DNS, for one of these applications.
+    pub fn published_here(&self, is_one: impl Fn(&str) -> bool) -> Option<&ReceiptStatus> {
+        self.receipts.iter().find(|receipt| is_one(&receipt.app) && receipt.published.contains(&self.node))
+    }
+}
+
+/// The node that decides, and the nodes that elected it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeaderStatus {
+    /// Its name.
+    pub name: String,
+    /// When it was elected: RFC 3339, UTC.
+    pub since: String,
+    /// The nodes that elect the leader, and are alive.
+    pub voters: Vec<String>,
+}
+
+impl LeaderStatus {
+    /// `with web1 and web3`
+    pub fn company(&self) -> String {
+        let others: Vec<_> = self.voters.iter().filter(|name| **name != self.name).map(String::as_str).collect();
+        if others.is_empty() { "alone".into() } else { format!("with {}", all(&others)) }
+    }
+}
+
+/// `web1, web2 and web3`
+pub fn all(names: &[impl AsRef<str>]) -> String {
+    let names: Vec<_> = names.iter().map(AsRef::as_ref).collect();
+    match names.split_last() {
+        None => String::new(),
+        Some((last, [])) => (*last).to_owned(),
+        Some((last, others)) => format!("{} and {last}", others.join(", ")),
+    }
+}
+
+impl fmt::Display for LeaderStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} leads, {}", self.name, self.company())
+    }
+}
+
+/// Two live nodes have one name. This node keeps it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NameClaimStatus {
+    /// Where this node is, as its peers see it.
+    pub holder: String,
+    /// Where the other one is.
+    pub claimant: String,
+    /// When it was heard last: RFC 3339, UTC.
+    pub time: String,
+}
+
+impl fmt::Display for NameClaimStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { holder, claimant, .. } = self;
+        write!(
+            f,
+            "another live node, at {claimant}, has the same name as this one at {holder}, and cannot join. If it is a copy \
+             of this server, give the copy another node.name and remove its state_dir"
+        )
+    }
+}
+
+/// What a node logs that cannot join because the live node at `holder` has its name. This node is at `own`, if it knows.
+pub fn name_taken(holder: &SocketAddr, own: Option<&SocketAddr>) -> String {
+    let at = own.map_or_else(String::new, |own| format!(" at {own}"));
+    format!(
+        "another live node, at {holder}, has the same name as this one{at}, which cannot join. If this server is a copy, \
+         give it another node.name and remove its state_dir"
+    )
+}
+
+/// A new generation, as peers refused the one before.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RenewedStatus {
+    /// When: RFC 3339, UTC.
+    pub time: String,
+    /// The peer that said so; none if this node found it in gossip.
+    pub told_by: Option<String>,
+}
+
+impl fmt::Display for RenewedStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(
+            "the other nodes refused this one, because they knew a later start of it. A copy of it ran, its state was lost, or \
+             its machine was restored from a snapshot. It has joined again",
+        )
+    }
+}
+
+/// The witness: an address that shows one of two nodes that it is not cut off itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WitnessStatus {
+    /// Host and port.
+    pub address: String,
+    /// `unknown`, `up` or `down`.
+    pub state: String,
+}
+
+/// A problem. It is listed while it lasts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProblemStatus {
+    /// `seed` (a seed does not answer), `udp` or `tcp` (members cannot reach this node at its `advertise` address that
+    /// way), `strangers` (only nodes of another cluster speak to this one), `no-handler` (all nodes with handlers are
+    /// down) or `one-handler` (a handler is on one node alone); expect others.
+    pub kind: String,
+    /// Since when this node reports it: RFC 3339, UTC.
+    pub since: String,
+    /// What is wrong.
+    pub text: String,
+    /// What to check or to change.
+    pub remedy: String,
+}
+
+/// A server certificate that ends soon.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CertificateStatus {
+    /// The application whose check needs it, if one does.
+    pub app: Option<String>,
+    /// The handler that needs it, if one does.
+    pub handler: Option<String>,
+    /// The name or address that it was shown for.
+    pub host: String,
+    /// When it ends: RFC 3339, UTC.
+    pub until: String,
+}
+
+/// Addresses that a handler found in the DNS record of an application, and that no member ever published.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ForeignStatus {
+    /// The application.
+    pub app: String,
+    /// The name of the DNS record, if this node has the handler and its config says so.
+    pub record: Option<String>,
+    /// The node whose handler found them.
+    pub node: String,
+    /// When: RFC 3339, UTC.
+    pub time: String,
+    /// The addresses.
+    pub addresses: Vec<IpAddr>,
+}
+
+impl fmt::Display for ForeignStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { app, record, addresses, .. } = self;
+        let list = addresses.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(" ");
+        let record = record.as_ref().map_or_else(|| format!("the DNS record of {app}"), Clone::clone);
+        let record = record.trim_end_matches('.');
+        let (belongs, them) = if addresses.len() == 1 { ("belongs", "it") } else { ("belong", "them") };
+        write!(f, "{record} also has {list}, which {belongs} to no member. picored never removes {them}: ")?;
+        write!(f, "if visitors must not be sent there, delete {them} at the DNS provider. ")?;
+        f.write_str(
+            "If picored runs there, join the two clusters: use one name and key, add that server to cluster.seeds, and restart",
+        )
+    }
+}
+
+/// What a handler wrote last for one application, as far as this node knows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReceiptStatus {
+    /// The handler; none if the node that is asked has none of that name.
+    pub handler: Option<String>,
+    /// The application.
+    pub app: String,
+    /// The node that ran the handler.
+    pub node: String,
+    /// When the run read the state that it wrote: RFC 3339, UTC, by the clock of that node.
+    pub time: String,
+    /// The name of the set that was written. Empty while a run adds to it, and after that run failed.
+    pub revision: String,
+    /// The members whose addresses are in it; or may be in it, if it has no name.
+    pub published: Vec<String>,
+    /// The name of the DNS record; none if this node does not have the handler, or the handler keeps no record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub record: Option<String>,
+}
+
+/// One delivery that runs, waits or was given up.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeliveryStatus {
+    /// Its name.
+    pub delivery: String,
+    /// For which handler.
+    pub handler: String,
+    /// The scope's name: the application's, else the handler's.
+    pub scope: String,
+    /// The event's kind.
+    pub event: String,
+    /// The event's id.
+    pub event_id: String,
+    /// The member that it is about.
+    pub member: Option<String>,
+    /// `running` or `waiting`; of one that was given up, `dead` or `permanent`.
+    pub state: String,
+    /// The try that runs or comes next; of one that was given up, the last that was made. From 1.
+    pub attempt: u32,
+    /// Since when it runs or when it is due, or when it was given up: RFC 3339, UTC.
+    pub time: String,
+    /// How the try before ended.
+    pub last: Option<LastEnd>,
+}
+
+impl From<&Letter> for DeliveryStatus {
+    fn from(letter: &Letter) -> Self {
+        Self {
+            delivery: letter.id().to_string(),
+            handler: letter.handler.to_string(),
+            scope: letter.app.as_ref().map_or_else(|| letter.handler.to_string(), ToString::to_string),
+            event: letter.event.to_string(),
+            event_id: letter.event_id.clone(),
+            member: letter.member.as_ref().map(ToString::to_string),
+            state: letter.outcome.as_str().to_owned(),
+            attempt: letter.attempt,
+            time: letter.time.rfc3339(),
+            last: Some(letter.last.clone()),
+        }
+    }
+}
+
+/// One member.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberStatus {
+    /// Its name.
+    pub name: String,
+    /// Where it gossips: address and port.
+    pub address: String,
+    /// `alive`, `degraded` (answers over TCP alone), `suspect`, `down` or `left`.
+    pub state: String,
+    /// Grows with each start of the member.
+    pub generation: u64,
+    /// The release of picored that it runs. None before it has said so.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<String>,
+    /// The newest version of the protocol that it speaks. None before this node has heard it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protocol: Option<u8>,
+    /// How long its last answer to a probe of this node took, in microseconds. None before the first answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub round_trip_us: Option<u64>,
+    /// Its applications, by name.
+    pub apps: Vec<AppStatus>,
+    /// Why it is suspected or down; none while it is alive or has left.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub evidence: Option<Evidence>,
+    /// If it was taken out of DNS because it is dead: the members that it did not answer, a majority.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub agreed: Vec<String>,
+}
+
+/// Why a member is suspected or down, as far as this node knows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Evidence {
+    /// When this node first knew that it does not answer: RFC 3339, UTC. None if this node only heard that it is down.
+    pub suspected_since: Option<String>,
+    /// The members whose own probes it did not answer, at most the first four. Empty if this node does not know them.
+    pub accusers: Vec<AccuserStatus>,
+    /// Since when it is down for this node: RFC 3339, UTC. None while it is only suspected.
+    pub down_since: Option<String>,
+    /// How long it was suspected before, in milliseconds.
+    pub suspected_ms: Option<u64>,
+    /// `own` if this node waited for a refutal until the end; `heard` if another did, which is not known. None while it
+    /// is only suspected.
+    pub verdict: Option<String>,
+}
+
+/// A member whose own probe of another was not answered.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccuserStatus {
+    /// Its name.
+    pub name: String,
+    /// When this node learnt of it: RFC 3339, UTC.
+    pub since: String,
+    /// `direct`, or `indirect` if others were asked to reach the suspect as well.
+    pub probe: String,
+    /// How many others were asked.
+    pub asked: u8,
+}
+
+impl fmt::Display for Evidence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.suspected_since {
+            Some(since) => write!(f, "no answer since {since}")?,
+            None => return f.write_str("another member reported that it is down"),
+        }
+        for (index, AccuserStatus { name, .. }) in self.accusers.iter().enumerate() {
+            write!(f, "{} {name}", if index == 0 { " to" } else { "," })?;
+        }
+        let seconds = |ms: u64| format!("{}.{} s", ms / 1000, ms % 1000 / 100);
+        match (self.verdict.as_deref(), self.suspected_ms.map(seconds)) {
+            (Some("own"), Some(waited)) => write!(f, "; this node gave up waiting after {waited}"),
+            (Some("own"), None) => f.write_str("; this node gave up waiting"),
+            (Some(_), waited) => {
+                let waited = waited.map_or_else(String::new, |waited| format!(" after {waited}"));
+                write!(f, "; another member reported it down{waited}")
+            }
+            (None, Some(waited)) => write!(f, ", for {waited}"),
+            (None, None) => Ok(()),
+        }
+    }
+}
+
+/// A member that stays in DNS though it fails, or out of it though it is healthy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HoldStatus {
+    /// The application.
+    pub app: String,
+    /// The member.
+    pub member: String,
+    /// `never-empty`, `operator`, `quorum`, `settle`, `flap`, `budget` or `panic`.
+    pub reason: String,
+}
+
+/// An application or a member that an operator holds, and the node where the hold was made.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OperatorHoldStatus {
+    /// Its name.
+    pub name: String,
+    /// The node.
+    pub node: String,
+    /// When it ends by itself: RFC 3339, UTC; known on that node alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<String>,
+}
+
+/// One application on a member.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AppStatus {
+    /// Its name.
+    pub name: String,
+    /// `up`, `down`, `unknown` or `maintenance`, as its owner says.
+    pub state: String,
+    /// What it publishes while it is up.
+    pub publish: Vec<IpAddr>,
+    /// Its observers that can no longer reach it.
+    #[serde(default)]
+    pub unreached_by: Vec<String>,
+    /// Whether these are enough to count it as down, though its own check passes.
+    #[serde(default)]
+    pub observed_down: bool,
+    /// When it last came up or went down: RFC 3339, UTC. None if that was before this node saw it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<String>,
+}
+
+/// One handler on this node.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct HandlerStatus {
+    /// Its name.
+    pub name: String,
+    /// Where its component comes from.
+    pub source: String,
+    /// `ready`, or why it is not; `config-mismatch` if it is not what most nodes hold it to be, and so is not run here.
+    pub state: String,
+    /// The component that it runs: its SHA-256 in hexadecimal digits; none before it could be loaded.
+    pub version: Option<String>,
+    /// Whether a change of its file is enough to replace it: `watch = true`.
+    pub watched: bool,
+    /// `pinned`: that component and no other runs; `builtin`: the program's own; `unpinned`: whatever the watched file
+    /// holds. Empty before anything could be loaded.
+    #[serde(default)]
+    pub pin: String,
+    /// Where the pinned component came from, and its signer.
+    #[serde(default)]
+    pub pinned: Option<PinStatus>,
+    /// The component that waits for `picored handler approve`.
+    #[serde(default)]
+    pub held: Option<HeldStatus>,
+    /// How the last upgrade or rollback since the start went.
+    pub upgrade: Option<LastUpgrade>,
+    /// Rights that it asks for and that the config does not grant; it is refused what needs them.
+    #[serde(default)]
+    pub missing: Vec<MissingAsk>,
+    /// `one`, `every` or `subject`.
+    #[serde(default)]
+    pub run_on: String,
+    /// The live nodes whose config or component of it differs from most nodes', by name.
+    #[serde(default)]
+    pub mismatches: Vec<MismatchStatus>,
+    /// The nodes whose runs of it failed of late, by name.
+    #[serde(default)]
+    pub failing: Vec<FailingStatus>,
+    /// Deliveries that wait or run.
+    pub pending: usize,
+    /// Deliveries that were given up and are kept; `picored deliveries --dead` lists them.
+    #[serde(default)]
+    pub dead: usize,
+    /// How many of those were dropped since the start, because there were too many or they were too old.
+    #[serde(default)]
+    pub dead_dropped: u64,
+    /// Deliveries that ended, by outcome.
+    pub outcomes: std::collections::BTreeMap<String, u64>,
+    /// How the last run ended.
+    pub last: Option<LastRun>,
+}
+
+/// Something that a handler asks for and is not granted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MissingAsk {
+    /// The ask's kind and value, with the values that the config has: `http GET https://dns.example.org/zones`.
+    pub ask: String,
+    /// The lines of the handler's section that would grant it.
+    pub remedy: String,
+}
+
+/// Where a pinned component came from.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PinStatus {
+    /// The reference that it was fetched by, or the file that was sent; none of what the handler's own file held.
+    pub reference: Option<String>,
+    /// Whose signature of it was verified.
+    pub signer: Option<String>,
+}
+
+/// A component that does not run before an operator approves it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeldStatus {
+    /// Its SHA-256 in hexadecimal digits.
+    pub version: String,
+    /// What it calls itself, and which version of that.
+    pub says: String,
+    /// Why it waits.
+    pub reason: String,
+    /// Whether it is, by its own words, an older version of what runs.
+    pub is_older: bool,
+    /// What it imports or asks for, and what runs does not.
+    pub gains: Vec<GainStatus>,
+}
+
+impl HeldStatus {
+    /// The command that lets it run. It says which one is meant: another may be held by the time it is typed.
+    pub fn approval(&self, handler: &str) -> String {
+        format!("picored handler approve {handler} {}", self.version)
+    }
+}
+
+/// Something that a component would have and the one that runs has not.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GainStatus {
+    /// An ask's kind and value, or `import` and the interface.
+    pub right: String,
+    /// How the config stands to an ask: `granted`, `missing`, `unset` or `unknown`. None for an import: what may be
+    /// done with one is decided by grants.
+    pub standing: Option<String>,
+    /// The lines of the handler's section that would grant what is missing, or why nothing does.
+    pub remedy: String,
+}
+
+/// How an upgrade or a rollback went.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastUpgrade {
+    /// `upgraded`; `refused`, the old version having stayed; or `rolled-back`, by command or because the new one
+    /// failed.
+    pub outcome: String,
+    /// Why it was refused or failed; else empty.
+    pub reason: String,
+    /// When: RFC 3339, UTC.
+    pub time: String,
+}
+
+/// A node whose handler is another than most nodes have.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MismatchStatus {
+    /// The node's name.
+    pub node: String,
+    /// `config`, `component`, or `config and component`.
+    pub differs: String,
+}
+
+/// A node whose runs of a handler fail, so that another runs it there.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailingStatus {
+    /// The node's name.
+    pub node: String,
+    /// The scope, as a rule an application; none if it fails in more than one and is asked in none.
+    pub scope: Option<String>,
+}
+
+/// How a run ended.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct LastRun {
+    /// The event's kind.
+    pub event: String,
+    /// The scope's name.
+    pub scope: String,
+    /// `done`, `retry`, `retry-after`, `permanent`, or the reason why the host stopped it.
+    pub outcome: String,
+    /// What it said.
+    pub text: String,
+    /// When it ended: RFC 3339, UTC.
+    pub time: String,
+    /// The try, from 1.
+    pub attempt: u32,
+    /// How long it ran.
+    pub run_ms: f64,
+}
+
+/// One request of a handler's dry run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordedRequest {
+    /// The method, as the handler wrote it. As in all texts here, `[secret]` stands where a secret was.
+    pub method: String,
+    /// The URL, as the handler wrote it.
+    pub url: String,
+    /// The body, or its beginning.
+    pub body: String,
+    /// The body's whole length, in bytes.
+    pub body_bytes: usize,
+    /// Whether it was sent.
+    pub sent: bool,
+    /// The status that the handler was given, or why it was given none.
+    pub answer: String,
+}

@@ -1,0 +1,504 @@
+//! The daemon's one loop. It alone owns the [`Node`] and reads the clock for it.
+//!
+//! Datagrams, results of tasks, commands, signals and the time go into the node. Its outputs are sent, started as
+//! tasks, or logged. Readers get a snapshot through a watch channel. Made and run by the daemon.
+
+mod checks;
+mod handlers;
+mod kept;
+mod manual;
+mod reload;
+mod runs;
+mod slot;
+mod versions;
+mod watch;
+
+use std::collections::HashMap;
+use std::future::Future;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use picored_core::config::{Config, Handler};
+use picored_core::dispatcher::versions::Takeover;
+use picored_core::node::{Input, Node, Notice, Output};
+use picored_core::protocol::restart::RestartNote;
+use picored_core::types::event::DeliveryId;
+use picored_core::types::name::HandlerName;
+use picored_core::types::time::{Instant, Now, Wall};
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::task::AbortHandle;
+
+use self::handlers::{Handlers, Order};
+pub use self::kept::letters;
+use self::kept::{Kept, Word};
+use self::reload::{Reload, Request};
+use self::versions::Found;
+use crate::admin::{Answer, Change, Command, Refusal};
+use crate::checks::Prober;
+use crate::handler::Host;
+use crate::net::gossip::{Socket, Streams};
+use crate::storage::config_file;
+use crate::storage::journal::Journal;
+use crate::storage::store::StateDir;
+use crate::sys::service::Service;
+use crate::sys::signals::{Asked, Signals};
+use crate::sys::uptime::uptime;
+use crate::telemetry::check_history::CheckHistory;
+use crate::telemetry::events::Events;
+use crate::telemetry::metrics::Metrics;
+use crate::telemetry::notices;
+use crate::telemetry::status::StatusReaders;
+
+/// How many results of tasks may wait. Each task has one at most, so this only limits a burst.
+const REPORTS: usize = 256;
+/// How many datagrams are read before the other inputs get their turn.
+const DATAGRAMS_AT_ONCE: usize = 64;
+/// Time limit of a lookup, so that a silent resolver does not block the name's next one.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the driver waits at its end for the disk to have deliveries and the node's state.
+const LAST_WRITES: Duration = Duration::from_secs(2);
+
+/// The clocks. The origin of the core's time is a day before the start of the process. Its clock goes on while the
+/// machine is suspended.
+pub struct Clock(Duration);
+
+impl Clock {
+    /// A clock that starts now.
+    #[expect(clippy::new_without_default, reason = "when it is made matters")]
+    pub fn new() -> Self {
+        Self(uptime())
+    }
+
+    /// The time, for the core.
+    pub fn now(&self) -> Now {
+        Now { at: Instant::from_origin(ORIGIN + uptime().saturating_sub(self.0)), wall: wall() }
+    }
+
+    fn to_tokio(&self, at: Instant) -> tokio::time::Instant {
+        tokio::time::Instant::now() + at.since(self.now().at)
+    }
+}
+
+/// How long before the start of the process the core's clock begins, so that earlier events have a time too.
+const ORIGIN: Duration = Duration::from_secs(24 * 3600);
+
+/// The wall clock.
+pub fn wall() -> Wall {
+    crate::telemetry::log::now()
+}
+
+/// How a task has ended.
+enum Report {
+    /// With an input for the node.
+    Node(Input),
+    /// With a first version of a handler, or why there is none.
+    Loaded { config: Box<Handler>, found: Result<Found, String> },
+    /// With another version of a handler, if there is any. `reply` waits for the result.
+    Prepared {
+        handler: HandlerName,
+        takeover: Takeover,
+        found: Result<Option<Found>, Refusal>,
+        reply: Option<oneshot::Sender<Answer>>,
+    },
+    /// A watched file has changed. `taken` waits to learn whether the change is looked at.
+    FileChanged { handler: HandlerName, taken: oneshot::Sender<bool> },
+}
+
+/// What the driver needs beside the node.
+pub struct Parts {
+    /// The gossip socket.
+    pub socket: Socket,
+    /// The connections beside it.
+    pub streams: Streams,
+    /// Runs the handlers.
+    pub host: Host,
+    /// Keeps the generation.
+    pub state: StateDir,
+    /// Keeps retries and dead letters. None if it cannot be used.
+    pub journal: Option<Journal>,
+    /// What the node was made from.
+    pub config: Config,
+    /// The path of the config, which a reload reads again.
+    pub config_path: PathBuf,
+    /// Checks the applications.
+    pub prober: Prober,
+    /// Signals to this process.
+    pub signals: Signals,
+    /// Readers of the node's status.
+    pub status: StatusReaders,
+    /// The metrics.
+    pub metrics: Metrics,
+    /// The results of checks. None without a status page.
+    pub check_history: Option<CheckHistory>,
+    /// Commands from the admin socket.
+    pub commands: mpsc::Receiver<Command>,
+    /// The latest events.
+    pub events: Events,
+    /// The service manager.
+    pub service: Service,
+}
+
+/// The loop and what it holds.
+pub struct Driver {
+    node: Node,
+    clock: Clock,
+    socket: Socket,
+    streams: Streams,
+    state: StateDir,
+    kept: Kept,
+    prober: Prober,
+    reload: Reload,
+    signals: Signals,
+    handlers: Handlers,
+    status: StatusReaders,
+    metrics: Metrics,
+    check_history: Option<CheckHistory>,
+    commands: mpsc::Receiver<Command>,
+    events: Events,
+    service: Service,
+    /// When the service manager last got a sign that the loop runs.
+    told_alive: Instant,
+    /// What the node has left for its next start, if it ended for a restart.
+    restart_note: Option<RestartNote>,
+    /// The checks that run, by number.
+    checks: HashMap<u64, AbortHandle>,
+    /// Callers that wait for the end of a delivery.
+    asked: HashMap<DeliveryId, oneshot::Sender<Answer>>,
+    /// One dry run at a time.
+    dry_runs: Arc<Semaphore>,
+    reports: (mpsc::Sender<Report>, mpsc::Receiver<Report>),
+    ended: Option<anyhow::Result<()>>,
+}
+
+impl Driver {
+    /// A driver of `node`, whose clock is `clock`.
+    pub fn new(node: Node, clock: Clock, parts: Parts) -> Self {
+        let Parts {
+            socket,
+            streams,
+            host,
+            state,
+            journal,
+            config,
+            config_path,
+            prober,
+            signals,
+            status,
+            metrics,
+            check_history,
+            commands,
+            events,
+            service,
+        } = parts;
+        let reports = mpsc::channel(REPORTS);
+        let handlers = Handlers::new(host, &state, config.handlers.clone(), metrics.clone(), reports.0.clone());
+        Self {
+            node,
+            clock,
+            socket,
+            streams,
+            state,
+            kept: Kept::new(journal),
+            prober,
+            handlers,
+            reload: Reload::new(config_path, config),
+            signals,
+            status,
+            metrics,
+            check_history,
+            commands,
+            events,
+            service,
+            told_alive: Instant::default(),
+            restart_note: None,
+            checks: HashMap::new(),
+            asked: HashMap::new(),
+            dry_runs: Arc::new(Semaphore::new(1)),
+            reports,
+            ended: None,
+        }
+    }
+
+    /// Runs until the node has left, must end without leaving, or cannot stay. [`Self::finish`] has to follow.
+    ///
+    /// # Errors
+    /// If another node has this name, or the socket fails for good.
+    pub async fn run(&mut self) -> anyhow::Result<()> {
+        self.handlers.start();
+        let mut told_to_stop = 0;
+        loop {
+            self.do_outputs();
+            if let Some(ended) = self.ended.take() {
+                return ended;
+            }
+            let wake = [self.node.poll_timeout(), self.tell_alive()].into_iter().flatten().min();
+            let wake = wake.map(|at| self.clock.to_tokio(at));
+            let sleep = async {
+                match wake {
+                    Some(at) => tokio::time::sleep_until(at).await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                readable = self.socket.readable() => {
+                    readable?;
+                    self.take_datagrams();
+                }
+                input = self.streams.next() => self.node.handle(self.clock.now(), input),
+                Some(report) = self.reports.1.recv() => {
+                    let news = self.handlers.take(report);
+                    self.tell(news);
+                }
+                Some(number) = self.kept.more() => {
+                    for (word, time) in self.kept.release(number) {
+                        self.tell_people(&word, time);
+                    }
+                }
+                Some(command) = self.commands.recv() => self.command(command),
+                Some(asked) = self.status.recv() => {
+                    let mut status = self.node.status();
+                    status.certificates = self.prober.expiring(self.clock.now().wall);
+                    drop(asked.send(status));
+                }
+                () = sleep => {
+                    // Inputs come before timers: after a stall, the answer to a suspicion may be in the socket although
+                    // its deadline has passed.
+                    self.take_datagrams();
+                    self.take_frames();
+                    self.node.handle_timeout(self.clock.now());
+                }
+                prepared = self.reload.prepared() => self.take_in(prepared),
+                asked = self.signals.next() => match asked {
+                    Asked::Reload => self.reload(Request { dry_run: false, reply: None }),
+                    Asked::End => {
+                        self.service.stopping();
+                        self.restart_note = Some(self.node.end_for_restart(self.clock.now()));
+                        self.do_outputs();
+                        tracing::info!(target: "picored::node", "ending without leaving");
+                        return Ok(());
+                    }
+                    Asked::Stop => {
+                        told_to_stop += 1;
+                        if told_to_stop > 1 {
+                            return Ok(());
+                        }
+                        if self.reload.config().node.drain_on_term {
+                            drop(self.drain());
+                        } else {
+                            self.service.stopping();
+                            tracing::info!(target: "picored::node", "leaving");
+                            self.node.handle(self.clock.now(), Input::Leave);
+                        }
+                    }
+                },
+            }
+        }
+    }
+
+    /// Waits until the disk has everything, unless that takes too long. Then sends the reports that waited for it.
+    pub async fn finish(&mut self) {
+        let written = async {
+            if let Some(note) = self.restart_note.take() {
+                self.state.leave_note(note).await;
+            }
+            self.kept.all_written().await;
+            self.state.written().await;
+        };
+        if tokio::time::timeout(LAST_WRITES, written).await.is_err() {
+            let text = "the node's latest state may be missing at its next start: repair the disk";
+            tracing::error!(target: "picored::store", text, "the disk takes more than {LAST_WRITES:?}; not waiting");
+        }
+        for (word, time) in self.kept.rest() {
+            self.tell_people(&word, time);
+        }
+    }
+
+    /// Feeds the watchdog if it is time. Returns when to do so again.
+    fn tell_alive(&mut self) -> Option<Instant> {
+        let every = self.service.alive_every()?;
+        let now = self.clock.now().at;
+        if self.told_alive == Instant::default() || now.since(self.told_alive) >= every {
+            self.told_alive = now;
+            self.service.alive();
+        }
+        Some(self.told_alive + every)
+    }
+
+    fn take_datagrams(&mut self) {
+        let next = |_| match self.socket.take() {
+            Ok((from, data)) => Some(Some(Input::Datagram { from, data })),
+            Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => None,
+            // An error may be the network's answer to an earlier datagram (no listener there), and not the socket's
+            // fault.
+            Err(error) => {
+                tracing::debug!(target: "picored::driver", %error, "receiving");
+                Some(None)
+            }
+        };
+        self.node.handle_all(self.clock.now(), (0..DATAGRAMS_AT_ONCE).map_while(next).flatten());
+    }
+
+    fn take_frames(&mut self) {
+        self.node.handle_all(self.clock.now(), std::iter::from_fn(|| self.streams.ready()));
+    }
+
+    fn do_outputs(&mut self) {
+        let now = self.clock.now();
+        let may_act_for = self.node.acts_until(now.at).map_or(Duration::ZERO, |until| until.since(now.at));
+        self.handlers.host().may_act_until(uptime() + may_act_for);
+        while let Some(output) = self.node.poll_output() {
+            match output {
+                Output::Send { to, data } => {
+                    if let Err(error) = self.socket.send(to, &data) {
+                        tracing::debug!(target: "picored::driver", %to, %error, "sending");
+                    }
+                }
+                Output::Dial { connection, to } => self.streams.dial(connection, to),
+                Output::Frame { connection, data } => self.streams.send(connection, data),
+                Output::Listen { connection, at_most } => self.streams.listen(connection, at_most),
+                Output::Close { connection } => self.streams.close(connection),
+                Output::Resolve { name, port } => self.resolve(name, port),
+                Output::Check { number, app } => self.check(number, *app),
+                Output::AskWitness { number, app } => self.ask_witness(number, *app),
+                Output::Observe { number, app } => self.observe(number, *app),
+                Output::EndCheck { number } => {
+                    if let Some(check) = self.checks.remove(&number) {
+                        check.abort();
+                    }
+                }
+                Output::Load(handler) => self.handlers.load(&handler),
+                Output::Invoke(run) => {
+                    if let Some(word) = self.handlers.invoke(*run) {
+                        self.say(word, now.wall);
+                    }
+                }
+                Output::RollBack { handler } => {
+                    self.handlers.roll_back(&handler);
+                    self.tell_rights(handler);
+                }
+                Output::RaiseGeneration(generation) => {
+                    if let Err(error) = self.state.raise_generation(generation) {
+                        tracing::error!(target: "picored::driver", %error, "the generation cannot be kept");
+                    }
+                }
+                Output::Remember(members) => self.state.remember(&members),
+                Output::KeepClaimed(claimed) => self.state.keep_claimed(&claimed),
+                Output::KeepReceipts(receipts) => self.state.keep_receipts(&receipts),
+                Output::Maintain(apps) => self.state.keep_maintenance(&apps),
+                Output::Hold(held) => self.state.keep_holds(&held),
+                Output::Keep(letter) => self.kept.keep(&letter),
+                Output::Settled(id) => self.kept.settle(&id),
+                Output::Notice(notice) => self.say(Word::Notice(notice), now.wall),
+                Output::Left => self.ended = Some(Ok(())),
+            }
+        }
+    }
+
+    fn say(&mut self, word: Word, time: Wall) {
+        if let Some((word, time)) = self.kept.hold(word, time) {
+            self.tell_people(&word, time);
+        }
+    }
+
+    fn tell_people(&mut self, word: &Word, time: Wall) {
+        let notice = match word {
+            Word::Notice(notice) => notice,
+            Word::Started(delivery, waited, version) => return notices::started(delivery, *waited, Some(*version)),
+        };
+        notices::log(notice);
+        // Only now does the node know how many there are.
+        if matches!(notice, Notice::Joined { .. })
+            && let Some(advice) = self.reload.config().advice(Some(self.node.status().known_size))
+        {
+            tracing::warn!(target: "picored::governor", advice, "two nodes");
+        }
+        self.events.note(notice, time);
+        self.answer_asked(notice);
+        if let Some(error) = notices::fatal(notice, || self.node.status()) {
+            self.ended = Some(Err(error));
+        }
+    }
+
+    fn tell(&mut self, news: Option<Input>) {
+        let Some(input) = news else { return };
+        let ready = match &input {
+            Input::HandlerReady { handler, .. } => Some(handler.clone()),
+            Input::CheckDone { number, .. } => {
+                self.checks.remove(number);
+                None
+            }
+            _ => None,
+        };
+        self.node.handle(self.clock.now(), input);
+        if let Some(handler) = ready {
+            self.tell_rights(handler);
+        }
+    }
+
+    /// What the running version asks for and is not granted, and its entry in the lock.
+    fn tell_rights(&mut self, handler: HandlerName) {
+        let missing = self.handlers.current(&handler).map(|loaded| loaded.missing()).unwrap_or_default();
+        for ask in &missing {
+            tracing::warn!(target: "picored::handler", %handler, ask = ask.ask, remedy = ask.remedy, "is not granted");
+        }
+        let lock = self.handlers.lock_status(&handler);
+        self.node.handle(self.clock.now(), Input::HandlerAsks { handler, missing });
+        if let Some(lock) = lock {
+            self.node.handle(self.clock.now(), lock);
+        }
+    }
+
+    /// Carries out a command from the admin socket.
+    fn command(&mut self, Command { change, reply }: Command) {
+        match change {
+            Change::Run { handler, event, app, dry_run } => {
+                self.run_by_hand(&handler, event, app.as_ref(), dry_run, reply);
+            }
+            Change::Maintenance { app, on, limit } => self.maintain(app.as_ref(), on, limit, reply),
+            Change::Hold { name, limit } => self.hold(&name, limit, reply),
+            Change::Release { name } => self.release(&name, reply),
+            Change::Redeliver { delivery } => self.redeliver(&delivery, reply),
+            Change::Beat { app, result } => self.beat(&app, &result, reply),
+            Change::Leave { now } => self.leave(now, reply),
+            Change::Forget { member } => self.forget(&member, reply),
+            Change::Reload { dry_run } => self.reload(Request { dry_run, reply: Some(reply) }),
+            Change::Upgrade { handler, component, provenance } => {
+                let news = self.handlers.change(handler, Order::Upgrade(component, provenance), reply);
+                self.tell(news);
+            }
+            Change::Approve { handler, version } => {
+                let news = self.handlers.change(handler, Order::Approve(version), reply);
+                self.tell(news);
+            }
+            Change::Rollback { handler } => {
+                let news = self.handlers.change(handler, Order::Rollback, reply);
+                self.tell(news);
+            }
+        }
+    }
+
+    /// Starts a task whose result comes in as an input.
+    fn start(&self, task: impl Future<Output = Input> + Send + 'static) -> AbortHandle {
+        handlers::report(&self.reports.0, async { Report::Node(task.await) })
+    }
+
+    fn resolve(&self, name: String, port: u16) {
+        self.start(async move {
+            let lookup = tokio::net::lookup_host((name.as_str(), port));
+            let addresses: Vec<SocketAddr> = match tokio::time::timeout(RESOLVE_TIMEOUT, lookup).await {
+                Ok(Ok(addresses)) => addresses.collect(),
+                Ok(Err(error)) => {
+                    tracing::warn!(target: "picored::driver", seed = %name, %error, "a seed's name cannot be resolved; it will be tried again");
+                    Vec::new()
+                }
+                Err(_) => {
+                    tracing::warn!(target: "picored::driver", seed = %name, "a seed's name is not resolved in time; it will be tried again");
+                    Vec::new()
+                }
+            };
+            Input::Resolved { name, port, addresses }
+        });
+    }
+}

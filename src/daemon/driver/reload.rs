@@ -1,0 +1,282 @@
+//! Reloads the config of a running daemon: reads it, compares it, loads its handlers, and only then applies it.
+//!
+//! Everything that can fail or takes time happens in a task beside the loop. If it fails, the old config stays in
+//! force. Otherwise the new one is applied between two inputs. One reload runs at a time. Requests that arrive
+//! meanwhile share the next one, which reads the file after the last of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use picored_core::config::reload::{Kind, Plan, Subject, diff};
+use picored_core::config::{Config, Handler, Source};
+use picored_core::node::Reconfiguration;
+use picored_core::permissions::lock::needs_pin;
+use picored_core::types::name::{AppName, HandlerName};
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+
+use super::handlers::Standing;
+use super::versions::{self, Found};
+use super::{Driver, config_file};
+use crate::admin::{Answer, Refusal, Reloaded};
+use crate::checks::Prober;
+use crate::diagnostics::doubts;
+use crate::handler::{self, Host, Secrets};
+use crate::net::tls::Tls;
+use crate::storage::store::Components;
+use crate::telemetry::notices;
+
+/// How many requests may wait for the next reload.
+const WAITING: usize = 16;
+
+/// A request for a reload.
+#[derive(Debug)]
+pub(super) struct Request {
+    /// Apply nothing.
+    pub(super) dry_run: bool,
+    /// Where the answer goes. A signal gets none.
+    pub(super) reply: Option<oneshot::Sender<Answer>>,
+}
+
+/// The config in force, and the one that may come.
+pub(super) struct Reload {
+    path: PathBuf,
+    config: Arc<Config>,
+    waiting: Vec<Request>,
+    current: Option<Attempt>,
+}
+
+/// A reload that is under way, and its requests.
+struct Attempt {
+    task: JoinHandle<Result<Prepared, Refusal>>,
+    requests: Vec<Request>,
+}
+
+/// A config that can be applied, unless its plan forbids it.
+pub(super) struct Prepared {
+    plan: Plan,
+    config: Config,
+    prober: Prober,
+    tls: Arc<Tls>,
+    secrets: Arc<Secrets>,
+    /// Versions of the handlers that are new or have changed, or why there is none yet.
+    found: BTreeMap<HandlerName, Result<Found, String>>,
+    /// Warnings about what cannot work in it.
+    warnings: Vec<String>,
+}
+
+impl Reload {
+    /// With `config` in force, which was read from `path`.
+    pub(super) fn new(path: PathBuf, config: Config) -> Self {
+        Self { path, config: Arc::new(config), waiting: Vec::new(), current: None }
+    }
+
+    /// The config in force.
+    pub(super) fn config(&self) -> &Config {
+        &self.config
+    }
+
+    /// Resolves with the result of the reload that is under way. Without one it never does. Dropping it loses nothing.
+    pub(super) async fn prepared(&mut self) -> Result<Prepared, Refusal> {
+        match &mut self.current {
+            Some(attempt) => (&mut attempt.task).await.unwrap_or_else(|fault| Err(internal(&fault.to_string()))),
+            None => std::future::pending().await,
+        }
+    }
+}
+
+impl Driver {
+    /// Accepts a request, and starts a reload if none is under way.
+    pub(super) fn reload(&mut self, request: Request) {
+        let waiting = &mut self.reload.waiting;
+        waiting.retain(|other| other.reply.as_ref().is_none_or(|reply| !reply.is_closed()));
+        match request.reply {
+            None if waiting.iter().any(|other| other.reply.is_none()) => {}
+            Some(reply) if waiting.len() >= WAITING => {
+                let reason = format!("{WAITING} others wait for a reload: try again");
+                let _ = reply.send(Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, reason)));
+            }
+            _ => waiting.push(request),
+        }
+        self.begin_reload();
+    }
+
+    fn begin_reload(&mut self) {
+        if self.reload.current.is_none() && !self.reload.waiting.is_empty() {
+            let (path, config) = (self.reload.path.clone(), self.reload.config.clone());
+            let (host, state_dir) = (self.handlers.host().clone(), self.state.path().to_owned());
+            let status = self.node.status();
+            let apps =
+                status.members.iter().flat_map(|member| &member.apps).filter_map(|app| AppName::new(&app.name).ok());
+            let preparing =
+                prepare(host, state_dir, path, config, self.handlers.standing(), (apps.collect(), status.known_size));
+            let (task, requests) = (tokio::spawn(preparing), std::mem::take(&mut self.reload.waiting));
+            self.reload.current = Some(Attempt { task, requests });
+        }
+    }
+
+    /// Applies the prepared config if that was requested, and answers all requests.
+    pub(super) fn take_in(&mut self, prepared: Result<Prepared, Refusal>) {
+        let Some(Attempt { requests, .. }) = self.reload.current.take() else { return };
+        let (tries, orders): (Vec<_>, Vec<_>) = requests.into_iter().partition(|request| request.dry_run);
+        let tried = match &prepared {
+            Ok(prepared) => {
+                Ok(Reloaded { applied: false, plan: prepared.plan.clone(), warnings: prepared.warnings.clone() })
+            }
+            Err(refusal) => Err(refusal.clone()),
+        };
+        answer(tries, &tried);
+        if !orders.is_empty() {
+            let done = prepared.and_then(|prepared| self.apply(prepared));
+            notices::reloaded(
+                &self.reload.path,
+                done.as_ref().map(|done| &done.plan).map_err(|refusal| refusal.reason.as_str()),
+            );
+            for warning in done.iter().flat_map(|done| &done.warnings) {
+                tracing::warn!(target: "picored::node", "{warning}");
+            }
+            answer(orders, &done);
+        }
+        // Components that were read and not used need no copy.
+        if !self.handlers.is_busy()
+            && let Err(error) = self.state.retain_components(&self.reload.config.handlers)
+        {
+            tracing::warn!(target: "picored::handler", %error, "copies of components that nothing names may be left");
+        }
+        // The text and both configs are freed.
+        crate::sys::memory::release();
+        self.begin_reload();
+    }
+
+    fn apply(
+        &mut self,
+        Prepared { plan, config, prober, tls, secrets, found, warnings }: Prepared,
+    ) -> Result<Reloaded, Refusal> {
+        let conflict = |reason: String| Refusal::new(StatusCode::CONFLICT, format!("nothing was changed: {reason}"));
+        if plan.needs_restart() {
+            let keys = plan.restart.join(", ");
+            return Err(conflict(format!("a running node cannot change {keys}: restart it, or undo that change")));
+        }
+        if plan.is_empty() {
+            // Files that the config names may still have changed, such as a renewed `ca_file`.
+            self.prober = prober;
+            self.handlers.host().replace_tls(tls);
+            return Ok(Reloaded { applied: true, plan, warnings });
+        }
+        let handlers = plan.changes.iter().filter(|change| change.what == Subject::Handler);
+        if let Some(name) = self.handlers.changing(handlers.filter_map(|change| change.name.as_deref())) {
+            return Err(conflict(format!("an upgrade or rollback of {name} is under way, or just over: reload again")));
+        }
+        let new = Reconfiguration {
+            apps: config.apps.clone(),
+            handlers: config.handlers.clone(),
+            seeds: config.cluster.seeds.clone(),
+            expect: config.cluster.expect,
+            two_node: config.cluster.two_node,
+            witness: config.cluster.witness.clone(),
+            governor: config.governor,
+        };
+        self.node.reconfigure(self.clock.now(), new).map_err(|error| conflict(error.to_string()))?;
+        // A running handler keeps its config. Its next run uses the new one.
+        self.prober = prober;
+        self.handlers.host().replace_secrets(secrets);
+        self.handlers.host().replace_tls(tls);
+        for input in self.handlers.replace(&config.handlers, found) {
+            self.tell(Some(input));
+        }
+        let held = plan.changes.iter().filter(|change| change.change == Kind::Held);
+        for handler in &config.handlers {
+            if held.clone().any(|held| held.name.as_deref() == Some(handler.name.as_str())) {
+                self.handlers.look(&handler.name);
+            }
+        }
+        self.reload.config = Arc::new(config);
+        Ok(Reloaded { applied: true, plan, warnings })
+    }
+}
+
+fn answer(requests: Vec<Request>, done: &Result<Reloaded, Refusal>) {
+    for reply in requests.into_iter().filter_map(|request| request.reply) {
+        let answer = done
+            .clone()
+            .and_then(|reloaded| serde_json::to_value(reloaded).map_err(|error| internal(&error.to_string())));
+        // The caller may be gone.
+        let _ = reply.send(answer);
+    }
+}
+
+fn internal(fault: &str) -> Refusal {
+    Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, fault)
+}
+
+/// Reads the file and loads its new handlers. Changes nothing that is in force.
+async fn prepare(
+    host: Host,
+    state_dir: PathBuf,
+    path: PathBuf,
+    old: Arc<Config>,
+    standing: BTreeMap<HandlerName, Standing>,
+    (apps, size): (BTreeSet<AppName>, usize),
+) -> Result<Prepared, Refusal> {
+    let unusable = |reason: String| Refusal::new(StatusCode::UNPROCESSABLE_ENTITY, reason);
+    let read = tokio::task::spawn_blocking(move || {
+        let config = config_file::read(&path).map_err(|error| format!("{error:#}"))?;
+        let replaced = replaced(&config, &standing)?;
+        let plan = diff(&old, &config, &replaced);
+        let tls = Arc::new(Tls::for_handlers(&config.handlers).map_err(|errors| lines(&errors))?);
+        let prober = Prober::new(&config.apps, tls.clone()).map_err(|errors| lines(&errors))?;
+        let secrets = Secrets::read(&config.secrets, &config.handlers).map_err(|errors| lines(&errors))?;
+        Ok((config, plan, replaced, (prober, tls, secrets), old, standing))
+    });
+    let read = read.await.map_err(|fault| internal(&fault.to_string()))?.map_err(unusable)?;
+    let (config, plan, replaced, (prober, tls, secrets), old, standing) = read;
+    tls.take_over(&host.tls()).await;
+    let (mut found, mut warnings) = (BTreeMap::new(), Vec::new());
+    if !plan.needs_restart() {
+        warnings = doubts::of_node(&config, Some(size)).await;
+        let is_new =
+            |handler: &&Handler| !old.handlers.contains(handler) || (handler.watch && replaced.contains(&handler.name));
+        for handler in config.handlers.iter().filter(is_new) {
+            let name = handler.name.clone();
+            let before = standing.get(&name).and_then(|standing| standing.current.clone());
+            // A component in a registry may be fetched later, unless the handler runs something now.
+            let may_wait = before.is_none() && matches!(handler.source, Source::Oci(_));
+            let components = Components::new(state_dir.clone(), name.clone());
+            let version = versions::of_config(&host, &components, handler, before).await;
+            let version = match version {
+                Err(reason) if !may_wait => return Err(unusable(format!("handler {name}: {reason}"))),
+                version => version,
+            };
+            if let Ok(version) = &version {
+                warnings.extend(doubts::of_handler(&version.loaded, &config, Some(&apps)).await);
+            }
+            found.insert(name, version);
+        }
+    }
+    Ok(Prepared { plan, config, prober, tls, secrets, found, warnings })
+}
+
+fn lines(errors: &[impl ToString]) -> String {
+    errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
+}
+
+/// The handlers whose source has changed since it was last read.
+fn replaced(config: &Config, standing: &BTreeMap<HandlerName, Standing>) -> Result<BTreeSet<HandlerName>, String> {
+    let mut replaced = BTreeSet::new();
+    for handler in &config.handlers {
+        let standing = standing.get(&handler.name).filter(|standing| standing.config.source == handler.source);
+        let Some((standing, known)) = standing.and_then(|standing| Some((standing, standing.source?))) else {
+            continue;
+        };
+        match handler::digest(&handler.source) {
+            Ok(now) if now == known || standing.current.as_ref().is_some_and(|runs| runs.digest() == now) => {}
+            Ok(_) => drop(replaced.insert(handler.name.clone())),
+            // A pinned component runs without its file.
+            Err(_) if needs_pin(handler) => {}
+            Err(error) => return Err(format!("handler {}: {error}", handler.name)),
+        }
+    }
+    Ok(replaced)
+}

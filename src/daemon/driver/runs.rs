@@ -1,0 +1,41 @@
+//! The handler runs that are under way. Each is a task of its own, which ends in a report. Part of the driver.
+
+use std::sync::Arc;
+
+use picored_core::node::{Input, Invocation};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use super::Report;
+use super::handlers::report;
+use super::kept::Word;
+use crate::handler::Loaded;
+use crate::telemetry::metrics::Metrics;
+
+pub(super) struct Runs {
+    metrics: Metrics,
+    reports: mpsc::Sender<Report>,
+}
+
+impl Runs {
+    pub(super) fn new(metrics: Metrics, reports: mpsc::Sender<Report>) -> Self {
+        Self { metrics, reports }
+    }
+
+    /// Starts a run that was due at `since`, and returns the report of its start.
+    pub(super) fn start(&self, loaded: &Arc<Loaded>, run: Invocation, since: Instant) -> Word {
+        let (loaded, version, metrics) = (Arc::clone(loaded), loaded.digest(), self.metrics.clone());
+        let Invocation { delivery, snapshot, queued } = run;
+        let waited = queued + since.elapsed();
+        let word = Word::Started(Box::new(delivery.clone()), waited, version);
+        metrics.run_began(delivery.key.handler.as_str(), waited);
+        report(&self.reports, async move {
+            let begun = Instant::now();
+            let end = loaded.run(delivery.event, delivery.attempt, snapshot).await;
+            let took = begun.elapsed();
+            metrics.run_ended(delivery.key.handler.as_str(), took);
+            Report::Node(Input::RunDone { id: delivery.id, end, took, version: Some(version) })
+        });
+        word
+    }
+}

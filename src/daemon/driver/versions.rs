@@ -1,0 +1,312 @@
+//! Finds, keeps and loads the versions of a handler: the pinned one, the source's, one that was sent, held or before.
+//!
+//! The result is a version that has been compiled, linked and has described itself, or the reason why there is none.
+//! These tasks touch no running handler and pin nothing. Pinned components run from the daemon's own copy, after its
+//! digest was checked. Tasks of the driver's `handlers`.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use picored_core::config::{Handler, Source};
+use picored_core::permissions::lock::{Consent, Locked, Pin, needs_pin};
+use picored_core::types::digest::Digest;
+
+use crate::admin::{Provenance, Refusal, Upload};
+use crate::handler::{self, Description, Host, LoadError, Loaded, MAX_COMPONENT_BYTES};
+use crate::storage::store::Components;
+
+/// A version that may run.
+pub(super) struct Found {
+    pub(super) loaded: Arc<Loaded>,
+    /// Its entry for the lock. None if it needs no pin.
+    pub(super) pin: Option<Pin>,
+    /// What the handler's file held, if it was read.
+    pub(super) source: Option<Digest>,
+    /// Who agreed to it.
+    pub(super) consent: Consent,
+}
+
+/// The lock's entry for a component that has described itself.
+pub(super) fn pin(loaded: &Loaded, provenance: Provenance) -> Pin {
+    let Description { name, version, wants, imports, .. } = loaded.description();
+    let Provenance { reference, signer } = provenance;
+    Pin {
+        sha256: loaded.digest(),
+        name: name.clone(),
+        version: version.clone(),
+        reference,
+        signer,
+        imports: imports.iter().cloned().collect(),
+        asks: wants.iter().map(|want| format!("{} {}", want.kind, want.value)).collect(),
+    }
+}
+
+/// The version that the config and the lock name: the pinned one, or at first use what the source holds.
+pub(super) async fn of_config(
+    host: &Host,
+    components: &Components,
+    config: &Handler,
+    before: Option<Arc<Loaded>>,
+) -> Result<Found, String> {
+    let (kept, wanted) = (components.clone(), config.clone());
+    let Choice { place, pin: pinned, locked, source, is_kept } = apart(move || choose(&kept, &wanted)).await??;
+    let own = before.as_ref().map(|before| pin(before, Provenance::default()));
+    let loaded = host.load_after(&at(config, &place), before).await;
+    let loaded = loaded.map_err(|error| told(&error, &place, &config.source.to_string()))?;
+    let pin = match pinned {
+        None if needs_pin(config) && is_kept => {
+            let new = pin(&loaded, Provenance::default());
+            // Another source, which no operator has approved yet.
+            locked.measure(own.as_ref()).map_or(Ok(()), |own| no_more_than(&new, own, config))?;
+            Some(new)
+        }
+        pinned => pinned,
+    };
+    let source = source.or_else(|| pin.is_none().then(|| loaded.digest()));
+    Ok(Found { loaded, pin, source, consent: Consent::Full })
+}
+
+fn no_more_than(new: &Pin, own: &Pin, config: &Handler) -> Result<(), String> {
+    let gains: Vec<_> = new.gains(own).map(String::as_str).collect();
+    if gains.is_empty() {
+        return Ok(());
+    }
+    let (Handler { name, source, .. }, gains) = (config, gains.join(", "));
+    let file = if let Source::File(path) = source { path.display().to_string() } else { source.to_string() };
+    Err(format!(
+        "{source} asks for more than the component before: {gains}. To allow that, type `picored handler upgrade \
+         {name} {file}` and approve it"
+    ))
+}
+
+/// Where a handler's component is, its entry in the lock, and what the handler's file holds.
+struct Choice {
+    place: Source,
+    pin: Option<Pin>,
+    locked: Locked,
+    source: Option<Digest>,
+    /// Whether it can be pinned if it has to be: the disk has a copy of it.
+    is_kept: bool,
+}
+
+/// The handler's entry in the lock, if it is about the present source. picored's own handlers run without one.
+pub(super) fn locked_now(components: &Components, config: &Handler) -> io::Result<Locked> {
+    match components.locked() {
+        Err(_) if !needs_pin(config) => Ok(Locked::new(config)),
+        known => Ok(Locked::of_now(known?, config)),
+    }
+}
+
+fn choose(components: &Components, config: &Handler) -> Result<Choice, String> {
+    let locked = locked_now(components, config).map_err(|error| error.to_string())?;
+    let known: Vec<Pin> = [&locked.pinned, &locked.before].into_iter().flatten().cloned().collect();
+    if locked.is_lost && needs_pin(config) {
+        // For an operator to look at: the component that already waits, or the one that ran.
+        let waiting = locked.held.as_ref().map(|held| held.sha256).or_else(|| components.newest());
+        let copy = waiting.map(|digest| Source::File(components.path(&digest)));
+        let is_whole = |copy: &Source| handler::digest(copy).is_ok_and(|found| Some(found) == waiting);
+        if let Some(place) = copy.filter(is_whole) {
+            return Ok(Choice { place, pin: None, locked, source: None, is_kept: true });
+        }
+    }
+    // A missing file does not affect the pinned component.
+    let file = match &config.source {
+        Source::File(path) if needs_pin(config) => Some((path, handler::digest(&config.source))),
+        _ => None,
+    };
+    let source = file.as_ref().and_then(|(_, held)| held.as_ref().ok().copied());
+    for pin in &known {
+        match intact(components, pin) {
+            Ok(place) => return Ok(Choice { place, pin: Some(pin.clone()), locked, source, is_kept: true }),
+            Err(error) => {
+                let (handler, version) = (&config.name, pin.sha256.short());
+                let text = "the copy of a pinned component is damaged";
+                tracing::error!(target: "picored::handler", %handler, version, error, "{text}");
+            }
+        }
+    }
+    let Some((path, held)) = file else {
+        return Ok(Choice { place: config.source.clone(), pin: None, locked, source: None, is_kept: true });
+    };
+    held.map_err(|error| error.to_string())?;
+    let digest = match keep(components, path) {
+        Ok(digest) => digest,
+        Err(reason) if known.is_empty() && !locked.is_lost => {
+            let text = "it runs from its file for now, and a later start pins it";
+            tracing::error!(target: "picored::handler", handler = %config.name, reason, text, "a component is not pinned");
+            return Ok(Choice { place: config.source.clone(), pin: None, locked, source: None, is_kept: false });
+        }
+        Err(reason) => return Err(reason),
+    };
+    let pin = known.iter().find(|pin| pin.sha256 == digest).cloned();
+    if pin.is_none() && !known.is_empty() {
+        return Err(format!(
+            "the copy of its pinned component is damaged, and {} holds another: if that is the right one, say `picored \
+             handler upgrade {} {}`",
+            config.source,
+            config.name,
+            path.display()
+        ));
+    }
+    Ok(Choice { place: Source::File(components.path(&digest)), pin, locked, source: Some(digest), is_kept: true })
+}
+
+/// The copy of a component, if it has the digest that the lock says.
+fn intact(components: &Components, pin: &Pin) -> Result<Source, String> {
+    let place = Source::File(components.path(&pin.sha256));
+    match handler::digest(&place) {
+        Ok(found) if found == pin.sha256 => Ok(place),
+        Ok(_) => Err(format!("{place} holds other bytes")),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+fn keep(components: &Components, file: &Path) -> Result<Digest, String> {
+    components.keep(file, MAX_COMPONENT_BYTES).map_err(|error| format!("cannot keep a copy of the component: {error}"))
+}
+
+/// The version that was sent.
+pub(super) async fn of_upload(
+    host: Host,
+    components: Components,
+    config: Handler,
+    before: Option<Arc<Loaded>>,
+    (upload, provenance): (Upload, Provenance),
+) -> Result<Found, Refusal> {
+    const NAME: &str = "the component";
+    let source = config.source.clone();
+    let kept = apart(move || {
+        let sent = Source::File(upload.path().to_owned());
+        handler::digest(&sent).map_err(|error| unfit(told(&error, &sent, NAME)))?;
+        let digest = keep(&components, upload.path());
+        let digest = digest.map_err(|reason| Refusal::new(StatusCode::INSUFFICIENT_STORAGE, reason))?;
+        let held = matches!(source, Source::File(_)).then(|| handler::digest(&source).ok()).flatten();
+        Ok((digest, Source::File(components.path(&digest)), held))
+    });
+    let (digest, place, source) = kept.await.map_err(fault)??;
+    let loaded = match before {
+        Some(before) if before.digest() == digest => before,
+        before => {
+            let loaded = host.load_after(&at(&config, &place), before).await;
+            loaded.map_err(|error| unfit(told(&error, &place, NAME)))?
+        }
+    };
+    let pin = Some(pin(&loaded, provenance));
+    Ok(Found { loaded, pin, source, consent: Consent::SameRights })
+}
+
+/// The version that waits for approval, if it is `version`.
+pub(super) async fn of_held(
+    host: Host,
+    components: Components,
+    config: Handler,
+    before: Option<Arc<Loaded>>,
+    version: Digest,
+) -> Result<Found, Refusal> {
+    let held = locked(&components, &config).await?.and_then(|locked| locked.held);
+    let Some(held) = held.filter(|held| held.sha256 == version) else {
+        let reason =
+            format!("no component {version} of {} waits to be approved: see `picored handler list`", config.name);
+        return Err(Refusal::new(StatusCode::CONFLICT, reason));
+    };
+    of_pin(&host, components, &config, before, held).await
+}
+
+/// The version for a rollback: the one that was pinned before, or else picored's own.
+pub(super) async fn of_before(
+    host: Host,
+    components: Components,
+    config: Handler,
+    before: Option<Arc<Loaded>>,
+) -> Result<Found, Refusal> {
+    match locked(&components, &config).await? {
+        Some(Locked { before: Some(pin), .. }) => of_pin(&host, components, &config, before, pin).await,
+        Some(Locked { pinned: Some(_), .. }) if !needs_pin(&config) => {
+            let loaded = host.load_after(&config, before).await.map_err(|error| unfit(error.to_string()))?;
+            Ok(Found { loaded, pin: None, source: None, consent: Consent::Full })
+        }
+        _ => {
+            let name = &config.name;
+            let reason = format!(
+                "there is nothing to go back to: one component before is kept. `picored handler upgrade {name} FILE` \
+                 installs any other"
+            );
+            Err(Refusal::new(StatusCode::CONFLICT, reason))
+        }
+    }
+}
+
+/// The handler's present entry in the lock.
+async fn locked(components: &Components, config: &Handler) -> Result<Option<Locked>, Refusal> {
+    let components = components.clone();
+    let locked = apart(move || components.locked()).await.map_err(fault)?;
+    Ok(locked.map_err(|error| fault(error.to_string()))?.filter(|locked| locked.is_of(config)))
+}
+
+/// What the lock names.
+async fn of_pin(
+    host: &Host,
+    components: Components,
+    config: &Handler,
+    before: Option<Arc<Loaded>>,
+    pin: Pin,
+) -> Result<Found, Refusal> {
+    let looked = apart(move || intact(&components, &pin).map(|place| (place, pin)));
+    let (place, pin) = looked.await.map_err(fault)?.map_err(unfit)?;
+    let loaded = host.load_after(&at(config, &place), before).await;
+    let loaded = loaded.map_err(|error| unfit(told(&error, &place, "the component")))?;
+    Ok(Found { loaded, pin: Some(pin), source: None, consent: Consent::Full })
+}
+
+/// What the handler's file holds now, if that differs from `known`, its content at the last look.
+pub(super) async fn of_file(
+    host: Host,
+    components: Components,
+    config: Handler,
+    before: Option<Arc<Loaded>>,
+    known: Option<Digest>,
+) -> Result<Option<Found>, Refusal> {
+    let source = config.source.clone();
+    let digest = apart(move || handler::digest(&source)).await.map_err(fault)?;
+    if known == Some(digest.map_err(|error| unfit(error.to_string()))?) {
+        return Ok(None);
+    }
+    let place = match &config.source {
+        Source::File(path) if needs_pin(&config) => {
+            let path = path.clone();
+            let kept = apart(move || keep(&components, &path).map(|digest| Source::File(components.path(&digest))));
+            kept.await.map_err(fault)?.map_err(fault)?
+        }
+        source => source.clone(),
+    };
+    let loaded = host.load_after(&at(&config, &place), before).await;
+    let loaded = loaded.map_err(|error| unfit(told(&error, &place, &config.source.to_string())))?;
+    let pin = needs_pin(&config).then(|| pin(&loaded, Provenance::default()));
+    let source = Some(loaded.digest());
+    Ok(Some(Found { loaded, pin, source, consent: Consent::None }))
+}
+
+/// The handler, with its component at this path.
+fn at(config: &Handler, place: &Source) -> Handler {
+    Handler { source: place.clone(), ..config.clone() }
+}
+
+/// Why a component cannot run. The text has the `name` that the operator knows, not the path of the copy.
+fn told(error: &LoadError, place: &Source, name: &str) -> String {
+    error.to_string().replace(&place.to_string(), name)
+}
+
+fn unfit(reason: String) -> Refusal {
+    Refusal::new(StatusCode::UNPROCESSABLE_ENTITY, reason)
+}
+
+fn fault(text: String) -> Refusal {
+    Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, text)
+}
+
+/// Runs `work`, which reads files, beside the driver's thread.
+async fn apart<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, String> {
+    tokio::task::spawn_blocking(work).await.map_err(|fault| fault.to_string())
+}

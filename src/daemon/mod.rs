@@ -1,0 +1,242 @@
+//! Builds a daemon: from a checked config to a running driver. Decides nothing.
+
+pub mod driver;
+
+use std::fs::DirBuilder;
+use std::io::ErrorKind;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use picored_core::config::{Config, DEFAULT_ADMIN_SOCKET};
+use picored_core::node::{Node, Settings};
+use picored_core::protocol::envelope::ClusterKey;
+use ring::rand::{SecureRandom, SystemRandom};
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+
+use crate::admin::{self, Commands};
+use crate::checks::Prober;
+use crate::daemon::driver::{Clock, Driver, Parts, wall};
+use crate::handler::{Host, HostConfig, Limits, MAX_COMPONENT_BYTES, Secrets};
+use crate::net::gossip::{BindError, Socket, Streams, bind_both};
+use crate::net::http;
+use crate::net::tls::Tls;
+use crate::storage::store::{self, StateDir};
+use crate::sys::children;
+use crate::sys::service::Service;
+use crate::sys::signals::Signals;
+use crate::telemetry::check_history::CheckHistory;
+use crate::telemetry::events::{Events, History};
+use crate::telemetry::metrics::{self, Metrics};
+use crate::telemetry::status::StatusReader;
+use crate::web;
+
+/// How long the process waits at its end for the disk to have the latest events.
+const LAST_WORDS: Duration = Duration::from_secs(1);
+
+/// The program that this process runs, even if an upgrade has replaced its file: code compiled by another one is
+/// refused.
+const OWN_PROGRAM: &str = "/proc/self/exe";
+
+/// Runs a node until it is stopped. `config_path` is where the config was read from, for the log.
+///
+/// # Errors
+/// If something that the config names cannot be used, or the cluster refuses the node.
+pub async fn run(config: Config, config_path: PathBuf) -> anyhow::Result<()> {
+    // The start is a call of its own, so that its memory on the stack is free again afterwards.
+    let starting: Pin<Box<dyn Future<Output = _>>> = Box::pin(start(config, config_path));
+    let Started { mut driver, serving, keeping, end_history } = starting.await?;
+    let ended = driver.run().await;
+    driver.finish().await;
+    serving.abort();
+    // Waiting makes sure that the socket's file is removed.
+    let _ = serving.await;
+    // The latest events. The wait is limited, as the disk may hang.
+    drop(end_history);
+    let _ = tokio::time::timeout(LAST_WORDS, keeping).await;
+    tracing::info!(target: "picored::node", "stopped");
+    ended
+}
+
+/// A daemon that is ready to run.
+struct Started {
+    driver: Box<Driver>,
+    /// The admin socket's task.
+    serving: JoinHandle<()>,
+    /// The history's task. It ends when the sender is dropped.
+    keeping: JoinHandle<()>,
+    end_history: oneshot::Sender<()>,
+}
+
+async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> {
+    // From here on signals are kept until the driver reads them.
+    let signals = Signals::new()?;
+    tokio::spawn(async {
+        if let Err(error) = children::reap_orphans().await {
+            tracing::warn!(target: "picored::daemon", %error, "processes that are left to the daemon stay zombies");
+        }
+    });
+    let secrets = read_secrets(&config)?;
+    let Config { node, cluster, apps, handlers, governor, metrics: metrics_address, web, secrets: _, registries: _ } =
+        &config;
+    let key = match &cluster.key_file {
+        Some(path) => ClusterKey::new(store::read_key(path)?),
+        None => ClusterKey::none(),
+    };
+    let state = StateDir::open(&node.state_dir)?;
+    let boot = state.next_generation(wall().0);
+    let metrics = Metrics::default();
+    let host = Host::new(HostConfig {
+        cache_dir: state.cache_dir().to_owned(),
+        compiler: OWN_PROGRAM.into(),
+        node_key: state.node_key(),
+        limits: Limits::default(),
+        metrics: metrics.clone(),
+        secrets,
+    })?;
+    // The node works without the journal: what it derives from its view needs no disk.
+    let (journal, letters) = match state.journal() {
+        Ok((journal, values)) => {
+            host.keep_state(journal.clone(), &values, handlers);
+            let letters = driver::letters(&journal, &values);
+            (Some(journal), letters)
+        }
+        Err(error) => {
+            let text = "retries, dead letters and what handlers keep are lost when this process ends";
+            tracing::error!(target: "picored::store", %error, text, "the journal cannot be used");
+            (None, Vec::new())
+        }
+    };
+    host.replace_tls(Arc::new(Tls::for_handlers(handlers).map_err(|errors| anyhow::anyhow!("{}", errors.join("\n")))?));
+    let prober = Prober::new(apps, host.tls()).map_err(|errors| {
+        let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
+        anyhow::anyhow!("{}", errors.join("\n"))
+    })?;
+    let (udp, tcp) = bind_both(node.bind).await.map_err(|BindError { transport, error }| {
+        let remedy = match error.kind() {
+            ErrorKind::AddrInUse => {
+                ": stop what listens there, or choose another port; gossip needs UDP and TCP of one"
+            }
+            ErrorKind::AddrNotAvailable => ": choose an address that this machine has",
+            _ => "",
+        };
+        anyhow::anyhow!("cannot listen on node.bind {} ({transport}): {error}{remedy}", node.bind)
+    })?;
+    let (socket, streams) = (Socket::new(udp).await?, Streams::new(tcp)?);
+    let local = socket.local_address()?;
+    let advertise = node.advertise.unwrap_or(local);
+    let metrics_listener = match metrics_address {
+        Some(address) => Some(http::listen("metrics.listen", *address).await?),
+        None => None,
+    };
+    let web_listener = match web {
+        Some(web) => Some((http::listen("web.listen", web.listen).await?, web.hosts.as_slice().into())),
+        None => None,
+    };
+    if node.admin_socket == Path::new(DEFAULT_ADMIN_SOCKET) {
+        make_own_folder(&node.admin_socket);
+    }
+    let server = admin::Server::bind(&node.admin_socket)?;
+    let mut random = [0; 32];
+    SystemRandom::new().fill(&mut random).map_err(|_| anyhow::anyhow!("the system gives no random numbers"))?;
+    let clock = Clock::new();
+    let (maintenance, holds) = (state.maintenance(), state.holds());
+    let settings = Settings {
+        name: node.name.clone(),
+        cluster: cluster.name.clone(),
+        key,
+        boot,
+        advertise,
+        seeds: cluster.seeds.clone(),
+        remembered: state.remembered(),
+        claimed: state.claimed(),
+        receipts: state.receipts(),
+        profile: cluster.profile,
+        expect: cluster.expect,
+        two_node: cluster.two_node,
+        witness: cluster.witness.clone(),
+        governor: *governor,
+        apps: apps.clone(),
+        maintained: maintenance.ends,
+        maintained_by_clock: maintenance.by_clock,
+        held: holds.ends,
+        held_by_clock: holds.by_clock,
+        handlers: handlers.clone(),
+        letters,
+        restart_note: state.take_note(),
+        random,
+    };
+    #[cfg_attr(not(debug_assertions), expect(unused_mut, reason = "only tests change it"))]
+    let mut core = Node::new(clock.now(), settings)?;
+    // For the tests of two releases side by side.
+    #[cfg(debug_assertions)]
+    if std::env::var_os("PICORED_OF_TOMORROW").is_some() {
+        core.come_from_tomorrow(clock.now().at);
+    }
+    tracing::info!(
+        target: "picored::node",
+        node = %node.name,
+        address = %advertise,
+        generation = boot,
+        config = %config_path.display(),
+        "listening"
+    );
+    let (reader, status) = StatusReader::channel();
+    let (sender, commands) = Commands::channel(state.uploads_dir().to_owned(), MAX_COMPONENT_BYTES);
+    let history = History::new(&node.state_dir);
+    let events = Events::new(Some(history.clone()));
+    let (end_history, history_ended) = oneshot::channel();
+    let keeping = tokio::spawn(history.keep(events.reader(), history_ended));
+    let service = Service::from_environment();
+    service.ready();
+    if let Some(listener) = metrics_listener {
+        tokio::spawn(metrics::serve(listener, metrics.clone(), reader.clone()));
+    }
+    let check_history = web_listener.is_some().then(|| CheckHistory::new(&node.state_dir));
+    if let (Some((listener, hosts)), Some(checks)) = (web_listener, check_history.clone()) {
+        let sources = web::Sources { hosts, status: reader.clone(), events: events.clone(), checks };
+        tokio::spawn(web::serve(listener, sources));
+    }
+    let serving = tokio::spawn(server.serve(reader, metrics.clone(), events.clone(), sender));
+    let parts = Parts {
+        socket,
+        streams,
+        host,
+        state,
+        journal,
+        config,
+        config_path,
+        prober,
+        signals,
+        status,
+        metrics,
+        check_history,
+        commands,
+        events,
+        service,
+    };
+    Ok(Started { driver: Box::new(Driver::new(core, clock, parts)), serving, keeping, end_history })
+}
+
+/// The secrets that handlers use. Logs a warning for each that other users can read.
+fn read_secrets(config: &Config) -> anyhow::Result<Arc<Secrets>> {
+    let secrets = Secrets::read(&config.secrets, &config.handlers).map_err(|errors| {
+        let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
+        anyhow::anyhow!("{}", errors.join("\n"))
+    })?;
+    for warning in secrets.warnings() {
+        tracing::warn!(target: "picored::daemon", "{warning}");
+    }
+    Ok(secrets)
+}
+
+/// Makes the folder of the default socket, which disappears at each boot. The operator makes any other folder. If this
+/// fails, binding the socket reports it.
+fn make_own_folder(socket: &Path) {
+    if let Some(folder) = socket.parent() {
+        let _ = DirBuilder::new().mode(0o755).create(folder);
+    }
+}

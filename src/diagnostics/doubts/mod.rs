@@ -1,0 +1,163 @@
+//! What cannot work in a config that is well formed, each with a remedy: warnings of `picored check`, `init` and of a
+//! reload.
+//!
+//! Nothing here keeps a config from being used. The cluster may have what this node does not know of.
+
+mod redirects;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use picored_core::config::{App, Check, Config, Handler};
+use picored_core::permissions::policy::closed_range;
+use picored_core::types::event::{Event, EventKind};
+use picored_core::types::name::AppName;
+use picored_core::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot};
+use picored_core::types::time::Wall;
+
+use crate::checks::Prober;
+use crate::handler::Loaded;
+
+/// How long a witness may take to accept a connection.
+const PATIENCE: Duration = Duration::from_secs(2);
+/// The key by which the stock handlers are told which application they publish.
+const APP_KEY: &str = "app";
+
+/// What is doubtful about this node itself: that one of two cannot decide, addresses that visitors cannot reach, checks
+/// that only meet a redirect, and a silent witness. `known` is the cluster's size, if a node knows it.
+pub(crate) async fn of_node(config: &Config, known: Option<usize>) -> Vec<String> {
+    let mut doubts = without_asking(config, known);
+    let (redirects, witness) = tokio::join!(redirects::redirects(&config.apps), witness(config));
+    doubts.extend(redirects.into_iter().chain(witness));
+    doubts
+}
+
+/// Those of them that the config shows by itself: nobody is contacted.
+pub(crate) fn without_asking(config: &Config, known: Option<usize>) -> Vec<String> {
+    config.advice(known).map(str::to_owned).into_iter().chain(unreachable(config)).collect()
+}
+
+/// Addresses that are published and that nobody on the internet can reach. Where the node itself is on loopback the
+/// cluster is a trial on one machine.
+fn unreachable(config: &Config) -> Vec<String> {
+    let own = config.node.advertise.unwrap_or(config.node.bind).ip();
+    if own.is_loopback() {
+        return Vec::new();
+    }
+    let doubt = |app: &App, address: &IpAddr| {
+        let range = closed_range(*address).filter(|range| {
+            matches!(
+                *range,
+                "private" | "loopback" | "link-local" | "unique local" | "site-local" | "carrier-grade NAT"
+            )
+        })?;
+        let reach = if range == "loopback" { "this machine" } else { "its own network" };
+        Some(format!(
+            "app {} publishes {address} ({range}), which only {reach} can reach: if visitors come from the internet, write \
+             this server's public address into `publish`",
+            app.name
+        ))
+    };
+    let published = config.apps.iter().flat_map(|app| app.publish.iter().map(move |address| (app, address)));
+    published.filter_map(|(app, address)| doubt(app, address)).collect()
+}
+
+/// A witness that takes no connection now.
+async fn witness(config: &Config) -> Option<String> {
+    let check = config.cluster.witness.clone()?;
+    let place = format!("{}:{}", check.host, check.port);
+    let app = App {
+        name: AppName::new("witness").ok()?,
+        publish: Vec::new(),
+        check: Check::Tcp(check),
+        interval: PATIENCE,
+        timeout: PATIENCE,
+        retry_interval: None,
+        rise: 1,
+        fall: 1,
+        observe: None,
+    };
+    let prober = Prober::new(std::slice::from_ref(&app), Arc::default()).ok()?;
+    let why = prober.reach(&app).await.err()?;
+    Some(format!(
+        "the witness {place} does not answer ({why}): while it is silent, neither of two nodes takes out the other. Name an \
+         address in `witness` that accepts TCP connections from both"
+    ))
+}
+
+/// What is doubtful about a handler's section. `known` are the applications that the cluster is known to have; without
+/// them there may be others than this node's.
+pub(crate) async fn of_handler(
+    loaded: &Arc<Loaded>,
+    config: &Config,
+    known: Option<&BTreeSet<AppName>>,
+) -> Vec<String> {
+    let handler = loaded.handler();
+    let name = &handler.name;
+    let own: BTreeSet<&AppName> = config.apps.iter().map(|app| &app.name).chain(known.into_iter().flatten()).collect();
+    let named = named(handler);
+    let mut doubts = Vec::new();
+    // A node without applications runs handlers for those of others.
+    for app in named.iter().filter(|app| !own.is_empty() && !own.contains(app)) {
+        let have = own.iter().map(|app| format!("`{app}`")).collect::<Vec<_>>().join(", ");
+        doubts.push(match known {
+            Some(_) => format!("handler {name} is for the application `{app}`, which no node has; there are: {have}"),
+            None => format!(
+                "handler {name} is for the application `{app}`, which this node does not have (it has {have}): right only \
+                 if another node has it"
+            ),
+        });
+    }
+    for missing in loaded.missing() {
+        let lines = missing.remedy.replace('\n', "\n  ");
+        doubts.push(format!(
+            "handler {name} asks for `{}`, which its section does not grant: a run that needs it fails. Add to it\n  {lines}",
+            missing.ask
+        ));
+    }
+    for usual in &loaded.description().usual {
+        let (key, words) = (&usual.key, usual.in_words());
+        if let Some(value) = handler.config.get(key).filter(|value| usual.is_unusual(value)) {
+            doubts.push(format!(
+                "handler {name} has an unusual `{key}` of {value}: the provider may refuse it. Usual is {words}"
+            ));
+        }
+    }
+    let seen: BTreeSet<&AppName> = own.into_iter().chain(&named).filter(|app| handler.sees(app)).collect();
+    if let Some((event, snapshot)) = scene(config, handler, &seen)
+        && let Some(reason) = loaded.rehearse(event, Arc::new(snapshot)).await
+    {
+        doubts.push(format!("handler {name} would fail each time: {reason}"));
+    }
+    doubts
+}
+
+/// The applications that a handler's section names, not those that a pattern matches.
+fn named(handler: &Handler) -> BTreeSet<AppName> {
+    let exact = handler.apps.iter().map(|pattern| pattern.as_str());
+    exact.chain(handler.config.get(APP_KEY).map(String::as_str)).filter_map(|name| AppName::new(name).ok()).collect()
+}
+
+/// An event for the handler, and a cluster of this node alone in which these applications are up.
+pub(crate) fn scene(config: &Config, handler: &Handler, apps: &BTreeSet<&AppName>) -> Option<(Event, Snapshot)> {
+    let chosen = handler.config.get(APP_KEY).and_then(|name| apps.iter().find(|app| app.as_str() == name));
+    let app = AppName::clone(chosen.or_else(|| apps.first())?);
+    let node = MemberInfo {
+        name: config.node.name.clone(),
+        state: MemberState::Alive,
+        address: config.node.advertise.unwrap_or(config.node.bind).ip(),
+    };
+    let set = |name: &AppName| {
+        let own = config.apps.iter().find(|app| app.name == *name);
+        let claimed: Vec<IpAddr> = own.map_or_else(|| vec![node.address], |app| app.publish.clone());
+        let port = own.map_or(0, |app| app.check.port());
+        let endpoint = |address: &IpAddr| Endpoint { member: node.name.clone(), address: *address, port };
+        EndpointSet { revision: "rehearsal".into(), endpoints: claimed.iter().map(endpoint).collect(), claimed }
+    };
+    let apps: BTreeMap<AppName, EndpointSet> = apps.iter().map(|app| (AppName::clone(app), set(app))).collect();
+    let kind = if handler.on.contains(&EventKind::Reconcile) { EventKind::Reconcile } else { *handler.on.first()? };
+    let event = Event { id: "rehearsal".into(), kind, app: Some(app), member: Some(node.name.clone()), time: Wall(0) };
+    Some((event, Snapshot { members: vec![node.clone()], node, apps, revision: "rehearsal".into() }))
+}

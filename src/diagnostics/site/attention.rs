@@ -1,0 +1,278 @@
+//! What an operator has to look at, each with what to do about it: the second part of `picored status`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use picored_core::types::status::{
+    CertificateStatus, DeliveryStatus, FailingStatus, HandlerStatus, MemberStatus, MismatchStatus, OperatorHoldStatus,
+    ProblemStatus, Status, all,
+};
+use picored_core::types::time::Wall;
+
+use super::when::{day_to_come, moment};
+use crate::admin::Deliveries;
+
+/// What is wrong, and what to do.
+type Finding = (String, String);
+
+/// All that needs attention, the node's own problems first.
+pub(crate) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Finding> {
+    let mut found = Vec::new();
+    found.extend(status.name_claim.as_ref().map(|claim| (claim.to_string(), String::new())));
+    found.extend(status.problems.iter().map(|ProblemStatus { since, text, remedy, .. }| {
+        (format!("since {}: {text}", moment(since, now)), remedy.clone())
+    }));
+    found.extend(last_majority(status));
+    found.extend(not_returned(status));
+    found.extend(status.witness.iter().filter(|witness| witness.state == "down").map(|witness| {
+        let text = format!(
+            "the witness {} does not answer: if one of the two servers fails now, nothing changes",
+            witness.address
+        );
+        (text, "Check `witness` in [cluster] and the way to it.".into())
+    }));
+    found.extend(status.certificates.iter().map(|it| certificate(it, &status.node, now)));
+    found.extend(status.handlers.iter().flat_map(|handler| of_handler(handler, status)));
+    found.extend(failures(status, deliveries, false, now));
+    found.extend(status.operator_holds.iter().map(|OperatorHoldStatus { name, node, until }| {
+        let until = until.as_ref().map_or_else(String::new, |until| format!(" until {}", moment(until, now)));
+        let text = format!("an operator holds {name} on {node}{until}: what fails of it stays in DNS");
+        (text, format!("To end this, run `picored release {name}` on {node}."))
+    }));
+    found
+}
+
+/// So many members are dead that there is no majority if another one dies.
+fn last_majority(status: &Status) -> Option<Finding> {
+    let (seen, size) = (super::seen(status), status.known_size);
+    let is_last = status.quorum && size > 2 && seen < size && (seen - 1) * 2 <= size;
+    let text =
+        format!("only {seen} of {} are there: if one more dies now, it stays in DNS", super::plural(size, "server"));
+    let remedy = format!("Repair the others. If they are gone for good, run {}.", super::forget(status));
+    is_last.then_some((text, remedy))
+}
+
+/// Members from before a power cut. No list of servers has them, as nothing but their names is known.
+fn not_returned(Status { node, state, unseen, .. }: &Status) -> Option<Finding> {
+    let text = format!("{node} has not seen {} since it started: such servers may still be in DNS", all(unseen));
+    let remedy = format!("Start them. If they are gone for good, run `picored forget {}`.", unseen.join(" "));
+    (state == "joined" && !unseen.is_empty()).then_some((text, remedy))
+}
+
+/// A node whose handler differs from most others'. In an upgrade, the config of the first servers seems to differ.
+fn mismatch(handler: &str, MismatchStatus { node, differs }: &MismatchStatus, status: &Status) -> Finding {
+    let release = |member: &MemberStatus| member.release.clone().filter(|_| member.state == "alive");
+    let own = status.members.iter().find(|member| member.name == *node).and_then(release);
+    let releases: BTreeSet<_> = status.members.iter().filter_map(release).collect();
+    if differs == "config" && own.is_some() && releases.len() > 1 {
+        let releases = releases.into_iter().collect::<Vec<_>>().join(" and ");
+        let text = format!("{node} does not run {handler} yet, as the servers have picored {releases}");
+        return (text, "Go on with the upgrade, until all have the same.".into());
+    }
+    let text = format!("{node} does not run {handler}: its {differs} differs from most nodes'");
+    (text, format!("Give {node} the same [[handler]] section and component as the others."))
+}
+
+fn certificate(CertificateStatus { app, handler, host, until }: &CertificateStatus, node: &str, now: Wall) -> Finding {
+    let loss = match (app, handler) {
+        (Some(app), _) => format!("the check of {app} on {node} fails"),
+        (_, handler) => format!("{} cannot reach it from {node}", handler.as_deref().unwrap_or_default()),
+    };
+    let text = format!("the certificate of {host} ends on {}. After that, {loss}", day_to_come(until, now));
+    (text, format!("Renew it where {host} is served, and reload the server there."))
+}
+
+/// Runs that failed: those that are tried again, and those that were given up. Unless `all` are wanted, a run that was
+/// given up is left out once a later one has succeeded.
+pub(crate) fn failures(status: &Status, deliveries: &Deliveries, all: bool, now: Wall) -> Vec<Finding> {
+    let retried = deliveries.pending.iter().filter_map(|delivery| {
+        let DeliveryStatus { handler, scope, attempt, time, state, last, .. } = delivery;
+        let last = last.as_ref()?;
+        let next =
+            if state == "running" { "runs again now".into() } else { format!("runs again at {}", moment(time, now)) };
+        let text = format!("{handler} failed for {scope}: {}: {}", last.ended_as, last.text);
+        Some((text, format!("It {next} (try {attempt}).")))
+    });
+    // Each run writes the whole published set, so only the newest one for a handler and an application counts.
+    let is_same = |a: &DeliveryStatus, b: &DeliveryStatus| (&a.handler, &a.scope) == (&b.handler, &b.scope);
+    let is_open = |index: usize, letter: &DeliveryStatus| {
+        let later = deliveries.dead[index + 1..].iter().chain(&deliveries.pending);
+        !is_made_up_for(letter, status) && !later.clone().any(|it| is_same(it, letter))
+    };
+    let given_up = deliveries.dead.iter().enumerate().filter(|(index, letter)| all || is_open(*index, letter));
+    let given_up = given_up.map(|(_, letter)| {
+        let DeliveryStatus { delivery, handler, scope, attempt, time, last, .. } = letter;
+        let last = last.as_ref().map_or_else(String::new, |last| format!(": {}: {}", last.ended_as, last.text));
+        let text = format!("{handler} gave up on {scope} at {} after {attempt} tries{last}", moment(time, now));
+        (text, format!("When the cause is repaired, run `picored redeliver {delivery}`."))
+    });
+    retried.chain(given_up).collect()
+}
+
+/// Whether a later run succeeded. Each run writes the whole published set, so that one did this one's work too.
+fn is_made_up_for(letter: &DeliveryStatus, status: &Status) -> bool {
+    let is_later = |time: &str| time > letter.time.as_str();
+    let receipts =
+        status.receipts.iter().filter(|it| it.handler.as_ref() == Some(&letter.handler) && it.app == letter.scope);
+    let runs =
+        status.handlers.iter().filter(|handler| handler.name == letter.handler).filter_map(|it| it.last.as_ref());
+    let mut runs = runs.filter(|run| run.scope == letter.scope && run.outcome == "done");
+    receipts.filter(|it| !it.revision.is_empty()).any(|it| is_later(&it.time)) || runs.any(|run| is_later(&run.time))
+}
+
+fn of_handler(handler: &HandlerStatus, status: &Status) -> Vec<Finding> {
+    let node = &status.node;
+    let HandlerStatus { name, state, held, missing, mismatches, failing, pending, .. } = handler;
+    let mut found = Vec::new();
+    if let Some(held) = held {
+        let text = format!("a new component of {name} waits for approval: {}", held.reason);
+        found.push((text, format!("See `picored handler list`, then run `{}`.", held.approval(name))));
+    } else if !matches!(state.as_str(), "" | "ready" | "config-mismatch") {
+        let remedy = "`picored check` tries it, and says more.".to_owned();
+        found.push((format!("{name} cannot run on {node}: {state}"), remedy));
+    } else if state.is_empty() && *pending > 0 {
+        let remedy = "This takes seconds, on an overloaded machine minutes.".to_owned();
+        found.push((format!("{name} cannot run yet on {node}: its component is still being compiled"), remedy));
+    }
+    if !missing.is_empty() {
+        let text = format!("{name} asks for {} that it is not granted", super::plural(missing.len(), "right"));
+        found.push((text, "`picored handler list` shows the lines that grant them.".into()));
+    }
+    found.extend(mismatches.iter().map(|it| mismatch(name, it, status)));
+    found.extend(stand_ins(name, failing.iter()));
+    found
+}
+
+/// The nodes where a handler fails, by application: others run it there meanwhile.
+pub(crate) fn stand_ins<'a>(handler: &str, failing: impl Iterator<Item = &'a FailingStatus>) -> Vec<Finding> {
+    let mut nodes: BTreeMap<Option<&str>, Vec<&str>> = BTreeMap::new();
+    for FailingStatus { node, scope } in failing {
+        nodes.entry(scope.as_deref()).or_default().push(node);
+    }
+    let finding = |(scope, nodes): (Option<&str>, Vec<&str>)| {
+        let (scope, nodes) = (scope.map_or_else(String::new, |scope| format!(" for {scope}")), nodes.join(", "));
+        let text = format!(
+            "{handler} fails{scope} on {nodes}, or runs there much too slowly: other nodes try it for five minutes"
+        );
+        (text, format!("The log of {nodes} says why."))
+    };
+    nodes.into_iter().map(finding).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use picored_core::dispatcher::letter::LastEnd;
+
+    use super::super::tests::{noon, server, site as with_dead_server};
+    use super::*;
+
+    /// A site where no server counts that is dead.
+    fn site() -> Status {
+        Status { known_size: 3, ..with_dead_server() }
+    }
+
+    #[test]
+    fn the_last_death_that_a_majority_bears_is_announced() {
+        let text = "only 3 of 4 servers are there: if one more dies now, it stays in DNS";
+        let remedy = "Repair the others. If they are gone for good, run `picored forget web3`.";
+        assert_eq!(of(&with_dead_server(), &Deliveries::default(), noon()), [(text.into(), remedy.into())]);
+        let mut status = with_dead_server();
+        status.members.push(server(5, "alive", "up"));
+        status.known_size = 5;
+        assert_eq!(of(&status, &Deliveries::default(), noon()), [], "three of five are still a majority");
+    }
+
+    #[test]
+    fn servers_that_differ_in_an_upgrade_need_the_rest_of_it() {
+        let mut status = site();
+        for (member, release) in status.members.iter_mut().zip(["0.2.0", "0.1.0", "0.1.0", "0.1.0"]) {
+            member.release = Some(release.into());
+        }
+        let differs = |differs: &str| MismatchStatus { node: "web1".into(), differs: differs.into() };
+        let (text, remedy) = mismatch("dns", &differs("config"), &status);
+        assert_eq!(text, "web1 does not run dns yet, as the servers have picored 0.1.0 and 0.2.0");
+        assert_eq!(remedy, "Go on with the upgrade, until all have the same.");
+        assert!(mismatch("dns", &differs("component"), &status).0.contains("its component differs"));
+        status.members[0].release = Some("0.1.0".into());
+        assert!(mismatch("dns", &differs("config"), &status).0.contains("its config differs"));
+    }
+
+    fn delivery(state: &str, time: &str) -> DeliveryStatus {
+        DeliveryStatus {
+            delivery: "dns/3".into(),
+            handler: "dns".into(),
+            scope: "www".into(),
+            event: "app-down".into(),
+            event_id: "e".into(),
+            member: None,
+            state: state.into(),
+            attempt: 4,
+            time: time.into(),
+            last: Some(LastEnd { ended_as: "retry".into(), text: "connection refused".into() }),
+        }
+    }
+
+    #[test]
+    fn a_failed_run_says_when_it_is_tried_again() {
+        let pending = vec![delivery("waiting", "2026-01-31T12:00:30.000Z")];
+        let found = of(&site(), &Deliveries { pending, dead: Vec::new() }, noon());
+        let text = "dns failed for www: retry: connection refused";
+        assert_eq!(found, [(text.into(), "It runs again at 12:00:30 UTC (try 4).".into())]);
+    }
+
+    #[test]
+    fn a_run_that_was_given_up_is_left_out_once_a_later_one_wrote_the_record() {
+        let dead = |time: &str| Deliveries { pending: Vec::new(), dead: vec![delivery("dead", time)] };
+        let (before, after) = (dead("2026-01-31T11:49:00.000Z"), dead("2026-01-31T11:51:00.000Z"));
+        assert_eq!(of(&site(), &before, noon()), []);
+        assert_eq!(failures(&site(), &before, true, noon()).len(), 1, "all were wanted");
+        let text = "dns gave up on www at 11:51:00 UTC (9 min ago) after 4 tries: retry: connection refused";
+        let remedy = "When the cause is repaired, run `picored redeliver dns/3`.";
+        assert_eq!(of(&site(), &after, noon()), [(text.into(), remedy.into())]);
+        let retried = Deliveries { pending: vec![delivery("waiting", "2026-01-31T12:00:30.000Z")], ..after };
+        assert!(of(&site(), &retried, noon())[0].0.starts_with("dns failed for www"), "the next run is under way");
+        assert_eq!(of(&site(), &retried, noon()).len(), 1);
+    }
+
+    #[test]
+    fn a_certificate_that_ends_soon_names_its_day_and_what_fails_then() {
+        let (host, until) = ("www.example.org".to_owned(), "2026-02-09T00:00:00.000Z".to_owned());
+        let of_app = CertificateStatus { app: Some("www".into()), handler: None, host, until };
+        let of_handler = CertificateStatus { app: None, handler: Some("dns".into()), ..of_app.clone() };
+        let status = Status { certificates: vec![of_app, of_handler], ..site() };
+        let found = of(&status, &Deliveries::default(), noon());
+        let texts: Vec<_> = found.iter().map(|(text, _)| text.as_str()).collect();
+        assert_eq!(
+            texts,
+            [
+                "the certificate of www.example.org ends on 2026-02-09 (in 8 days). After that, the check of www on web1 fails",
+                "the certificate of www.example.org ends on 2026-02-09 (in 8 days). After that, dns cannot reach it from web1",
+            ]
+        );
+        assert_eq!(found[0].1, "Renew it where www.example.org is served, and reload the server there.");
+    }
+
+    #[test]
+    fn a_handler_that_cannot_run_or_lacks_rights_has_a_remedy() {
+        let missing = picored_core::types::status::MissingAsk { ask: "http GET {api}".into(), remedy: String::new() };
+        let handler = HandlerStatus {
+            name: "dns".into(),
+            state: "there is no such file".into(),
+            missing: vec![missing],
+            mismatches: vec![MismatchStatus { node: "web2".into(), differs: "config".into() }],
+            failing: ["web3", "web4"].map(|node| FailingStatus { node: node.into(), scope: Some("www".into()) }).into(),
+            ..HandlerStatus::default()
+        };
+        let found = of_handler(&handler, &site());
+        let texts: Vec<_> = found.iter().map(|(text, _)| text.as_str()).collect();
+        assert_eq!(
+            texts,
+            [
+                "dns cannot run on web1: there is no such file",
+                "dns asks for 1 right that it is not granted",
+                "web2 does not run dns: its config differs from most nodes'",
+                "dns fails for www on web3, web4, or runs there much too slowly: other nodes try it for five minutes",
+            ]
+        );
+        assert!(found.iter().all(|(_, remedy)| !remedy.is_empty()));
+    }
+}

@@ -1,0 +1,437 @@
+//! The site as one node knows it: for each application the servers in DNS, those that are not and why, and the node that
+//! wrote the record. The first part of `picored status`, the answer of `picored why`, and the status page.
+
+pub(crate) mod attention;
+pub(crate) mod standing;
+pub(crate) mod when;
+
+use std::collections::BTreeSet;
+
+use picored_core::types::status::{HandlerStatus, MemberStatus, ReceiptStatus, Status};
+use picored_core::types::time::Wall;
+use serde::Serialize;
+
+use self::standing::{Standing, receipts};
+use self::when::moment;
+use crate::admin::Deliveries;
+use crate::telemetry::log::{add_line, printable};
+
+/// Up to this many servers are listed one by one; of more, only those that are out or held.
+const FEW: usize = 5;
+
+/// All applications that any member has, by name.
+pub(crate) fn apps(status: &Status) -> BTreeSet<&str> {
+    status.members.iter().flat_map(|member| &member.apps).map(|app| app.name.as_str()).collect()
+}
+
+/// Whether every application is healthy on all servers, and in DNS there.
+pub(crate) fn is_well(status: &Status) -> bool {
+    let is_well = |member: &MemberStatus| member.apps.iter().all(|it| Standing::of(member, Some(it), status).is_well());
+    status.quorum && status.members.iter().all(is_well)
+}
+
+/// The state of one application, in words.
+#[derive(Debug, Serialize)]
+pub(crate) struct Application {
+    name: String,
+    /// How many of its servers are in DNS.
+    heading: String,
+    servers: Vec<Server>,
+    /// Who wrote the DNS record, and what else is in it.
+    notes: Vec<String>,
+}
+
+/// An application on one server, in words.
+#[derive(Debug, Serialize)]
+struct Server {
+    #[serde(flatten)]
+    standing: Standing,
+    place: &'static str,
+    is_healthy: bool,
+    is_well: bool,
+    /// Since when, and why.
+    words: Option<String>,
+    /// The two parts of these words.
+    since_words: Option<String>,
+    why: Option<String>,
+}
+
+impl Application {
+    fn of(status: &Status, app: &str, now: Wall) -> Self {
+        let having = status.members.iter().flat_map(|member| member.apps.iter().map(move |it| (member, it)));
+        let having = having.filter(|(_, it)| it.name == app);
+        let standings: Vec<_> = having.map(|(member, app)| Standing::of(member, Some(app), status)).collect();
+        let receipts = receipts(status, app);
+        let written = receipts.iter().map(|receipt| written(receipt, receipts.len() > 1, now));
+        let foreign = status.foreign.iter().filter(|foreign| foreign.app == app).map(ToString::to_string);
+        Self {
+            name: app.to_owned(),
+            heading: heading(app, &standings, &receipts),
+            notes: written.chain(foreign).collect(),
+            servers: standings.into_iter().map(|standing| Server::of(standing, now)).collect(),
+        }
+    }
+}
+
+impl Server {
+    fn of(standing: Standing, now: Wall) -> Self {
+        Self {
+            place: standing.place(),
+            is_healthy: standing.is_healthy(),
+            is_well: standing.is_well(),
+            words: standing.words(now),
+            since_words: standing.since.as_ref().map(|since| moment(since, now)),
+            why: standing.why(),
+            standing,
+        }
+    }
+}
+
+/// All that the status page shows of a site.
+#[derive(Debug, Serialize)]
+pub(crate) struct Site<'a> {
+    cluster: &'a str,
+    node: &'a str,
+    quorum: bool,
+    /// Which node leads, with which others, and since when.
+    leader: Option<String>,
+    /// Why this node changes nothing.
+    cut_off: Option<String>,
+    apps: Vec<Application>,
+    /// What is wrong, and what to do.
+    attention: Vec<(String, String)>,
+    members: &'a [MemberStatus],
+    handlers: &'a [HandlerStatus],
+}
+
+impl<'a> Site<'a> {
+    /// As the node sees it at the time `now`.
+    pub(crate) fn of(status: &'a Status, now: Wall) -> Self {
+        Self {
+            cluster: &status.cluster,
+            node: &status.node,
+            quorum: status.quorum,
+            leader: status.leader.as_ref().map(|it| format!("{it}, since {}", moment(&it.since, now))),
+            cut_off: cut_off(status),
+            apps: apps(status).into_iter().map(|app| Application::of(status, app, now)).collect(),
+            attention: attention::of(status, &Deliveries::of(status), now),
+            members: &status.members,
+            handlers: &status.handlers,
+        }
+    }
+}
+
+/// How one application stands. With `all`, every server has a line, however many there are.
+pub(crate) fn text(status: &Status, app: &str, all: bool, now: Wall) -> String {
+    let Application { heading, servers, notes, .. } = Application::of(status, app, now);
+    let mut text = String::new();
+    add_line(&mut text, &heading);
+    let shown = servers.iter().filter(|it| all || servers.len() <= FEW || !it.is_well);
+    let shown: Vec<_> = shown.map(|it| (it.standing.member.as_str(), &it.standing)).collect();
+    text += &lines(&shown, now);
+    match (servers.len() - shown.len(), shown.len()) {
+        (0, _) => {}
+        (others, 0) => add_line(&mut text, &format!("  all {others} are healthy")),
+        (others, _) => add_line(&mut text, &format!("  {others} others are healthy")),
+    }
+    notes.iter().for_each(|words| add_line(&mut text, &format!("  {words}")));
+    text
+}
+
+fn heading(app: &str, servers: &[Standing], receipts: &[&ReceiptStatus]) -> String {
+    let total = servers.len();
+    let records: BTreeSet<_> =
+        receipts.iter().filter_map(|it| Some(it.record.as_ref()?.trim_end_matches('.'))).collect();
+    let records: Vec<_> = records.into_iter().collect();
+    let app = if records.is_empty() { app.to_owned() } else { format!("{app} ({})", records.join(", ")) };
+    let healthy = servers.iter().filter(|it| it.is_healthy()).count();
+    let published = servers.iter().filter(|it| it.published == Some(true)).count();
+    let none = if healthy == 0 { "; NONE is healthy" } else { "" };
+    match receipts {
+        [] => format!("{app}: {healthy} of {} up; no node has reported a DNS record", plural(total, "server")),
+        _ => format!("{app}: {published} of {} in DNS{none}", plural(total, "server")),
+    }
+}
+
+/// `1 server`, `3 servers`
+pub(crate) fn plural(count: usize, what: &str) -> String {
+    if count == 1 { format!("1 {what}") } else { format!("{count} {what}s") }
+}
+
+/// A line for each, in columns, beginning with its name.
+pub(crate) fn lines(standings: &[(&str, &Standing)], now: Wall) -> String {
+    let rows = standings.iter().map(|(name, it)| {
+        let name = printable(name).into_owned();
+        [name, it.place().to_owned(), it.publish.join(" "), it.words(now).unwrap_or_default()]
+    });
+    let rows: Vec<_> = rows.collect();
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or_default();
+    let [names, places, addresses] = [0, 1, 2].map(width);
+    let line = |[name, place, publish, words]: &[String; 4]| {
+        let line = format!("  {name:names$}  {place:places$}  {publish:addresses$}  {}", printable(words));
+        line.trim_end().to_owned() + "\n"
+    };
+    rows.iter().map(line).collect()
+}
+
+fn written(
+    ReceiptStatus { handler, node, time, revision, .. }: &ReceiptStatus,
+    is_one_of_many: bool,
+    now: Wall,
+) -> String {
+    let handler = handler.as_ref().filter(|_| is_one_of_many).map_or_else(String::new, |name| format!("{name}: "));
+    match revision.as_str() {
+        "" => format!("{handler}{node} started to write the record at {} and has not finished", moment(time, now)),
+        _ => format!("{handler}last written by {node} at {}", moment(time, now)),
+    }
+}
+
+/// How many members are there, as this node sees it.
+fn seen(status: &Status) -> usize {
+    let is_seen = |member: &&MemberStatus| matches!(member.state.as_str(), "alive" | "degraded");
+    status.members.iter().filter(is_seen).count()
+}
+
+/// Why a node without a majority changes nothing, and what to do; none if it sees a majority.
+pub(crate) fn cut_off(status: &Status) -> Option<String> {
+    let Status { node, known_size: size, members, unseen, .. } = status;
+    let seen = seen(status);
+    let counts = format!("{node} sees {seen} of {}", plural(*size, "member"));
+    match status.state.as_str() {
+        _ if status.quorum => None,
+        "joining" if unseen.is_empty() => Some(format!("{counts}; changes nothing until one of its seeds answers.")),
+        "joining" => Some(format!(
+            "{counts}; changes nothing until it finds another one. If the others are gone for good, run {}.",
+            forget(status)
+        )),
+        _ if members.len() == 1 && unseen.is_empty() => Some(format!(
+            "{counts}; changes nothing until most of them have joined. Set up the next server: `picored init` printed the \
+             lines to type there."
+        )),
+        _ if seen * 2 > *size => {
+            let wait = format!("{counts}; changes nothing until it has heard from most of them.");
+            let is_down = members.iter().any(|member| member.state == "down");
+            let remedy = || format!(" If the dead ones are gone for good, run {}.", forget(status));
+            let is_mixed = members.iter().any(|member| member.release != members[0].release);
+            let upgrade = if is_mixed { " Go on with the upgrade of the other servers." } else { "" };
+            Some(wait + upgrade + &is_down.then(remedy).unwrap_or_default())
+        }
+        _ if *size == 2 => Some(format!(
+            "{counts}; changes nothing. If the other server is gone for good, run {}. To let one of two act alone, set \
+             `witness` in [cluster].",
+            forget(status)
+        )),
+        _ => Some(format!(
+            "{counts}; changes nothing, and may not know the latest changes. Check the network of this server. If the \
+             others are gone for good, run {}.",
+            forget(status)
+        )),
+    }
+}
+
+/// The command that removes the dead members.
+fn forget(Status { members, unseen, .. }: &Status) -> String {
+    let dead = members.iter().filter(|it| it.state == "down").map(|it| it.name.as_str());
+    let dead: Vec<_> = dead.chain(unseen.iter().map(String::as_str)).collect();
+    if dead.is_empty() {
+        // Only the config says that there are more.
+        "`picored reload` with a lower `expect` and without their addresses in `seeds`".into()
+    } else {
+        format!("`picored forget {}`", dead.join(" "))
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use picored_core::publisher::governor::Gate;
+    use picored_core::types::status::{AppStatus, ForeignStatus, HoldStatus};
+
+    use super::*;
+
+    /// Ten minutes after the last write.
+    pub(crate) fn noon() -> Wall {
+        Wall::from_rfc3339("2026-01-31T12:00:00.000Z").unwrap()
+    }
+
+    pub(crate) fn server(number: usize, state: &str, app_state: &str) -> MemberStatus {
+        let publish = vec![format!("192.0.2.{number}").parse().unwrap()];
+        let app = AppStatus { name: "www".into(), state: app_state.into(), publish, ..AppStatus::default() };
+        let (name, address) = (format!("web{number}"), format!("192.0.2.{number}:7946"));
+        MemberStatus { name, address, state: state.into(), apps: vec![app], ..MemberStatus::default() }
+    }
+
+    /// Of four servers one does not answer, and the check of another fails.
+    pub(crate) fn site() -> Status {
+        let mut members = vec![
+            server(1, "alive", "up"),
+            server(2, "alive", "down"),
+            server(3, "down", "up"),
+            server(4, "alive", "up"),
+        ];
+        members[1].apps[0].since = Some("2026-01-31T11:49:59.000Z".into());
+        members[2].apps[0].since = Some("2026-01-29T08:00:00.000Z".into());
+        let receipt = ReceiptStatus {
+            handler: Some("dns".into()),
+            app: "www".into(),
+            node: "web4".into(),
+            time: "2026-01-31T11:50:00.000Z".into(),
+            revision: "8b86".into(),
+            published: vec!["web1".into(), "web4".into()],
+            record: Some("www.example.org.".into()),
+        };
+        let (node, state) = ("web1".into(), "joined".into());
+        Status { node, state, members, receipts: vec![receipt], quorum: true, known_size: 4, ..Status::default() }
+    }
+
+    fn held(status: &mut Status, server: usize, reason: Gate) {
+        let member = format!("web{server}");
+        if reason != Gate::Flap {
+            status.receipts[0].published.push(member.clone());
+        }
+        status.holds.push(HoldStatus { app: "www".into(), member, reason: reason.to_string() });
+    }
+
+    #[test]
+    fn each_server_is_in_dns_or_not_and_the_reason_is_named() {
+        let mut status = site();
+        status.foreign = vec![ForeignStatus {
+            app: "www".into(),
+            record: Some("www.example.org.".into()),
+            addresses: vec!["198.51.100.9".parse().unwrap()],
+            ..ForeignStatus::default()
+        }];
+        assert_eq!(
+            text(&status, "www", false, noon()),
+            "\
+www (www.example.org): 2 of 4 servers in DNS
+  web1  in DNS      192.0.2.1
+  web2  not in DNS  192.0.2.2  since 11:49:59 UTC (10 min ago): its check fails
+  web3  not in DNS  192.0.2.3  since 2026-01-29 08:00 UTC (2 days ago): the server does not answer
+  web4  in DNS      192.0.2.4
+  last written by web4 at 11:50:00 UTC (10 min ago)
+  www.example.org also has 198.51.100.9, which belongs to no member. picored never removes it: if visitors must not be \
+             sent there, delete it at the DNS provider. If picored runs there, join the two \
+             clusters: use one name and key, add that server to cluster.seeds, and restart
+"
+        );
+    }
+
+    #[test]
+    fn a_server_that_stays_in_dns_or_out_of_it_has_its_gate() {
+        let mut status = site();
+        status.members[3].state = "left".into();
+        status.members[3].apps[0].state = "up".into();
+        status.receipts[0].published.clear();
+        held(&mut status, 1, Gate::Flap);
+        held(&mut status, 2, Gate::Panic);
+        assert_eq!(
+            text(&status, "www", false, noon()),
+            "\
+www (www.example.org): 1 of 4 servers in DNS
+  web1  not in DNS  192.0.2.1  it stays out of DNS: it failed repeatedly, and must stay healthy for a while first
+  web2  in DNS      192.0.2.2  since 11:49:59 UTC (10 min ago): its check fails; it stays in DNS: too many checks fail at \
+             once to be believed
+  web3  not in DNS  192.0.2.3  since 2026-01-29 08:00 UTC (2 days ago): the server does not answer
+  web4  not in DNS  192.0.2.4  it left the cluster, was forgotten, or picored was stopped there
+  last written by web4 at 11:50:00 UTC (10 min ago)
+"
+        );
+    }
+
+    #[test]
+    fn a_site_without_a_healthy_server_says_so_first() {
+        let mut status = site();
+        status.members.truncate(2);
+        status.members[0].apps[0].state = "down".into();
+        status.receipts[0].published.clear();
+        held(&mut status, 1, Gate::NeverEmpty);
+        let text = text(&status, "www", false, noon());
+        assert!(text.starts_with("www (www.example.org): 1 of 2 servers in DNS; NONE is healthy\n"), "{text}");
+    }
+
+    #[test]
+    fn what_the_handler_has_yet_to_write_is_no_puzzle() {
+        let mut status = site();
+        status.receipts[0].published = vec!["web2".into()];
+        let text = text(&status, "www", false, noon());
+        assert!(text.contains("web1  not in DNS  192.0.2.1  it is healthy and will be added next\n"), "{text}");
+        assert!(text.contains("its check fails; it will be removed next\n"), "{text}");
+        status.quorum = false;
+        let text = super::text(&status, "www", false, noon());
+        assert!(text.contains("its check fails; it will be removed when there is a majority\n"), "{text}");
+        status.receipts.clear();
+        let text = super::text(&status, "www", false, noon());
+        assert!(
+            text.starts_with("www: 2 of 4 servers up; no node has reported a DNS record\n  web1  up    192.0.2.1\n"),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn in_a_large_cluster_healthy_servers_are_counted() {
+        let mut status = site();
+        status.members.extend((5..=40).map(|number| server(number, "alive", "up")));
+        status.receipts[0].published.extend((5..=40).map(|number| format!("web{number}")));
+        assert_eq!(
+            text(&status, "www", false, noon()),
+            "\
+www (www.example.org): 38 of 40 servers in DNS
+  web2  not in DNS  192.0.2.2  since 11:49:59 UTC (10 min ago): its check fails
+  web3  not in DNS  192.0.2.3  since 2026-01-29 08:00 UTC (2 days ago): the server does not answer
+  38 others are healthy
+  last written by web4 at 11:50:00 UTC (10 min ago)
+"
+        );
+        assert_eq!(text(&status, "www", true, noon()).lines().count(), 42);
+    }
+
+    #[test]
+    fn members_that_only_the_config_counts_cannot_be_forgotten() {
+        let mut status = Status { quorum: false, ..site() };
+        status.members.truncate(2);
+        assert!(cut_off(&status).unwrap().contains("run `picored reload` with a lower `expect`"));
+    }
+
+    #[test]
+    fn members_that_have_not_returned_from_a_power_cut_are_named() {
+        let status = Status { unseen: vec!["web7".into()], ..site() };
+        let found = Site::of(&status, noon()).attention;
+        assert!(found.iter().any(|(text, _)| text.starts_with("web1 has not seen web7 since it started")), "{found:?}");
+    }
+
+    #[test]
+    fn a_node_without_a_majority_says_how_many_members_it_sees() {
+        let mut status = site();
+        assert_eq!(cut_off(&status), None);
+        assert!(!is_well(&status));
+        status.quorum = false;
+        let told = |status: &Status| cut_off(status).unwrap();
+        assert_eq!(
+            told(&status),
+            "web1 sees 3 of 4 members; changes nothing until it has heard from most of them. If the dead ones are gone for \
+             good, run `picored forget web3`."
+        );
+        status.members.iter_mut().skip(1).for_each(|member| member.state = "down".into());
+        assert!(
+            told(&status)
+                .starts_with("web1 sees 1 of 4 members; changes nothing, and may not know the latest changes. Check")
+        );
+        let others = status.members.split_off(1);
+        assert!(told(&status).contains("Set up the next server"), "it has never seen another one");
+        status.unseen = vec!["web7".into()];
+        assert!(told(&status).contains("run `picored forget web7`"), "it alone is back from a power cut");
+        status.unseen.clear();
+        status.members.extend(others);
+        status.known_size = 2;
+        assert!(told(&status).contains("run `picored forget web2 web3 web4`"));
+        status.state = "joining".into();
+        assert_eq!(told(&status), "web1 sees 1 of 2 members; changes nothing until one of its seeds answers.");
+        status.members.truncate(1);
+        status.unseen = vec!["web7".into()];
+        assert_eq!(
+            told(&status),
+            "web1 sees 1 of 2 members; changes nothing until it finds another one. If the others are gone for good, run \
+             `picored forget web7`."
+        );
+    }
+}

@@ -1,0 +1,53 @@
+//! Times for people: the time of day, and how long ago that was. The daemon reports times in UTC as RFC 3339.
+
+use std::time::Duration;
+
+use picored_core::types::time::Wall;
+
+/// `02:16:54 UTC (10 min ago)`, with the date in place of the seconds if that is over a day ago. A text in another format
+/// is returned as it is.
+pub(crate) fn moment(time: &str, now: Wall) -> String {
+    let Some(wall) = Wall::from_rfc3339(time) else { return time.to_owned() };
+    let ago = now.since(wall);
+    let shown = if ago < Duration::from_secs(86_400) { &time[11..19] } else { &time[..16] };
+    let (shown, ago) = (shown.replace('T', " "), span(ago));
+    // Another node's clock may be ahead.
+    if wall > now { format!("{shown} UTC") } else { format!("{shown} UTC ({ago} ago)") }
+}
+
+/// `2026-02-09 (in 8 days)`
+pub(crate) fn day_to_come(time: &str, now: Wall) -> String {
+    let Some(wall) = Wall::from_rfc3339(time) else { return time.to_owned() };
+    format!("{} (in {})", &time[..10], span(wall.since(now)))
+}
+
+/// `12 s`, `10 min`, `3 h` or `5 days`.
+fn span(long: Duration) -> String {
+    match long.as_secs() {
+        s @ 0..60 => format!("{s} s"),
+        s @ 60..3600 => format!("{} min", s / 60),
+        s @ 3600..172_800 => format!("{} h", s / 3600),
+        s => format!("{} days", s / 86_400),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_comes_with_how_long_ago_it_was() {
+        let now = Wall::from_rfc3339("2026-01-31T12:00:00.000Z").unwrap();
+        for (time, expected) in [
+            ("2026-01-31T11:59:48.100Z", "11:59:48 UTC (11 s ago)"),
+            ("2026-01-31T11:50:00.000Z", "11:50:00 UTC (10 min ago)"),
+            ("2026-01-30T12:00:00.001Z", "12:00:00 UTC (23 h ago)"),
+            ("2026-01-30T08:00:00.000Z", "2026-01-30 08:00 UTC (28 h ago)"),
+            ("2026-01-26T11:00:00.000Z", "2026-01-26 11:00 UTC (5 days ago)"),
+            ("2026-01-31T12:00:02.000Z", "12:00:02 UTC"),
+            ("soon", "soon"),
+        ] {
+            assert_eq!(moment(time, now), expected);
+        }
+    }
+}

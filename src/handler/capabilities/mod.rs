@@ -1,0 +1,5 @@
+//! What a guest can import from the host.
+
+pub(crate) mod http;
+pub(crate) mod keyvalue;
+pub(crate) mod serve;

@@ -1,0 +1,182 @@
+//! What a component says about itself: its name and version, what it asks to be granted, and what is usual in its config.
+//!
+//! A component is asked once, when it is loaded, with nothing granted. Its answer is a stranger's: it grants nothing, and
+//! only a bounded part of it is kept. Called by `loaded`.
+
+use std::sync::Arc;
+
+use picored_core::config::Handler;
+use picored_core::permissions::ask;
+use picored_core::types::event::StopReason;
+use tokio::sync::Semaphore;
+
+use crate::handler::capabilities::http::{Gate, Reach};
+use crate::handler::capabilities::keyvalue::Kept;
+use crate::handler::egress::fence::Fence;
+use crate::handler::runtime::bindings::SandboxPre;
+use crate::handler::runtime::bindings::exports::picored::handler::guest;
+use crate::handler::runtime::run::{Bounds, Stop, call};
+use crate::handler::runtime::store::{Authority, State, new_store};
+use crate::handler::runtime::text::{SHORT, clean};
+use crate::handler::{LoadError, Shared};
+
+/// Room for all that a component says of itself, imports and asks for, in bytes.
+const MOST_DESCRIBED: usize = 32 << 10;
+/// At most this many asks are kept.
+const MOST_WANTS: usize = 256;
+/// At most this many keys are kept with their usual numbers, and as many ranges of each.
+const MOST_USUAL: usize = 16;
+/// A longer key is not kept, in bytes.
+const MOST_KEY: usize = 128;
+/// The attributes that name the usual values of a config key begin with this.
+const USUAL: &str = "usual:";
+
+/// What a component says of itself. Its own words: nothing of it is believed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Description {
+    /// Its name.
+    pub name: String,
+    /// Its version.
+    pub version: String,
+    /// One line.
+    pub summary: String,
+    /// What it asks to be granted.
+    pub wants: Vec<Want>,
+    /// The numbers that keys of its config usually have.
+    pub usual: Vec<Usual>,
+    /// The interfaces that it imports: without versions, and without those that mean nothing. No word of its own.
+    pub imports: Vec<String>,
+}
+
+/// Something that a component asks to be granted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Want {
+    /// `event`, `http`, `config`, ...
+    pub kind: String,
+    /// In the notation of that kind.
+    pub value: String,
+    /// Why.
+    pub reason: String,
+}
+
+impl Want {
+    /// Whether the component can do without. By custom its reason begins so.
+    pub fn is_optional(&self) -> bool {
+        ["Optional", "Needed if"].iter().any(|word| self.reason.starts_with(word))
+    }
+}
+
+/// The numbers that a key of the config usually has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Usual {
+    /// The key.
+    pub key: String,
+    /// The first and the last number of each range; at least one.
+    pub ranges: Vec<(u32, u32)>,
+}
+
+impl Usual {
+    /// Reads an attribute of a description: `usual:KEY`, and numbers or ranges such as `1,60-86400`.
+    fn read(name: &str, value: &str) -> Option<Self> {
+        let range = |text: &str| {
+            let (first, last) = text.split_once('-').unwrap_or((text, text));
+            Some((first.trim().parse().ok()?, last.trim().parse().ok()?))
+        };
+        let key = name.strip_prefix(USUAL).filter(|key| ask::is_bare_key(key) && key.len() <= MOST_KEY)?;
+        let ranges = value.split(',').take(MOST_USUAL).map(range).collect::<Option<_>>()?;
+        Some(Self { key: key.to_owned(), ranges })
+    }
+
+    /// Whether `value` is a number outside of the ranges. Any other text is for the component to refuse.
+    pub fn is_unusual(&self, value: &str) -> bool {
+        let is_in = |number: u32| self.ranges.iter().any(|(first, last)| (*first..=*last).contains(&number));
+        value.trim().parse().is_ok_and(|number| !is_in(number))
+    }
+
+    /// The ranges in words: `1, or 60 to 86400`.
+    pub fn in_words(&self) -> String {
+        let range = |(first, last): &(u32, u32)| {
+            if first == last { first.to_string() } else { format!("{first} to {last}") }
+        };
+        self.ranges.iter().map(range).collect::<Vec<_>>().join(", or ")
+    }
+}
+
+/// Calls `describe` with nothing granted, otherwise within the limits of a run.
+pub(crate) async fn describe(
+    host: &Shared,
+    handler: &Handler,
+    pre: &SandboxPre<State>,
+    imports: Vec<String>,
+) -> Result<Description, LoadError> {
+    let (limits, secrets) = (&host.limits, host.secrets());
+    let authority = Authority {
+        handler: handler.name.clone(),
+        snapshot: None,
+        config: Arc::default(),
+        keyvalue: Kept::default().view(limits.keyvalue_bytes),
+        secrets: secrets.clone(),
+        gate: Gate::new(
+            host.metrics.of_handler(handler.name.as_str()),
+            Reach { grants: Arc::new([]), secrets: secrets.clone() },
+            limits.http.clone(),
+            host.tls(),
+            Arc::new(Semaphore::new(0)),
+            Fence::new(limits.describe, host.right.clone()),
+            None,
+        ),
+    };
+    let mut store = new_store(&host.engine, limits, authority);
+    let bounds = Bounds { wall: limits.describe, cpu: limits.cpu };
+    let ask = async |store: &mut wasmtime::Store<State>, instance: &crate::handler::runtime::bindings::Sandbox| {
+        instance.picored_handler_guest().call_describe(store).await
+    };
+    let said = call(pre, &mut store, &host.ticker, bounds, ask).await.map_err(|Stop { reason, text }| {
+        LoadError::Describe { source_text: handler.source.to_string(), reason, why: text }
+    })?;
+    // It is kept with every pin, in one file for all handlers.
+    let wants = said.wants.iter().flat_map(|want| [&want.kind, &want.value, &want.reason]);
+    let texts = [&said.name, &said.version, &said.summary].into_iter().chain(wants).chain(&imports);
+    let size: usize = texts.map(String::len).sum();
+    if size > MOST_DESCRIBED {
+        let why = format!("what it is, imports and asks for takes {size} bytes, at most {MOST_DESCRIBED} are kept");
+        return Err(LoadError::Describe { source_text: handler.source.to_string(), reason: StopReason::Limit, why });
+    }
+    let line = |text: &str| clean(&secrets.scrub(text), SHORT);
+    let want =
+        |want: &guest::Want| Want { kind: line(&want.kind), value: line(&want.value), reason: line(&want.reason) };
+    let usual = said.attributes.iter().filter_map(|(name, value)| Usual::read(name, value));
+    Ok(Description {
+        name: line(&said.name),
+        version: line(&said.version),
+        summary: line(&said.summary),
+        wants: said.wants.iter().take(MOST_WANTS).map(want).collect(),
+        usual: usual.take(MOST_USUAL).collect(),
+        imports,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unusual_numbers_are_noticed() {
+        let usual = Usual::read("usual:ttl", "1,60-86400").unwrap();
+        assert_eq!((usual.key.as_str(), usual.in_words().as_str()), ("ttl", "1, or 60 to 86400"));
+        for (value, is_unusual) in
+            [("1", false), ("60", false), (" 86400 ", false), ("2", true), ("86401", true), ("5m", false), ("", false)]
+        {
+            assert_eq!(usual.is_unusual(value), is_unusual, "{value:?}");
+        }
+    }
+
+    #[test]
+    fn other_attributes_say_nothing() {
+        for (name, value) in
+            [("ttl", "1-2"), ("usual:ttl", ""), ("usual:ttl", "1-"), ("usual:ttl", "1-2-3"), ("usual:a b", "1")]
+        {
+            assert_eq!(Usual::read(name, value), None, "{name} {value}");
+        }
+    }
+}

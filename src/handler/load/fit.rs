@@ -1,0 +1,221 @@
+//! Links a component to what this host serves, also a component that was built for another version of it.
+//!
+//! wasmtime takes versions for equal that differ only in what semver calls compatible. Two things are added here. Drafts
+//! of an interface are served under the name that the component uses, since drafts are never compatible by number. And
+//! a function that is newer than this host fails when it is called, not when the component is loaded: script engines
+//! import all functions of an interface, used or not.
+
+use std::sync::Arc;
+
+use wasmtime::StoreContextMut;
+use wasmtime::component::types::ComponentItem;
+use wasmtime::component::{Component, InstancePre, Linker, LinkerInstance, Resource, ResourceType};
+
+use crate::handler::capabilities::keyvalue::Bucket;
+use crate::handler::runtime::bindings::wasi::config::store as config;
+use crate::handler::runtime::bindings::wasi::keyvalue::store as keyvalue;
+use crate::handler::runtime::bindings::wasi::logging::logging;
+use crate::handler::runtime::store::State;
+
+/// What a handler exports. Any other 0.1.x does as well.
+pub(crate) const GUEST: &str = "picored:handler/guest@0.1.0";
+/// The versions that this host serves.
+const CONTRACT: &str = "0.1.0";
+const WASI: &str = "0.2.12";
+/// The packages of WASI that have that version.
+const WASI_PACKAGES: [&str; 7] = ["cli", "clocks", "filesystem", "http", "io", "random", "sockets"];
+/// Interfaces and their functions that a component may import if it does not fit at once. A small component can name one
+/// long interface many times, and each function that is newer than this host takes memory while it is linked.
+const MOST_ITEMS: usize = 10_000;
+/// The list of functions that are newer than this host is cut to about this many bytes.
+const LIST_BYTES: usize = 512;
+
+/// Whether the component exports what a handler does.
+pub(crate) fn is_handler(component: &Component) -> bool {
+    component.get_export_index(None, GUEST).is_some()
+}
+
+/// What to change in the build of a component that is no handler, by the names that it exports.
+pub(crate) fn advice(exports: &[String]) -> &'static str {
+    let exports_any = |start: &str| exports.iter().any(|name| name.starts_with(start));
+    if exports_any("picored:handler/guest@") {
+        "; build it with the wit folder that `picored handler new` writes, or update picored"
+    } else if exports_any("wasi:cli/run") {
+        "; that is a program: build a library for the world picored:handler/handler (Rust: crate-type = [\"cdylib\"])"
+    } else if exports_any("wasi:http/") {
+        "; that is a web server: build it for the world picored:handler/handler"
+    } else {
+        ""
+    }
+}
+
+/// A component whose imports all have an answer.
+pub(crate) struct Linked {
+    pub(crate) pre: InstancePre<State>,
+    /// Functions of the contract that the component imports and this host does not have. Empty if there are none.
+    pub(crate) newer: String,
+}
+
+/// Finds all that a component imports.
+///
+/// # Errors
+/// What this host does not serve, and what to change in the build.
+pub(crate) fn link(linker: &Linker<State>, component: &Component) -> Result<Linked, String> {
+    if let Ok(pre) = linker.instantiate_pre(component) {
+        return Ok(Linked { pre, newer: String::new() });
+    }
+    let foreign = foreign(component);
+    if !foreign.is_empty() {
+        return Err(foreign);
+    }
+    let mut wider = linker.clone();
+    let newer = widen(&mut wider, component).map_err(|error| format!("{error:#}"))?;
+    let pre = wider.instantiate_pre(component).map_err(|error| {
+        format!("{error:#}; the wit folder that `picored handler new` writes has the types that fit")
+    })?;
+    Ok(Linked { pre, newer })
+}
+
+/// Where an import stands.
+enum Origin {
+    /// An interface that is served in any draft.
+    Draft,
+    /// A compatible version of what is served under this name.
+    Compatible(String),
+    /// Not served. With what to do about it.
+    Foreign(&'static str),
+}
+
+fn origin(import: &str) -> Origin {
+    let (interface, version) = import.split_once('@').unwrap_or((import, ""));
+    let is_compatible = |served: &str| {
+        let (track, _) = served.rsplit_once('.').unwrap_or_default();
+        let patch = version.strip_prefix(track).and_then(|rest| rest.strip_prefix('.'));
+        patch.is_some_and(|patch| patch.parse::<u64>().is_ok())
+    };
+    let package = interface.split('/').next().unwrap_or(interface);
+    match (interface, package) {
+        ("wasi:config/store" | "wasi:config/runtime" | "wasi:keyvalue/store" | "wasi:logging/logging", _) => {
+            Origin::Draft
+        }
+        (_, "picored:handler") if is_compatible(CONTRACT) => Origin::Compatible(format!("{interface}@{CONTRACT}")),
+        (_, "picored:handler") => {
+            Origin::Foreign("build it with the wit folder that `picored handler new` writes, or update picored")
+        }
+        _ if package.strip_prefix("wasi:").is_some_and(|name| WASI_PACKAGES.contains(&name)) => {
+            if is_compatible(WASI) {
+                Origin::Compatible(format!("{interface}@{WASI}"))
+            } else {
+                Origin::Foreign("build it for WASI 0.2 (Rust: --target wasm32-wasip2; TinyGo: -target=wasip2)")
+            }
+        }
+        _ => Origin::Foreign("leave it out of the handler's world, see wit/handler.wit"),
+    }
+}
+
+/// What a component imports that is not served, as text; empty if the reason is another one.
+fn foreign(component: &Component) -> String {
+    let mut text = String::new();
+    for (import, _) in component.component_type().imports(component.engine()) {
+        if let Origin::Foreign(remedy) = origin(import)
+            && text.len() < LIST_BYTES
+        {
+            let and = if text.is_empty() { "" } else { "; " };
+            text += &format!("{and}it imports {import}, which handlers do not have: {remedy}");
+        }
+    }
+    text
+}
+
+/// Adds what the component imports under names and with functions of its own to what is served. Answers with functions
+/// of the contract that this host does not have.
+fn widen(linker: &mut Linker<State>, component: &Component) -> wasmtime::Result<String> {
+    let (engine, kind) = (component.engine(), component.component_type());
+    let (mut newer, mut seen) = (String::new(), 0);
+    for (import, item) in kind.imports(engine) {
+        let ComponentItem::ComponentInstance(instance) = item.ty else { continue };
+        seen += 1 + instance.exports(engine).len();
+        if seen > MOST_ITEMS {
+            return Err(wasmtime::Error::msg(format!("it imports more than {MOST_ITEMS} interfaces and functions")));
+        }
+        let served = match origin(import) {
+            Origin::Compatible(served) => served,
+            Origin::Draft => {
+                // It may be the draft that is served already.
+                linker.allow_shadowing(true);
+                serve_draft(import, linker.instance(import)?)?;
+                linker.allow_shadowing(false);
+                continue;
+            }
+            Origin::Foreign(_) => continue,
+        };
+        let (mut served, import) = (linker.instance(&served)?, Arc::<str>::from(import));
+        for (name, item) in instance.exports(engine) {
+            let is_function = matches!(item.ty, ComponentItem::ComponentFunc(_));
+            // A function that is served is not replaced: that is an error, and nothing to do.
+            let is_newer = is_function && refuse(&mut served, &import, name).is_ok();
+            if is_newer && import.starts_with("picored:") && newer.len() < LIST_BYTES {
+                newer += &format!("{}{name} of {import}", if newer.is_empty() { "" } else { ", " });
+            }
+        }
+    }
+    Ok(newer)
+}
+
+/// Has calls of a function fail with a text that says why.
+fn refuse(instance: &mut LinkerInstance<'_, State>, interface: &Arc<str>, name: &str) -> wasmtime::Result<()> {
+    let (interface, function) = (interface.clone(), name.to_owned());
+    instance.func_new(name, move |_, _, _, _| {
+        Err(wasmtime::Error::msg(format!(
+            "called {function} of {interface}, which this picored ({}) does not have: update picored, or build the \
+             handler without that call",
+            env!("CARGO_PKG_VERSION")
+        )))
+    })
+}
+
+/// Serves a draft of an interface under the name that the component has for it. Where its types are others, linking says
+/// so.
+fn serve_draft(import: &str, mut instance: LinkerInstance<'_, State>) -> wasmtime::Result<()> {
+    type Store<'a> = StoreContextMut<'a, State>;
+    type Bucketed<T> = (Resource<Bucket>, T);
+
+    if import.starts_with("wasi:config/") {
+        instance.func_wrap("get", |mut store: Store<'_>, (key,): (String,)| {
+            Ok((config::Host::get(store.data_mut(), key)?,))
+        })?;
+        return instance
+            .func_wrap("get-all", |mut store: Store<'_>, ()| Ok((config::Host::get_all(store.data_mut())?,)));
+    }
+    if import.starts_with("wasi:logging/") {
+        return instance.func_wrap(
+            "log",
+            |mut store: Store<'_>, (level, context, message): (logging::Level, String, String)| {
+                logging::Host::log(store.data_mut(), level, context, message)
+            },
+        );
+    }
+    use keyvalue::{Host, HostBucket};
+    instance.resource("bucket", ResourceType::host::<Bucket>(), |mut store, bucket| {
+        HostBucket::drop(store.data_mut(), Resource::new_own(bucket))
+    })?;
+    instance.func_wrap("open", |mut store: Store<'_>, (name,): (String,)| Ok((store.data_mut().open(name)?,)))?;
+    instance.func_wrap("[method]bucket.get", |mut store: Store<'_>, (bucket, key): Bucketed<String>| {
+        Ok((HostBucket::get(store.data_mut(), bucket, key)?,))
+    })?;
+    instance.func_wrap(
+        "[method]bucket.set",
+        |mut store: Store<'_>, (bucket, key, value): (Resource<Bucket>, String, Vec<u8>)| {
+            Ok((store.data_mut().set(bucket, key, value)?,))
+        },
+    )?;
+    instance.func_wrap("[method]bucket.delete", |mut store: Store<'_>, (bucket, key): Bucketed<String>| {
+        Ok((HostBucket::delete(store.data_mut(), bucket, key)?,))
+    })?;
+    instance.func_wrap("[method]bucket.exists", |mut store: Store<'_>, (bucket, key): Bucketed<String>| {
+        Ok((store.data_mut().exists(bucket, key)?,))
+    })?;
+    instance.func_wrap("[method]bucket.list-keys", |mut store: Store<'_>, (bucket, cursor): Bucketed<Option<u64>>| {
+        Ok((store.data_mut().list_keys(bucket, cursor)?,))
+    })
+}

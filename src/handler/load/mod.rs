@@ -1,0 +1,11 @@
+//! From a source to a linked component: reading, size check, compilation, code cache and description.
+
+pub(crate) mod cache;
+pub mod compile;
+pub(crate) mod description;
+pub(crate) mod engine;
+pub(crate) mod fit;
+pub(crate) mod inspect;
+pub(crate) mod proposals;
+pub(crate) mod source;
+pub(crate) mod weigh;

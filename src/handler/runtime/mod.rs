@@ -1,0 +1,9 @@
+//! Running a loaded component: the store of a run, its limits and its outcome.
+
+pub(crate) mod bindings;
+pub(crate) mod limits;
+pub(crate) mod loaded;
+pub(crate) mod output;
+pub(crate) mod run;
+pub(crate) mod store;
+pub(crate) mod text;

@@ -1,0 +1,7 @@
+//! Network I/O: the gossip port, and the TCP, TLS and HTTP building blocks of all clients and servers.
+
+pub(crate) mod accept;
+pub(crate) mod dial;
+pub mod gossip;
+pub(crate) mod http;
+pub mod tls;

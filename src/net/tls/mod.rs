@@ -1,0 +1,342 @@
+//! TLS as a client: whose certificates count, and the handshake. `words` says what went wrong with it, `pinned` looks
+//! at certificates for a `ca_file`, `expiring` keeps those that end soon.
+//!
+//! The platform's roots are read at the first https request that needs them, and again at each reload; a daemon that
+//! speaks plain HTTP never reads them. Called by the gate of the handlers and by the checks.
+
+mod expiring;
+mod pinned;
+mod words;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use picored_core::config::Handler;
+use picored_core::permissions::policy::Host;
+use rustls::client::Resumption;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, DnsName, ServerName, UnixTime};
+use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::OnceCell;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+use self::expiring::Expiring;
+pub(crate) use self::expiring::{Section, end_if_soon};
+use self::pinned::Pinned;
+pub(crate) use self::words::of_connection;
+use crate::sys::small_file;
+
+/// What TLS can be spoken on.
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Stream for S {}
+
+/// The platform's roots, read when they are first needed, and the certificates of each `ca_file` of the handlers.
+#[derive(Default)]
+pub struct Tls {
+    config: OnceCell<Arc<ClientConfig>>,
+    files: BTreeMap<PathBuf, Arc<ClientConfig>>,
+    /// The certificates that end soon, of servers that the handlers and the checks met.
+    pub(crate) expiring: Expiring,
+}
+
+impl Tls {
+    /// That trust, in place of the platform's.
+    pub(crate) fn of(config: Arc<ClientConfig>) -> Self {
+        Self { config: OnceCell::new_with(Some(config)), ..Self::default() }
+    }
+
+    /// Reads each `ca_file` of these handlers.
+    ///
+    /// # Errors
+    /// One for each file that cannot be used.
+    pub fn for_handlers(handlers: &[Handler]) -> Result<Self, Vec<String>> {
+        let (mut files, mut errors) = (BTreeMap::new(), Vec::new());
+        for handler in handlers {
+            for path in handler.http.iter().filter_map(|grant| grant.ca_file.as_ref()) {
+                if files.contains_key(path) {
+                    continue;
+                }
+                let config = small_file::read(path).map_err(|error| format!("cannot be read: {error}"));
+                match config.and_then(|pem| trusting(&pem)) {
+                    Ok(config) => drop(files.insert(path.clone(), config)),
+                    Err(why) => {
+                        errors.push(format!("the ca_file {} of handler {} {why}", path.display(), handler.name));
+                    }
+                }
+            }
+        }
+        if errors.is_empty() { Ok(Self { files, ..Self::default() }) } else { Err(errors) }
+    }
+
+    /// Reads the platform's roots again, if `before` has needed them. Where they cannot be read now, those of `before`
+    /// go on to count: a package that is being upgraded takes no application down.
+    pub(crate) async fn take_over(&self, before: &Self) {
+        let Some(old) = before.config.get() else { return };
+        if let Err(error) = self.platform().await {
+            tracing::warn!(target: "picored::tls", %error, "the root certificates that were read before stay in use");
+            // Only an https request that came first can have set it, and that has read them.
+            let _ = self.config.set(old.clone());
+        }
+    }
+
+    /// Speaks TLS on `stream` with the server of that name or address. The certificates in `ca_file` vouch for it, or
+    /// the platform's roots if there is none. An error is a text for people.
+    pub(crate) async fn handshake_by<S: Stream>(
+        &self,
+        ca_file: Option<&Path>,
+        host: &Host,
+        stream: S,
+    ) -> Result<TlsStream<S>, String> {
+        let Some(path) = ca_file else { return self.handshake(host, stream).await };
+        let config = self.files.get(path).ok_or_else(|| format!("the ca_file {} was not read", path.display()))?;
+        handshake(config.clone(), server_name(host)?, stream).await
+    }
+
+    /// Speaks TLS on `stream` with the server of that name or address. An error is a text for people.
+    pub(crate) async fn handshake<S: Stream>(&self, host: &Host, stream: S) -> Result<TlsStream<S>, String> {
+        handshake(self.platform().await?, server_name(host)?, stream).await
+    }
+
+    /// Trust in the platform's roots.
+    pub(crate) async fn platform(&self) -> Result<Arc<ClientConfig>, String> {
+        self.config.get_or_try_init(platform).await.cloned()
+    }
+}
+
+fn server_name(host: &Host) -> Result<ServerName<'static>, String> {
+    match host {
+        Host::Name(name) => match DnsName::try_from(name.clone()) {
+            Ok(name) => Ok(ServerName::DnsName(name)),
+            Err(_) => Err(format!("no certificate can be for the name {name}")),
+        },
+        Host::Address(address) => Ok(ServerName::IpAddress((*address).into())),
+    }
+}
+
+/// Speaks TLS on `stream` with the server of that name or address. An error is a text for people.
+pub(crate) async fn handshake<S: Stream>(
+    config: Arc<ClientConfig>,
+    name: ServerName<'static>,
+    stream: S,
+) -> Result<TlsStream<S>, String> {
+    let wanted = name.to_str().into_owned();
+    TlsConnector::from(config).connect(name, stream).await.map_err(|error| words::of_handshake(&error, &wanted))
+}
+
+/// Trust in the certificates of this PEM text and no other: in what they vouch for, and in a server that shows one of
+/// them as its own. An error is a text that goes on after the text's name.
+pub(crate) fn trusting(pem: &[u8]) -> Result<Arc<ClientConfig>, String> {
+    let (mut roots, mut certificates) = (RootCertStore::empty(), Vec::new());
+    for (number, certificate) in (1..).zip(CertificateDer::pem_slice_iter(pem)) {
+        let certificate = certificate.map_err(|error| format!("is no PEM text: {error}"))?;
+        roots
+            .add(certificate.clone())
+            .map_err(|error| format!("has no usable certificate at place {number}: {error}"))?;
+        certificates.push(certificate);
+    }
+    if roots.is_empty() {
+        return Err("has no certificate; it should hold one or more, each from BEGIN CERTIFICATE to END".into());
+    }
+    let verifier = Arc::new(Pinned::new(roots, &certificates)?);
+    Ok(Arc::new(builder()?.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth()))
+}
+
+/// Trust in whoever answers: its certificate is not looked at.
+pub(crate) fn trusting_anyone() -> Result<Arc<ClientConfig>, String> {
+    let config = builder()?.dangerous().with_custom_certificate_verifier(Arc::new(Anyone)).with_no_client_auth();
+    Ok(Arc::new(config))
+}
+
+/// The same trust without resumed sessions: each handshake looks at the certificate again.
+pub(crate) fn without_resumption(config: &ClientConfig) -> Arc<ClientConfig> {
+    let mut config = config.clone();
+    config.resumption = Resumption::disabled();
+    Arc::new(config)
+}
+
+async fn platform() -> Result<Arc<ClientConfig>, String> {
+    // Hundreds of files may have to be read.
+    let found = tokio::task::spawn_blocking(rustls_native_certs::load_native_certs).await;
+    let found = found.map_err(|error| format!("cannot read the platform's certificates: {error}"))?;
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(found.certs);
+    if roots.is_empty() {
+        let why = found.errors.first().map(|error| format!(": {error}")).unwrap_or_default();
+        return Err(format!("the platform has no root certificates (install ca-certificates){why}"));
+    }
+    with_roots(roots)
+}
+
+fn with_roots(roots: RootCertStore) -> Result<Arc<ClientConfig>, String> {
+    Ok(Arc::new(builder()?.with_root_certificates(roots).with_no_client_auth()))
+}
+
+fn builder() -> Result<rustls::ConfigBuilder<ClientConfig, rustls::WantsVerifier>, String> {
+    ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .map_err(|error| error.to_string())
+}
+
+/// Takes every certificate. What it says of signatures would be worth nothing, as anybody may have made the key.
+#[derive(Debug)]
+struct Anyone;
+
+impl ServerCertVerifier for Anyone {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms;
+        algorithms.supported_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::ServerConfig;
+    use rustls::pki_types::PrivateKeyDer;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::{TcpListener, TcpStream};
+    use tokio_rustls::TlsAcceptor;
+
+    use super::*;
+
+    // A root that only the tests know, and a certificate of it for `localhost`, valid until 2100.
+    const ROOT: &[u8] = include_bytes!("../../../tests/tls/ca.pem");
+    const CERTIFICATE: &[u8] = include_bytes!("../../../tests/tls/cert.pem");
+    const KEY: &[u8] = include_bytes!("../../../tests/tls/key.pem");
+
+    /// A TLS server of that certificate, which says hello to one client.
+    async fn serve() -> std::net::SocketAddr {
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let server = ServerConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
+            .with_single_cert(
+                vec![CertificateDer::from_pem_slice(CERTIFICATE).unwrap()],
+                PrivateKeyDer::from_pem_slice(KEY).unwrap(),
+            )
+            .unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(async move {
+            let (stream, _) = listener.accept().await.unwrap();
+            if let Ok(mut stream) = TlsAcceptor::from(Arc::new(server)).accept(stream).await {
+                stream.write_all(b"hello").await.unwrap();
+                stream.shutdown().await.unwrap();
+            }
+        });
+        address
+    }
+
+    /// Connects to that server by `name`, and reads what it says.
+    async fn read_from(name: &str, roots: RootCertStore) -> Result<String, String> {
+        let address = serve().await;
+        let tls = Tls::of(with_roots(roots).unwrap());
+        let stream = TcpStream::connect(address).await.unwrap();
+        let mut stream = tls.handshake(&Host::Name(name.into()), stream).await?;
+        let mut said = String::new();
+        stream.read_to_string(&mut said).await.map_err(|error| error.to_string())?;
+        Ok(said)
+    }
+
+    fn roots() -> RootCertStore {
+        let mut roots = RootCertStore::empty();
+        roots.add(CertificateDer::from_pem_slice(ROOT).unwrap()).unwrap();
+        roots
+    }
+
+    #[tokio::test]
+    async fn a_server_that_a_root_vouches_for_is_spoken_to() {
+        assert_eq!(read_from("localhost", roots()).await.unwrap(), "hello");
+    }
+
+    #[tokio::test]
+    async fn another_name_or_an_unknown_root_is_refused() {
+        let error = read_from("other.example", roots()).await.unwrap_err();
+        assert!(error.contains("not valid for name"), "{error}");
+        let error = read_from("localhost", RootCertStore::empty()).await.unwrap_err();
+        assert!(error.contains("unknown issuer"), "{error}");
+    }
+
+    fn handler(ca_file: &str) -> Handler {
+        let text = format!(
+            "[node]\nname = \"a\"\nbind = \"127.0.0.1:1\"\n[cluster]\nname = \"b\"\n[[handler]]\nname = \"dns\"\n\
+             source = \"builtin:dns-powerdns\"\n[[handler.http]]\nallow = \"https://dns.example.org\"\n\
+             ca_file = {ca_file:?}"
+        );
+        picored_core::config::Config::parse(&text).unwrap().handlers.remove(0)
+    }
+
+    #[tokio::test]
+    async fn a_handler_reaches_a_server_by_the_ca_file_of_its_grant() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tls/ca.pem");
+        let tls = Tls::for_handlers(&[handler(path)]).unwrap();
+        let (host, address) = (Host::Name("localhost".into()), serve().await);
+        let stream = TcpStream::connect(address).await.unwrap();
+        assert!(tls.handshake_by(Some(Path::new(path)), &host, stream).await.is_ok());
+
+        let Err(errors) = Tls::for_handlers(&[handler("/nowhere.pem"), handler(path)]) else { panic!("taken") };
+        assert!(errors[0].starts_with("the ca_file /nowhere.pem of handler dns cannot be read: No such"), "{errors:?}");
+        assert_eq!(errors.len(), 1);
+    }
+
+    #[tokio::test]
+    async fn roots_that_were_needed_are_there_after_a_reload() {
+        let before = Tls::of(with_roots(roots()).unwrap());
+        let (needed, unneeded) = (Tls::default(), Tls::default());
+        needed.take_over(&before).await;
+        assert!(needed.config.get().is_some(), "read again, or taken over where this machine has none");
+        unneeded.take_over(&Tls::default()).await;
+        assert!(unneeded.config.get().is_none(), "nobody has asked for them");
+    }
+
+    #[test]
+    fn texts_without_a_usable_certificate_are_refused() {
+        assert!(trusting(ROOT).is_ok());
+        let refusals = [
+            (&b""[..], "has no certificate"),
+            (b"hello", "has no certificate"),
+            (KEY, "has no certificate"),
+            (b"-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n", "no usable certificate at place 1"),
+            (b"-----BEGIN CERTIFICATE-----\n!!!!\n-----END CERTIFICATE-----\n", "is no PEM text"),
+            (b"-----BEGIN CERTIFICATE-----\nAAAA\n", "is no PEM text"),
+        ];
+        for (text, part) in refusals {
+            let error = trusting(text).unwrap_err();
+            assert!(error.contains(part), "{error}");
+        }
+    }
+}

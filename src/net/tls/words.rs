@@ -1,0 +1,163 @@
+//! What went wrong with TLS, in words: what is wrong, and what to do about it.
+
+use std::io;
+
+use picored_core::types::time::Wall;
+use rustls::pki_types::UnixTime;
+use rustls::{AlertDescription, CertificateError, Error};
+
+/// At most this many names of a certificate are shown.
+const NAMES: usize = 8;
+
+/// Why there is no TLS with the server of that name.
+pub(super) fn of_handshake(error: &io::Error, name: &str) -> String {
+    match inner(error) {
+        Some(error) => words(error, name),
+        None if error.kind() == io::ErrorKind::UnexpectedEof => "connection closed during the TLS handshake".into(),
+        None => error.to_string(),
+    }
+}
+
+/// What TLS says of an error on an open connection, if it is an error of TLS.
+pub(crate) fn of_connection(error: &io::Error) -> Option<String> {
+    inner(error).map(|error| words(error, "that was asked for"))
+}
+
+fn inner(error: &io::Error) -> Option<&Error> {
+    error.get_ref()?.downcast_ref()
+}
+
+fn words(error: &Error, name: &str) -> String {
+    match error {
+        Error::InvalidCertificate(wrong) => format!("the server's certificate {}", certificate(wrong, name)),
+        Error::InvalidMessage(_) => "the server does not speak TLS here".into(),
+        Error::PeerIncompatible(why) => {
+            format!("the server has no TLS in common with picored, which speaks 1.2 and 1.3: {}", plain(why))
+        }
+        Error::AlertReceived(alert) => match alert {
+            AlertDescription::CertificateRequired => {
+                "the server wants a certificate from its client, and picored has none".into()
+            }
+            AlertDescription::UnrecognisedName => format!("the server has no site with the name {name}"),
+            AlertDescription::HandshakeFailure
+            | AlertDescription::ProtocolVersion
+            | AlertDescription::InsufficientSecurity => {
+                format!("the server refused the TLS handshake ({}): picored speaks TLS 1.2 and 1.3", plain(alert))
+            }
+            other => format!("the server ended TLS: {}", plain(other)),
+        },
+        Error::PeerMisbehaved(why) => format!("the server breaks the rules of TLS: {}", plain(why)),
+        Error::General(why) => format!("TLS failed: {why}"),
+        other => format!("TLS failed: {}", plain(other)),
+    }
+}
+
+/// Continues "the server's certificate".
+fn certificate(wrong: &CertificateError, name: &str) -> String {
+    match wrong {
+        CertificateError::ExpiredContext { not_after, .. } => {
+            format!("has expired: it was valid until {}", day(*not_after))
+        }
+        CertificateError::Expired => "has expired".into(),
+        CertificateError::NotValidYetContext { not_before, .. } => {
+            format!("is not valid yet, only from {}: is this machine's clock right?", day(*not_before))
+        }
+        CertificateError::NotValidYet => "is not valid yet: is this machine's clock right?".into(),
+        CertificateError::UnknownIssuer => {
+            "is of an unknown issuer: set `ca_file`, in the section that has this URL, to a PEM file with the issuer's \
+             certificate or the server's own; or have the server send its intermediate certificates"
+                .into()
+        }
+        CertificateError::NotValidForNameContext { presented, .. } => match names(presented) {
+            names if names.is_empty() => {
+                format!("is not valid for name {name}: it has no names (subjectAltName), and its CN does not count")
+            }
+            names => format!("is not valid for name {name}, only for {names}"),
+        },
+        CertificateError::NotValidForName => format!("is not valid for name {name}"),
+        CertificateError::Revoked => "was revoked".into(),
+        CertificateError::BadEncoding => "is damaged".into(),
+        CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
+            "is not for servers: its extended key usage lacks serverAuth".into()
+        }
+        // webpki's own word, which has no type here.
+        CertificateError::Other(other) if other.to_string() == "CaUsedAsEndEntity" => {
+            "is an authority's (CA:TRUE), as self-signed ones usually are: to trust it, set `ca_file`, in the section \
+             that has this URL, to a PEM file with this very certificate"
+                .into()
+        }
+        CertificateError::Other(other) => format!("is refused: {}", plain(other.0.as_ref())),
+        other => format!("is refused: {}", plain(other)),
+    }
+}
+
+fn day(time: UnixTime) -> String {
+    let mut text = Wall(time.as_secs().saturating_mul(1000)).rfc3339();
+    text.truncate("2026-01-02".len());
+    text
+}
+
+/// The names that a certificate has, which come as `DnsName("www.example.org")` and `IpAddress(192.0.2.1)`.
+fn names(presented: &[String]) -> String {
+    let bare = |name: &String| {
+        let inside = name.split_once('(').map_or(name.as_str(), |(_, inside)| inside.trim_end_matches(')'));
+        let shown = |c: char| if c.is_ascii_graphic() { c } else { '?' };
+        inside.trim_matches('"').chars().take(253).map(shown).collect::<String>()
+    };
+    let mut names: Vec<String> = presented.iter().take(NAMES).map(bare).collect();
+    if presented.len() > NAMES {
+        names.push(format!("{} more", presented.len() - NAMES));
+    }
+    names.join(", ")
+}
+
+/// The name that Rust gives to an error, `NoCipherSuitesInCommon`, as people write it: "no cipher suites in common".
+/// What the error carries beside its name is left out.
+fn plain(error: &(impl std::fmt::Debug + ?Sized)) -> String {
+    let debug = format!("{error:?}");
+    let name = debug.split(|c: char| !c.is_ascii_alphanumeric()).next().unwrap_or_default();
+    let mut out = String::new();
+    let mut before = ' ';
+    for c in name.chars() {
+        if c.is_ascii_uppercase() && before.is_ascii_lowercase() {
+            out.push(' ');
+        }
+        out.push(c.to_ascii_lowercase());
+        before = c;
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::{InvalidMessage, PeerIncompatible};
+
+    use super::*;
+
+    #[test]
+    fn errors_are_told_in_words() {
+        let cases = [
+            (Error::AlertReceived(AlertDescription::InternalError), "the server ended TLS: internal error"),
+            (Error::AlertReceived(AlertDescription::CertificateRequired), "the server wants a certificate"),
+            (Error::AlertReceived(AlertDescription::UnrecognisedName), "no site with the name www"),
+            (Error::AlertReceived(AlertDescription::HandshakeFailure), "TLS handshake (handshake failure)"),
+            (Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon), ": no cipher suites in common"),
+            (Error::InvalidMessage(InvalidMessage::InvalidContentType), "does not speak TLS here"),
+            (Error::InvalidCertificate(CertificateError::BadSignature), "certificate is refused: bad signature"),
+            (Error::DecryptError, "TLS failed: decrypt error"),
+        ];
+        for (error, part) in cases {
+            let text = of_handshake(&io::Error::new(io::ErrorKind::InvalidData, error), "www");
+            assert!(text.contains(part), "{text}");
+        }
+    }
+
+    #[test]
+    fn names_of_a_certificate_are_told_bare() {
+        let one = |text: &str| vec![text.to_owned()];
+        assert_eq!(names(&one("DnsName(\"*.example.org\")")), "*.example.org");
+        assert_eq!(names(&one("IpAddress(192.0.2.1)")), "192.0.2.1");
+        assert_eq!(names(&one("DnsName(\"a\nb\")")), "a?b");
+        assert!(names(&vec!["DnsName(\"a\")".to_owned(); 20]).ends_with("a, 12 more"));
+    }
+}

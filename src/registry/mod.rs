@@ -1,0 +1,199 @@
+//! Components from registries, as the ecosystem keeps them there: OCI artifacts with one layer of WebAssembly, and
+//! their signatures beside them.
+//!
+//! Whatever is wrong with what a registry says ends the fetching with the reason; nothing is tried twice. The command
+//! line calls it, and nobody else: the daemon speaks to no registry.
+
+mod challenge;
+mod client;
+mod cosign;
+mod credentials;
+mod manifest;
+mod proxy;
+mod signature;
+mod wire;
+
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use picored_core::config::{Reference, Registry, SignatureScheme};
+use picored_core::types::digest::Digest;
+
+use self::client::Client;
+use self::cosign::Signed;
+use self::manifest::Manifest;
+pub(crate) use self::signature::{Keys, SignatureError};
+
+/// From the first question to the last byte.
+const PATIENCE: Duration = Duration::from_secs(600);
+/// At most this many signatures of one artifact are checked.
+const SIGNATURES: usize = 32;
+
+/// Whose signature there is, or why none counts.
+type Verdict = Result<String, SignatureError>;
+
+/// Why there is no component.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RegistryError {
+    #[error("{place} cannot be asked: {why}")]
+    Unreachable { place: String, why: String },
+    #[error("{place} has not sent everything: {why}")]
+    Broken { place: String, why: String },
+    #[error("{place} has not sent everything within {:?}: try again when it, or the way to it, is faster", PATIENCE)]
+    Slow { place: String },
+    #[error("there is no {what} at {place}: check the reference, and that this login may read it")]
+    Missing { what: String, place: String },
+    #[error("{place} does not let us read this ({status}){help}")]
+    Denied { place: String, status: u16, help: String },
+    #[error("{place} takes no more questions now ({status}): try again {when}")]
+    Busy { place: String, status: u16, when: String },
+    #[error("{place} answers with status {status} where 200 was expected")]
+    Status { place: String, status: u16 },
+    #[error("{place} sends us to {origin}, which was not followed; {help}")]
+    Redirect { place: String, origin: String, help: String },
+    #[error("{place} does not speak as a registry does: {why}")]
+    Protocol { place: String, why: String },
+    #[error(
+        "the tag {tag} was moved: it names sha256:{now}, and the reference is pinned to sha256:{pinned}. If the new one is \
+         wanted, pin that; if the old one is, leave the tag out"
+    )]
+    Moved { tag: String, now: Digest, pinned: Digest },
+    #[error("{what} is not what its digest says: sha256:{wanted} was expected, sha256:{found} came")]
+    Digest { what: &'static str, wanted: Digest, found: Digest },
+    #[error("{what} breaks off after {found} of {wanted} bytes")]
+    Truncated { what: &'static str, wanted: u64, found: u64 },
+    #[error("{what} does not end where it should, after {limit} bytes: the rest was not read")]
+    TooLong { what: &'static str, limit: u64 },
+    #[error("{reference} is not taken: {why}")]
+    NoComponent { reference: String, why: String },
+    #[error("{reference} is refused: {error}")]
+    Signature { reference: String, error: SignatureError },
+    #[error("the ca_file {} {why}", .path.display())]
+    CaFile { path: PathBuf, why: String },
+    #[error(transparent)]
+    Keys(#[from] SignatureError),
+    #[error("cannot keep what was fetched among the temporary files: {0}; TMPDIR names another folder for them")]
+    Keep(#[from] io::Error),
+}
+
+/// A component that has been fetched, and is what it was said to be.
+#[derive(Debug)]
+pub(crate) struct Fetched {
+    /// The reference, pinned to what it named.
+    pub(crate) reference: Reference,
+    /// Whose signature was demanded and found.
+    pub(crate) signer: Option<String>,
+}
+
+/// Whether the files that this section names can be used.
+pub(crate) fn look(rules: &Registry) -> Result<(), RegistryError> {
+    wire::trusting(rules)?;
+    rules.require.as_ref().map_or(Ok(()), |signers| Ok(Keys::read(signers).map(drop)?))
+}
+
+/// Fetches the component, of at most `largest` bytes, to a new file at `path`. After an error that file is worth
+/// nothing.
+pub(crate) async fn fetch(
+    reference: &Reference,
+    rules: &Registry,
+    largest: u64,
+    path: &Path,
+) -> Result<Fetched, RegistryError> {
+    let fetching = tokio::time::timeout(PATIENCE, fetch_all(reference, rules, largest, path));
+    fetching.await.unwrap_or_else(|_| Err(RegistryError::Slow { place: reference.registry().to_owned() }))
+}
+
+async fn fetch_all(
+    reference: &Reference,
+    rules: &Registry,
+    largest: u64,
+    path: &Path,
+) -> Result<Fetched, RegistryError> {
+    let keys = rules.require.as_ref().map(Keys::read).transpose()?;
+    let mut client = Client::new(reference, rules)?;
+    let (digest, manifest) = client.manifest(&reference.asked(), reference.digest()).await?;
+    let pinned = reference.pinned(digest);
+    let no_component = |why| RegistryError::NoComponent { reference: pinned.to_string(), why };
+    let layer = manifest.component().map_err(no_component)?;
+    if layer.size > largest {
+        return Err(no_component(format!("it has {} bytes, the limit is {largest}", layer.size)));
+    }
+    client.blob("the component", layer, &mut File::create_new(path)?).await?;
+    let signer = match &keys {
+        None => None,
+        Some(keys) => {
+            let signed = match keys.scheme() {
+                SignatureScheme::Cosign => cosign(&mut client, &digest, keys).await?,
+                SignatureScheme::Minisign => {
+                    let component = std::fs::read(path)?;
+                    minisign(&mut client, layer.sha256().map_err(no_component)?, &component, keys).await?
+                }
+            };
+            Some(signed.map_err(|error| RegistryError::Signature { reference: pinned.to_string(), error })?)
+        }
+    };
+    Ok(Fetched { reference: pinned, signer })
+}
+
+/// The artifact of this tag or digest, stored beside another one, if it is there and is one.
+async fn beside(client: &mut Client<'_>, name: &str) -> Result<Option<Manifest>, RegistryError> {
+    let pinned = name.strip_prefix("sha256:").and_then(|digits| digits.parse().ok());
+    match client.manifest(name, pinned.as_ref()).await {
+        Ok((_, manifest)) => Ok(Some(manifest)),
+        Err(RegistryError::Missing { .. } | RegistryError::NoComponent { .. }) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Looks where `cosign sign --key` puts the signatures of a manifest: under a tag, or since its version 3 in what
+/// refers to the manifest. One that counts is enough; where none does, the last one's fault is told.
+async fn cosign(client: &mut Client<'_>, signed: &Digest, keys: &Keys) -> Result<Verdict, RegistryError> {
+    let tag = format!("sha256-{signed}.sig");
+    let mut verdict = Err(SignatureError::Unsigned { place: format!("under the tag {tag}, and no bundle for it") });
+    if let Some(manifest) = beside(client, &tag).await? {
+        for (payload, signature) in manifest.cosign_signatures().take(SIGNATURES) {
+            let payload = client.text("a signature", payload).await;
+            verdict = judge(payload.map(|payload| Signed::simple(payload, signature)), signed, keys);
+            if verdict.is_ok() {
+                return Ok(verdict);
+            }
+        }
+    }
+    let referrers = client.referrers(signed).await?;
+    for referrer in referrers.iter().take(SIGNATURES) {
+        let manifest = beside(client, &referrer.digest).await?;
+        let Some(bundle) = manifest.as_ref().and_then(Manifest::bundle) else { continue };
+        let bundle = client.text("a signature", bundle).await;
+        verdict = judge(bundle.map(|bundle| Signed::bundle(&bundle)), signed, keys);
+        if verdict.is_ok() {
+            return Ok(verdict);
+        }
+    }
+    Ok(verdict)
+}
+
+/// One that cannot be had says nothing of the others.
+fn judge(found: Result<Result<Signed, String>, RegistryError>, signed: &Digest, keys: &Keys) -> Verdict {
+    let found = found.map_err(|error| error.to_string()).flatten();
+    found.map_err(SignatureError::Unreadable).and_then(|found| keys.cosign(&found, signed))
+}
+
+/// Looks where the signature of the component's own bytes is to be put.
+async fn minisign(
+    client: &mut Client<'_>,
+    digest: Digest,
+    component: &[u8],
+    keys: &Keys,
+) -> Result<Verdict, RegistryError> {
+    let tag = format!("sha256-{digest}.minisig");
+    let Some(manifest) = beside(client, &tag).await? else {
+        return Ok(Err(SignatureError::Unsigned { place: format!("under the tag {tag}") }));
+    };
+    let Some(layer) = manifest.only_layer() else {
+        return Ok(Err(SignatureError::Unreadable("what is stored there is no minisign signature".into())));
+    };
+    let signature = client.text("the signature", layer).await?;
+    Ok(keys.minisign(component, &String::from_utf8_lossy(&signature)))
+}

@@ -1,0 +1,170 @@
+//! The checksum of each small file of the state directory, and what the clock said when the file was written.
+//!
+//! A file that was emptied, or cut short at the end of a line, looks like one that never held more. The checksums in
+//! the inventory (`sums`) show the difference. The inventory is written before the file, with the file's old checksum
+//! beside the new one, so a crash between the two writes is no damage. It also lets times in these files count real
+//! time across a restart of the daemon: see [`Moment`].
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use picored_core::types::time::Wall;
+use ring::digest::{SHA256, digest};
+use rustix::time::{ClockId, clock_gettime};
+
+use super::damage::put_aside;
+use super::{read_at_most, replace};
+
+/// The inventory's name.
+pub(super) const FILE: &str = "sums";
+/// A few lines for each file.
+const LIMIT: u64 = 16 << 10;
+
+/// What the clock said when a file was written.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Moment {
+    /// Stands for one run of the machine, from its start on.
+    boot: String,
+    /// What the clock says, in milliseconds, less how long the machine runs: it changes when the clock is set.
+    offset: i64,
+}
+
+impl Moment {
+    pub(super) fn now() -> Option<Self> {
+        // The usual id of a boot is hidden from the daemon by its unit. This changes as rarely: when the kernel starts.
+        let found = rustix::fs::stat("/sys").ok()?;
+        let boot = format!("{}.{}", found.st_mtime, found.st_mtime_nsec);
+        let runs = clock_gettime(ClockId::Boottime);
+        let runs = runs.tv_sec.saturating_mul(1000).saturating_add(runs.tv_nsec / 1_000_000);
+        Some(Self { boot, offset: i64::try_from(crate::telemetry::log::now().0).ok()?.saturating_sub(runs) })
+    }
+
+    /// What the clock says `now` for a time that it gave at this moment. None if the machine has been restarted since.
+    pub(super) fn translate(&self, now: &Self, time: Wall) -> Option<Wall> {
+        let set_by = now.offset.saturating_sub(self.offset);
+        (self.boot == now.boot).then(|| Wall(time.0.saturating_add_signed(set_by)))
+    }
+}
+
+/// A version of a file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Version {
+    sum: String,
+    written: Option<Moment>,
+}
+
+/// What each file held last, and before that.
+#[derive(Debug, Default)]
+pub(super) struct Inventory {
+    dir: PathBuf,
+    files: BTreeMap<String, Vec<Version>>,
+}
+
+impl Inventory {
+    /// The inventory of `dir`. Whether there is one that can be read is the second value.
+    pub(super) fn open(dir: &Path) -> (Self, bool) {
+        let read = read_at_most(&dir.join(FILE), LIMIT).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+        let files = read.filter(|text| text.ends_with('\n')).and_then(|text| parse(&text));
+        let is_there = files.is_some();
+        if !is_there && dir.join(FILE).exists() {
+            let text = "this start cannot tell whether files of the state_dir are missing or were cut short";
+            tracing::warn!(target: "picored::store", file = %dir.join(FILE).display(), text, "the inventory is damaged");
+            let _ = put_aside(&dir.join(FILE));
+        }
+        (Self { dir: dir.to_owned(), files: files.unwrap_or_default() }, is_there)
+    }
+
+    /// Whether the file is known.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.files.contains_key(name)
+    }
+
+    /// When the file was written, if it holds what was written. The inner value is none if the clock's state is
+    /// unknown.
+    pub(super) fn find(&self, name: &str, bytes: &[u8]) -> Option<Option<&Moment>> {
+        let sum = sum(bytes);
+        let version = self.files.get(name)?.iter().find(|version| version.sum == sum)?;
+        Some(version.written.as_ref())
+    }
+
+    /// Records a file that was written by a picored without an inventory, or by hand.
+    pub(super) fn adopt(&mut self, name: &str, bytes: &[u8]) {
+        self.files.insert(name.to_owned(), vec![Version { sum: sum(bytes), written: None }]);
+        self.write();
+    }
+
+    /// Records what the file will hold, beside what it holds now. If the disk refuses this, it refuses the file too.
+    pub(super) fn note(&mut self, name: &str, bytes: &[u8]) {
+        let versions = self.files.entry(name.to_owned()).or_default();
+        let new = Version { sum: sum(bytes), written: Moment::now() };
+        versions.retain(|version| version.sum != new.sum);
+        versions.drain(..versions.len().saturating_sub(1));
+        versions.push(new);
+        self.write();
+    }
+
+    fn write(&self) {
+        let lines = self.files.iter().flat_map(|(name, versions)| {
+            versions.iter().map(move |Version { sum, written }| match written {
+                Some(Moment { boot, offset }) => format!("{name} {sum} {boot} {offset}\n"),
+                None => format!("{name} {sum} - 0\n"),
+            })
+        });
+        let _ = replace(&self.dir, FILE, lines.collect::<String>().as_bytes());
+    }
+}
+
+fn parse(text: &str) -> Option<BTreeMap<String, Vec<Version>>> {
+    let mut files: BTreeMap<String, Vec<Version>> = BTreeMap::new();
+    for line in text.lines() {
+        let [name, sum, boot, offset]: [&str; 4] = line.split(' ').collect::<Vec<_>>().try_into().ok()?;
+        let moment = Moment { boot: boot.to_owned(), offset: offset.parse().ok()? };
+        let version = Version { sum: sum.to_owned(), written: Some(moment).filter(|moment| moment.boot != "-") };
+        files.entry(name.to_owned()).or_default().push(version);
+    }
+    Some(files)
+}
+
+/// Enough of a checksum to tell damage.
+fn sum(bytes: &[u8]) -> String {
+    digest(&SHA256, bytes).as_ref()[..8].iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn the_last_two_versions_of_a_file_are_known() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut inventory, is_there) = Inventory::open(dir.path());
+        assert!(!is_there && !inventory.has("holds"));
+        for text in ["one", "two", "three", "three"] {
+            inventory.note("holds", text.as_bytes());
+        }
+        let (inventory, is_there) = Inventory::open(dir.path());
+        assert!(is_there && inventory.has("holds"));
+        let known = ["one", "two", "three", ""].map(|text| inventory.find("holds", text.as_bytes()).is_some());
+        assert_eq!(known, [false, true, true, false]);
+        assert!(inventory.find("members", b"two").is_none());
+        fs::write(dir.path().join(FILE), "holds 12").unwrap();
+        assert!(!Inventory::open(dir.path()).1);
+    }
+
+    #[test]
+    fn a_time_moves_with_the_clock_as_long_as_the_machine_runs() {
+        let moment = |boot: &str, offset| Moment { boot: boot.into(), offset };
+        let (then, time) = (moment("a", 1000), Wall(50_000));
+        assert_eq!(then.translate(&moment("a", 4000), time), Some(Wall(53_000)));
+        assert_eq!(then.translate(&moment("a", -1000), time), Some(Wall(48_000)));
+        assert_eq!(then.translate(&moment("b", 1000), time), None);
+    }
+
+    #[test]
+    fn the_moment_stays_the_same_while_nobody_sets_the_clock() {
+        let (one, two) = (Moment::now().unwrap(), Moment::now().unwrap());
+        assert_eq!(one.boot, two.boot);
+    }
+}

@@ -1,0 +1,128 @@
+//! The members that a node knew when it last ran: their addresses, and what they published. Part of the state
+//! directory. The daemon reads it when it starts.
+
+use std::net::IpAddr;
+
+use picored_core::node::Claimed;
+use picored_core::protocol::identity::Place;
+use picored_core::protocol::receipt::Receipt;
+use picored_core::types::name::{AppName, NodeName};
+
+use super::{StateDir, whole_lines};
+
+/// The most that is read of the members' addresses, in bytes: a line each.
+const MEMBERS_LIMIT: u64 = 16 << 10;
+/// The most that is read of what members published: some hundred servers with several addresses each.
+const CLAIMED_LIMIT: u64 = 1 << 20;
+/// The most that is read of what was published last: the most receipts that a node knows, each of the greatest length.
+const RECEIPTS_LIMIT: u64 = 16 << 20;
+
+impl StateDir {
+    /// The members that [`Self::remember`] kept.
+    pub fn remembered(&self) -> Vec<Place> {
+        let place = |line: &str| {
+            let (name, address) = line.split_once(' ')?;
+            Some((name.parse().ok()?, address.parse().ok()?))
+        };
+        let parse = |text: &str| whole_lines(text)?.map(place).collect();
+        self.read_kept("members", MEMBERS_LIMIT, parse).map(|(places, _)| places).unwrap_or_default()
+    }
+
+    /// Keeps the members' addresses, for a start at which no seed answers.
+    pub fn remember(&self, members: &[Place]) {
+        self.writer.write("members", members.iter().map(|(name, address)| format!("{name} {address}\n")).collect());
+    }
+
+    /// What [`Self::keep_claimed`] kept.
+    pub fn claimed(&self) -> Claimed {
+        let parse = |text: &str| {
+            let mut claimed = Claimed::new();
+            for line in whole_lines(text)? {
+                let (app, address) = line.split_once(' ')?;
+                // Older versions did not note the member.
+                let (address, member) = match address.split_once(' ') {
+                    Some((address, member)) => (address, Some(member.parse().ok()?)),
+                    None => (address, None),
+                };
+                let claim = (address.parse::<IpAddr>().ok()?, member);
+                claimed.entry(app.parse::<AppName>().ok()?).or_default().insert(claim);
+            }
+            Some(claimed)
+        };
+        self.read_kept("claimed", CLAIMED_LIMIT, parse).map(|(claimed, _)| claimed).unwrap_or_default()
+    }
+
+    /// Keeps what members have published.
+    pub fn keep_claimed(&self, claimed: &Claimed) {
+        let line = |app: &AppName, (address, member): &(IpAddr, Option<NodeName>)| match member {
+            Some(member) => format!("{app} {address} {member}\n"),
+            None => format!("{app} {address}\n"),
+        };
+        let lines = claimed.iter().flat_map(|(app, claims)| claims.iter().map(move |claim| line(app, claim)));
+        self.writer.write("claimed", lines.collect());
+    }
+
+    /// What [`Self::keep_receipts`] kept.
+    pub fn receipts(&self) -> Vec<Receipt> {
+        let parse = |text: &str| serde_json::from_str(text).ok();
+        self.read_kept("receipts", RECEIPTS_LIMIT, parse).map(|(receipts, _)| receipts).unwrap_or_default()
+    }
+
+    /// Keeps what was published last.
+    pub fn keep_receipts(&self, receipts: &[Receipt]) {
+        self.writer.write("receipts", serde_json::to_string(receipts).expect("plain data has a JSON form"));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use picored_core::protocol::receipt::Members;
+    use picored_core::protocol::record::ShortDigest;
+    use picored_core::types::name::HandlerName;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn what_members_published_is_kept_and_a_damaged_file_is_forgotten() {
+        let dir = tempfile::tempdir().unwrap();
+        let state = StateDir::open(dir.path()).unwrap();
+        assert_eq!(state.claimed(), Claimed::new());
+        let claims = [("192.0.2.1", Some("web1")), ("2001:db8::5", Some("web2")), ("2001:db8::5", None)];
+        let claim = |(address, member): (&str, Option<&str>)| {
+            (address.parse().unwrap(), member.map(|member| member.parse().unwrap()))
+        };
+        let addresses = claims.map(claim).into();
+        let claimed = Claimed::from([(AppName::new("www").unwrap(), addresses)]);
+        state.keep_claimed(&claimed);
+        state.written().await;
+        assert_eq!(state.claimed(), claimed);
+        fs::write(dir.path().join("claimed"), "www 192.0.2.1").unwrap();
+        assert_eq!(state.claimed(), Claimed::new(), "the last digits may be missing");
+        fs::write(dir.path().join("claimed"), "www 192.0.2.1\n").unwrap();
+        let older = Claimed::from([(AppName::new("www").unwrap(), [claim(("192.0.2.1", None))].into())]);
+        assert_eq!(state.claimed(), older, "an older version has not noted the member");
+    }
+
+    #[tokio::test]
+    async fn what_was_published_last_is_kept_and_a_damaged_file_is_forgotten() {
+        let dir = tempfile::tempdir().unwrap();
+        let state = StateDir::open(dir.path()).unwrap();
+        assert_eq!(state.receipts(), []);
+        let receipt = Receipt {
+            handler: ShortDigest::of_name(&HandlerName::new("dns").unwrap()),
+            app: AppName::new("www").unwrap(),
+            node: NodeName::new("web1").unwrap(),
+            epoch: 1_700_000_000_000,
+            revision: "r1".into(),
+            published: Members::These(Vec::new()),
+            failures: Vec::new(),
+        };
+        state.keep_receipts(std::slice::from_ref(&receipt));
+        state.written().await;
+        assert_eq!(state.receipts(), [receipt]);
+        fs::write(dir.path().join("receipts"), "[{").unwrap();
+        assert_eq!(state.receipts(), []);
+    }
+}

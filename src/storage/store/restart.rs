@@ -1,0 +1,38 @@
+//! The note that a daemon leaves for its next start when it ends for a restart. Part of the state directory.
+//!
+//! The note is worthless after seconds, so it is not synced. Without it the node starts as after a crash.
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+
+use picored_core::protocol::restart::RestartNote;
+
+use super::{StateDir, read_at_most};
+
+const FILE: &str = "restart";
+/// The most that is read of it, in bytes: enough for some hundred dead members.
+const LIMIT: u64 = 256 << 10;
+
+impl StateDir {
+    /// Writes the note, on a thread that may wait for the disk.
+    pub async fn leave_note(&self, note: RestartNote) {
+        let path = self.path.join(FILE);
+        let write = move || -> io::Result<()> {
+            let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+            file.write_all(&serde_json::to_vec(&note)?)
+        };
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
+            let text = "after its next start this node votes a few seconds later";
+            tracing::warn!(target: "picored::store", %error, text, "the note for the restart cannot be kept");
+        }
+    }
+
+    /// Reads the note and removes it. A note that cannot be removed is not used, as a later start would find it again.
+    pub fn take_note(&self) -> Option<RestartNote> {
+        let path = self.path.join(FILE);
+        let bytes = path.is_file().then(|| read_at_most(&path, LIMIT));
+        fs::remove_file(path).ok()?;
+        serde_json::from_slice(&bytes?.ok()?).ok()
+    }
+}

@@ -1,0 +1,110 @@
+//! What an operator ordered: maintenance and holds, and when they end by themselves.
+//!
+//! A line is a name and a time, or `-` if there is no end. The time is what the clock said at the moment of writing; if
+//! the clock was set since, the time moves with it.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::str::FromStr;
+
+use picored_core::node::{Held, Maintained};
+use picored_core::types::name::{AppName, HoldName};
+use picored_core::types::time::Wall;
+
+use super::inventory::Moment;
+use super::{FILE_LIMIT, StateDir, whole_lines};
+
+/// What was ordered, and when each order ends.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Terms<N> {
+    /// By name; none if it has no end.
+    pub ends: BTreeMap<N, Option<Wall>>,
+    /// The machine has been restarted since, so only its clock can tell when they end.
+    pub by_clock: bool,
+}
+
+impl StateDir {
+    /// What [`Self::keep_maintenance`] kept: applications, and when their maintenance ends by itself.
+    pub fn maintenance(&self) -> Terms<AppName> {
+        self.read_terms("maintenance")
+    }
+
+    /// Keeps which applications are in maintenance, and until when. It is written in the background and needs a tokio
+    /// runtime: see [`Self::written`].
+    pub fn keep_maintenance(&self, apps: &[Maintained]) {
+        self.keep_terms("maintenance", apps);
+    }
+
+    /// What [`Self::keep_holds`] kept.
+    pub fn holds(&self) -> Terms<HoldName> {
+        self.read_terms("holds")
+    }
+
+    /// Keeps what an operator holds, and until when.
+    pub fn keep_holds(&self, held: &[Held]) {
+        self.keep_terms("holds", held);
+    }
+
+    fn read_terms<N: FromStr + Ord>(&self, name: &str) -> Terms<N> {
+        let line = |line: &str| {
+            let (name, until) = line.split_once(' ')?;
+            let until = if until == "-" { None } else { Some(Wall(until.parse().ok()?)) };
+            Some((name.parse().ok()?, until))
+        };
+        let parse = |text: &str| whole_lines(text)?.map(line).collect::<Option<BTreeMap<N, _>>>();
+        let Some((mut ends, written)) = self.read_kept(name, FILE_LIMIT, parse) else {
+            return Terms { ends: BTreeMap::new(), by_clock: false };
+        };
+        let clocks = written.zip(Moment::now());
+        let translate = |time: Wall| clocks.as_ref().and_then(|(then, now)| then.translate(now, time));
+        let by_clock = translate(Wall::default()).is_none();
+        for until in ends.values_mut().flatten() {
+            *until = translate(*until).unwrap_or(*until);
+        }
+        Terms { ends, by_clock }
+    }
+
+    fn keep_terms(&self, name: &'static str, terms: &[(impl Display, Option<Wall>)]) {
+        let until = |until: &Option<Wall>| until.map_or_else(|| "-".to_owned(), |until| until.0.to_string());
+        self.writer.write(name, terms.iter().map(|(name, end)| format!("{name} {}\n", until(end))).collect());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::super::tests::place;
+    use super::*;
+
+    #[tokio::test]
+    async fn orders_of_an_operator_outlive_the_daemon_and_move_with_the_clock() {
+        let (_dir, path) = place();
+        let state = StateDir::open(&path).unwrap();
+        let (www, until) = (AppName::new("www").unwrap(), Wall(1_900_000_000_000));
+        state.keep_maintenance(&[(www.clone(), Some(until))]);
+        state.written().await;
+        drop(state);
+        let state = StateDir::open(&path).unwrap();
+        let Terms { ends, by_clock } = state.maintenance();
+        // Two readings of two clocks.
+        let found = ends[&www].unwrap();
+        assert!(found.since(until).max(until.since(found)).as_millis() < 1000 && !by_clock, "{found:?}");
+
+        // The clock was set an hour ahead since it was written.
+        let sums = fs::read_to_string(path.join("sums")).unwrap();
+        let earlier = |line: &str| {
+            let (rest, offset) = line.rsplit_once(' ').unwrap();
+            format!("{rest} {}\n", offset.parse::<i64>().unwrap() - 3_600_000)
+        };
+        fs::write(path.join("sums"), sums.lines().map(earlier).collect::<String>()).unwrap();
+        drop(state);
+        let found = StateDir::open(&path).unwrap().maintenance().ends[&www].unwrap();
+        assert_eq!((found.since(until).as_secs() + 1) / 3600, 1, "{found:?}");
+
+        // A daemon of before had no inventory.
+        fs::remove_file(path.join("sums")).unwrap();
+        let old = StateDir::open(&path).unwrap().maintenance();
+        assert_eq!(old, Terms { ends: BTreeMap::from([(www, Some(until))]), by_clock: true });
+    }
+}
