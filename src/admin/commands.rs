@@ -9,7 +9,7 @@ use std::time::Duration;
 use http_body_util::{BodyExt, Limited};
 use hyper::StatusCode;
 use hyper::body::{Body, Incoming};
-use picored_core::config::reload::Plan;
+use picored_core::config::diff::Plan;
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{DeliveryId, EventKind, NoDeliveryId};
 use picored_core::types::name::{AppName, HandlerName, HoldName, NodeName};

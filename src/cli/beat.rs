@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use picored_core::types::name::AppName;
 
-use super::ask::Daemon;
+use super::client::Daemon;
 use crate::admin::client;
 
 /// Report that an application of this node is healthy, or that it fails

@@ -15,7 +15,7 @@ use crate::handler::{self, LoadError, Secrets};
 use crate::net::tls::Tls;
 use crate::registry;
 use crate::storage::config_file;
-use crate::storage::store::{self, StateDir};
+use crate::storage::state_dir::{self, StateDir};
 use crate::sys::small_file;
 
 /// Read a config as the daemon would, and say all that is wrong with it
@@ -88,7 +88,7 @@ fn surroundings(config: &Config) -> Vec<String> {
         problems.push(error.to_string());
     }
     if let Some(path) = &config.cluster.key_file
-        && let Err(error) = store::read_key(path)
+        && let Err(error) = state_dir::read_key(path)
     {
         problems.push(error.to_string());
     }

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use picored_core::dispatcher::ledger::DEAD_LETTERS;
 use picored_core::types::status::DeliveryStatus;
 
-use super::ask::Daemon;
+use super::client::Daemon;
 use crate::admin::{Deliveries, client};
 
 /// List the events that this node's handlers still have to handle, or gave up on
@@ -59,7 +59,7 @@ fn row(delivery: &DeliveryStatus) -> [String; 7] {
 
 #[cfg(test)]
 mod tests {
-    use picored_core::dispatcher::letter::LastEnd;
+    use picored_core::dispatcher::stored_delivery::LastEnd;
 
     use super::*;
 

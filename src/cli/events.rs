@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use super::ask::Daemon;
+use super::client::Daemon;
 use super::maintenance::duration;
 use crate::admin::client;
 use crate::daemon::driver::wall;

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use picored_core::types::name::NodeName;
 
-use super::ask::Daemon;
+use super::client::Daemon;
 use crate::admin::client::{self, ClientError};
 
 /// Remove members that are gone for good

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use picored_core::types::name::HoldName;
 
-use super::ask::Daemon;
+use super::client::Daemon;
 use super::maintenance::duration;
 use crate::admin::Held;
 use crate::admin::client;

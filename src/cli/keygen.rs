@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 
-use crate::storage::store;
+use crate::storage::state_dir;
 
 /// Make a new cluster key
 ///
@@ -24,13 +24,13 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let key = store::new_key();
+    let key = state_dir::new_key();
     let Some(path) = &args.out else {
-        super::print(&(store::encode_key(&key) + "\n"))?;
+        super::print(&(state_dir::encode_key(&key) + "\n"))?;
         return Ok(ExitCode::SUCCESS);
     };
     super::make_folder_of(path)?;
-    match store::create_key_file(path, &key) {
+    match state_dir::create_key_file(path, &key) {
         Ok(()) => Ok(ExitCode::SUCCESS),
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => bail!(
             "{} exists already and was not changed, because nodes with different keys cannot talk to each other. Name \

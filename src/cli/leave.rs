@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::bail;
 use picored_core::types::status::{ReceiptStatus, Status};
 
-use super::ask::Daemon;
+use super::client::Daemon;
 use crate::admin::Leaving;
 use crate::admin::client::{self, ClientError};
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use picored_core::config::parse_duration;
 use picored_core::types::name::AppName;
 
-use super::ask::Daemon;
+use super::client::Daemon;
 use crate::admin::Maintained;
 use crate::admin::client::{self, ClientError};
 

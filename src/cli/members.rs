@@ -5,9 +5,9 @@ use std::process::ExitCode;
 
 use picored_core::types::status::{AppStatus, MemberStatus, Status};
 
-use super::ask::Daemon;
+use super::client::Daemon;
 use crate::admin::client;
-use crate::diagnostics::site;
+use crate::diagnostics::explain;
 use crate::telemetry::log::printable;
 
 /// List the members that a running node knows
@@ -49,7 +49,7 @@ fn text(status: &Status, verbose: bool) -> String {
     if verbose {
         text += &reasons(&status.members);
     }
-    if let Some(cut_off) = site::cut_off(status) {
+    if let Some(cut_off) = explain::cut_off(status) {
         text += &format!("\n{}\n", printable(&cut_off));
     }
     text

@@ -3,9 +3,9 @@
 //! Standard output has the answer (with `run`, the log), standard error has errors and warnings. Verbs decide nothing:
 //! they read a config or ask a daemon, and call the part of the program that does the work.
 
-mod ask;
 mod beat;
 mod check;
+mod client;
 mod completions;
 mod deliveries;
 mod events;

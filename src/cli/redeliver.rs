@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use picored_core::types::event::DeliveryId;
 
-use super::ask::Daemon;
+use super::client::Daemon;
 use crate::admin::client;
 
 /// Try a delivery again that was given up

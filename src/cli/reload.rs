@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 
-use super::ask::Daemon;
+use super::client::Daemon;
 use crate::admin::{Reloaded, client};
 
 /// Apply a changed config to the running node

@@ -7,11 +7,11 @@ use std::process::ExitCode;
 use picored_core::types::status::{HandlerStatus, LastRun, LastUpgrade, LeaderStatus, Status};
 use picored_core::types::time::Wall;
 
-use super::ask::Daemon;
+use super::client::Daemon;
 use crate::admin::{Deliveries, NodeStatus, client};
 use crate::daemon::driver::wall;
-use crate::diagnostics::site::when::moment;
-use crate::diagnostics::site::{self, attention};
+use crate::diagnostics::explain::when::moment;
+use crate::diagnostics::explain::{self, attention};
 use crate::telemetry::log::add_line;
 
 /// Show which servers are in DNS, what needs attention, and how this node is
@@ -50,17 +50,17 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
 fn text(node: &NodeStatus, deliveries: &Deliveries, now: Wall) -> String {
     let status = &node.status;
     let mut text = String::new();
-    if let Some(cut_off) = site::cut_off(status) {
+    if let Some(cut_off) = explain::cut_off(status) {
         add_line(&mut text, &cut_off);
     }
-    let apps = site::apps(status);
-    apps.iter().for_each(|app| text += &site::text(status, app, false, now));
+    let apps = explain::apps(status);
+    apps.iter().for_each(|app| text += &explain::text(status, app, false, now));
     if apps.is_empty() {
         text += "No member has an application.\n";
     }
     let findings = attention::of(status, deliveries, now);
     text += match findings.is_empty() {
-        true if site::is_well(status) => "\nNothing needs attention.\n",
+        true if explain::is_well(status) => "\nNothing needs attention.\n",
         true => "\nNothing else needs attention.\n",
         false => "\nNeeds attention:\n",
     };
@@ -149,7 +149,7 @@ mod tests {
     use picored_core::types::status::{OperatorHoldStatus, ProblemStatus};
 
     use super::*;
-    use crate::diagnostics::site::tests::{noon, site};
+    use crate::diagnostics::explain::tests::{noon, site};
 
     fn node(status: Status) -> NodeStatus {
         let (resident, anonymous) = (Some(9 << 20), Some(2_000_000));

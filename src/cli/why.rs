@@ -12,12 +12,12 @@ use picored_core::types::status::{
 use picored_core::types::time::Wall;
 use serde::Serialize;
 
-use super::ask::Daemon;
+use super::client::Daemon;
 use crate::admin::{Deliveries, client};
 use crate::daemon::driver::wall;
-use crate::diagnostics::site::standing::{Standing, receipts};
-use crate::diagnostics::site::when::moment;
-use crate::diagnostics::site::{self, attention};
+use crate::diagnostics::explain::standing::{Standing, receipts};
+use crate::diagnostics::explain::when::moment;
+use crate::diagnostics::explain::{self, attention};
 use crate::telemetry::events::{Happening, Wanted};
 use crate::telemetry::log::add_line;
 
@@ -90,7 +90,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     })?;
     let why = Why::of(&args.name, &status, &deliveries, events);
     if why.members.is_empty() {
-        let apps: Vec<_> = site::apps(&status).into_iter().collect();
+        let apps: Vec<_> = explain::apps(&status).into_iter().collect();
         let nodes: Vec<_> = status.members.iter().map(|member| member.name.as_str()).collect();
         anyhow::bail!(
             "{} knows no application and no node {}. Applications: {}. Nodes: {}",
@@ -184,11 +184,11 @@ fn leave_out_retried(events: &mut Vec<Happening>) {
 /// The answer for people: an application, a node, or both if they have one name.
 fn text(name: &str, status: &Status, deliveries: &Deliveries, all: bool, now: Wall) -> String {
     let mut text = String::new();
-    if let Some(cut_off) = site::cut_off(status) {
+    if let Some(cut_off) = explain::cut_off(status) {
         add_line(&mut text, &cut_off);
     }
-    if site::apps(status).contains(name) {
-        text += &site::text(status, name, all, now);
+    if explain::apps(status).contains(name) {
+        text += &explain::text(status, name, all, now);
         if all {
             addresses(status, name).iter().for_each(|it| add_line(&mut text, it));
         }
@@ -227,7 +227,7 @@ fn of_node(member: &MemberStatus, status: &Status, now: Wall) -> String {
     let standings: Vec<_> =
         apps.iter().map(|app| (app.name.as_str(), Standing::of(member, Some(app), status))).collect();
     let standings: Vec<_> = standings.iter().map(|(app, standing)| (*app, standing)).collect();
-    text += &site::lines(&standings, now);
+    text += &explain::lines(&standings, now);
     if apps.is_empty() {
         text += "  it has no application\n";
     }
@@ -253,7 +253,7 @@ mod tests {
     use picored_core::types::status::AccuserStatus;
 
     use super::*;
-    use crate::diagnostics::site::tests::{noon, site};
+    use crate::diagnostics::explain::tests::{noon, site};
 
     fn event(kind: &str, app: Option<&str>, member: Option<&str>) -> Happening {
         let (app, member) = (app.map(Into::into), member.map(Into::into));

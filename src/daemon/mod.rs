@@ -24,10 +24,10 @@ use crate::handler::{Host, HostConfig, Limits, MAX_COMPONENT_BYTES, Secrets};
 use crate::net::gossip::{BindError, Socket, Streams, bind_both};
 use crate::net::http;
 use crate::net::tls::Tls;
-use crate::storage::store::{self, StateDir};
+use crate::storage::state_dir::{self, StateDir};
 use crate::sys::children;
-use crate::sys::service::Service;
 use crate::sys::signals::Signals;
+use crate::sys::systemd::Service;
 use crate::telemetry::check_history::CheckHistory;
 use crate::telemetry::events::{Events, History};
 use crate::telemetry::metrics::{self, Metrics};
@@ -83,7 +83,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
     let Config { node, cluster, apps, handlers, governor, metrics: metrics_address, web, secrets: _, registries: _ } =
         &config;
     let key = match &cluster.key_file {
-        Some(path) => ClusterKey::new(store::read_key(path)?),
+        Some(path) => ClusterKey::new(state_dir::read_key(path)?),
         None => ClusterKey::none(),
     };
     let state = StateDir::open(&node.state_dir)?;

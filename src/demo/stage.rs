@@ -23,7 +23,7 @@ use super::process::Process;
 use super::scratch::Scratch;
 use super::zone::{Contents, Zone, absolute};
 use super::{api, dns};
-use crate::storage::store;
+use crate::storage::state_dir;
 
 /// The zone.
 pub const ZONE: &str = "demo.example.";
@@ -101,7 +101,7 @@ impl Stage {
         let api_key = random_hex::<16>()?;
 
         let key_file = scratch.path().join("cluster.key");
-        store::create_key_file(&key_file, &store::new_key()).context("the cluster's key cannot be written")?;
+        state_dir::create_key_file(&key_file, &state_dir::new_key()).context("the cluster's key cannot be written")?;
         write_private(&scratch.path().join(API_KEY_FILE), api_key.as_bytes())?;
         for site in &sites {
             let config = config(site, &sites, web_port, &scratch, api);

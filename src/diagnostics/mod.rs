@@ -1,4 +1,4 @@
 //! Explanations for operators: what is in DNS and why, and which settings of a valid config cannot work.
 
-pub(crate) mod doubts;
-pub(crate) mod site;
+pub(crate) mod config_lint;
+pub(crate) mod explain;

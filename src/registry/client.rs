@@ -20,7 +20,7 @@ use super::RegistryError;
 use super::challenge::Challenge;
 use super::credentials::{self, Found};
 use super::manifest::{Descriptor, Index, MANIFEST, Manifest};
-use super::wire::{self, Answer, SILENCE, origin, trusting};
+use super::transport::{self, Answer, SILENCE, origin, trusting};
 use crate::net::tls::Tls;
 
 /// So often we are sent on for one question.
@@ -199,7 +199,7 @@ impl<'r> Client<'r> {
         loop {
             let is_own = url.origin() == self.base.origin();
             let authorization = self.authorization.as_ref().filter(|_| is_own);
-            let answer = wire::ask(&self.tls, &url, authorization, None).await?;
+            let answer = transport::ask(&self.tls, &url, authorization, None).await?;
             let (status, headers) = (answer.response.status(), answer.response.headers());
             let place = url.host_str().filter(|_| !is_own).unwrap_or(&self.place).to_owned();
             match status {
@@ -266,8 +266,8 @@ impl<'r> Client<'r> {
             return Err(self.protocol("its token server is not encrypted"));
         }
         let answer = match login.identity.as_ref().and_then(|identity| bearer.form(&scope, identity)) {
-            Some((url, form)) => wire::ask(&self.tls, &url, None, Some(form)).await?,
-            None => wire::ask(&self.tls, &url, basic.as_ref(), None).await?,
+            Some((url, form)) => transport::ask(&self.tls, &url, None, Some(form)).await?,
+            None => transport::ask(&self.tls, &url, basic.as_ref(), None).await?,
         };
         let (status, headers) = (answer.response.status(), answer.response.headers());
         let place = url.host_str().unwrap_or_default().to_owned();

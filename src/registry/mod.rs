@@ -11,7 +11,7 @@ mod credentials;
 mod manifest;
 mod proxy;
 mod signature;
-mod wire;
+mod transport;
 
 use std::fs::File;
 use std::io;
@@ -89,7 +89,7 @@ pub(crate) struct Fetched {
 
 /// Whether the files that this section names can be used.
 pub(crate) fn look(rules: &Registry) -> Result<(), RegistryError> {
-    wire::trusting(rules)?;
+    transport::trusting(rules)?;
     rules.require.as_ref().map_or(Ok(()), |signers| Ok(Keys::read(signers).map(drop)?))
 }
 

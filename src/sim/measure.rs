@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
 
 use picored_core::node::Invocation;
-use picored_core::protocol::record::AppState;
+use picored_core::protocol::node_state::AppState;
 use picored_core::types::event::{Event, EventKind};
 use picored_core::types::name::{AppName, NodeName};
 use picored_core::types::time::Instant;

@@ -2,4 +2,4 @@
 
 pub(crate) mod config_file;
 pub mod journal;
-pub mod store;
+pub mod state_dir;

@@ -1,10 +1,10 @@
 //! The operating system: processes, memory, signals, clocks, small files and the service manager.
 
 pub(crate) mod children;
+pub(crate) mod file_stamp;
 pub mod memory;
 pub(crate) mod oom;
-pub mod service;
 pub(crate) mod signals;
 pub(crate) mod small_file;
-pub(crate) mod stamp;
+pub mod systemd;
 pub(crate) mod uptime;

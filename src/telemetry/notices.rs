@@ -6,11 +6,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use picored_core::config::reload::{Change, Plan};
+use picored_core::config::diff::{Change, Plan};
 use picored_core::dispatcher::ledger::Delivery;
 use picored_core::dispatcher::versions::Takeover;
 use picored_core::node::Notice;
-use picored_core::protocol::record::AppState;
+use picored_core::protocol::node_state::AppState;
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{Outcome, RunEnd};
 use picored_core::types::status::{Evidence, HeldStatus, ProblemStatus, Status, name_taken};

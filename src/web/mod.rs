@@ -30,7 +30,7 @@ use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{sleep, timeout};
 
 use crate::admin::wanted_events;
-use crate::diagnostics::site::Site;
+use crate::diagnostics::explain::Site;
 use crate::net::accept::each_connection;
 use crate::telemetry::check_history::CheckHistory;
 use crate::telemetry::events::{EventBody, Events, Format, Wanted};

@@ -17,7 +17,7 @@ pub(crate) struct Site {
 impl Site {
     pub(crate) fn new() -> Self {
         let site = Self { dir: tempfile::tempdir().unwrap() };
-        picored::storage::store::create_key_file(&site.at("key"), &[7; 32]).unwrap();
+        picored::storage::state_dir::create_key_file(&site.at("key"), &[7; 32]).unwrap();
         // The preamble of a component, and nothing in it.
         fs::write(site.at("dns.wasm"), b"\0asm\x0d\0\x01\0").unwrap();
         let handler = concat!(env!("CARGO_MANIFEST_DIR"), "/handlers-wasm/dist/fixtures/ok.wasm");

@@ -185,17 +185,17 @@ fn an_old_key_is_used_and_a_damaged_one_refused() {
     let dir = tempfile::tempdir().unwrap();
     fs::create_dir(dir.path().join("etc")).unwrap();
     let key = dir.path().join("etc/key");
-    picored::storage::store::create_key_file(&key, &[7; 32]).unwrap();
+    picored::storage::state_dir::create_key_file(&key, &[7; 32]).unwrap();
     let flags = ["--yes", "--publish", "203.0.113.5", "--check", "127.0.0.1:80"];
     fs::write(&key, "damaged").unwrap();
     let refused = init(dir.path(), "", &flags);
     assert_eq!(refused.status.code(), Some(1), "{refused:?}");
     assert!(names(dir.path()) == ["etc"] && fs::read_to_string(&key).unwrap() == "damaged", "{refused:?}");
     fs::remove_file(&key).unwrap();
-    picored::storage::store::create_key_file(&key, &[7; 32]).unwrap();
+    picored::storage::state_dir::create_key_file(&key, &[7; 32]).unwrap();
     let output = init(dir.path(), "", &flags);
     assert!(String::from_utf8_lossy(&output.stdout).contains("the key etc/key is there already"), "{output:?}");
-    assert_eq!(picored::storage::store::read_key(&key).unwrap(), [7; 32]);
+    assert_eq!(picored::storage::state_dir::read_key(&key).unwrap(), [7; 32]);
 }
 
 #[test]

@@ -25,7 +25,7 @@ fn keygen_writes_a_private_file_and_never_over_one() {
     assert_eq!(said(&["keygen", "--out", shown]), "");
     assert_eq!(fs::metadata(&path).unwrap().mode() & 0o7777, 0o600);
     let written = fs::read(&path).unwrap();
-    picored::storage::store::read_key(&path).unwrap();
+    picored::storage::state_dir::read_key(&path).unwrap();
 
     let error = complaint(1, &["keygen", "--out", shown]);
     assert!(error.contains(shown) && error.contains("exists already"), "{error}");

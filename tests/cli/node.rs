@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::mpsc;
 use std::thread::JoinHandle;
 
-use picored_core::cluster::claim::AppStanding;
+use picored_core::cluster::app_health::AppStanding;
 use picored_core::node::Notice;
 use picored_core::publisher::governor::Gate;
 use picored_core::types::name::{AppName, NodeName};

@@ -4,7 +4,7 @@
 use std::fs;
 use std::sync::atomic::Ordering;
 
-use picored_core::dispatcher::plan;
+use picored_core::dispatcher::rendezvous;
 use picored_core::types::name::{HandlerName, NodeName};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -23,7 +23,7 @@ const APP_EVENTS_OR_LOOK: &str = "on = [\"app-up\", \"app-down\", \"reconcile\"]
 fn witness(runner: &str, handlers: &[&str]) -> String {
     let falls_to_runner = |name: &String, handler: &&str| {
         let members = [NodeName::new(runner).unwrap(), NodeName::new(name).unwrap()];
-        plan::runner(&HandlerName::new(handler).unwrap(), "www", members.iter()) == Some(&members[0])
+        rendezvous::runner(&HandlerName::new(handler).unwrap(), "www", members.iter()) == Some(&members[0])
     };
     let mut names = (0..).map(|number| format!("witness{number}"));
     names.find(|name| handlers.iter().all(|handler| falls_to_runner(name, handler))).unwrap()

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use picored::demo::api;
 use picored::demo::zone::{Zone, absolute};
-use picored_core::dispatcher::plan;
+use picored_core::dispatcher::rendezvous;
 use picored_core::types::name::{HandlerName, NodeName};
 use picored_core::types::status::{MismatchStatus, Status};
 use rustix::process::Signal;
@@ -32,7 +32,7 @@ fn second_name(first: &str) -> String {
     let dns = HandlerName::new("dns").unwrap();
     let is_so = |name: &String| {
         let two = [NodeName::new(first).unwrap(), NodeName::new(name).unwrap()];
-        plan::runner(&dns, "www", two.iter()) == Some(&two[1])
+        rendezvous::runner(&dns, "www", two.iter()) == Some(&two[1])
     };
     (2..9).map(|number| format!("n{number}")).find(is_so).unwrap()
 }

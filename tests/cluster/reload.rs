@@ -307,7 +307,7 @@ async fn secrets_come_with_the_config_that_uses_them() {
     assert!(complaint.contains("api.key"), "{complaint}");
     assert_eq!(names(&node.status().await), ["tell"]);
 
-    picored::storage::store::create_key_file(&key, &[9; 32]).unwrap();
+    picored::storage::state_dir::create_key_file(&key, &[9; 32]).unwrap();
     let done = node.reload(&[]).await;
     assert_eq!(done, (Some(0), "handler ask: added\nsecret key: added\napplied\n".into(), String::new()));
     let is_answered =

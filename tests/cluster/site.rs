@@ -40,7 +40,7 @@ pub(crate) struct Site {
 impl Site {
     pub(crate) fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        picored::storage::store::create_key_file(&folder.path().join("key"), &KEY).unwrap();
+        picored::storage::state_dir::create_key_file(&folder.path().join("key"), &KEY).unwrap();
         Self { folder, logs: RefCell::default() }
     }
 

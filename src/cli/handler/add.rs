@@ -9,7 +9,7 @@ use picored_core::types::name::HandlerName;
 
 use super::component::{Component, parse};
 use super::{inspect, section, upgrade};
-use crate::cli::ask::Daemon;
+use crate::cli::client::Daemon;
 
 /// Fetch a handler's component from a registry, and run it on this node
 ///

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use picored_core::types::name::HandlerName;
 
 use crate::admin::client;
-use crate::cli::ask::Daemon;
+use crate::cli::client::Daemon;
 
 /// Approve a new component that waits, so that it replaces the running one
 ///

@@ -16,7 +16,7 @@ use crate::admin::Provenance;
 use crate::handler::MAX_COMPONENT_BYTES;
 use crate::registry::{self, Keys};
 use crate::storage::config_file;
-use crate::storage::store;
+use crate::storage::state_dir;
 
 /// A component on this machine.
 pub(super) struct Component {
@@ -159,7 +159,7 @@ pub(super) struct Folder(PathBuf);
 
 impl Folder {
     pub(super) fn new() -> anyhow::Result<Self> {
-        let id: String = store::new_key()[..8].iter().map(|byte| format!("{byte:02x}")).collect();
+        let id: String = state_dir::new_key()[..8].iter().map(|byte| format!("{byte:02x}")).collect();
         let path = std::env::temp_dir().join(format!("picored-{id}"));
         let made = DirBuilder::new().mode(0o700).create(&path);
         made.with_context(|| {

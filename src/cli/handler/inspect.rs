@@ -8,13 +8,13 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use picored_core::config::{Config, Handler};
-use picored_core::permissions::ask;
+use picored_core::permissions::wants;
 use picored_core::types::name::HandlerName;
 use serde::Serialize;
 
 use super::component::{Component, Folder, parse, rules, unless_interrupted};
 use crate::handler::{Anatomy, Description, Host, HostConfig, Limits, Secrets, anatomy};
-use crate::storage::store;
+use crate::storage::state_dir;
 use crate::telemetry::log::printable;
 use crate::telemetry::metrics::Metrics;
 
@@ -112,7 +112,7 @@ pub(in crate::cli) fn with_host<T>(work: impl AsyncFnOnce(Host) -> anyhow::Resul
         let host = Host::new(HostConfig {
             cache_dir: folder.path().join("code"),
             compiler: std::env::current_exe().context("cannot find this program's own file")?,
-            node_key: store::new_key(),
+            node_key: state_dir::new_key(),
             limits: Limits::default(),
             metrics: Metrics::default(),
             secrets: Secrets::none(),
@@ -176,12 +176,12 @@ impl Report {
         let Anatomy { size, digest, imports, exports, producers } = anatomy;
         let said = described.as_ref().ok();
         let ask = |want: &crate::handler::Want| {
-            let standing = compare.then(|| ask::standing(&want.kind, &want.value, handler));
+            let standing = compare.then(|| wants::standing(&want.kind, &want.value, handler));
             Ask {
                 kind: want.kind.clone(),
                 value: want.value.clone(),
                 reason: want.reason.clone(),
-                standing: standing.as_ref().map(ask::Standing::as_str),
+                standing: standing.as_ref().map(wants::Standing::as_str),
                 remedy: standing.map(|standing| standing.remedy().to_owned()).unwrap_or_default(),
             }
         };

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use picored_core::types::status::{HandlerStatus, PinStatus};
 
 use crate::admin::client;
-use crate::cli::ask::Daemon;
+use crate::cli::client::Daemon;
 use crate::telemetry::log::printable;
 
 /// List the handlers of a running node, their state and missing rights

@@ -4,9 +4,9 @@ mod add;
 mod approve;
 mod build;
 mod component;
-mod doubts;
 mod inspect;
 mod language;
+mod lint;
 mod list;
 mod new;
 mod remove;
@@ -19,7 +19,7 @@ mod verify;
 
 use std::process::ExitCode;
 
-pub(super) use doubts::doubts;
+pub(super) use self::lint::doubts;
 pub(super) use inspect::with_host;
 
 use clap::Subcommand;

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use picored_core::types::name::HandlerName;
 
 use crate::admin::client;
-use crate::cli::ask::Daemon;
+use crate::cli::client::Daemon;
 
 /// Go back to the component that a handler ran before its last upgrade
 ///

@@ -7,7 +7,7 @@ use picored_core::types::name::{AppName, HandlerName};
 use picored_core::types::status::RecordedRequest;
 
 use crate::admin::{HandlerRun, client};
-use crate::cli::ask::Daemon;
+use crate::cli::client::Daemon;
 use crate::telemetry::log::printable;
 
 /// Run a handler once, or show what it would write

@@ -5,7 +5,7 @@
 
 use std::fmt::Write;
 
-use picored_core::permissions::ask::{Standing, auth_lines, is_bare_key, standing};
+use picored_core::permissions::wants::{Standing, auth_lines, is_bare_key, standing};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::HandlerName;
 

@@ -10,7 +10,7 @@ use picored_core::types::status::{HandlerStatus, PinStatus};
 use super::component::{Component, parse, unless_interrupted};
 use super::verify::minisign_keys;
 use crate::admin::client;
-use crate::cli::ask::Daemon;
+use crate::cli::client::Daemon;
 
 /// Replace the component of a handler while the node runs
 ///

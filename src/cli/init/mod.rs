@@ -4,10 +4,10 @@
 //! there already is never overwritten.
 
 mod answers;
-mod ask;
 mod dns;
 mod files;
 mod next;
+mod prompt;
 mod questions;
 mod service;
 mod text;
@@ -21,11 +21,11 @@ use clap::ValueEnum;
 use picored_core::config::Config;
 
 use self::answers::Answers;
-use self::ask::Asker;
 use self::files::{NewFiles, check_folder, is_free};
+use self::prompt::Asker;
 use self::questions::Questions;
 use self::service::Service;
-use crate::storage::store;
+use crate::storage::state_dir;
 
 pub(super) use self::next::shell_word;
 
@@ -127,7 +127,7 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     check_folder(&args.out)?;
     let has_key = !is_free(&args.key);
     if has_key {
-        store::read_key(&args.key)?;
+        state_dir::read_key(&args.key)?;
     }
     let flagged = match args.service {
         Some(Choice::Yes) => Some(Service::of_this_program().map_err(|why| anyhow::anyhow!("--service: {why}"))?),
@@ -203,7 +203,7 @@ fn wanted_service(args: &Args, ask: &Asker) -> anyhow::Result<Option<Service>> {
 /// What is good in form and may still not be what was meant.
 fn notes(args: &Args, config: &Config) -> Vec<String> {
     if args.r#try == Some(Choice::No) {
-        return crate::diagnostics::doubts::without_asking(config, None);
+        return crate::diagnostics::config_lint::without_asking(config, None);
     }
     // Its handler is one of picored's own, with the settings that it asks for.
     super::handler::doubts(&Config { handlers: Vec::new(), ..config.clone() })
@@ -225,6 +225,6 @@ fn key(args: &Args, answers: &Answers, has_key: bool, files: &mut NewFiles) -> a
         ));
     }
     folder?;
-    files.secret(&args.key, &(store::encode_key(&store::new_key()) + "\n"))?;
+    files.secret(&args.key, &(state_dir::encode_key(&state_dir::new_key()) + "\n"))?;
     Ok(format!("made the cluster's key {path}: copy it to every other node, and to nobody else"))
 }

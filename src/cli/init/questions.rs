@@ -7,8 +7,8 @@ use picored_core::types::name::NodeName;
 use zeroize::Zeroizing;
 
 use super::answers::{Answers, NONE, addresses, check, place, seeds};
-use super::ask::{Asker, Question};
 use super::dns::{self, Dns, PROVIDERS, Provider};
+use super::prompt::{Asker, Question};
 use super::{Args, Choice, trial};
 
 /// How many nodes a site should have: one may fail, and the others are still a majority.

@@ -22,7 +22,7 @@ use super::answers::Answers;
 use super::text::quoted;
 use crate::checks::Prober;
 use crate::cli::handler::with_host;
-use crate::diagnostics::doubts::scene;
+use crate::diagnostics::config_lint::scene;
 use crate::handler::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError, Secrets};
 
 /// How long the DNS handler may take to be compiled and run, which is a matter of seconds.

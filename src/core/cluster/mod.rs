@@ -1,6 +1,6 @@
 //! What this node knows about the cluster, and the view that it derives from that.
 
-pub mod claim;
+pub mod app_health;
+pub mod dirty;
 pub(crate) mod known;
-pub mod stale;
 pub mod view;

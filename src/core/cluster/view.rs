@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
-use crate::cluster::claim::{AppStanding, Claim};
-use crate::cluster::stale::Stale;
-use crate::protocol::record::{AppState, HandlerTag, Record, ShortDigest, Version};
+use crate::cluster::app_health::{AppStanding, Claim};
+use crate::cluster::dirty::Stale;
+use crate::protocol::node_state::{AppState, HandlerTag, Record, ShortDigest, Version};
 use crate::types::event::{Event, EventKind};
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::{Endpoint, MemberInfo, MemberState};
@@ -316,7 +316,7 @@ fn app_events(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::record::tests::record;
+    use crate::protocol::node_state::tests::record;
 
     fn name(text: &str) -> NodeName {
         NodeName::new(text).unwrap()

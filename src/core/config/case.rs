@@ -9,7 +9,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use super::error::Findings;
-use super::{ConfigErrors, check};
+use super::{ConfigErrors, validate};
 use crate::permissions::policy::{Grant, Method, Target};
 use crate::types::event::{Event, EventKind, RunEnd};
 use crate::types::name::{AppName, NodeName};
@@ -126,7 +126,7 @@ impl Cases {
     /// Every mistake in the text, or every syntax error if it is not valid TOML.
     pub fn parse(text: &str) -> Result<Self, ConfigErrors> {
         let mut findings = Findings::default();
-        let cases = check::cases(text, &mut findings);
+        let cases = validate::cases(text, &mut findings);
         findings.finish(text, cases)
     }
 }

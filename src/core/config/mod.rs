@@ -5,13 +5,13 @@
 //! into these types, or into errors that name line, column and remedy. All defaults are in `check`.
 
 pub mod case;
-mod check;
+pub mod diff;
 mod digest;
 mod error;
 mod pattern;
 mod raw;
 mod reference;
-pub mod reload;
+mod validate;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -22,7 +22,7 @@ use crate::permissions::policy::Grant;
 use crate::types::event::EventKind;
 use crate::types::name::{AppName, ClusterName, HandlerName, NodeName, SecretName};
 
-pub use check::{CASE_SECTIONS, DEFAULT_ADMIN_SOCKET, LONGEST_FLAP_HOLD, SECTIONS, Spoken, parse_duration};
+pub use self::validate::{CASE_SECTIONS, DEFAULT_ADMIN_SOCKET, LONGEST_FLAP_HOLD, SECTIONS, Spoken, parse_duration};
 pub use error::{ConfigError, ConfigErrors};
 pub use pattern::{Pattern, matches};
 pub use reference::{Reference, ReferenceError, Registry, SignatureScheme, Signers};
@@ -77,7 +77,7 @@ impl Config {
     /// Every mistake in the text, or every syntax error if it is not valid TOML.
     pub fn parse(text: &str) -> Result<Self, ConfigErrors> {
         let mut findings = error::Findings::default();
-        let config = check::config(text, &mut findings);
+        let config = validate::config(text, &mut findings);
         findings.finish(text, config)
     }
 

@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::protocol::record::{HandlerTag, ShortDigest};
+use crate::protocol::node_state::{HandlerTag, ShortDigest};
 use crate::types::name::NodeName;
 
 /// The config and component that most nodes have.

@@ -8,7 +8,7 @@ use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::{Handler, RunOn};
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
-use crate::dispatcher::plan;
+use crate::dispatcher::rendezvous;
 use crate::node::boundary::{Invocation, Notice, Output};
 use crate::types::digest::Digest;
 use crate::types::event::{DeliveryId, EventKind, Outcome, RunEnd};
@@ -62,7 +62,7 @@ impl Dispatcher {
         let gone = about.filter(|about| !known.view.apps().any(|app| app == *about));
         let sets = known.view.apps().chain(gone).filter(|app| handler.sees(app)).filter_map(|app| {
             let endpoints = facts.governor.wanted(app)?.to_vec();
-            let revision = plan::revision(&endpoints);
+            let revision = rendezvous::revision(&endpoints);
             Some((app.clone(), EndpointSet { revision, endpoints, claimed: known.claimed(known.seen.at, app) }))
         });
         let apps: BTreeMap<_, _> = sets.collect();
@@ -76,7 +76,7 @@ impl Dispatcher {
         }
         let own = known.membership.identity();
         let node = MemberInfo { name: own.name.clone(), state: MemberState::Alive, address: own.address.ip() };
-        Snapshot { node, members, apps, revision: plan::short_hash(text.as_bytes()) }
+        Snapshot { node, members, apps, revision: rendezvous::short_hash(text.as_bytes()) }
     }
 
     pub(crate) fn on_run_done(

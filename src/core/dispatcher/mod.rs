@@ -4,24 +4,24 @@
 //! the member has. A `reconcile` belongs to each application that the handler sees. So everything that writes one DNS
 //! record waits in one queue. An event that belongs to no application waits in the handler's own queue.
 
-mod agree;
 pub mod agreement;
 pub mod compat;
 mod deliver;
 mod dispatch;
 mod foreign;
-mod keep;
 pub mod ledger;
-pub mod letter;
 mod manual;
-pub mod plan;
+mod one_shot;
+mod persist;
 mod receipt;
 mod recheck;
 mod reconcile;
+pub mod rendezvous;
 mod replace;
-mod single;
+mod runner;
 mod stand_in;
 mod status;
+pub mod stored_delivery;
 mod upgrade;
 pub mod versions;
 

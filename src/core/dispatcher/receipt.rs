@@ -9,10 +9,10 @@ use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::{Handler, RunOn};
 use crate::dispatcher::ledger::Delivery;
-use crate::dispatcher::plan;
+use crate::dispatcher::rendezvous;
 use crate::node::effect::Effect;
+use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Receipt;
-use crate::protocol::record::ShortDigest;
 use crate::types::event::{EventKind, RunEnd};
 use crate::types::time::Now;
 
@@ -28,7 +28,7 @@ impl Dispatcher {
         let claims = known.view.claims(app);
         let others = claims.keys().filter(|member| !published.contains(*member));
         let (published, failures) = Receipt::tell(published.iter(), others, facts.governor.failures(app, now.at));
-        let revision = plan::revision(facts.governor.wanted(app).unwrap_or_default());
+        let revision = rendezvous::revision(facts.governor.wanted(app).unwrap_or_default());
         let (app, node, epoch) = (app.clone(), known.settings.name.clone(), known.receipts.next_epoch(now.wall));
         let receipt = Receipt { handler, app, node, epoch, revision, published, failures };
         self.drafts.insert(delivery.id.clone(), receipt);

@@ -9,7 +9,7 @@ use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::{Handler, RunOn};
 use crate::dispatcher::ledger::ScopeKey;
-use crate::dispatcher::plan;
+use crate::dispatcher::rendezvous;
 use crate::node::boundary::Output;
 use crate::node::effect::Tick;
 use crate::types::event::{Event, EventKind};
@@ -32,7 +32,8 @@ impl Dispatcher {
         let own = &known.settings.name;
         let members = known.view.members().iter().filter(|(_, member)| member.state != MemberState::Left);
         let others: Vec<_> = members.map(|(name, _)| name).chain(unseen).filter(|name| *name != own).collect();
-        let is_first = || plan::runner(&key.handler, key.scope(), others.iter().copied().chain([own])) == Some(own);
+        let is_first =
+            || rendezvous::runner(&key.handler, key.scope(), others.iter().copied().chain([own])) == Some(own);
         is_for_one && facts.is_one_of_two && (others.is_empty() || !is_first())
     }
 

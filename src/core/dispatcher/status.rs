@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::Dispatcher;
 use crate::cluster::known::Known;
 use crate::dispatcher::ledger::Pending;
-use crate::dispatcher::letter::{LastEnd, Letter};
+use crate::dispatcher::stored_delivery::{LastEnd, Letter};
 use crate::types::status::{DeliveryStatus, HandlerStatus, MismatchStatus};
 use crate::types::time::Now;
 

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::elect::AGAIN;
+use super::campaign::AGAIN;
 use super::voters::is_seen;
 use super::{Election, Facts};
 use crate::cluster::known::{Known, PERIOD};

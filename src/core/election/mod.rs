@@ -1,8 +1,8 @@
 //! Which node leads, and which nodes vote.
 
-mod elect;
+mod campaign;
 mod follow;
-pub mod lead;
+pub mod lease;
 mod size;
 mod voters;
 
@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 use rand::rngs::StdRng;
 
 use crate::cluster::known::Known;
-use crate::election::lead::Lead;
+use crate::election::lease::Lead;
 use crate::node::boundary::Settings;
 use crate::node::effect::Outbox;
-use crate::protocol::record::ShortDigest;
+use crate::protocol::node_state::ShortDigest;
 use crate::protocol::restart::Lease;
 use crate::protocol::vote::State;
 use crate::types::name::NodeName;
@@ -42,7 +42,7 @@ pub(crate) struct Facts<'a> {
 #[derive(Debug)]
 pub(crate) struct Election {
     lead: Lead,
-    attempts: elect::State,
+    attempts: campaign::State,
     follow: follow::State,
     size: size::State,
     /// Which members do not answer each voter, and when the voter said so.
@@ -54,8 +54,8 @@ pub(crate) struct Election {
 impl Election {
     pub(crate) fn new(now: Instant, settings: &Settings, rng: StdRng) -> Self {
         Self {
-            lead: elect::lead(now, settings),
-            attempts: elect::State::default(),
+            lead: campaign::lead(now, settings),
+            attempts: campaign::State::default(),
             follow: follow::State::default(),
             size: size::State::default(),
             silent: BTreeMap::new(),

@@ -9,7 +9,7 @@ use super::{Election, Facts};
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::node::effect::{Effect, GivenUp};
-use crate::protocol::record::ShortDigest;
+use crate::protocol::node_state::ShortDigest;
 use crate::protocol::vote::{Agreed, Ballot, MOST_AGREED, MOST_VOTERS, Out, Voters};
 use crate::types::name::NodeName;
 use crate::types::snapshot::MemberState;

@@ -6,7 +6,7 @@
 use super::{Cluster, NoSuchApp};
 use crate::cluster::known::Known;
 use crate::config::Check;
-use crate::protocol::record::AppState;
+use crate::protocol::node_state::AppState;
 use crate::types::name::AppName;
 use crate::types::time::{Instant, Now};
 

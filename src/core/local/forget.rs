@@ -7,7 +7,7 @@
 use super::Cluster;
 use crate::cluster::known::Known;
 use crate::membership::FORGET_AFTER;
-use crate::protocol::record::{RENEWALS, Record};
+use crate::protocol::node_state::{RENEWALS, Record};
 use crate::types::name::NodeName;
 use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now};

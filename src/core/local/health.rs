@@ -13,7 +13,7 @@ use std::time::Duration;
 use rand::RngExt;
 
 use crate::config::{App, Check, Spoken};
-use crate::protocol::record::AppState;
+use crate::protocol::node_state::AppState;
 use crate::protocol::restart::Checked;
 use crate::types::time::Instant;
 

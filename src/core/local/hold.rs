@@ -11,7 +11,7 @@ use super::Cluster;
 use crate::cluster::known::Known;
 use crate::node::boundary::Output;
 use crate::node::effect::Effect;
-use crate::protocol::record::{MAX_HOLDING, ShortDigest};
+use crate::protocol::node_state::{MAX_HOLDING, ShortDigest};
 use crate::types::name::HoldName;
 use crate::types::status::OperatorHoldStatus;
 use crate::types::time::{Instant, Now, Wall};

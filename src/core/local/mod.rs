@@ -1,17 +1,17 @@
 //! What this node says of itself and hears of the others: checks, node states, and the orders of operators.
 
 mod beat;
-mod claimed;
+mod changes;
 mod clock;
 mod drain;
 mod forget;
 pub mod health;
 mod hold;
 mod leave;
-mod look;
-mod maintain;
+mod maintenance;
 mod observe;
-mod own;
+mod own_state;
+mod owned_addresses;
 mod witness;
 
 use rand::rngs::StdRng;
@@ -25,8 +25,8 @@ use crate::types::time::{Instant, Now};
 pub use self::beat::BeatError;
 pub use self::forget::ForgetError;
 pub use self::hold::{Held, HoldError};
-pub use self::maintain::{Maintained, Maintenance, NoSuchApp};
-pub(crate) use self::own::record_fits;
+pub use self::maintenance::{Maintained, Maintenance, NoSuchApp};
+pub(crate) use self::own_state::record_fits;
 
 /// The checks of this node, and its way out of the cluster.
 #[derive(Debug)]

@@ -13,15 +13,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Cluster;
+use crate::cluster::dirty::Stale;
 use crate::cluster::known::Known;
-use crate::cluster::stale::Stale;
 use crate::cluster::view::Member;
 use crate::config::{App, Check};
-use crate::dispatcher::plan;
+use crate::dispatcher::rendezvous;
 use crate::local::health::Health;
 use crate::node::boundary::{Notice, Output};
 use crate::node::effect::Effect;
-use crate::protocol::record::{AppState, MAX_SEES_DOWN, Record, ShortDigest, Version};
+use crate::protocol::node_state::{AppState, MAX_SEES_DOWN, Record, ShortDigest, Version};
 use crate::protocol::restart::Checked;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
@@ -87,7 +87,7 @@ impl Cluster {
                 let is_chosen = if is_same {
                     self.observe.sights.contains_key(&key)
                 } else {
-                    let chosen = plan::observers(&app.name, name, observers.keys(), (*count).into());
+                    let chosen = rendezvous::observers(&app.name, name, observers.keys(), (*count).into());
                     chosen.contains(&&known.settings.name)
                 };
                 if is_chosen {
@@ -205,7 +205,7 @@ impl Cluster {
                     continue;
                 }
                 let count = record.apps.iter().find(|it| it.name == *app).map_or(0, |it| it.observers);
-                let chosen = plan::observers(app, member, observers.keys().copied(), count.into());
+                let chosen = rendezvous::observers(app, member, observers.keys().copied(), count.into());
                 let words = chosen.iter().map(|name| observers[name]).filter(|it| it.sees_down.contains(&tag));
                 let words: Vec<Version> = words.map(Record::version).collect();
                 if let Some(newest) = words.iter().max()

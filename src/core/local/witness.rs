@@ -11,12 +11,12 @@
 use std::time::Duration;
 
 use super::Cluster;
+use crate::cluster::dirty::Stale;
 use crate::cluster::known::Known;
-use crate::cluster::stale::Stale;
 use crate::config::{App, Check, TcpCheck};
 use crate::local::health::Health;
 use crate::node::boundary::{Notice, Output};
-use crate::protocol::record::AppState;
+use crate::protocol::node_state::AppState;
 use crate::types::name::AppName;
 use crate::types::status::WitnessStatus;
 use crate::types::time::Instant;

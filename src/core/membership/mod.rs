@@ -10,15 +10,15 @@
 //! - verdicts follow Lifeguard's rules (`doubt`, `suspicion`, `local_health`)
 //! - a node that was cut off can come back (`rejoin`)
 
-pub mod defences;
-mod doubt;
+pub mod ablation;
 mod local_health;
+mod probe_failure;
 mod rejoin;
 mod restart;
 mod suspicion;
-mod tempo;
 #[cfg(test)]
 mod tests;
+mod timing;
 mod verdict;
 
 use std::collections::BTreeMap;
@@ -29,20 +29,20 @@ use foca::{AccumulatingRuntime, Codec, Foca, Member, Message, OwnedNotification,
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use self::doubt::ProbeUnderWay;
 use self::local_health::LocalHealth;
+use self::probe_failure::ProbeUnderWay;
 use self::suspicion::Suspicions;
 pub use self::suspicion::{Accuser, Suspicion, Verdict};
-pub use self::tempo::FORGET_AFTER;
-use self::tempo::{FORGET_LATER, Tempo, config, tempo};
-use crate::cluster::stale::Stale;
+pub use self::timing::FORGET_AFTER;
+use self::timing::{FORGET_LATER, Tempo, config, tempo};
+use crate::cluster::dirty::Stale;
 use crate::config::Profile;
-use crate::membership::defences::{Defence, Defences};
+use crate::membership::ablation::{Defence, Defences};
 use crate::protocol::broadcast::{Broadcasts, News};
 use crate::protocol::identity::Identity;
 use crate::protocol::message::Standing;
+use crate::protocol::node_state::{MAX_BROADCAST, Record, Records};
 use crate::protocol::receipt::Receipt;
-use crate::protocol::record::{MAX_BROADCAST, Record, Records};
 use crate::protocol::wire::Report;
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, TimerQueue};
@@ -158,7 +158,7 @@ impl Membership {
             recent_down_notices: BTreeMap::new(),
             changes: Changes::default(),
             defences: Defences::default(),
-            shortest_suspicion: tempo::suspicion(&tempo, 1),
+            shortest_suspicion: timing::suspicion(&tempo, 1),
             tempo,
             max_packet,
             sized_for: 1,

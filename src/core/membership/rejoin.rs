@@ -11,8 +11,8 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 use super::Membership;
-use crate::cluster::stale::Stale;
-use crate::membership::defences::Defence;
+use crate::cluster::dirty::Stale;
+use crate::membership::ablation::Defence;
 use crate::protocol::broadcast::Broadcasts;
 use crate::protocol::identity::Identity;
 use crate::types::time::{Instant, TimerQueue};

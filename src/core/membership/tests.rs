@@ -5,10 +5,10 @@ use std::time::Duration;
 use foca::{Codec, Message, PostcardCodec};
 use rand::SeedableRng;
 
-use super::tempo::{MIN_TRANSMISSIONS, suspicion};
+use super::timing::{MIN_TRANSMISSIONS, suspicion};
 use super::*;
 use crate::protocol::broadcast::{Accusation, Probe};
-use crate::protocol::record::Release;
+use crate::protocol::node_state::Release;
 
 fn identity(name: &str, generation: u64) -> Identity {
     let port = 7000 + name.bytes().map(u16::from).sum::<u16>();

@@ -34,8 +34,8 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 use self::effect::{Effect, Tick};
+use crate::cluster::dirty::Stale;
 use crate::cluster::known::{Known, PERIOD, RETURN_BY};
-use crate::cluster::stale::Stale;
 use crate::dispatcher::Dispatcher;
 use crate::election::Election;
 use crate::local::Cluster;
@@ -97,7 +97,7 @@ impl Node {
 
     /// Keeps only these defences on from now on.
     #[cfg(feature = "controls")]
-    pub fn set_defences(&mut self, defences: crate::membership::defences::Defences) {
+    pub fn set_defences(&mut self, defences: crate::membership::ablation::Defences) {
         self.known.defences = defences;
         self.known.membership.set_defences(defences);
     }

@@ -8,7 +8,7 @@ use super::{BeatError, ForgetError, Held, HoldError, Maintenance, ManualError, N
 use crate::config::Drain;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::local::Cluster;
-use crate::protocol::record::AppState;
+use crate::protocol::node_state::AppState;
 use crate::publisher::governor::Gate;
 use crate::types::event::{DeliveryId, Event, EventKind};
 use crate::types::name::{AppName, HandlerName, HoldName, NodeName};

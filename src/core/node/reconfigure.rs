@@ -3,14 +3,14 @@
 //! What stays is found by its name, never by its position: an application keeps its verdict, and a handler keeps its
 //! queue. An application that goes counts as removed by the operator. The node state no longer has it, and all members
 //! act on that as usual, so no published set becomes empty here either. The driver calls this with what it has loaded.
-//! [`crate::config::reload`] decides what a reload means for people.
+//! [`crate::config::diff`] decides what a reload means for people.
 
 use super::effect::Effect;
 use super::{Node, SettingsError};
-use crate::cluster::stale::Stale;
+use crate::cluster::dirty::Stale;
 use crate::config::{App, GovernorRules, Handler, Seed, TcpCheck, TwoNode};
 use crate::local::record_fits;
-use crate::protocol::record::{AppRecord, HandlerTag, Record};
+use crate::protocol::node_state::{AppRecord, HandlerTag, Record};
 use crate::types::time::Now;
 
 /// The settings that a node can change while it runs.

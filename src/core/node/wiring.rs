@@ -2,15 +2,15 @@
 
 use super::Node;
 use super::effect::Effect;
+use crate::cluster::dirty::Stale;
 use crate::cluster::known::Known;
-use crate::cluster::stale::Stale;
 use crate::config::TwoNode;
 use crate::dispatcher::Dispatcher;
 use crate::election::Election;
 use crate::local::Cluster;
 use crate::peers::Peers;
 use crate::protocol::message::Message;
-use crate::protocol::record::Record;
+use crate::protocol::node_state::Record;
 use crate::protocol::route::Route;
 use crate::protocol::vote::{Ask, Word};
 use crate::publisher::Publisher;

@@ -8,7 +8,7 @@ use crate::cluster::known::Known;
 use crate::node::effect::Effect;
 use crate::protocol::envelope::MAX_DATAGRAM;
 use crate::protocol::message::{Digest, DigestLine, Entry, Message};
-use crate::protocol::record::{MAX_BROADCAST, MAX_RECORD, Record};
+use crate::protocol::node_state::{MAX_BROADCAST, MAX_RECORD, Record};
 use crate::protocol::route::Route;
 use crate::protocol::wire::{self, Report, Wire};
 use crate::types::name::NodeName;

@@ -11,12 +11,12 @@ use rand::RngExt;
 
 use super::Peers;
 use crate::cluster::known::Known;
-use crate::membership::defences::Defence;
+use crate::membership::ablation::Defence;
 use crate::node::boundary::{Notice, Output};
 use crate::node::effect::Effect;
-use crate::protocol::contacts::{Boot, Opened};
 use crate::protocol::envelope::{MAX_DATAGRAM, Refusal};
 use crate::protocol::message::Message;
+use crate::protocol::replay::{Boot, Opened};
 use crate::protocol::route::{Connection, Route};
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, Now};

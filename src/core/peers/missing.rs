@@ -15,7 +15,7 @@ use crate::cluster::view::Member;
 use crate::membership::FORGET_AFTER;
 use crate::node::boundary::Output;
 use crate::protocol::identity::{Identity, Place};
-use crate::protocol::record::Record;
+use crate::protocol::node_state::Record;
 use crate::protocol::wire;
 use crate::types::name::NodeName;
 use crate::types::snapshot::MemberState;

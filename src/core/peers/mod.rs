@@ -6,19 +6,19 @@ mod datagram;
 mod exchange;
 #[cfg(test)]
 pub(crate) mod for_tests;
-mod heal;
-mod hear;
-mod hearing;
+#[cfg(any(feature = "controls", debug_assertions))]
+mod future_release;
+mod last_heard;
+mod merge;
 mod missing;
-mod namesake;
+mod name_conflict;
 mod problem;
 mod range;
-mod reach;
+mod reachability;
 mod receipts;
+mod rejoin;
 mod stream;
 mod summary;
-#[cfg(any(feature = "controls", debug_assertions))]
-mod tomorrow;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
@@ -32,9 +32,9 @@ use crate::cluster::view::Member;
 use crate::config::Seed;
 use crate::node::boundary::Settings;
 use crate::node::effect::Outbox;
-use crate::protocol::contacts::Contacts;
 use crate::protocol::envelope::{Cluster, Refusal, Sealer};
 use crate::protocol::identity::{Identity, Place};
+use crate::protocol::replay::Contacts;
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, Now};
 
@@ -47,12 +47,12 @@ pub(crate) struct Peers {
     sealer: Sealer,
     contacts: Contacts,
     exchange: exchange::State,
-    hearing: hearing::State,
-    heal: heal::State,
-    lacking: hear::Lacking,
-    namesakes: namesake::State,
+    hearing: last_heard::State,
+    heal: rejoin::State,
+    lacking: merge::Lacking,
+    namesakes: name_conflict::State,
     problems: problem::State,
-    reach: reach::State,
+    reach: reachability::State,
     streams: stream::State,
     /// How many datagrams and frames had which fate.
     datagrams: BTreeMap<&'static str, u64>,
@@ -129,12 +129,12 @@ impl Peers {
             keys,
             contacts: Contacts::default(),
             exchange: exchange::State::new(now, settings),
-            hearing: hearing::State::default(),
-            heal: heal::State::default(),
-            lacking: hear::Lacking::default(),
-            namesakes: namesake::State::default(),
+            hearing: last_heard::State::default(),
+            heal: rejoin::State::default(),
+            lacking: merge::Lacking::default(),
+            namesakes: name_conflict::State::default(),
             problems: problem::State::default(),
-            reach: reach::State::default(),
+            reach: reachability::State::default(),
             streams: stream::State::default(),
             datagrams: BTreeMap::new(),
             refusals_told: HashMap::new(),

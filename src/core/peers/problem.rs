@@ -9,13 +9,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::Peers;
-use super::reach::Seed;
+use super::reachability::Seed;
 use super::stream::Unanswered;
 use crate::cluster::known::Known;
 use crate::config::RunOn;
 use crate::node::boundary::Notice;
 use crate::protocol::envelope::Refusal;
-use crate::protocol::record::ShortDigest;
+use crate::protocol::node_state::ShortDigest;
 use crate::types::name::{HandlerName, NodeName};
 use crate::types::snapshot::MemberState;
 use crate::types::status::ProblemStatus;

@@ -10,7 +10,7 @@ use semver::Version;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{Handler, Reference, Source};
-use crate::permissions::ask;
+use crate::permissions::wants;
 use crate::types::digest::Digest;
 use crate::types::status::{GainStatus, HeldStatus};
 
@@ -226,7 +226,7 @@ impl Locked {
         let asks = held.asks.iter().filter(|ask| own.is_none_or(|own| !own.asks.contains(*ask)));
         let asks = asks.map(|right| {
             let (kind, value) = right.split_once(' ').unwrap_or((right, ""));
-            let standing = ask::standing(kind, value, handler);
+            let standing = wants::standing(kind, value, handler);
             let (standing, remedy) = (Some(standing.as_str().to_owned()), standing.remedy().to_owned());
             GainStatus { right: right.clone(), standing, remedy }
         });

@@ -8,8 +8,8 @@ use std::convert::Infallible;
 use std::sync::mpsc;
 
 use crate::protocol::identity::Identity;
+use crate::protocol::node_state::{MAX_BROADCAST, MAX_RECORDS, Version};
 use crate::protocol::receipt::{MAX_SCOPES, Receipt, Scope};
-use crate::protocol::record::{MAX_BROADCAST, MAX_RECORDS, Version};
 use crate::protocol::wire::{self, Report};
 use crate::types::name::NodeName;
 
@@ -237,8 +237,8 @@ mod tests {
     use foca::{BroadcastHandler as _, Invalidates as _};
 
     use super::*;
-    use crate::protocol::record::tests::record;
-    use crate::protocol::record::{AppState, Record};
+    use crate::protocol::node_state::tests::record;
+    use crate::protocol::node_state::{AppState, Record};
 
     fn state(record: &Record) -> Vec<u8> {
         News::Record(Report::from(record)).encode()

@@ -13,7 +13,7 @@
 //! than the known one is refused. Wall clocks are not compared.
 //!
 //! This module proves who wrote a datagram. For unknown senders it does not prove that the datagram is new; that takes
-//! a challenge, see [`crate::protocol::contacts`].
+//! a challenge, see [`crate::protocol::replay`].
 
 use std::ops::RangeInclusive;
 

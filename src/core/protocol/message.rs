@@ -4,8 +4,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use crate::protocol::identity::{Identity, Place};
+use crate::protocol::node_state::{ShortDigest, Version};
 use crate::protocol::receipt::Receipt;
-use crate::protocol::record::{ShortDigest, Version};
 use crate::protocol::vote::{Answer, Ask, Stamp, Word};
 use crate::protocol::wire::Report;
 use crate::types::name::{AppName, NodeName};

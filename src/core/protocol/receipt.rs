@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::record::{MAX_BROADCAST, ShortDigest};
+use crate::protocol::node_state::{MAX_BROADCAST, ShortDigest};
 use crate::protocol::wire;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::{Instant, Now, Wall};
@@ -60,7 +60,7 @@ pub struct Receipt {
     pub node: NodeName,
     /// When the run read the set that it wrote, in milliseconds of the hybrid clock.
     pub epoch: u64,
-    /// The revision of the written set, as in [`crate::dispatcher::plan::revision`]. It is empty from the start of a run that adds
+    /// The revision of the written set, as in [`crate::dispatcher::rendezvous::revision`]. It is empty from the start of a run that adds
     /// members until a run succeeds. Until then the receipt lists all members that may be in the DNS record.
     pub revision: String,
     /// The members whose endpoints were written.

@@ -1,11 +1,11 @@
-//! What nodes tell each other to elect a leader, and what the leader has decided. [`crate::election::lead`] has the rules.
+//! What nodes tell each other to elect a leader, and what the leader has decided. [`crate::election::lease`] has the rules.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::record::ShortDigest;
+use crate::protocol::node_state::ShortDigest;
 use crate::types::name::NodeName;
 
 /// One attempt to lead. A later one is higher, and no two are equal.

@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{Facts, Publisher, Unheard};
-use crate::cluster::claim::{AppStanding, Claim};
+use crate::cluster::app_health::{AppStanding, Claim};
 use crate::cluster::known::Known;
 use crate::node::boundary::Notice;
 use crate::node::effect::Effect;
-use crate::protocol::record::ShortDigest;
+use crate::protocol::node_state::ShortDigest;
 use crate::publisher::governor::{Conditions, Part};
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::MemberState;

@@ -2,7 +2,7 @@
 
 mod govern;
 pub mod governor;
-mod past;
+mod takeover;
 
 use std::collections::{BTreeMap, BTreeSet};
 

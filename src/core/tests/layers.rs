@@ -25,12 +25,12 @@ const fn separate(name: &'static str, modules: &'static str) -> Layer {
 const CORE: &[Layer] = &[
     together(
         "values",
-        "types config permissions protocol cluster membership::defences dispatcher::letter dispatcher::compat",
+        "types config permissions protocol cluster membership::ablation dispatcher::stored_delivery dispatcher::compat",
     ),
     separate(
         "state machines",
-        "config::reload protocol::contacts membership cluster::view local::health election::lead publisher::governor \
-         dispatcher::agreement dispatcher::ledger dispatcher::plan dispatcher::versions",
+        "config::diff protocol::replay membership cluster::view local::health election::lease publisher::governor \
+         dispatcher::agreement dispatcher::ledger dispatcher::rendezvous dispatcher::versions",
     ),
     together("shared by the owners", "cluster::known node::boundary node::effect"),
     separate("owners", "peers local election publisher dispatcher"),

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use picored_core::config::Config;
-use picored_core::config::reload::{Plan, diff};
+use picored_core::config::diff::{Plan, diff};
 use picored_core::types::name::HandlerName;
 
 const TEXT: &str = r#"

@@ -4,12 +4,12 @@
 //! tasks, or logged. Readers get a snapshot through a watch channel. Made and run by the daemon.
 
 mod checks;
+mod commands;
+mod deliveries;
+mod deployment;
 mod handlers;
-mod kept;
-mod manual;
 mod reload;
 mod runs;
-mod slot;
 mod versions;
 mod watch;
 
@@ -30,9 +30,9 @@ use picored_core::types::time::{Instant, Now, Wall};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::AbortHandle;
 
+pub use self::deliveries::letters;
+use self::deliveries::{Kept, Word};
 use self::handlers::{Handlers, Order};
-pub use self::kept::letters;
-use self::kept::{Kept, Word};
 use self::reload::{Reload, Request};
 use self::versions::Found;
 use crate::admin::{Answer, Change, Command, Refusal};
@@ -41,9 +41,9 @@ use crate::handler::Host;
 use crate::net::gossip::{Socket, Streams};
 use crate::storage::config_file;
 use crate::storage::journal::Journal;
-use crate::storage::store::StateDir;
-use crate::sys::service::Service;
+use crate::storage::state_dir::StateDir;
 use crate::sys::signals::{Asked, Signals};
+use crate::sys::systemd::Service;
 use crate::sys::uptime::uptime;
 use crate::telemetry::check_history::CheckHistory;
 use crate::telemetry::events::Events;

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use hyper::StatusCode;
-use picored_core::config::reload::{Kind, Plan, Subject, diff};
+use picored_core::config::diff::{Kind, Plan, Subject, diff};
 use picored_core::config::{Config, Handler, Source};
 use picored_core::node::Reconfiguration;
 use picored_core::permissions::lock::needs_pin;
@@ -22,10 +22,10 @@ use super::versions::{self, Found};
 use super::{Driver, config_file};
 use crate::admin::{Answer, Refusal, Reloaded};
 use crate::checks::Prober;
-use crate::diagnostics::doubts;
+use crate::diagnostics::config_lint;
 use crate::handler::{self, Host, Secrets};
 use crate::net::tls::Tls;
-use crate::storage::store::Components;
+use crate::storage::state_dir::Components;
 use crate::telemetry::notices;
 
 /// How many requests may wait for the next reload.
@@ -235,7 +235,7 @@ async fn prepare(
     tls.take_over(&host.tls()).await;
     let (mut found, mut warnings) = (BTreeMap::new(), Vec::new());
     if !plan.needs_restart() {
-        warnings = doubts::of_node(&config, Some(size)).await;
+        warnings = config_lint::of_node(&config, Some(size)).await;
         let is_new =
             |handler: &&Handler| !old.handlers.contains(handler) || (handler.watch && replaced.contains(&handler.name));
         for handler in config.handlers.iter().filter(is_new) {
@@ -250,7 +250,7 @@ async fn prepare(
                 version => version,
             };
             if let Ok(version) = &version {
-                warnings.extend(doubts::of_handler(&version.loaded, &config, Some(&apps)).await);
+                warnings.extend(config_lint::of_handler(&version.loaded, &config, Some(&apps)).await);
             }
             found.insert(name, version);
         }

@@ -7,8 +7,8 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::Report;
+use super::deliveries::Word;
 use super::handlers::report;
-use super::kept::Word;
 use crate::handler::Loaded;
 use crate::telemetry::metrics::Metrics;
 

@@ -15,7 +15,7 @@ use picored_core::types::digest::Digest;
 
 use crate::admin::{Provenance, Refusal, Upload};
 use crate::handler::{self, Description, Host, LoadError, Loaded, MAX_COMPONENT_BYTES};
-use crate::storage::store::Components;
+use crate::storage::state_dir::Components;
 
 /// A version that may run.
 pub(super) struct Found {

@@ -10,7 +10,7 @@ use picored_core::types::name::HandlerName;
 use tokio::sync::{mpsc, oneshot};
 
 use super::Report;
-use crate::sys::stamp::Stamp;
+use crate::sys::file_stamp::Stamp;
 
 /// Between two looks. A file that did not change between them counts as complete.
 const LOOK_EVERY: Duration = Duration::from_secs(1);

@@ -1,5 +1,5 @@
 //! What a guest can import from the host.
 
 pub(crate) mod http;
+pub(crate) mod imports;
 pub(crate) mod keyvalue;
-pub(crate) mod serve;

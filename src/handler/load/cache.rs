@@ -19,7 +19,7 @@ use wasmtime::Engine;
 use wasmtime::component::Component;
 
 use crate::handler::runtime::limits::compiler;
-use crate::sys::stamp::Stamp;
+use crate::sys::file_stamp::Stamp;
 
 const MAGIC: &[u8; 16] = b"picored code 1\n\0";
 const MAC_BYTES: usize = 32;

@@ -18,8 +18,8 @@ use tokio::process::{ChildStderr, ChildStdin, Command};
 
 use crate::handler::load::engine;
 use crate::handler::load::proposals;
+use crate::handler::load::size_check;
 use crate::handler::load::source::Wasm;
-use crate::handler::load::weigh;
 use crate::handler::runtime::limits::{MAX_COMPONENT_BYTES, compiler};
 use crate::handler::runtime::text::clean;
 use crate::sys::children;
@@ -182,7 +182,7 @@ fn precompile() -> Result<(), String> {
     if component.len() as u64 > MAX_COMPONENT_BYTES {
         return Err(format!("the component is larger than {} MiB", MAX_COMPONENT_BYTES >> 20));
     }
-    weigh::check(&component)?;
+    size_check::check(&component)?;
     let code = engine::engine().and_then(|engine| engine.precompile_component(&component));
     let code = code.map_err(|error| proposals::explain(&component).unwrap_or_else(|| format!("{error:#}")))?;
     // Few bytes of a component can say much: instances that export each other's instances.

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use picored_core::config::Handler;
-use picored_core::permissions::ask;
+use picored_core::permissions::wants;
 use picored_core::types::event::StopReason;
 use tokio::sync::Semaphore;
 
@@ -82,7 +82,7 @@ impl Usual {
             let (first, last) = text.split_once('-').unwrap_or((text, text));
             Some((first.trim().parse().ok()?, last.trim().parse().ok()?))
         };
-        let key = name.strip_prefix(USUAL).filter(|key| ask::is_bare_key(key) && key.len() <= MOST_KEY)?;
+        let key = name.strip_prefix(USUAL).filter(|key| wants::is_bare_key(key) && key.len() <= MOST_KEY)?;
         let ranges = value.split(',').take(MOST_USUAL).map(range).collect::<Option<_>>()?;
         Some(Self { key: key.to_owned(), ranges })
     }

@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use picored_core::config::Handler;
-use picored_core::permissions::ask::{self, Standing};
 use picored_core::permissions::lock;
 use picored_core::permissions::policy::Grant;
+use picored_core::permissions::wants::{self, Standing};
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{Event, RunEnd, StopReason};
 use picored_core::types::snapshot::Snapshot;
@@ -25,14 +25,14 @@ use crate::handler::capabilities::keyvalue::Kept;
 use crate::handler::egress::fence::Fence;
 use crate::handler::load::cache::{Cache, Entry};
 use crate::handler::load::description::{Description, Want, describe};
-use crate::handler::load::fit;
+use crate::handler::load::link;
 use crate::handler::load::source::Wasm;
 use crate::handler::runtime::bindings::exports::picored::handler::guest;
 use crate::handler::runtime::bindings::{Sandbox, SandboxPre};
 use crate::handler::runtime::run::{Bounds, Stop, call, contained};
 use crate::handler::runtime::store::{Authority, State, new_store};
 use crate::handler::runtime::text::{SHORT, clean};
-use crate::handler::testing::dry::DryRun;
+use crate::handler::testing::dry_run::DryRun;
 use crate::handler::{LoadError, Shared};
 
 /// The longest text with which a run may end, in bytes. Its beginning is shown.
@@ -184,9 +184,9 @@ impl Loaded {
 
     /// What the component needs and its section of the config does not grant.
     pub fn missing(&self) -> Vec<MissingAsk> {
-        let missing = |want: &Want| match ask::standing(&want.kind, &want.value, &self.handler) {
+        let missing = |want: &Want| match wants::standing(&want.kind, &want.value, &self.handler) {
             Standing::Missing(remedy) => {
-                let value = ask::filled(&want.value, &self.handler.config);
+                let value = wants::filled(&want.value, &self.handler.config);
                 Some(MissingAsk { ask: format!("{} {value}", want.kind), remedy })
             }
             _ => None,
@@ -393,14 +393,14 @@ fn code_error(handler: &Handler, why: String) -> LoadError {
 
 /// Sees that it is a handler at all.
 fn check_exports(host: &Shared, handler: &Handler, component: &Component) -> Result<(), LoadError> {
-    if fit::is_handler(component) {
+    if link::is_handler(component) {
         return Ok(());
     }
     let kind = component.component_type();
     let exports: Vec<_> = kind.exports(&host.engine).map(|(name, _)| name.to_owned()).collect();
-    let advice = fit::advice(&exports);
+    let advice = link::advice(&exports);
     let exports = if exports.is_empty() { "nothing".into() } else { clean(&exports.join(", "), SHORT) + advice };
-    Err(LoadError::NotAHandler { source_text: handler.source.to_string(), wanted: fit::GUEST, exports })
+    Err(LoadError::NotAHandler { source_text: handler.source.to_string(), wanted: link::GUEST, exports })
 }
 
 fn imports(host: &Shared, component: &Component) -> Vec<String> {
@@ -411,7 +411,7 @@ fn imports(host: &Shared, component: &Component) -> Vec<String> {
 /// Finds all that it imports and exports. Answers also with what it imports that only a newer picored has.
 fn link(host: &Shared, handler: &Handler, component: &Component) -> Result<(SandboxPre<State>, String), LoadError> {
     let misfit = |why: String| LoadError::Misfit { source_text: handler.source.to_string(), why: clean(&why, SHORT) };
-    let fit::Linked { pre, newer } = fit::link(&host.linker, component).map_err(misfit)?;
+    let link::Linked { pre, newer } = link::link(&host.linker, component).map_err(misfit)?;
     let pre = SandboxPre::new(pre).map_err(|error| misfit(format!("{error:#}")))?;
     Ok((pre, newer))
 }

@@ -1,5 +1,5 @@
 //! Runs without side effects: case files, dry runs and the preflight of a config.
 
 pub(crate) mod case;
-pub(crate) mod dry;
-pub(crate) mod rehearse;
+pub(crate) mod dry_run;
+pub(crate) mod preflight;

@@ -4,9 +4,9 @@
 //! The platform's roots are read at the first https request that needs them, and again at each reload; a daemon that
 //! speaks plain HTTP never reads them. Called by the gate of the handlers and by the checks.
 
+mod errors;
 mod expiring;
 mod pinned;
-mod words;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -24,10 +24,10 @@ use tokio::sync::OnceCell;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
+pub(crate) use self::errors::of_connection;
 use self::expiring::Expiring;
 pub(crate) use self::expiring::{Section, end_if_soon};
 use self::pinned::Pinned;
-pub(crate) use self::words::of_connection;
 use crate::sys::small_file;
 
 /// What TLS can be spoken on.
@@ -125,7 +125,7 @@ pub(crate) async fn handshake<S: Stream>(
     stream: S,
 ) -> Result<TlsStream<S>, String> {
     let wanted = name.to_str().into_owned();
-    TlsConnector::from(config).connect(name, stream).await.map_err(|error| words::of_handshake(&error, &wanted))
+    TlsConnector::from(config).connect(name, stream).await.map_err(|error| errors::of_handshake(&error, &wanted))
 }
 
 /// Trust in the certificates of this PEM text and no other: in what they vouch for, and in a server that shows one of

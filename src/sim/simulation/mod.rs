@@ -14,7 +14,7 @@ use picored_core::config::TwoNode;
 use picored_core::dispatcher::ledger::ScopeKey;
 use picored_core::dispatcher::versions::Takeover;
 use picored_core::node::{Input, Node, Notice, Output};
-use picored_core::protocol::record::AppState;
+use picored_core::protocol::node_state::AppState;
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{DeliveryId, EventKind, Outcome, RunEnd, StopReason};
 use picored_core::types::name::{AppName, NodeName};
@@ -82,7 +82,7 @@ pub struct Simulation {
     open: BTreeSet<(usize, u32, DeliveryId)>,
     /// The defences of nodes that start from now on.
     #[cfg(feature = "controls")]
-    pub defences: picored_core::membership::defences::Defences,
+    pub defences: picored_core::membership::ablation::Defences,
     /// The machines that run a later release, from their next start on.
     #[cfg(feature = "controls")]
     pub of_tomorrow: BTreeSet<usize>,

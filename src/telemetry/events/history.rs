@@ -177,7 +177,7 @@ impl Past {
 mod tests {
     use super::super::{Events, Happening, Lost, REMEMBERED};
     use super::*;
-    use picored_core::cluster::claim::AppStanding;
+    use picored_core::cluster::app_health::AppStanding;
     use picored_core::node::Notice;
     use picored_core::publisher::governor::Gate;
     use picored_core::types::name::{AppName, NodeName};

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use picored_core::dispatcher::versions::Takeover;
 use picored_core::node::Notice;
-use picored_core::protocol::record::AppState;
+use picored_core::protocol::node_state::AppState;
 use picored_core::types::event::{EventKind, RunEnd};
 use picored_core::types::status::name_taken;
 use picored_core::types::time::Wall;
@@ -485,7 +485,7 @@ impl Lines {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use picored_core::cluster::claim::AppStanding;
+    use picored_core::cluster::app_health::AppStanding;
     use picored_core::publisher::governor::Gate;
     use picored_core::types::name::{AppName, NodeName};
 

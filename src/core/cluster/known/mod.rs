@@ -8,17 +8,17 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 
-use crate::cluster::stale::Stale;
+use crate::cluster::dirty::Stale;
 use crate::cluster::view::View;
 use crate::config::Handler;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::membership::Membership;
-use crate::membership::defences::Defences;
+use crate::membership::ablation::Defences;
 use crate::node::boundary::{Claimed, Settings};
 use crate::protocol::envelope::{self, MAX_DATAGRAM, MAX_FRAME};
 use crate::protocol::identity::Identity;
+use crate::protocol::node_state::{Record, Records};
 use crate::protocol::receipt::Receipts;
-use crate::protocol::record::{Record, Records};
 use crate::protocol::route::{Connection, Route};
 use crate::protocol::wire::Later;
 use crate::types::name::NodeName;

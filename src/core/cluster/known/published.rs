@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::Known;
-use crate::cluster::claim::AppStanding;
+use crate::cluster::app_health::AppStanding;
 use crate::config::{Handler, RunOn};
+use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Receipt;
-use crate::protocol::record::ShortDigest;
 use crate::types::event::EventKind;
 use crate::types::name::{AppName, NodeName};
 use crate::types::status::ReceiptStatus;

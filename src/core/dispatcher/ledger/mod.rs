@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use crate::dispatcher::letter::{LastEnd, Letter};
+use crate::dispatcher::stored_delivery::{LastEnd, Letter};
 use crate::types::event::{DeliveryId, Event, EventKind, Outcome, RunEnd};
 use crate::types::name::{AppName, HandlerName};
 use crate::types::time::{Instant, Now, Wall};

@@ -6,7 +6,7 @@ use super::super::BeatError;
 use super::net::{Net, names, seeds, www};
 use crate::config::{Check, TwoNode};
 use crate::node::Reconfiguration;
-use crate::protocol::record::AppState;
+use crate::protocol::node_state::AppState;
 use crate::types::name::AppName;
 
 /// `www` on the first node must beat within this time.

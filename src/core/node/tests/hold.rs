@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::net::{Net, node_name, seeds};
 use crate::node::HoldError;
-use crate::protocol::record::MAX_HOLDING;
+use crate::protocol::node_state::MAX_HOLDING;
 use crate::types::name::HoldName;
 
 fn name(text: &str) -> HoldName {

@@ -13,7 +13,7 @@ use super::net::{Net, address, node_name, seeds};
 use crate::protocol::envelope::{Cluster, ClusterKey, Sealer};
 use crate::protocol::identity::Identity;
 use crate::protocol::message::{Digest, DigestLine, Entry, Message, Part, Standing};
-use crate::protocol::record::{HandlerTag, MAX_RECORD, Record, Release, ShortDigest};
+use crate::protocol::node_state::{HandlerTag, MAX_RECORD, Record, Release, ShortDigest};
 use crate::protocol::wire::{Later, Report};
 use crate::types::name::{ClusterName, HandlerName, NodeName};
 

@@ -1,24 +1,24 @@
 //! Whole nodes against each other on a virtual network.
 
 mod accuracy;
-mod agree;
 mod beat;
 mod clock;
 mod drain;
-mod elect;
+mod election;
 mod foreign;
 mod govern;
-mod heal;
 mod hold;
 mod hostile;
-mod keep;
-mod namesake;
+mod name_conflict;
 pub(crate) mod net;
 mod observe;
-mod reach;
+mod persist;
+mod reachability;
 mod receipts;
 mod recheck;
+mod rejoin;
 mod reload;
+mod runner;
 #[cfg(test)]
 pub(crate) mod seeds;
 mod stand_in;

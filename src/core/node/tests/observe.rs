@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::net::{Net, What, names, node_name, seeds, www};
 use crate::node::Notice;
-use crate::protocol::record::AppState;
+use crate::protocol::node_state::AppState;
 use crate::types::event::EventKind;
 use crate::types::status::AppStatus;
 

@@ -12,7 +12,7 @@ use super::super::{Notice, Reconfiguration, SettingsError};
 use super::net::{Net, What, address, node_name, seeds, wanted, www};
 use crate::config::{App, Check, GovernorRules, Handler, Pattern, Seed, TcpCheck, TwoNode};
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
-use crate::protocol::record::AppState;
+use crate::protocol::node_state::AppState;
 use crate::types::event::{EventKind, Outcome, RunEnd};
 use crate::types::name::{AppName, HandlerName};
 

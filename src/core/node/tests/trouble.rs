@@ -10,7 +10,7 @@ use rand::RngExt;
 use super::super::Notice;
 use super::net::{Net, What, address, node_name, seeds, wanted, www};
 use crate::config::Seed;
-use crate::dispatcher::plan::runner;
+use crate::dispatcher::rendezvous::runner;
 use crate::types::event::{EventKind, Outcome, RunEnd};
 use crate::types::name::{HandlerName, NodeName};
 

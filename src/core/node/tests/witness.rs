@@ -3,7 +3,7 @@
 use super::net::{Net, What, names, seeds};
 use crate::config::TwoNode;
 use crate::node::Notice;
-use crate::protocol::record::AppState;
+use crate::protocol::node_state::AppState;
 use crate::publisher::governor::Gate;
 use crate::types::event::RunEnd;
 

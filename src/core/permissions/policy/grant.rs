@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use super::brackets::url_help;
+use super::address_syntax::url_help;
 use super::target::{host_name_problem, split_scheme};
 use super::{
     Auth, CANONICAL_PLACEHOLDER, Cidr, Host, MAX_QUOTED, PLACEHOLDER, Proxy, Scheme, Target, closed_range, quoted,

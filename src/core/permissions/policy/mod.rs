@@ -12,8 +12,8 @@
 //! each grant.
 
 mod address;
+mod address_syntax;
 mod auth;
-mod brackets;
 mod grant;
 mod proxy;
 mod target;
@@ -21,10 +21,10 @@ mod target;
 use std::fmt;
 use std::net::IpAddr;
 
+pub use self::address_syntax::{Slip, port_slip, url_help};
 pub use address::{Cidr, closed_range};
 pub(crate) use auth::CANONICAL_PLACEHOLDER;
 pub use auth::{Auth, AuthScheme, PLACEHOLDER, path_with_secret, same_header};
-pub use brackets::{Slip, port_slip, url_help};
 pub use grant::{Grant, GrantError, HostPattern, Method, Origin, PathPrefix};
 pub use proxy::{Login, Proxy};
 pub(crate) use target::host_name_problem;

@@ -13,7 +13,7 @@
 
 mod broadcast;
 mod message;
-mod report;
+mod node_state;
 mod vote;
 
 use std::collections::BTreeSet;
@@ -24,8 +24,8 @@ use ring::digest;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub use self::report::Report;
-use crate::protocol::record::ShortDigest;
+pub use self::node_state::Report;
+use crate::protocol::node_state::ShortDigest;
 use crate::types::name::{AppName, NodeName};
 
 /// A value that travels.

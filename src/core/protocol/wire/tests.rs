@@ -4,8 +4,8 @@ use super::*;
 use crate::config::{MAX_APPS, MAX_HANDLERS};
 use crate::protocol::identity::Identity;
 use crate::protocol::message::{Digest, DigestLine, Entry, Message, Part, Rest, Standing};
-use crate::protocol::record::tests::record;
-use crate::protocol::record::{
+use crate::protocol::node_state::tests::record;
+use crate::protocol::node_state::{
     AppState, HandlerTag, MAX_BROADCAST, MAX_FAILING, MAX_HOLDING, MAX_RECORD, MAX_SEES_DOWN, ROOM_FOR_APPS, Record,
     Release,
 };

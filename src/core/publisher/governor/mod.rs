@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use crate::cluster::claim::{AppStanding, Claim};
+use crate::cluster::app_health::{AppStanding, Claim};
 use crate::config::{GovernorRules, LONGEST_FLAP_HOLD};
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::Endpoint;

@@ -24,13 +24,13 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use super::Report;
-use super::kept::Word;
+use super::deliveries::Word;
+use super::deployment::Slot;
 use super::runs::Runs;
-use super::slot::Slot;
 use super::versions::{self, Found};
 use crate::admin::{Answer, Provenance, Refusal, Upload};
 use crate::handler::{Host, Loaded};
-use crate::storage::store::StateDir;
+use crate::storage::state_dir::StateDir;
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::notices;
 

@@ -7,7 +7,7 @@
 //! resolved twice, no connection shared. Called by `serve` (`http.fetch`) and `door` (`wasi:http`); the policy itself is
 //! [`picored_core::permissions::policy`]. In a dry run or a test a [`Stub`] stands where the network does, behind the grant.
 
-pub(crate) mod door;
+pub(crate) mod wasi_http;
 
 use std::future::pending;
 use std::io;

@@ -5,7 +5,7 @@
 //! A file that cannot be used for a moment changes nothing: the value that was good stays.
 
 pub(crate) mod auth;
-mod scrub;
+mod redact;
 mod sigv4;
 mod value;
 
@@ -26,10 +26,10 @@ use tokio::time::Instant;
 
 pub use self::value::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError};
 
-use self::scrub::Needles;
+use self::redact::Needles;
 use self::value::Value;
 use crate::handler::capabilities::http::blocking;
-use crate::sys::stamp::Stamp;
+use crate::sys::file_stamp::Stamp;
 
 /// Between two log lines about a secret that cannot be read again.
 const COMPLAINT_EVERY: Duration = Duration::from_secs(60);
@@ -140,8 +140,8 @@ impl Secrets {
     /// `bytes`, the end of a longer text, without any secret, nor the end of one whose beginning was cut off.
     pub(crate) fn scrub_end(&self, bytes: &[u8]) -> Vec<u8> {
         let Known(needles) = self.known(|_| true);
-        let rest = &bytes[scrub::cut_at_start(bytes, &needles)..];
-        scrub::without(rest, &needles).unwrap_or_else(|| rest.to_vec())
+        let rest = &bytes[redact::cut_at_start(bytes, &needles)..];
+        redact::without(rest, &needles).unwrap_or_else(|| rest.to_vec())
     }
 
     /// Those that these grants send to a server: in its answers they can come back.
@@ -180,7 +180,7 @@ impl Known {
         if self.0.is_empty() || bytes.len() < MIN_SECRET_BYTES {
             return None;
         }
-        scrub::without(bytes, &self.0)
+        redact::without(bytes, &self.0)
     }
 }
 

@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 use picored_core::types::name::SecretName;
 use zeroize::Zeroizing;
 
-use crate::sys::stamp::Stamp;
+use crate::sys::file_stamp::Stamp;
 
 /// The shortest secret that is taken, in bytes. What is shorter can be guessed, and to take it out of every text would
 /// leave holes in texts that never had it.

@@ -16,8 +16,8 @@ use http_body_util::Full;
 use hyper::Method;
 use picored_core::config::Handler;
 use picored_core::config::case::{Case, Exchange, NetworkError, Reply};
-use picored_core::permissions::ask;
 use picored_core::permissions::policy::Target;
+use picored_core::permissions::wants;
 
 pub use self::compare::Difference;
 
@@ -35,7 +35,7 @@ impl Loaded {
         let requests: Vec<Target> = case.http.iter().map(|exchange| exchange.target.clone()).collect();
         let asks = self.description().wants.iter().filter(|want| want.kind == "http");
         // What is malformed, or about a value that this config does not have, comes to nothing.
-        let asked = asks.filter_map(|want| ask::granted(&want.value, &section, &requests).ok());
+        let asked = asks.filter_map(|want| wants::granted(&want.value, &section, &requests).ok());
         let grants = asked.chain(case.grants.iter().cloned()).collect();
         let script = Arc::new(Script { exchanges: case.http.clone(), sent: Mutex::default() });
         let state = case.state.iter().map(|(key, value)| (key.clone(), value.as_bytes().into()));

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use picored_core::membership::defences::{Defence, Defences};
+use picored_core::membership::ablation::{Defence, Defences};
 use picored_sim::{Report, Scenario, Simulation, System, Template};
 use rand::RngExt;
 

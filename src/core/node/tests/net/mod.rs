@@ -16,7 +16,7 @@ pub(super) use self::start::{address, names, node_name, www};
 use super::super::{Claimed, Held, Input, Invocation, Maintained, Node, Output, Reconfiguration, SettingsError};
 use super::tcp::Tcp;
 use crate::config::TwoNode;
-use crate::dispatcher::letter::Letter;
+use crate::dispatcher::stored_delivery::Letter;
 pub(crate) use crate::node::tests::seeds::seeds;
 use crate::protocol::identity::Place;
 use crate::protocol::receipt::Receipt;

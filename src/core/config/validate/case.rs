@@ -11,8 +11,8 @@ use super::super::raw::{Table, Text, document};
 use super::app_check::headers;
 use super::handler::pairs;
 use super::{one_of, unique, value};
-use crate::permissions::ask;
 use crate::permissions::policy::{Grant, Method, Target, quoted};
+use crate::permissions::wants;
 use crate::types::event::{EventKind, RunEnd, StopReason};
 use crate::types::name::{AppName, NodeName};
 
@@ -192,8 +192,8 @@ fn request_line(
     let method = method.parse().map_err(|error: crate::permissions::policy::GrantError| {
         findings.report(text.span(), error.message, error.help)
     });
-    let url = ask::filled(url, config);
-    if let Some(missing) = ask::unfilled(&url) {
+    let url = wants::filled(url, config);
+    if let Some(missing) = wants::unfilled(&url) {
         let message = format!("`{key}` has {{{}}}, for which the config has no value", quoted(missing));
         return Err(findings.report(text.span(), message, "write the value itself, or add it to [config]"));
     }

@@ -10,7 +10,7 @@ use super::Dispatcher;
 use super::replace::has_place;
 use crate::cluster::known::Known;
 use crate::dispatcher::ledger::{self, DEAD_LETTER_AGE, Delivery, ScopeKey};
-use crate::dispatcher::letter::Letter;
+use crate::dispatcher::stored_delivery::Letter;
 use crate::node::boundary::Output;
 use crate::types::event::{Outcome, RunEnd};
 use crate::types::time::{Now, Wall};

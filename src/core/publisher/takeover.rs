@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Facts, Publisher};
-use crate::cluster::claim::{AppStanding, Claim};
+use crate::cluster::app_health::{AppStanding, Claim};
 use crate::cluster::known::Known;
+use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Members;
-use crate::protocol::record::ShortDigest;
 use crate::protocol::vote::{MOST_OUT, Out};
 use crate::publisher::governor::{Part, Past};
 use crate::types::name::{AppName, NodeName};

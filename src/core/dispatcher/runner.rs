@@ -11,10 +11,10 @@ use crate::cluster::known::Known;
 use crate::config::{Handler, RunOn};
 use crate::dispatcher::agreement::{Agreed, Difference, agreed};
 use crate::dispatcher::ledger::ScopeKey;
-use crate::dispatcher::plan;
+use crate::dispatcher::rendezvous;
 use crate::node::boundary::Notice;
 use crate::node::effect::Effect;
-use crate::protocol::record::{HandlerTag, ShortDigest};
+use crate::protocol::node_state::{HandlerTag, ShortDigest};
 use crate::types::name::{HandlerName, NodeName};
 
 /// A live node's claim about a handler that it has.
@@ -69,7 +69,7 @@ impl Dispatcher {
                 } else {
                     able
                 };
-                let first = || plan::runner(&key.handler, key.scope(), nodes.iter().copied());
+                let first = || rendezvous::runner(&key.handler, key.scope(), nodes.iter().copied());
                 nodes.iter().copied().find(|node| *node == leader).or_else(first)
             }
             RunOn::Every | RunOn::Subject => {

@@ -78,8 +78,8 @@ impl StateDir {
 mod tests {
     use std::fs;
 
+    use picored_core::protocol::node_state::ShortDigest;
     use picored_core::protocol::receipt::Members;
-    use picored_core::protocol::record::ShortDigest;
     use picored_core::types::name::HandlerName;
 
     use super::*;

@@ -8,7 +8,7 @@
 use std::net::IpAddr;
 
 use super::{Later, Wire, bytes, fields, kinds, read_sized, short_hash, size, write_sized};
-use crate::protocol::record::{AppRecord, AppState, HandlerTag, Record, Release, ShortDigest, Version};
+use crate::protocol::node_state::{AppRecord, AppState, HandlerTag, Record, Release, ShortDigest, Version};
 use crate::types::name::{AppName, NodeName};
 
 /// What a node says of itself, as far as it travels.

@@ -7,7 +7,7 @@ use crate::sys::uptime::uptime;
 
 /// A running process may use half of this many generations beyond its first without writing them down. The other half
 /// separates them from the next start's: to peers, generations close to each other are one process.
-pub const GENERATIONS_AHEAD: u64 = 2 * picored_core::protocol::record::RENEWALS;
+pub const GENERATIONS_AHEAD: u64 = 2 * picored_core::protocol::node_state::RENEWALS;
 
 /// No mark is above this; what claims to be is damage. Milliseconds reach it in some hundred million years.
 const HIGHEST_GENERATION: u64 = 1 << 62;

@@ -7,7 +7,7 @@ use picored_core::config::{Config, Source};
 
 use super::inspect::with_host;
 use crate::admin::client;
-use crate::diagnostics::doubts;
+use crate::diagnostics::config_lint;
 
 /// How long all handlers together may take to be compiled and tried.
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -20,7 +20,7 @@ pub(in crate::cli) fn doubts(config: &Config) -> Vec<String> {
             // Where no daemon runs, or another one, nobody knows.
             let asked = client::status(&config.node.admin_socket).await.ok().map(|node| node.status);
             let own = asked.filter(|status| status.cluster == config.cluster.name.as_str());
-            doubts::of_node(config, own.map(|status| status.known_size)).await
+            config_lint::of_node(config, own.map(|status| status.known_size)).await
         });
         // A resolver that does not answer holds a thread, which nobody waits for.
         runtime.shutdown_background();
@@ -36,7 +36,7 @@ pub(in crate::cli) fn doubts(config: &Config) -> Vec<String> {
         let all = async {
             for handler in here {
                 match host.load(handler).await {
-                    Ok(loaded) => found.extend(doubts::of_handler(&loaded, config, None).await),
+                    Ok(loaded) => found.extend(config_lint::of_handler(&loaded, config, None).await),
                     Err(error) => found.push(format!("handler {} would not start: {error}", handler.name)),
                 }
             }

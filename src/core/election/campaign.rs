@@ -1,4 +1,4 @@
-//! Electing a leader. [`crate::election::lead`] has the rules of a vote, and this module sends the questions and answers in time.
+//! Electing a leader. [`crate::election::lease`] has the rules of a vote, and this module sends the questions and answers in time.
 //! [`super::voters`] says who votes, and [`super::follow`] is for the nodes that do not lead.
 //!
 //! - The leader renews its lease at each half of it. It asks only as many voters as it needs, in turns, and then the
@@ -13,7 +13,7 @@ use rand::RngExt;
 use super::{Election, Facts};
 use crate::cluster::known::{Known, SETTLE_AT_MOST};
 use crate::config::Profile;
-use crate::election::lead::Lead;
+use crate::election::lease::Lead;
 use crate::node::boundary::Settings;
 use crate::node::effect::Effect;
 use crate::protocol::message::Message;

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::super::{Notice, Settings};
 use super::net::{Net, What, address, node_name, seeds};
-use crate::protocol::contacts::Opened;
 use crate::protocol::envelope::{Cluster, ClusterKey, MAX_DATAGRAM, Sealer};
 use crate::protocol::message::Message;
-use crate::protocol::record::RENEWALS;
+use crate::protocol::node_state::RENEWALS;
+use crate::protocol::replay::Opened;
 use crate::protocol::route::Route;
 use crate::types::event::EventKind;
 use crate::types::name::ClusterName;
@@ -329,7 +329,7 @@ fn a_lying_peer_cannot_use_up_the_boots() {
             net.inject(0, place, liar.seal(&Message::Outdated { latest, scatter: u16::MAX }.encode()));
         }
         for (_, to, data) in net.recorded.replace(Vec::new()).unwrap() {
-            let mut contacts = crate::protocol::contacts::Contacts::default();
+            let mut contacts = crate::protocol::replay::Contacts::default();
             let opened = contacts.open(&cluster, net.now().at, Route::Datagram(to), &data, MAX_DATAGRAM);
             let Ok(Opened::Stranger(_, payload)) = opened else { continue };
             if let (true, Some(Message::Challenge { nonce })) = (to == place, Message::decode(&payload)) {

@@ -8,7 +8,7 @@ use crate::config::App;
 use crate::local::health::Health;
 use crate::node::boundary::{Notice, Output, SettingsError};
 use crate::node::effect::Effect;
-use crate::protocol::record::{AppRecord, AppState, MAX_RECORD, Record, Release};
+use crate::protocol::node_state::{AppRecord, AppState, MAX_RECORD, Record, Release};
 use crate::protocol::restart::Checked;
 use crate::protocol::wire::{self, Report};
 use crate::types::time::Instant;

@@ -11,13 +11,13 @@ use std::time::Duration;
 use foca::{Codec, Header, Member, Message, PostcardCodec, ProbeNumber, State, Timer};
 
 use super::suspicion::{Accuser, LONGEST, Suspicion, Verdict, Waits};
-use super::tempo::suspicion;
+use super::timing::suspicion;
 use super::{Membership, config};
-use crate::cluster::stale::Stale;
-use crate::membership::defences::Defence;
+use crate::cluster::dirty::Stale;
+use crate::membership::ablation::Defence;
 use crate::protocol::broadcast::{Accusation, News, Probe};
 use crate::protocol::identity::Identity;
-use crate::protocol::record::{RENEWALS, Records};
+use crate::protocol::node_state::{RENEWALS, Records};
 use crate::types::name::NodeName;
 use crate::types::time::Instant;
 

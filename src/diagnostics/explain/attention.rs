@@ -160,7 +160,7 @@ pub(crate) fn stand_ins<'a>(handler: &str, failing: impl Iterator<Item = &'a Fai
 
 #[cfg(test)]
 mod tests {
-    use picored_core::dispatcher::letter::LastEnd;
+    use picored_core::dispatcher::stored_delivery::LastEnd;
 
     use super::super::tests::{noon, server, site as with_dead_server};
     use super::*;

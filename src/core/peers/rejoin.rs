@@ -17,7 +17,7 @@ use super::Peers;
 use super::exchange::RETRY;
 use super::range::{Range, cover_everything};
 use crate::cluster::known::Known;
-use crate::membership::defences::Defence;
+use crate::membership::ablation::Defence;
 use crate::node::boundary::Notice;
 use crate::node::effect::Effect;
 use crate::protocol::identity::Identity;

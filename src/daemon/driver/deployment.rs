@@ -22,7 +22,7 @@ use super::versions::{self, Found};
 use super::{Report, watch};
 use crate::admin::{HandlerChange, Provenance, Refusal};
 use crate::handler::Loaded;
-use crate::storage::store::Components;
+use crate::storage::state_dir::Components;
 
 pub(super) struct Slot {
     pub(super) config: Handler,

@@ -117,8 +117,8 @@ fn the_next_leader_knows_what_was_accepted() {
     assert_eq!(nodes[2].state().out, [out]);
 }
 
-fn tag(number: u8) -> crate::protocol::record::ShortDigest {
-    crate::protocol::record::ShortDigest::new(&[number; 32])
+fn tag(number: u8) -> crate::protocol::node_state::ShortDigest {
+    crate::protocol::node_state::ShortDigest::new(&[number; 32])
 }
 
 #[test]

@@ -2,8 +2,8 @@
 //! observers, and compared with what it was before.
 
 use super::Cluster;
+use crate::cluster::dirty::Stale;
 use crate::cluster::known::Known;
-use crate::cluster::stale::Stale;
 use crate::cluster::view::Fact;
 use crate::protocol::identity::Identity;
 use crate::types::event::Event;

@@ -10,7 +10,7 @@ use rand::RngExt;
 use super::super::Notice;
 use super::net::{Net, What, node_name, seeds, wanted, www};
 use crate::config::{Pattern, RunOn};
-use crate::dispatcher::plan;
+use crate::dispatcher::rendezvous;
 use crate::types::event::{EventKind, Outcome};
 use crate::types::name::HandlerName;
 
@@ -18,7 +18,7 @@ use crate::types::name::HandlerName;
 fn falls_to_the_second() -> HandlerName {
     let names = (0..).map(|number| HandlerName::new(&format!("dns{number}")).unwrap());
     let two = [node_name(0), node_name(1)];
-    let is_so = |name: &HandlerName| plan::runner(name, "www", two.iter()) == Some(&two[1]);
+    let is_so = |name: &HandlerName| rendezvous::runner(name, "www", two.iter()) == Some(&two[1]);
     names.into_iter().find(is_so).unwrap()
 }
 
@@ -226,7 +226,7 @@ fn a_component_that_the_majority_loaded_takes_over() {
         let mut net = Net::settled(seed, 3);
         let names: Vec<_> = (0..3).map(node_name).collect();
         let dns = HandlerName::new("dns").unwrap();
-        let first = plan::runner(&dns, "www", names.iter()).unwrap();
+        let first = rendezvous::runner(&dns, "www", names.iter()).unwrap();
         let first = names.iter().position(|name| name == first).unwrap();
         // It writes what it saw before, when the others have long taken over.
         net.slow = [first].into();
@@ -264,7 +264,8 @@ fn a_component_that_the_majority_loaded_takes_over() {
 
 #[test]
 fn a_node_that_cannot_load_a_handler_retries_later() {
-    let runner = plan::runner(&HandlerName::new("dns").unwrap(), "www", [node_name(0), node_name(1)].iter()).cloned();
+    let runner =
+        rendezvous::runner(&HandlerName::new("dns").unwrap(), "www", [node_name(0), node_name(1)].iter()).cloned();
     let first = (0..2).find(|slot| Some(node_name(*slot)) == runner).unwrap();
     let mut net = Net::new(1);
     net.components.insert(first, 0);

@@ -10,7 +10,7 @@ use super::super::{App, Check, MAX_PUBLISH_PER_APP, Observe};
 use super::value::{count, duration, name, not_dialable};
 use super::{app_check, at_most};
 use crate::permissions::policy::quoted;
-use crate::protocol::record::{AppRecord, ROOM_FOR_APPS};
+use crate::protocol::node_state::{AppRecord, ROOM_FOR_APPS};
 
 pub(super) const KEYS: [&str; 10] =
     ["name", "publish", "check", "interval", "timeout", "retry_interval", "rise", "fall", "observers", "observe"];

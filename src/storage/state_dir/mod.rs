@@ -15,8 +15,8 @@ mod generation;
 mod inventory;
 mod key;
 mod members;
+mod orders;
 mod restart;
-mod terms;
 mod writer;
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
@@ -31,11 +31,11 @@ use crate::storage::journal::{self, Journal, JournalError, Values};
 use crate::telemetry::events::history;
 
 use self::inventory::{Inventory, Moment};
+pub use self::orders::Terms;
 use self::writer::Writer;
 pub use components::Components;
 pub use generation::GENERATIONS_AHEAD;
 pub use key::{KeyError, create_key_file, encode_key, new_key, read_key};
-pub use terms::Terms;
 
 /// The most that is read from one of these files, in bytes.
 const FILE_LIMIT: u64 = 4096;

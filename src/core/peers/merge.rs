@@ -12,7 +12,7 @@ use super::Peers;
 use crate::cluster::known::Known;
 use crate::node::boundary::{Notice, Output};
 use crate::node::effect::Effect;
-use crate::protocol::record::{RENEWALS, Record, Version};
+use crate::protocol::node_state::{RENEWALS, Record, Version};
 use crate::protocol::wire::Report;
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, Now};

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use picored_core::dispatcher::ledger::Delivery;
-use picored_core::dispatcher::letter::Letter;
+use picored_core::dispatcher::stored_delivery::Letter;
 use picored_core::node::Notice;
 use picored_core::types::digest::Digest;
 use picored_core::types::event::DeliveryId;
