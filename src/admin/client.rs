@@ -32,9 +32,9 @@ use super::{
 use crate::telemetry::events::Wanted;
 
 /// From the connection to the last byte.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to try again while too many others wait for the daemon.
-const QUEUE_PATIENCE: Duration = Duration::from_secs(2);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Between two tries.
 const QUEUE_PAUSE: Duration = Duration::from_millis(50);
 /// Room for an answer: thousands of members.
@@ -99,12 +99,12 @@ pub enum ClientError {
 
 /// `GET /v1/status`.
 pub async fn status(socket: &Path) -> Result<NodeStatus, ClientError> {
-    get(socket, "/v1/status", PATIENCE).await
+    get(socket, "/v1/status", TIMEOUT).await
 }
 
 /// `GET /v1/members`.
 pub async fn members(socket: &Path) -> Result<Vec<MemberStatus>, ClientError> {
-    get(socket, "/v1/members", PATIENCE).await
+    get(socket, "/v1/members", TIMEOUT).await
 }
 
 /// `POST /v1/handlers/NAME/upgrade`: `component`, which comes from there, takes the handler over.
@@ -147,7 +147,7 @@ pub async fn leave(socket: &Path, now: bool) -> Result<Leaving, ClientError> {
 
 /// `GET /v1/deliveries`.
 pub async fn deliveries(socket: &Path) -> Result<Deliveries, ClientError> {
-    get(socket, "/v1/deliveries", PATIENCE).await
+    get(socket, "/v1/deliveries", TIMEOUT).await
 }
 
 /// `POST /v1/deliveries/HANDLER/NUMBER/redeliver`: what was given up is in line again.
@@ -197,7 +197,7 @@ pub async fn beat(socket: &Path, app: &AppName, fails: bool, reason: Option<&str
 
 /// `GET /v1/handlers`.
 pub async fn handlers(socket: &Path) -> Result<Vec<HandlerStatus>, ClientError> {
-    get(socket, "/v1/handlers", PATIENCE).await
+    get(socket, "/v1/handlers", TIMEOUT).await
 }
 
 /// `POST /v1/handlers/NAME/run`: the handler gets `event` once.
@@ -229,8 +229,8 @@ pub async fn events(
     let request = Request::get(format!("/v1/events?{}", query.finish())).header(HOST, "picored").body(Full::default());
     let request = request.expect("the parts are constants of ours");
     let protocol = |reason: String| ClientError::Protocol { path: socket.to_owned(), reason };
-    let begin = tokio::time::timeout(PATIENCE, begin(socket, request));
-    let (response, _connection) = begin.await.map_err(|_| ClientError::Timeout(socket.to_owned(), PATIENCE))??;
+    let begin = tokio::time::timeout(TIMEOUT, begin(socket, request));
+    let (response, _connection) = begin.await.map_err(|_| ClientError::Timeout(socket.to_owned(), TIMEOUT))??;
     let status = response.status();
     let mut body = response.into_body();
     let mut rest = Vec::new();
@@ -264,25 +264,25 @@ pub async fn reload(socket: &Path, dry_run: bool) -> Result<Reloaded, ClientErro
 pub(super) async fn get<T: DeserializeOwned>(
     socket: &Path,
     target: &'static str,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<T, ClientError> {
     let request = Request::get(target).header(HOST, "picored").body(Full::default());
-    ask(socket, request.expect("the parts are constants of ours"), patience).await
+    ask(socket, request.expect("the parts are constants of ours"), timeout).await
 }
 
 async fn post<T: DeserializeOwned>(socket: &Path, target: String, body: Vec<u8>) -> Result<T, ClientError> {
     let request = Request::post(target).header(HOST, "picored").body(Full::from(body));
     // The daemon gives up first, and says so.
-    ask(socket, request.expect("names fit into a path"), CHANGE_TIME + PATIENCE).await
+    ask(socket, request.expect("names fit into a path"), CHANGE_TIME + TIMEOUT).await
 }
 
 async fn ask<T: DeserializeOwned>(
     socket: &Path,
     request: Request<Full<Bytes>>,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<T, ClientError> {
-    let answer = tokio::time::timeout(patience, exchange(socket, request));
-    let (status, body) = answer.await.map_err(|_| ClientError::Timeout(socket.to_owned(), patience))??;
+    let answer = tokio::time::timeout(timeout, exchange(socket, request));
+    let (status, body) = answer.await.map_err(|_| ClientError::Timeout(socket.to_owned(), timeout))??;
     if status != StatusCode::OK {
         return Err(refused(socket, status, &body));
     }
@@ -322,7 +322,7 @@ async fn begin(socket: &Path, request: Request<Full<Bytes>>) -> Result<(Response
 }
 
 async fn connect(socket: &Path) -> io::Result<UnixStream> {
-    let until = Instant::now() + QUEUE_PATIENCE;
+    let until = Instant::now() + QUEUE_TIMEOUT;
     loop {
         match UnixStream::connect(socket).await {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock && Instant::now() < until => {

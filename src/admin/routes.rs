@@ -113,7 +113,7 @@ pub(super) async fn connection(
     sources: Sources,
     may_change: Result<(), Refusal>,
     head_time: Duration,
-    patience: Duration,
+    timeout: Duration,
 ) {
     let extension = Arc::new(OnceLock::new());
     let service = service_fn(|request| {
@@ -133,7 +133,7 @@ pub(super) async fn connection(
         .keep_alive(false)
         .serve_connection(TokioIo::new(stream), service);
     tokio::pin!(served);
-    let mut ended = tokio::time::timeout(patience, served.as_mut()).await;
+    let mut ended = tokio::time::timeout(timeout, served.as_mut()).await;
     if ended.is_err() {
         ended = match extension.get() {
             Some(Extension::Change) => tokio::time::timeout(CHANGE_TIME, served).await,

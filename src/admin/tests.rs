@@ -19,7 +19,7 @@ const SHORT: Duration = Duration::from_millis(200);
 const LONG: Duration = Duration::from_secs(3600);
 
 /// So much can be sent along in these tests.
-const LARGEST_UPLOAD: u64 = 1 << 20;
+const MAX_UPLOAD_BYTES: u64 = 1 << 20;
 
 /// A directory, and a node's status to be served there.
 struct Place {
@@ -53,7 +53,7 @@ impl Place {
     }
 
     fn commands(&self) -> (Commands, mpsc::Receiver<Command>) {
-        Commands::channel(self.dir.path().to_owned(), LARGEST_UPLOAD)
+        Commands::channel(self.dir.path().to_owned(), MAX_UPLOAD_BYTES)
     }
 
     fn serve(&self) -> JoinHandle<()> {
@@ -144,7 +144,7 @@ async fn a_command_is_answered_by_who_takes_it_and_what_was_sent_goes_with_it() 
     let (_server, mut taken) = place.serve_commands();
     let (path, dns) = (place.path(), HandlerName::new("dns").unwrap());
     // Larger than the socket's buffer.
-    let component: Vec<u8> = (0..LARGEST_UPLOAD).map(|number| (number % 251) as u8).collect();
+    let component: Vec<u8> = (0..MAX_UPLOAD_BYTES).map(|number| (number % 251) as u8).collect();
     let origin = Provenance { reference: Some("oci://a.example/b:1?&=%".into()), signer: Some("a key".into()) };
     let driver = async {
         let Command { change: Change::Upgrade { handler, component: sent, provenance }, reply } =
@@ -179,7 +179,7 @@ async fn a_command_that_is_too_large_or_incomplete_is_refused() {
     let place = Place::new();
     let (_server, mut taken) = place.serve_commands();
     let dns = HandlerName::new("dns").unwrap();
-    let large = vec![0; usize::try_from(LARGEST_UPLOAD).unwrap() + 1];
+    let large = vec![0; usize::try_from(MAX_UPLOAD_BYTES).unwrap() + 1];
     // The daemon hangs up in the middle; the client may not hear why any more.
     assert!(client::upgrade(&place.path(), &dns, large, &Provenance::default()).await.is_err());
     let head = "POST /v1/handlers/dns/upgrade HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\nhalf";

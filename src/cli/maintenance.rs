@@ -42,7 +42,7 @@ pub(super) struct Args {
 }
 
 /// How long to wait until the addresses are out of DNS.
-const RECEIPTS_AT_MOST: Duration = Duration::from_secs(30);
+const MAX_RECEIPT_WAIT: Duration = Duration::from_secs(30);
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -90,7 +90,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
 
 /// Waits until `apps` are out of DNS here, and then as long as resolvers may remember the record.
 async fn wait_until_gone(socket: &Path, apps: &[&str], wait: Duration) -> Result<anyhow::Result<()>, ClientError> {
-    let deadline = Instant::now() + RECEIPTS_AT_MOST;
+    let deadline = Instant::now() + MAX_RECEIPT_WAIT;
     loop {
         let status = client::status(socket).await?.status;
         let Some(receipt) = status.published_here(|app| apps.contains(&app)) else { break };

@@ -174,7 +174,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
     // For the tests of two releases side by side.
     #[cfg(debug_assertions)]
     if std::env::var_os("PICORED_OF_TOMORROW").is_some() {
-        core.come_from_tomorrow(clock.now().at);
+        core.fake_future_release(clock.now().at);
     }
     tracing::info!(
         target: "picored::node",

@@ -27,7 +27,7 @@ use self::manifest::Manifest;
 pub(crate) use self::signature::{Keys, SignatureError};
 
 /// From the first question to the last byte.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 /// At most this many signatures of one artifact are checked.
 const SIGNATURES: usize = 32;
 
@@ -41,7 +41,7 @@ pub(crate) enum RegistryError {
     Unreachable { place: String, why: String },
     #[error("{place} has not sent everything: {why}")]
     Broken { place: String, why: String },
-    #[error("{place} has not sent everything within {:?}: try again when it, or the way to it, is faster", PATIENCE)]
+    #[error("{place} has not sent everything within {:?}: try again when it, or the way to it, is faster", TIMEOUT)]
     Slow { place: String },
     #[error("there is no {what} at {place}: check the reference, and that this login may read it")]
     Missing { what: String, place: String },
@@ -101,7 +101,7 @@ pub(crate) async fn fetch(
     largest: u64,
     path: &Path,
 ) -> Result<Fetched, RegistryError> {
-    let fetching = tokio::time::timeout(PATIENCE, fetch_all(reference, rules, largest, path));
+    let fetching = tokio::time::timeout(TIMEOUT, fetch_all(reference, rules, largest, path));
     fetching.await.unwrap_or_else(|_| Err(RegistryError::Slow { place: reference.registry().to_owned() }))
 }
 

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use picored_core::node::{Claimed, Input, Invocation};
+use picored_core::node::{Input, Invocation, OwnedAddresses};
 use picored_core::protocol::identity::Place;
 use picored_core::protocol::receipt::Receipt;
 use picored_core::protocol::restart::RestartNote;
 use picored_core::types::name::NodeName;
 use picored_core::types::time::{Instant, Wall};
 
-use crate::network::{BEARABLE, GRACE, UNNOTICED};
+use crate::network::{GRACE, TOLERATED_OUTAGE, UNNOTICED};
 use crate::program::Program;
 use crate::provider::{Answer, Asked};
 use crate::simulation::{EPOCH_MS, Turn};
@@ -80,7 +80,7 @@ pub(crate) struct Machine {
     /// The receipts that its disk keeps.
     pub(crate) receipts: Vec<Receipt>,
     /// The claims that its disk keeps.
-    pub(crate) claimed: Claimed,
+    pub(crate) claimed: OwnedAddresses,
     /// The note that its last program has left for the next one.
     pub(crate) restart_note: Option<RestartNote>,
     /// When a program on it last ended for a restart.
@@ -127,7 +127,7 @@ impl Machine {
             durable_generation: 0,
             remembered: Vec::new(),
             receipts: Vec::new(),
-            claimed: Claimed::new(),
+            claimed: OwnedAddresses::new(),
             restart_note: None,
             handed_over: None,
             epoch: Wall(EPOCH_MS),
@@ -181,7 +181,7 @@ impl Machine {
     /// Whether it was recently down for longer than a cluster has to tolerate. `until_heard` is the time until it is
     /// heard again after a start.
     pub(crate) fn was_away(&self, now: Instant, until_heard: Duration) -> bool {
-        self.away + until_heard > BEARABLE && now.since(self.since) <= GRACE
+        self.away + until_heard > TOLERATED_OUTAGE && now.since(self.since) <= GRACE
     }
 
     /// Records that it comes up or goes down now.
@@ -189,7 +189,7 @@ impl Machine {
         let passed = now.since(self.since);
         if up {
             // A short absence does not end what a long one just before excuses.
-            let is_unheard = self.away > BEARABLE && self.since.since(self.came_up) <= UNNOTICED;
+            let is_unheard = self.away > TOLERATED_OUTAGE && self.since.since(self.came_up) <= UNNOTICED;
             self.away = if is_unheard { self.away + passed } else { passed };
             self.came_up = now;
         } else {

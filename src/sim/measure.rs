@@ -17,7 +17,7 @@ use crate::report::Report;
 use crate::trace::What;
 
 /// A verdict on an application reaches all connected nodes within this time, which is some rounds of gossip.
-const NEWS_TRAVELS: Duration = Duration::from_secs(1);
+const GOSSIP_DELAY: Duration = Duration::from_secs(1);
 
 /// A healthy application is known to be up this long after the start of its node, at the latest.
 const FIRST_CHECK: Duration = Duration::from_secs(5);
@@ -65,7 +65,7 @@ pub(crate) struct Measures {
     app_changes: Vec<Duration>,
     unknown_app_changes: u64,
     /// The members in each application's DNS record at the provider.
-    records: Sets,
+    node_states: Sets,
     /// Members that a late write has put back, after its run was given up and others had written.
     put_back: Sets,
     /// Members that were removed by a write that its own run does not know of. The next run may put them back.
@@ -287,7 +287,7 @@ impl Measures {
         let has_majority = truth.has_majority(runner);
         let asked = Asked::new(run);
         for app in asked.wanted.keys() {
-            let record = self.records.get(app);
+            let record = self.node_states.get(app);
             let is_removed = |machine: &Machine| {
                 let is_put_back = self.put_back.get(app).is_some_and(|set| set.contains(&machine.name));
                 let is_there = record.is_some_and(|record| record.contains(&machine.name));
@@ -302,7 +302,7 @@ impl Measures {
                 let is_new = machine.met_by.is_some() && truth.now.since(machine.since) < FIRST_CHECK;
                 let is_there = machine.is_reached() && !machine.calls_app_down && !is_new;
                 let verdict = self.changes.get(&(*subject, app.clone()));
-                let is_news = verdict.is_some_and(|it| truth.now.since(it.news.since) < NEWS_TRAVELS);
+                let is_news = verdict.is_some_and(|it| truth.now.since(it.news.since) < GOSSIP_DELAY);
                 let was_failing = machine.seen_failing.is_some_and(|seen| truth.now.since(seen) < SEEN_AGAIN);
                 is_there && !is_news && !was_failing && truth.now >= machine.excused_until && is_removed(machine)
             });
@@ -325,7 +325,7 @@ impl Measures {
     ) -> Option<What> {
         let mut mistake = None;
         for (app, members) in sets {
-            let before = self.records.get(&app).cloned().unwrap_or_default();
+            let before = self.node_states.get(&app).cloned().unwrap_or_default();
             let is_outdated = late.is_some_and(|began| self.written.get(&app).is_some_and(|written| *written > began));
             let put_back = self.put_back.entry(app.clone()).or_default();
             // A run that ended halfway may have left them there.
@@ -336,7 +336,7 @@ impl Measures {
             }
             let is_settled = is_whole && late.is_none();
             let gone_unknown = self.gone_unknown.entry(app.clone()).or_default();
-            if self.records.get(&app) == Some(&members) {
+            if self.node_states.get(&app) == Some(&members) {
                 if is_settled {
                     gone_unknown.clear();
                 }
@@ -362,17 +362,17 @@ impl Measures {
             } else {
                 gone_unknown.extend(before.difference(&members).cloned());
             }
-            self.records.insert(app.clone(), members);
+            self.node_states.insert(app.clone(), members);
         }
-        self.note_dead(truth);
+        self.record_dead(truth);
         mistake
     }
 
     /// Records which dead members are in the DNS records. Called when a machine comes or goes, or a DNS record changes.
-    pub(crate) fn note_dead(&mut self, truth: &Truth<'_>) {
+    pub(crate) fn record_dead(&mut self, truth: &Truth<'_>) {
         let now = truth.now;
         let mut before = std::mem::take(&mut self.dead);
-        for (app, members) in &self.records {
+        for (app, members) in &self.node_states {
             let gone = truth.machines.iter().enumerate().filter(|(_, it)| !it.is_up() && members.contains(&it.name));
             for (machine, _) in gone {
                 let key = (app.clone(), machine);
@@ -391,7 +391,7 @@ impl Measures {
 
     /// The members in the DNS record of an application.
     pub(crate) fn record(&self, app: &AppName) -> Option<&BTreeSet<NodeName>> {
-        self.records.get(app)
+        self.node_states.get(app)
     }
 
     /// Whether every crash is known to all that must hear of it.
@@ -419,7 +419,7 @@ impl Measures {
         let last = self.healing.as_ref().map(|healing| healing.healed.map(|healed| healed - healing.since));
         heals.extend(last.flatten());
         let outstanding = self.crashes.values().map(|crash| crash.waiting.len() as u64).sum::<u64>();
-        let untold = self.changes.values().filter(|change| !change.news.waiting.is_empty()).count() as u64;
+        let undelivered = self.changes.values().filter(|change| !change.news.waiting.is_empty()).count() as u64;
         Report {
             seed,
             nodes: truth.machines.len(),
@@ -432,7 +432,7 @@ impl Measures {
             heals: sorted(&heals),
             unhealed: self.unhealed + u64::from(last == Some(None)),
             app_changes: sorted(&self.app_changes),
-            unknown_app_changes: self.unknown_app_changes + untold,
+            unknown_app_changes: self.unknown_app_changes + undelivered,
             wrong_removals: self.wrong_removals,
             empty_records: self.empty_records,
             dead_restored: self.dead_restored,

@@ -12,7 +12,7 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 
 /// A cut, an outage or a pause of up to this length excuses no verdict: a cluster has to tolerate it.
-pub(crate) const BEARABLE: Duration = Duration::from_secs(3);
+pub(crate) const TOLERATED_OUTAGE: Duration = Duration::from_secs(3);
 /// After a longer one has ended, its effects are excused for this time. By then everything must have healed.
 pub(crate) const GRACE: Duration = Duration::from_secs(60);
 
@@ -92,7 +92,7 @@ impl Cut {
 
     fn is_excuse(&self, now: Instant) -> bool {
         let until = self.ended.unwrap_or(now);
-        until.since(self.began) > BEARABLE && now.since(until) <= GRACE
+        until.since(self.began) > TOLERATED_OUTAGE && now.since(until) <= GRACE
     }
 }
 

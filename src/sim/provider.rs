@@ -16,7 +16,7 @@ use crate::template::publisher;
 /// How long the handlers of a simulation may run.
 pub const RUN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long after a run's timeout its requests may still be carried out.
-pub const LATE_AT_MOST: Duration = Duration::from_secs(5);
+pub const MAX_WRITE_DELAY: Duration = Duration::from_secs(5);
 
 /// How a provider may treat a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,7 +90,7 @@ pub(crate) fn answer(moods: &[Mood], rng: &mut impl RngExt, prompt: Duration) ->
         Mood::Late => Answer {
             takes: RUN_TIMEOUT,
             end: RunEnd::Stopped(StopReason::Timeout, "no answer".into()),
-            late: Some(RUN_TIMEOUT + LATE_AT_MOST.mul_f64(rng.random())),
+            late: Some(RUN_TIMEOUT + MAX_WRITE_DELAY.mul_f64(rng.random())),
             share: 0.0,
         },
         Mood::Partial => {

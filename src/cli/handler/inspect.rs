@@ -181,7 +181,7 @@ impl Report {
                 kind: want.kind.clone(),
                 value: want.value.clone(),
                 reason: want.reason.clone(),
-                standing: standing.as_ref().map(wants::Standing::as_str),
+                standing: standing.as_ref().map(wants::WantStatus::as_str),
                 remedy: standing.map(|standing| standing.remedy().to_owned()).unwrap_or_default(),
             }
         };

@@ -10,7 +10,7 @@ use crate::admin::client;
 use crate::diagnostics::config_lint;
 
 /// How long all handlers together may take to be compiled and tried.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Warnings about a config that is well formed, each with a remedy.
 pub(in crate::cli) fn doubts(config: &Config) -> Vec<String> {
@@ -41,8 +41,8 @@ pub(in crate::cli) fn doubts(config: &Config) -> Vec<String> {
                 }
             }
         };
-        if tokio::time::timeout(PATIENCE, all).await.is_err() {
-            found.push(format!("not all handlers were tried: compiling them takes longer than {PATIENCE:?} here"));
+        if tokio::time::timeout(TIMEOUT, all).await.is_err() {
+            found.push(format!("not all handlers were tried: compiling them takes longer than {TIMEOUT:?} here"));
         }
         Ok(found)
     });

@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 use crate::telemetry::log::printable;
 
 /// Longest secret that can be pasted, in bytes: more than any that is accepted.
-const MOST_PASTED: usize = 8192;
+const MAX_PASTED_BYTES: usize = 8192;
 
 /// What is asked.
 pub(super) struct Question<'q> {
@@ -153,7 +153,7 @@ fn hidden_line(text: &str) -> anyhow::Result<Zeroizing<String>> {
 
 fn typed_line(input: impl BufRead) -> anyhow::Result<Zeroizing<String>> {
     // Large enough from the start: one that grows leaves copies behind.
-    let mut typed = Zeroizing::new(Vec::with_capacity(MOST_PASTED));
+    let mut typed = Zeroizing::new(Vec::with_capacity(MAX_PASTED_BYTES));
     for byte in input.bytes() {
         match byte? {
             b'\r' | b'\n' => break,
@@ -162,7 +162,7 @@ fn typed_line(input: impl BufRead) -> anyhow::Result<Zeroizing<String>> {
             // Backspace, and Ctrl-U for the whole line.
             8 | 127 => drop(typed.pop()),
             21 => typed.clear(),
-            byte if typed.len() < MOST_PASTED => typed.push(byte),
+            byte if typed.len() < MAX_PASTED_BYTES => typed.push(byte),
             _ => bail!("this is longer than any token"),
         }
     }
@@ -181,6 +181,6 @@ mod tests {
         assert_eq!(typed("abd\u{7f}c\nnext"), Ok("abc".into()));
         assert_eq!(typed("wrong\u{15} right \r"), Ok("right".into()));
         assert_eq!(typed("ab\u{3}"), Err("interrupted: nothing was written".into()));
-        assert!(typed(&"x".repeat(MOST_PASTED + 1)).is_err());
+        assert!(typed(&"x".repeat(MAX_PASTED_BYTES + 1)).is_err());
     }
 }

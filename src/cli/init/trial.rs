@@ -26,7 +26,7 @@ use crate::diagnostics::config_lint::scene;
 use crate::handler::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError, Secrets};
 
 /// How long the DNS handler may take to be compiled and run, which is a matter of seconds.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a name may take to be looked up.
 const LOOKUP: Duration = Duration::from_secs(5);
 /// Ranges in which an API may be that is not on the internet.
@@ -114,8 +114,8 @@ pub(super) fn dns(answers: &Answers, token: Option<&str>) -> anyhow::Result<Resu
     with_host(async |host| {
         host.replace_secrets(secrets);
         let run = async { anyhow::Ok(host.load(handler).await?.dry_run(event, Arc::new(snapshot)).await) };
-        let Ok(ended) = tokio::time::timeout(PATIENCE, run).await else {
-            return Ok(Err(format!("this machine is too busy: the trial did not end within {PATIENCE:?}")));
+        let Ok(ended) = tokio::time::timeout(TIMEOUT, run).await else {
+            return Ok(Err(format!("this machine is too busy: the trial did not end within {TIMEOUT:?}")));
         };
         Ok(match ended?.0 {
             RunEnd::Done { text, .. } => Ok(text),

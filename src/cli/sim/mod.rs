@@ -20,7 +20,7 @@ use self::fault::{MAX_HOURS, MIN_HOURS, parse_hours};
 /// At most this many nodes are simulated, because each of them holds a view of all.
 const MAX_NODES: u16 = 1000;
 /// How often a long simulation reports its progress.
-const TELL_PROGRESS: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Simulate hours of a cluster's life in seconds, with lost packets, crashes and splits
 ///
@@ -104,7 +104,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     };
     let mut told = Instant::now();
     let tell = |progress: Progress| {
-        if told.elapsed() >= TELL_PROGRESS {
+        if told.elapsed() >= PROGRESS_INTERVAL {
             told = Instant::now();
             let Progress { elapsed, length, false_downs } = progress;
             let (elapsed, length) = (Spoken(whole_seconds(elapsed)), Spoken(length));

@@ -4,7 +4,7 @@ use crate::types::snapshot::Endpoint;
 
 /// An application's standing on a member. The reasons to remove it are sorted, the most certain first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum AppStanding {
+pub enum AppCondition {
     /// Up.
     Up,
     /// Not known yet: the published set stays as it is.
@@ -19,7 +19,7 @@ pub enum AppStanding {
     Unreached,
 }
 
-impl AppStanding {
+impl AppCondition {
     /// Whether it has failed, as far as the cluster knows.
     pub const fn has_failed(self) -> bool {
         matches!(self, Self::MemberDown | Self::CheckFailed | Self::Unreached)
@@ -40,13 +40,13 @@ impl AppStanding {
 
 /// An application on one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Claim {
+pub struct AppHealth {
     /// Its standing.
-    pub standing: AppStanding,
+    pub standing: AppCondition,
     /// Whether an operator holds it: then it stays published even if it fails.
     pub is_held: bool,
     /// Whether its member still answers most of the voters, although the leader does not hear it.
-    pub is_doubted: bool,
+    pub is_unconfirmed: bool,
     /// Its endpoints while it is up.
     pub endpoints: Vec<Endpoint>,
 }

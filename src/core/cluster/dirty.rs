@@ -6,20 +6,20 @@ use crate::types::name::NodeName;
 
 /// The members for which the view may be out of date.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Stale {
+pub enum Dirty {
     /// These members.
     These(BTreeSet<NodeName>),
     /// All members.
     All,
 }
 
-impl Default for Stale {
+impl Default for Dirty {
     fn default() -> Self {
         Self::These(BTreeSet::new())
     }
 }
 
-impl Stale {
+impl Dirty {
     /// Whether the whole view is up to date.
     pub fn is_empty(&self) -> bool {
         matches!(self, Self::These(names) if names.is_empty())
@@ -57,16 +57,16 @@ mod tests {
     #[test]
     fn all_is_more_than_some() {
         let (a, b) = (NodeName::new("a").unwrap(), NodeName::new("b").unwrap());
-        let mut stale = Stale::default();
-        assert!(stale.is_empty() && !stale.includes(&a));
-        stale.add(&a);
-        assert!(!stale.is_empty() && stale.includes(&a) && !stale.includes(&b));
-        stale.join(Stale::These([b.clone()].into()));
-        assert!(stale.includes(&a) && stale.includes(&b));
-        stale.join(Stale::All);
-        stale.join(Stale::default());
-        stale.add(&a);
-        assert_eq!(stale, Stale::All);
-        assert!(!stale.is_empty() && stale.includes(&b));
+        let mut dirty = Dirty::default();
+        assert!(dirty.is_empty() && !dirty.includes(&a));
+        dirty.add(&a);
+        assert!(!dirty.is_empty() && dirty.includes(&a) && !dirty.includes(&b));
+        dirty.join(Dirty::These([b.clone()].into()));
+        assert!(dirty.includes(&a) && dirty.includes(&b));
+        dirty.join(Dirty::All);
+        dirty.join(Dirty::default());
+        dirty.add(&a);
+        assert_eq!(dirty, Dirty::All);
+        assert!(!dirty.is_empty() && dirty.includes(&b));
     }
 }

@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
-use crate::cluster::app_health::{AppStanding, Claim};
-use crate::cluster::dirty::Stale;
-use crate::protocol::node_state::{AppState, HandlerTag, Record, ShortDigest, Version};
+use crate::cluster::app_health::{AppCondition, AppHealth};
+use crate::cluster::dirty::Dirty;
+use crate::protocol::node_state::{AppState, HandlerTag, NodeState, ShortDigest, Version};
 use crate::types::event::{Event, EventKind};
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::{Endpoint, MemberInfo, MemberState};
@@ -27,7 +27,7 @@ pub struct Fact<'a> {
     /// Its state according to foca.
     pub state: MemberState,
     /// What it reports about itself.
-    pub record: Option<&'a Record>,
+    pub record: Option<&'a NodeState>,
     /// Its applications that their observers report down, with the version of the newest such report.
     pub observed: BTreeMap<AppName, Version>,
 }
@@ -144,7 +144,7 @@ impl View {
     }
 
     /// The standing of `app` on each member that has it, and its endpoints there.
-    pub fn claims(&self, app: &AppName) -> BTreeMap<NodeName, Claim> {
+    pub fn claims(&self, app: &AppName) -> BTreeMap<NodeName, AppHealth> {
         let having = self.members.iter().filter_map(|(name, member)| Some((name, member, member.apps.get(app)?)));
         // This runs for every update of any member, and mostly there are no holds, so it skips the search for them.
         let is_any_held = self.members.values().any(|member| !member.holding.is_empty());
@@ -153,16 +153,16 @@ impl View {
         let claims = having.map(|(name, member, app)| {
             let is_held = is_app_held || is_held(name.as_str());
             let standing = match (member.state, app.up, app.state) {
-                (_, true, _) => AppStanding::Up,
-                (MemberState::Left, ..) | (_, _, AppState::Maintenance) => AppStanding::TakenOut,
-                (MemberState::Down, ..) => AppStanding::MemberDown,
-                (_, _, AppState::Unknown) => AppStanding::Unknown,
-                (_, _, AppState::Down) => AppStanding::CheckFailed,
-                (_, _, AppState::Up) => AppStanding::Unreached,
+                (_, true, _) => AppCondition::Up,
+                (MemberState::Left, ..) | (_, _, AppState::Maintenance) => AppCondition::TakenOut,
+                (MemberState::Down, ..) => AppCondition::MemberDown,
+                (_, _, AppState::Unknown) => AppCondition::Unknown,
+                (_, _, AppState::Down) => AppCondition::CheckFailed,
+                (_, _, AppState::Up) => AppCondition::Unreached,
             };
             let (member, port) = (name, app.port);
             let endpoints = app.publish.iter().map(|&address| Endpoint { member: member.clone(), address, port });
-            (name.clone(), Claim { standing, is_held, is_doubted: false, endpoints: endpoints.collect() })
+            (name.clone(), AppHealth { standing, is_held, is_unconfirmed: false, endpoints: endpoints.collect() })
         });
         claims.collect()
     }
@@ -180,7 +180,7 @@ impl View {
     }
 
     /// Notes the addresses that a member claims, or claimed in an earlier generation.
-    pub fn note_claims(&mut self, record: &Record) {
+    pub fn record_claims(&mut self, record: &NodeState) {
         for app in &record.apps {
             let claimed = self.claimed.entry(app.name.clone()).or_default();
             for address in &app.publish {
@@ -200,19 +200,19 @@ impl View {
         &mut self,
         wall: Wall,
         own: &NodeName,
-        stale: &Stale,
+        dirty: &Dirty,
         facts: impl Iterator<Item = Fact<'a>>,
     ) -> Vec<Event> {
         let mut events = Vec::new();
-        let before = match stale {
-            Stale::These(names) => names.iter().filter_map(|name| self.members.remove_entry(name)).collect(),
-            Stale::All => std::mem::take(&mut self.members),
+        let before = match dirty {
+            Dirty::These(names) => names.iter().filter_map(|name| self.members.remove_entry(name)).collect(),
+            Dirty::All => std::mem::take(&mut self.members),
         };
-        for fact in facts.filter(|fact| stale.includes(fact.name)) {
+        for fact in facts.filter(|fact| dirty.includes(fact.name)) {
             let before = before.get(fact.name);
             let member_event = member_event(wall, own, before, &fact);
             let apps = apps_after(wall, before, &fact);
-            fact.record.into_iter().for_each(|record| self.note_claims(record));
+            fact.record.into_iter().for_each(|record| self.record_claims(record));
             events.extend(member_event.clone());
             events.extend(app_events(wall, before, &apps, &fact, member_event.as_ref()));
             if before.is_none() {
@@ -325,11 +325,11 @@ mod tests {
     /// The number of members on which `www` is up.
     fn up_on(view: &View) -> usize {
         let claims = view.claims(&AppName::new("www").unwrap());
-        claims.values().filter(|claim| claim.standing == AppStanding::Up).count()
+        claims.values().filter(|claim| claim.standing == AppCondition::Up).count()
     }
 
     /// One step: takes each member's name, generation, state and own report, and returns the ids of the events.
-    fn step(view: &mut View, facts: &[(&str, u64, MemberState, Option<&Record>)]) -> Vec<String> {
+    fn step(view: &mut View, facts: &[(&str, u64, MemberState, Option<&NodeState>)]) -> Vec<String> {
         let names: Vec<_> = facts.iter().map(|fact| name(fact.0)).collect();
         let facts = facts.iter().zip(&names).map(|(&(_, generation, state, record), name)| Fact {
             name,
@@ -339,7 +339,7 @@ mod tests {
             record,
             observed: BTreeMap::new(),
         });
-        view.update(Wall(0), &name("me"), &Stale::All, facts).into_iter().map(|event| event.id).collect()
+        view.update(Wall(0), &name("me"), &Dirty::All, facts).into_iter().map(|event| event.id).collect()
     }
 
     use MemberState::{Alive, Down, Left, Suspect};
@@ -410,13 +410,13 @@ mod tests {
         let events = view.update(
             Wall(0),
             &name("me"),
-            &Stale::These([b.clone()].into()),
+            &Dirty::These([b.clone()].into()),
             [fact(&a, Down), fact(&b, Down)].into_iter(),
         );
         let ids: Vec<_> = events.iter().map(|event| event.id.as_str()).collect();
         assert_eq!(ids, ["member-down/b/1"]);
         assert_eq!(view.members()[&a].state, Alive);
-        view.update(Wall(0), &name("me"), &Stale::These([b].into()), std::iter::empty());
+        view.update(Wall(0), &name("me"), &Dirty::These([b].into()), std::iter::empty());
         assert_eq!(view.members().keys().collect::<Vec<_>>(), [&a], "a forgotten member is gone");
     }
 
@@ -448,10 +448,10 @@ mod tests {
     fn since_is_when_this_node_saw_the_change() {
         let (mut view, a, www) = (View::default(), name("a"), AppName::new("www").unwrap());
         let record = |sequence, state| record("a", 1, sequence, state);
-        let mut since = |wall, state, record: &Record| {
+        let mut since = |wall, state, record: &NodeState| {
             let (name, record, address) = (&a, Some(record), "127.0.0.1:1".parse().unwrap());
             let fact = Fact { name, address, generation: 1, state, record, observed: BTreeMap::new() };
-            view.update(Wall(wall), &NodeName::new("me").unwrap(), &Stale::All, [fact].into_iter());
+            view.update(Wall(wall), &NodeName::new("me").unwrap(), &Dirty::All, [fact].into_iter());
             view.members()[&a].apps[&www].since
         };
         assert_eq!(since(1, Alive, &record(2, AppState::Up)), None, "it was up before");
@@ -466,7 +466,7 @@ mod tests {
         let mut view = View::default();
         let up = record("a", 1, 2, AppState::Up);
         step(&mut view, &[("a", 1, Alive, Some(&up))]);
-        let none = Record { sequence: 3, apps: vec![], ..up };
+        let none = NodeState { sequence: 3, apps: vec![], ..up };
         assert_eq!(step(&mut view, &[("a", 1, Alive, Some(&none))]), ["app-down/www/a/1/3"]);
     }
 

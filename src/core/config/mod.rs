@@ -22,7 +22,7 @@ use crate::permissions::policy::Grant;
 use crate::types::event::EventKind;
 use crate::types::name::{AppName, ClusterName, HandlerName, NodeName, SecretName};
 
-pub use self::validate::{CASE_SECTIONS, DEFAULT_ADMIN_SOCKET, LONGEST_FLAP_HOLD, SECTIONS, Spoken, parse_duration};
+pub use self::validate::{CASE_SECTIONS, DEFAULT_ADMIN_SOCKET, MAX_FLAP_HOLD, SECTIONS, Spoken, parse_duration};
 pub use error::{ConfigError, ConfigErrors};
 pub use pattern::{Pattern, matches};
 pub use reference::{Reference, ReferenceError, Registry, SignatureScheme, Signers};

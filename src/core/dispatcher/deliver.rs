@@ -32,7 +32,7 @@ impl Dispatcher {
             self.offer(known, facts, now, event);
         }
         if known.is_ready() {
-            self.tell_mismatches(known);
+            self.report_mismatches(known);
         }
         self.take_over(known, facts, now, new_scopes);
         self.reconcile_apps(known, facts, now, changed);
@@ -46,15 +46,15 @@ impl Dispatcher {
             let may_be_lost = handler.run_on == RunOn::One && !handler.on.contains(&EventKind::Reconcile);
             for (key, event) in Self::scopes_of(known, facts, handler, event) {
                 if may_be_lost {
-                    self.untold.push_front((now.at, key, event));
+                    self.undelivered.push_front((now.at, key, event));
                 } else if self.runs(known, facts, &key, event.member.as_ref()) {
-                    self.put_in_line(now, key, event);
+                    self.enqueue(now, key, event);
                 }
             }
         }
     }
 
-    pub(super) fn put_in_line(&mut self, now: Now, key: ScopeKey, event: Event) {
+    pub(super) fn enqueue(&mut self, now: Now, key: ScopeKey, event: Event) {
         if let Some(delivery) = self.ledger.offer(now.at, key, event) {
             self.supersede(now, delivery);
         }

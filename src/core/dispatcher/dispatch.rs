@@ -91,11 +91,11 @@ impl Dispatcher {
         if let Some((delivery, outcome)) = self.ledger.finish(now.at, id, &end, &mut self.rng) {
             self.keep(now, &delivery, outcome, &end);
             self.issue_receipt(known, &delivery, &end);
-            self.note_end(known, now.at, &delivery.key, &end);
+            self.record_end(known, now.at, &delivery.key, &end);
             if let RunEnd::Done { text, .. } = &end {
-                self.note_foreign(known, now, &delivery.key, text);
+                self.record_foreign(known, now, &delivery.key, text);
             }
-            self.note_change(known, now.at, &delivery, &end);
+            self.record_change(known, now.at, &delivery, &end);
             if !matches!(end, RunEnd::Done { .. }) {
                 self.failed_at.insert(delivery.key.clone(), now.at);
             } else if let Some(failed_at) = self.failed_at.remove(&delivery.key) {

@@ -39,14 +39,14 @@ pub(crate) struct State(BTreeMap<Scope, Found>);
 
 impl Dispatcher {
     /// Takes the text of a run that succeeded.
-    pub(super) fn note_foreign(&mut self, known: &Known, now: Now, key: &ScopeKey, text: &str) {
+    pub(super) fn record_foreign(&mut self, known: &Known, now: Now, key: &ScopeKey, text: &str) {
         let Some(app) = &key.app else { return };
         let scope = (ShortDigest::of_name(&key.handler), app.clone());
         let addresses: Vec<_> = foreign(text).into_iter().collect();
         if addresses.is_empty() && !self.foreign.0.contains_key(&scope) {
             return;
         }
-        self.take_foreign(known, now, known.settings.name.clone(), scope.clone(), addresses.clone());
+        self.store_foreign(known, now, known.settings.name.clone(), scope.clone(), addresses.clone());
         if known.handler(key).is_some_and(|handler| handler.run_on == RunOn::One) {
             let message = Message::Foreign { handler: scope.0, app: scope.1, addresses };
             let others: Vec<_> = known.membership.active().map(|member| member.address).collect();
@@ -55,7 +55,7 @@ impl Dispatcher {
     }
 
     /// Keeps what `node` has found. If there is no address, the earlier ones are gone.
-    pub(crate) fn take_foreign(
+    pub(crate) fn store_foreign(
         &mut self,
         known: &Known,
         now: Now,
@@ -76,7 +76,7 @@ impl Dispatcher {
     }
 
     /// Sends a member that has just come up what this node's handlers have found.
-    pub(crate) fn tell_foreign(&mut self, known: &Known, member: &Identity) {
+    pub(crate) fn send_foreign(&mut self, known: &Known, member: &Identity) {
         let own = self.foreign.0.iter().filter(|(_, found)| found.node == known.settings.name);
         let own = own.map(|((handler, app), found)| {
             let addresses = found.addresses.clone();

@@ -44,7 +44,7 @@ use crate::types::time::Instant;
 pub use self::manual::ManualError;
 
 #[cfg(test)]
-pub(crate) use self::stand_in::MOST_FAILING;
+pub(crate) use self::stand_in::MAX_FAILING_NODES;
 
 /// What the dispatcher needs from the other owners.
 pub(crate) struct Facts<'a> {
@@ -92,7 +92,7 @@ pub(crate) struct Dispatcher {
     /// The scopes that this node runs.
     own_scopes: BTreeSet<ScopeKey>,
     /// Events for handlers that subscribe to single events only, until this node or another one has delivered them.
-    untold: VecDeque<(Instant, ScopeKey, Event)>,
+    undelivered: VecDeque<(Instant, ScopeKey, Event)>,
     /// Scopes of this node that may have had another runner until now, and when that runner's last run is over.
     look_again: BTreeMap<ScopeKey, Instant>,
     /// The scopes whose DNS record was changed lately.
@@ -118,7 +118,7 @@ impl Dispatcher {
             drafts: BTreeMap::new(),
             books: BTreeMap::new(),
             own_scopes: BTreeSet::new(),
-            untold: VecDeque::new(),
+            undelivered: VecDeque::new(),
             look_again: BTreeMap::new(),
             rechecks: BTreeMap::new(),
             failed_at: BTreeMap::new(),
@@ -150,7 +150,7 @@ impl Dispatcher {
 
     /// Whether no event waits and nothing runs, as nearly always.
     pub(crate) fn is_idle(&self) -> bool {
-        self.untold.is_empty() && self.ledger.all_pending().next().is_none()
+        self.undelivered.is_empty() && self.ledger.all_pending().next().is_none()
     }
 
     /// Whether a run is in progress.

@@ -17,7 +17,7 @@ use crate::types::time::{Instant, Now};
 /// Two nodes may see the same event this long apart.
 const KNOWN_BY_ALL: Duration = Duration::from_secs(1);
 /// At most this many events wait to be delivered one after the other.
-const MOST_UNTOLD: usize = 64;
+const MAX_UNDELIVERED: usize = 64;
 
 impl Dispatcher {
     /// How long other nodes remember an event that hangs on one node: by then they know whether that node is dead.
@@ -37,23 +37,23 @@ impl Dispatcher {
         let in_line = in_line.filter(|it| hears_single(&it.key)).map(|it| now.since(it.since));
         let in_line = in_line.filter(|age| *age < Self::remembered_for(known)).max();
         let oldest =
-            self.untold.iter().rev().find(|(_, key, event)| self.runs(known, facts, key, event.member.as_ref()));
+            self.undelivered.iter().rev().find(|(_, key, event)| self.runs(known, facts, key, event.member.as_ref()));
         oldest.map(|(since, ..)| now.since(*since)).max(in_line).unwrap_or_default()
     }
 
     /// Delivers events to handlers that hear of single events only, one after the other. All nodes remember them until
     /// the leader has delivered them, as it may die before. The next leader does it then, perhaps a second time. If
     /// another node runs the handler, they cannot know, and remember the events for a while.
-    pub(crate) fn tell_single_events(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+    pub(crate) fn deliver_one_shot_events(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
         let told_until = facts.told_until.map(|until| until.before(KNOWN_BY_ALL));
         let mut left = VecDeque::new();
-        while let Some((since, key, event)) = self.untold.pop_back() {
+        while let Some((since, key, event)) = self.undelivered.pop_back() {
             let is_own = self.runs(known, facts, &key, event.member.as_ref());
-            let has_room = self.untold.len() + left.len() < MOST_UNTOLD;
+            let has_room = self.undelivered.len() + left.len() < MAX_UNDELIVERED;
             // Without room, the event replaces the one that waits, and people are told.
             if is_own && (!has_room || self.ledger.waiting(&key).is_none()) {
-                self.put_in_line(now, key.clone(), event);
-                self.ledger.keep_waiting(&key);
+                self.enqueue(now, key.clone(), event);
+                self.ledger.persist_waiting(&key);
                 self.out.outputs(self.ledger.letter(now, &key).map(Arc::new).map(Output::Keep));
             } else if has_room {
                 let is_told = match told_until {
@@ -68,6 +68,6 @@ impl Dispatcher {
                 }
             }
         }
-        self.untold = left;
+        self.undelivered = left;
     }
 }

@@ -10,7 +10,7 @@ use super::Dispatcher;
 use super::replace::has_place;
 use crate::cluster::known::Known;
 use crate::dispatcher::ledger::{self, DEAD_LETTER_AGE, Delivery, ScopeKey};
-use crate::dispatcher::stored_delivery::Letter;
+use crate::dispatcher::stored_delivery::StoredDelivery;
 use crate::node::boundary::Output;
 use crate::types::event::{Outcome, RunEnd};
 use crate::types::time::{Now, Wall};
@@ -18,7 +18,7 @@ use crate::types::time::{Now, Wall};
 impl Dispatcher {
     /// Goes on with the deliveries that the last run of the process left. A retry is cancelled if the config has no
     /// place for it any more, or if it is too old. A dead letter stays, as its handler may return.
-    pub(crate) fn restore(&mut self, known: &Known, now: Now, mut letters: Vec<Letter>) {
+    pub(crate) fn restore(&mut self, known: &Known, now: Now, mut letters: Vec<StoredDelivery>) {
         letters.sort_by_key(|letter| letter.number);
         for letter in letters {
             let key = ScopeKey { handler: letter.handler.clone(), app: letter.app.clone() };
@@ -40,7 +40,9 @@ impl Dispatcher {
     pub(super) fn keep(&mut self, now: Now, delivery: &Delivery, outcome: Outcome, end: &RunEnd) {
         let letter = match outcome {
             Outcome::Retry | Outcome::Superseded => self.ledger.letter(now, &delivery.key).map(Arc::new),
-            Outcome::Dead | Outcome::Permanent => Some(self.ledger.keep_dead_letter(now.wall, delivery, outcome, end)),
+            Outcome::Dead | Outcome::Permanent => {
+                Some(self.ledger.persist_dead_letter(now.wall, delivery, outcome, end))
+            }
             _ => None,
         };
         self.out.outputs(letter.map(Output::Keep));

@@ -26,7 +26,7 @@ pub(crate) struct Recheck {
 
 impl Dispatcher {
     /// Plans another reconcile if a run has changed something.
-    pub(super) fn note_change(
+    pub(super) fn record_change(
         &mut self,
         known: &Known,
         now: Instant,

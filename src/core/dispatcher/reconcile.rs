@@ -18,7 +18,7 @@ use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now};
 
 /// A provider may carry out a request this long after the run that sent it has ended.
-const STILL_DONE: Duration = Duration::from_secs(5);
+const LATE_WRITE_MARGIN: Duration = Duration::from_secs(5);
 /// By then nearly all nodes know a new node state: this is three rounds of gossip.
 const HEAR_OF_EACH_OTHER: Duration = Duration::from_millis(600);
 
@@ -62,7 +62,7 @@ impl Dispatcher {
     /// longest run and a little more.
     pub(super) fn look_again_after(&mut self, known: &Known, at: Instant, key: ScopeKey) {
         if let Some(handler) = known.handler(&key) {
-            let over = at + handler.timeout + STILL_DONE;
+            let over = at + handler.timeout + LATE_WRITE_MARGIN;
             if over <= known.seen.at {
                 return;
             }
@@ -96,7 +96,7 @@ impl Dispatcher {
             self.next_local_event += 1;
             let id = format!("{}/{}/{}", EventKind::Reconcile, known.settings.name, self.next_local_event);
             let event = Event { id, kind: EventKind::Reconcile, app: key.app.clone(), member: None, time: now.wall };
-            self.put_in_line(now, key.clone(), event);
+            self.enqueue(now, key.clone(), event);
         }
     }
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::stand_in::{MOST_FAILING, include};
+use super::stand_in::{MAX_FAILING_NODES, include};
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::{Handler, RunOn};
@@ -19,7 +19,7 @@ use crate::types::name::{HandlerName, NodeName};
 
 /// A live node's claim about a handler that it has.
 #[derive(Clone, Copy)]
-struct Claim<'a> {
+struct Candidate<'a> {
     node: &'a NodeName,
     tag: &'a HandlerTag,
     ready: bool,
@@ -27,18 +27,18 @@ struct Claim<'a> {
 }
 
 impl Dispatcher {
-    fn claims<'a>(known: &'a Known, handler: &HandlerName) -> impl Iterator<Item = Claim<'a>> + Clone {
+    fn claims<'a>(known: &'a Known, handler: &HandlerName) -> impl Iterator<Item = Candidate<'a>> + Clone {
         let (own, name) = (&known.settings.name, ShortDigest::of_name(handler));
         known.view.members().iter().filter_map(move |(node, member)| {
             // This node knows its own state sooner than its view does. It goes by what it has told the others, so
             // that all choose the same runner.
             let (tag, ready, failing) = if node == own {
-                let record = known.records.get(own)?;
+                let record = known.node_states.get(own)?;
                 (record.handler(name)?, record.ready, &record.failing)
             } else {
                 (member.handler(name)?, member.ready, &member.failing)
             };
-            Some(Claim { node, tag, ready, failing })
+            Some(Candidate { node, tag, ready, failing })
         })
     }
 
@@ -59,12 +59,12 @@ impl Dispatcher {
             RunOn::One => {
                 let leader = facts.leader?;
                 // Word that the leader is ready may come later than word that it leads.
-                let is_ready = |claim: &&Claim<'_>| claim.ready || claim.node == leader;
+                let is_ready = |claim: &&Candidate<'_>| claim.ready || claim.node == leader;
                 let may_run = claims.iter().filter(is_ready).filter(|claim| agreed.includes(claim.tag));
                 let able = may_run.clone().filter(|claim| !include(claim.failing, key));
                 let failing = may_run.clone().count() - able.clone().count();
                 let able: Vec<_> = able.map(|claim| claim.node).collect();
-                let nodes = if able.is_empty() || failing >= MOST_FAILING {
+                let nodes = if able.is_empty() || failing >= MAX_FAILING_NODES {
                     may_run.map(|claim| claim.node).collect()
                 } else {
                     able
@@ -76,7 +76,7 @@ impl Dispatcher {
                 let own = claims.iter().find(|claim| *claim.node == known.settings.name);
                 // This node's runs wait while it has only just started, or while the component is being loaded. No
                 // other node would do them.
-                let may_run = |own: &&Claim<'_>| {
+                let may_run = |own: &&Candidate<'_>| {
                     agreed.includes(own.tag) || (agreed.difference(own.tag).is_none() && self.is_loading(&key.handler))
                 };
                 own.filter(may_run).map(|own| own.node)
@@ -89,7 +89,7 @@ impl Dispatcher {
         let Some(agreed) = Self::agreed(known, &key.handler) else { return false };
         let may_run = Self::claims(known, &key.handler).filter(|claim| claim.ready && agreed.includes(claim.tag));
         let (failing, able): (Vec<_>, Vec<_>) = may_run.partition(|claim| include(claim.failing, key));
-        able.is_empty() || failing.len() >= MOST_FAILING
+        able.is_empty() || failing.len() >= MAX_FAILING_NODES
     }
 
     /// Whether this node runs `key` for an event about `member`. An event about no member, such as `reconcile`,
@@ -106,7 +106,7 @@ impl Dispatcher {
     }
 
     /// Notes whether nodes of an earlier release are members. They follow no leader.
-    pub(crate) fn note_releases(&mut self, known: &Known, has_had_leader: bool) {
+    pub(crate) fn record_releases(&mut self, known: &Known, has_had_leader: bool) {
         let mut members = known.view.members().iter();
         let has_earlier = members.any(|(name, member)| member.state.is_active() && !known.can_answer(name));
         let is_mixed = has_earlier && has_had_leader;
@@ -125,7 +125,7 @@ impl Dispatcher {
     }
 
     /// Reports nodes that start to differ from the majority, and nodes that no longer do.
-    pub(super) fn tell_mismatches(&mut self, known: &Known) {
+    pub(super) fn report_mismatches(&mut self, known: &Known) {
         for Handler { name: handler, .. } in &known.settings.handlers {
             let now = Self::find_mismatches(known, handler);
             let Some(book) = self.books.get_mut(handler) else { continue };

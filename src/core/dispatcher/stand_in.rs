@@ -23,18 +23,18 @@ use crate::types::status::FailingStatus;
 use crate::types::time::Instant;
 
 /// How long a node does not run a scope after its run failed, unless no other node is left.
-const STANDS_BACK: Duration = Duration::from_secs(300);
+const FAILURE_COOLDOWN: Duration = Duration::from_secs(300);
 /// How long it waits instead once all nodes have failed. This doubles each time until a run succeeds.
 const RETRY_AFTER_ALL_FAILED: Duration = Duration::from_secs(4);
 /// The longest such wait.
-const LONGEST_RETRY: Duration = Duration::from_secs(60);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// If this many nodes fail in one scope, or all there are, the fault is not theirs. Fewer may have a reason each: some
 /// cannot reach the provider, and others failed because the provider was away for a moment.
-pub(crate) const MOST_FAILING: usize = 8;
+pub(crate) const MAX_FAILING_NODES: usize = 8;
 
 impl Dispatcher {
     /// Records from the end of a run in `key` whether this node can run that scope.
-    pub(super) fn note_end(&mut self, known: &Known, now: Instant, key: &ScopeKey, end: &RunEnd) {
+    pub(super) fn record_end(&mut self, known: &Known, now: Instant, key: &ScopeKey, end: &RunEnd) {
         let has_failed = match end {
             RunEnd::Done { .. } => false,
             // This says nothing about the node: the run was to stop, or the provider said when to retry.
@@ -42,7 +42,7 @@ impl Dispatcher {
             RunEnd::Retry(_) | RunEnd::Permanent(_) | RunEnd::Stopped(..) => true,
         };
         if has_failed {
-            self.stand_back(known, now, [key.clone()]);
+            self.start_cooldown(known, now, [key.clone()]);
         } else {
             self.retries_after_all_failed.remove(key);
             if self.failing.remove(key).is_some() {
@@ -52,11 +52,11 @@ impl Dispatcher {
     }
 
     /// Leaves these scopes to other nodes for a while.
-    fn stand_back(&mut self, known: &Known, now: Instant, keys: impl IntoIterator<Item = ScopeKey>) {
+    fn start_cooldown(&mut self, known: &Known, now: Instant, keys: impl IntoIterator<Item = ScopeKey>) {
         // A stand-in starts by reconciling everything. A handler that hears of single events only must hear of this one
         // here.
         let has_stand_in = |it: &Handler| it.run_on == RunOn::One && it.on.contains(&EventKind::Reconcile);
-        let (until, mut changed) = (now + STANDS_BACK, false);
+        let (until, mut changed) = (now + FAILURE_COOLDOWN, false);
         for key in keys {
             if known.handler(&key).is_some_and(has_stand_in) {
                 self.out.wake(until, Tick::EndFailing(key.clone()));
@@ -72,7 +72,7 @@ impl Dispatcher {
     pub(crate) fn retry_after_all_failed(&mut self, known: &Known, now: Instant) {
         let soon = |key: &ScopeKey| {
             let times = self.retries_after_all_failed.get(key).copied().unwrap_or_default().min(16);
-            now + LONGEST_RETRY.min(RETRY_AFTER_ALL_FAILED * (1 << times))
+            now + MAX_RETRY_DELAY.min(RETRY_AFTER_ALL_FAILED * (1 << times))
         };
         let all = self.failing.iter().map(|(key, until)| (key, *until, soon(key)));
         let late = all.filter(|(key, until, soon)| until > soon && Self::has_failed_everywhere(known, key));
@@ -122,7 +122,7 @@ impl Dispatcher {
     }
 
     /// Another node's run has succeeded, so the provider works again.
-    pub(crate) fn note_written(&mut self, (handler, app): &Scope) {
+    pub(crate) fn record_written(&mut self, (handler, app): &Scope) {
         let is_it = |key: &ScopeKey| key.app.as_ref() == Some(app) && ShortDigest::of_name(&key.handler) == *handler;
         self.retries_after_all_failed.retain(|key, _| !is_it(key));
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::Dispatcher;
 use crate::cluster::known::Known;
 use crate::dispatcher::ledger::Pending;
-use crate::dispatcher::stored_delivery::{LastEnd, Letter};
+use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
 use crate::types::status::{DeliveryStatus, HandlerStatus, MismatchStatus};
 use crate::types::time::Now;
 
@@ -58,7 +58,7 @@ impl Dispatcher {
         self.ledger.all_pending().map(|pending| Self::one_delivery_status(known, &pending)).collect()
     }
 
-    pub(crate) fn dead_letters(&self) -> &[Arc<Letter>] {
+    pub(crate) fn dead_letters(&self) -> &[Arc<StoredDelivery>] {
         self.ledger.dead()
     }
 

@@ -37,7 +37,7 @@ impl LastEnd {
 
 /// A kept delivery.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Letter {
+pub struct StoredDelivery {
     /// The handler.
     pub handler: HandlerName,
     /// The delivery's number.
@@ -64,7 +64,7 @@ pub struct Letter {
     pub last: LastEnd,
 }
 
-impl Letter {
+impl StoredDelivery {
     /// The delivery's id.
     pub fn id(&self) -> DeliveryId {
         DeliveryId { handler: self.handler.clone(), number: self.number }

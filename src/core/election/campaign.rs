@@ -11,14 +11,14 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::{Election, Facts};
-use crate::cluster::known::{Known, SETTLE_AT_MOST};
+use crate::cluster::known::{Known, MAX_SETTLE_TIME};
 use crate::config::Profile;
 use crate::election::lease::Lead;
 use crate::node::boundary::Settings;
 use crate::node::effect::Effect;
 use crate::protocol::message::Message;
 use crate::protocol::route::Route;
-use crate::protocol::vote::{Answer, Ask, Ballot, Stamp, Voters, Wish};
+use crate::protocol::vote::{Ballot, Phase, Stamp, VoteRequest, VoteResponse, Voters};
 use crate::protocol::wire;
 use crate::types::name::NodeName;
 use crate::types::snapshot::MemberState;
@@ -144,7 +144,7 @@ impl Election {
         if self.lead.is_elected() {
             let leads = self.lead.leads(now.at);
             if leads != self.attempts.known.1 {
-                self.note_leader(known, now);
+                self.record_leader(known, now);
             }
             if leads {
                 self.attempts.led = now.at;
@@ -160,7 +160,7 @@ impl Election {
             }
             self.ask_voters(known, now, is_renewal);
             if let Some(since) = facts.doubts_since {
-                self.call_roll(known, facts, since);
+                self.poll_all_members(known, facts, since);
                 // This node's own verdict needs no answer.
                 self.out.push(Effect::Govern);
             }
@@ -182,7 +182,7 @@ impl Election {
     /// How many answers this node needs to be the first leader, beside a majority. If most nodes are new, a single one may
     /// know that there is a leader. Some members may never reach each other, so this ends after a while.
     fn answers_wanted(&self, known: &Known, now: Instant) -> usize {
-        let is_over = self.size.enough_since.is_none_or(|enough| now.since(enough) >= SETTLE_AT_MOST);
+        let is_over = self.size.enough_since.is_none_or(|enough| now.since(enough) >= MAX_SETTLE_TIME);
         let members = known.view.members().iter();
         let members = members.filter(|(name, member)| member.state.is_active() && known.can_answer(name));
         if is_over { 0 } else { members.count() }
@@ -238,12 +238,12 @@ impl Election {
         let Some(mut ask) = self.lead.ask(now, name) else { return };
         let Some(member) = known.view.members().get(name) else { return };
         if wire::size(&ask) > known.budget(member.address.into())
-            && let Wish::Lease(_, state) = &mut ask.wish
+            && let Phase::Lease(_, state) = &mut ask.phase
         {
             // The voter fetches it over TCP.
             *state = None;
         }
-        self.out.push(Effect::Tell(name.clone(), Message::Ask(ask)));
+        self.out.push(Effect::Tell(name.clone(), Message::VoteRequest(ask)));
     }
 
     /// This node has been elected: it writes the state that it has read, before anything else.
@@ -257,11 +257,11 @@ impl Election {
             self.name_voters(known, now.at);
         }
         self.ask_voters(known, now, false);
-        self.note_leader(known, now);
+        self.record_leader(known, now);
     }
 
     /// Acts on a change of the leader, or of what it has decided.
-    pub(super) fn note_leader(&mut self, known: &Known, now: Now) {
+    pub(super) fn record_leader(&mut self, known: &Known, now: Now) {
         let stamp = self.lead.stamp();
         let leads = self.lead.leads(now.at);
         let before = std::mem::replace(&mut self.attempts.known, (stamp.0.clone(), leads));
@@ -278,14 +278,14 @@ impl Election {
             // Other nodes run the handlers now.
             self.out.push(Effect::NewLeader);
             if leads {
-                self.tell_all(known, now);
+                self.announce_to_all(known, now);
             }
         }
         self.out.push(Effect::Govern);
     }
 
     /// Tells all members at once that this node leads, and what it has decided.
-    pub(super) fn tell_all(&mut self, known: &Known, now: Now) {
+    pub(super) fn announce_to_all(&mut self, known: &Known, now: Now) {
         self.attempts.round = now.at;
         self.ask_voters(known, now, false);
         // A leader that leaves waits until it hears of the next one.
@@ -302,7 +302,7 @@ impl Election {
 
     /// Whether this node would be a better leader than a candidate that asks over TCP: it exchanges datagrams with a
     /// majority. A leader without gossip would learn of failures late.
-    fn hears_better(&self, known: &Known, candidate: &NodeName) -> bool {
+    fn has_better_connectivity(&self, known: &Known, candidate: &NodeName) -> bool {
         let others = known.view.members().iter().filter(|(name, _)| *name != candidate);
         let heard = others.filter(|(name, it)| it.state == MemberState::Alive && self.can_vote(known, name));
         known.is_ready() && heard.count() > self.lead.needed()
@@ -315,22 +315,23 @@ impl Election {
         now: Now,
         from: Route,
         sender: &NodeName,
-        ask: &Ask,
+        ask: &VoteRequest,
     ) {
         // The hand-over may have overtaken the last question for a lease.
         let is_late = self.attempts.resigned.as_ref() == Some(&ask.ballot);
         if is_late || !known.is_joined() || ask.ballot.node != *sender || *sender == known.settings.name {
             return;
         }
-        let is_unfit =
-            matches!(ask.wish, Wish::Promise(_)) && from.connection().is_some() && self.hears_better(known, sender);
+        let is_unfit = matches!(ask.phase, Phase::Promise(_))
+            && from.connection().is_some()
+            && self.has_better_connectivity(known, sender);
         let before = self.lead.stamp();
         let is_new = self.lead.promised() != Some(&ask.ballot);
         let mut answer = if is_unfit { self.lead.refuse(ask) } else { self.lead.on_ask(now.at, ask) };
         // A candidate that is not heard repeats its question. That must not keep others from trying.
-        if answer.granted && (is_new || matches!(ask.wish, Wish::Lease(..))) {
+        if answer.granted && (is_new || matches!(ask.phase, Phase::Lease(..))) {
             let is_over = ask.lease.is_zero();
-            if matches!(ask.wish, Wish::Lease(..)) {
+            if matches!(ask.phase, Phase::Lease(..)) {
                 // If this leader fails, the attempts before it must not delay the next one.
                 (self.attempts.failed, self.attempts.next_try) = (0, now.at);
             }
@@ -343,7 +344,7 @@ impl Election {
             }
         }
         if ask.leads && self.lead.state().ballot.as_ref() == Some(&ask.ballot) {
-            self.note_word(now.at, ask.owed_for);
+            self.record_word(now.at, ask.owed_for);
         }
         // A voter that takes even the leader for dead is no witness.
         if known.view.members().get(sender).is_some_and(|it| it.state.is_active()) {
@@ -352,16 +353,16 @@ impl Election {
         if wire::size(&answer) > known.budget(from) {
             answer.state = None;
         }
-        self.out.send(from, Message::Answer(answer));
-        let asked = match &ask.wish {
-            Wish::Lease(step, None) => (Some(ask.ballot.clone()), *step),
-            Wish::Promise(theirs) if !self.has_had_leader() => theirs.clone(),
+        self.out.send(from, Message::VoteResponse(answer));
+        let asked = match &ask.phase {
+            Phase::Lease(step, None) => (Some(ask.ballot.clone()), *step),
+            Phase::Promise(theirs) if !self.has_had_leader() => theirs.clone(),
             _ => Stamp::default(),
         };
         if asked > self.lead.stamp() {
             self.fetch_decisions(now.at, from);
         }
-        self.note_decisions(known, now, &before);
+        self.record_decisions(known, now, &before);
     }
 
     pub(crate) fn on_answer(
@@ -371,7 +372,7 @@ impl Election {
         now: Now,
         from: Route,
         sender: &NodeName,
-        answer: &Answer,
+        answer: &VoteResponse,
     ) {
         if answer.sent > now.at.since_origin() {
             return;
@@ -402,17 +403,17 @@ impl Election {
             self.attempts.next_try = now.at + self.pause();
         }
         if leads != self.attempts.known.1 {
-            self.note_leader(known, now);
+            self.record_leader(known, now);
         }
-        self.note_decisions(known, now, &before);
+        self.record_decisions(known, now, &before);
         if self.lead.state().before.is_some() {
-            self.tend_voters(known, now);
+            self.update_voters(known, now);
         }
     }
 
-    pub(super) fn note_decisions(&mut self, known: &Known, now: Now, before: &Stamp) {
+    pub(super) fn record_decisions(&mut self, known: &Known, now: Now, before: &Stamp) {
         if self.lead.stamp() != *before {
-            self.note_leader(known, now);
+            self.record_leader(known, now);
         }
     }
 
@@ -423,17 +424,17 @@ impl Election {
             let others = others.filter(|(name, member)| **name != known.settings.name && member.state.is_active());
             let asks = others.filter_map(|(name, member)| {
                 let ask = self.lead.ask(now, name)?;
-                Some((member.address, Ask { lease: Duration::ZERO, leads: false, ..ask }))
+                Some((member.address, VoteRequest { lease: Duration::ZERO, leads: false, ..ask }))
             });
             let asks: Vec<_> = asks.collect();
             self.lead.give_up();
-            asks.into_iter().for_each(|(address, ask)| self.out.send(address, Message::Ask(ask)));
+            asks.into_iter().for_each(|(address, ask)| self.out.send(address, Message::VoteRequest(ask)));
         }
     }
 
     /// Whether this node led until now, and no other one has taken over yet.
     pub(crate) fn awaits_successor(&self, known: &Known) -> bool {
         let is_own = self.lead.state().ballot.as_ref().is_some_and(|ballot| self.lead.is_own(ballot));
-        is_own && known.membership.active().any(|member| !known.records.has_left(member))
+        is_own && known.membership.active().any(|member| !known.node_states.has_left(member))
     }
 }

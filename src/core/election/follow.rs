@@ -14,9 +14,9 @@ use crate::node::boundary::Notice;
 use crate::node::effect::Effect;
 use crate::protocol::message::Message;
 use crate::protocol::route::Route;
-use crate::protocol::vote::{Stamp, Word};
+use crate::protocol::vote::{LeaderUpdate, Stamp};
 use crate::protocol::wire;
-use crate::publisher::governor::Part;
+use crate::publisher::governor::Role;
 use crate::types::name::NodeName;
 use crate::types::snapshot::MemberState;
 use crate::types::status::LeaderStatus;
@@ -63,7 +63,7 @@ impl Election {
         if self.leads(now) { Some(now.before(self.lead.lease())) } else { self.follow.told_until }
     }
 
-    pub(super) fn note_word(&mut self, now: Instant, owed_for: Duration) {
+    pub(super) fn record_word(&mut self, now: Instant, owed_for: Duration) {
         self.follow.heard = Some(now);
         self.follow.told_until = Some(now.before(owed_for));
     }
@@ -86,21 +86,20 @@ impl Election {
 
     /// Whether there is a leader, so that a majority of the cluster is alive.
     pub(crate) fn has_quorum(&self, known: &Known, now: Instant) -> bool {
-        let is_told = self.follow.heard.is_some_and(|told| now.since(told) < self.patience(known));
+        let is_told = self.follow.heard.is_some_and(|told| now.since(told) < self.timeout(known));
         self.lead.leads(now) || is_told && self.follows(known)
     }
 
     /// How long this node believes in a leader that it does not hear. Without a vote it hears of the leader only now and
     /// then.
-    fn patience(&self, known: &Known) -> Duration {
+    fn timeout(&self, known: &Known) -> Duration {
         if self.lead.is_voter(&known.settings.name) { self.lead.lease() * 2 } else { PERIOD * 3 }
     }
 
     /// Whether the leader is there for others, but has not answered this node for long. Then another node must run the
     /// handlers.
     pub(crate) fn misses_leader(&self, known: &Known) -> bool {
-        self.follows(known)
-            && self.follow.heard.is_none_or(|told| known.seen.at.since(told) >= self.patience(known) * 3)
+        self.follows(known) && self.follow.heard.is_none_or(|told| known.seen.at.since(told) >= self.timeout(known) * 3)
     }
 
     /// When this node asks the leader whether it may act: if something is due or runs, or if the leader does not ask it.
@@ -159,10 +158,10 @@ impl Election {
         // The node fills it in.
         let owed_for = Duration::ZERO;
         let is_accepted = self.lead.is_accepted();
-        self.out.send(to, Message::Word(Word { sent, leads_for, owed_for, stamp, is_accepted, state }));
+        self.out.send(to, Message::LeaderUpdate(LeaderUpdate { sent, leads_for, owed_for, stamp, is_accepted, state }));
     }
 
-    pub(crate) fn on_word(&mut self, known: &Known, now: Now, from: Route, sender: &NodeName, word: Word) {
+    pub(crate) fn on_word(&mut self, known: &Known, now: Now, from: Route, sender: &NodeName, word: LeaderUpdate) {
         let before = self.lead.stamp();
         word.state.into_iter().for_each(|state| self.lead.learn(state));
         if word.stamp > self.lead.stamp() {
@@ -170,10 +169,10 @@ impl Election {
         } else {
             self.out.push(Effect::Close(from));
         }
-        self.note_decisions(known, now, &before);
+        self.record_decisions(known, now, &before);
         let is_leader = self.lead.state().ballot.as_ref().is_some_and(|ballot| ballot.node == *sender);
         if is_leader && !word.leads_for.is_zero() {
-            self.note_word(now.at, word.owed_for);
+            self.record_word(now.at, word.owed_for);
             if !word.sent.is_zero() {
                 // The leader had this time left when it answered, which was after this node asked.
                 let asked = Instant::from_origin(word.sent.min(now.at.since_origin()));
@@ -193,12 +192,12 @@ impl Election {
     }
 
     /// Notes since when there has been a leader, and reports another one.
-    pub(crate) fn note_majority(&mut self, known: &Known, now: Instant) {
-        let (has, patience) = (self.has_quorum(known, now), self.lead.lease() * 2);
+    pub(crate) fn record_majority(&mut self, known: &Known, now: Instant) {
+        let (has, timeout) = (self.has_quorum(known, now), self.lead.lease() * 2);
         if std::mem::replace(&mut self.follow.had_quorum, has) != has {
             self.out.push(Effect::Govern);
         }
-        let led = self.follow.led_since.filter(|(_, last)| has || now.since(*last) < patience);
+        let led = self.follow.led_since.filter(|(_, last)| has || now.since(*last) < timeout);
         self.follow.led_since = match led {
             Some((since, last)) => Some((since, if has { now } else { last })),
             None => has.then_some((now, now)),
@@ -227,13 +226,13 @@ impl Election {
     }
 
     /// What this node has to do with decisions.
-    pub(crate) fn part(&self, known: &Known, now: Instant) -> Part {
+    pub(crate) fn role(&self, known: &Known, now: Instant) -> Role {
         if self.leads(now) {
-            Part::Leads
+            Role::Leads
         } else if self.has_quorum(known, now) {
-            Part::Follows
+            Role::Follows
         } else {
-            Part::Waits
+            Role::Waits
         }
     }
 }

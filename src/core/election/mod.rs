@@ -85,7 +85,7 @@ impl Election {
     }
 
     /// Lets this node take part in elections from now on.
-    pub(crate) fn stand_in_line(&mut self, now: Instant) {
+    pub(crate) fn enable_campaigning(&mut self, now: Instant) {
         self.attempts.next_try = self.attempts.next_try.max(now);
     }
 

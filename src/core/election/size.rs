@@ -51,7 +51,7 @@ impl Election {
         let counted = &mut self.size;
         counted.has_seen_all |= listed.max(known.settings.remembered.len()) >= known.settings.expect;
         (counted.known_size, counted.seen, counted.at) = (size, seen, now);
-        self.note_left(known, now);
+        self.record_left(known, now);
         // What a member granted before it left may still count.
         let is_over = |since: Instant| now.since(since) >= self.lead.lease();
         let left = self.size.left_since.iter();
@@ -65,9 +65,9 @@ impl Election {
         self.size.enough_since = enough_since.or(has_enough.then_some(now));
     }
 
-    fn note_left(&mut self, known: &Known, now: Instant) {
+    fn record_left(&mut self, known: &Known, now: Instant) {
         let is_back = |name: &NodeName| known.view.members().get(name).is_some_and(|it| it.state != MemberState::Left);
-        let left = known.records.iter().filter(|record| record.leaving.is_some() && !is_back(&record.node));
+        let left = known.node_states.iter().filter(|record| record.leaving.is_some() && !is_back(&record.node));
         let before = &self.size.left_since;
         let left = left.map(|record| (record.node.clone(), *before.get(&record.node).unwrap_or(&now)));
         self.size.left_since = left.filter(|(name, _)| *name != known.settings.name).collect();

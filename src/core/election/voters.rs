@@ -10,7 +10,7 @@ use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::node::effect::{Effect, GivenUp};
 use crate::protocol::node_state::ShortDigest;
-use crate::protocol::vote::{Agreed, Ballot, MOST_AGREED, MOST_VOTERS, Out, Voters};
+use crate::protocol::vote::{Agreed, Ballot, MAX_AGREED, MAX_VOTERS, Out, Voters};
 use crate::types::name::NodeName;
 use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now};
@@ -18,30 +18,30 @@ use crate::types::time::{Instant, Now};
 /// A voter that has been down for this long is replaced if there are other members to choose from.
 const REPLACE_AFTER: Duration = Duration::from_secs(60);
 /// A voter reports at most this many members that do not answer it.
-const MOST_SILENT: usize = 128;
+const MAX_SILENT: usize = 128;
 
 impl Election {
     /// Decides as the leader which members are out, and tells the others. If nothing has changed, it asks them about the
     /// members that are newly `doubted`.
-    pub(crate) fn decide(&mut self, known: &Known, now: Now, out: Vec<Out>, given_up: &GivenUp, doubted: bool) {
+    pub(crate) fn decide(&mut self, known: &Known, now: Now, out: Vec<Out>, given_up: &GivenUp, unconfirmed: bool) {
         let is_new = out != self.lead.state().out;
         if is_new {
             let agreed = self.who_agreed(&out, given_up);
             self.lead.decide(|state| (state.out, state.agreed) = (out, agreed));
         }
-        if is_new || doubted {
-            self.tell_all(known, now);
+        if is_new || unconfirmed {
+            self.announce_to_all(known, now);
         }
     }
 
     /// Adds new members to the voters, and replaces voters that are dead. Only the leader does so.
-    pub(crate) fn tend_voters(&mut self, known: &Known, now: Now) {
+    pub(crate) fn update_voters(&mut self, known: &Known, now: Now) {
         if !self.lead.leads(now.at) || !self.lead.is_accepted() || known.is_leaving {
             return;
         }
         if self.lead.state().before.is_some() {
             self.lead.decide(|state| state.before = None);
-            return self.tell_all(known, now);
+            return self.announce_to_all(known, now);
         }
         let wanted = self.wanted_voters(known, now.at);
         if self.lead.state().voters != Voters::These(wanted.clone()) {
@@ -50,7 +50,7 @@ impl Election {
                 self.out.push(Effect::Reunited);
             }
             self.change_voters(wanted);
-            self.tell_all(known, now);
+            self.announce_to_all(known, now);
         }
     }
 
@@ -72,7 +72,7 @@ impl Election {
             known.membership.verdict(name).is_some_and(|verdict| now.since(verdict.since) >= REPLACE_AFTER)
         };
         // Nodes of an earlier release cannot answer yet. They will when they are upgraded.
-        let can_vote = |name: &NodeName| known.records.get(name).is_some();
+        let can_vote = |name: &NodeName| known.node_states.get(name).is_some();
         let is_new = |name: &NodeName| !self.lead.is_voter(name);
         // A voter keeps its vote while it is dead, and while its node state is still on the way.
         let members = known.view.members().iter();
@@ -87,12 +87,12 @@ impl Election {
         let unseen = self.size.unseen.iter().filter(|name| !is_new(name));
         there.extend(unseen.map(|name| (true, true, false, name)));
         there.sort();
-        there.truncate(MOST_VOTERS);
+        there.truncate(MAX_VOTERS);
         // The member that left last stays on the list. While it is away it does not count. If it returns while there is no
         // leader, it can vote at once. Two such members could elect a second leader.
         let spare = left.into_iter().map(|(name, _)| name);
         let spare = spare.max_by_key(|name| (!is_new(name), self.size.left_since.get(*name)));
-        let spare = spare.filter(|_| there.len() < MOST_VOTERS);
+        let spare = spare.filter(|_| there.len() < MAX_VOTERS);
         there.iter().map(|(.., name)| *name).chain(spare).cloned().collect()
     }
 
@@ -105,15 +105,15 @@ impl Election {
             let Some(since) = since.map(|since| since.max(facts.awake_since)) else { return false };
             // A member that still sends datagrams may only be slow.
             let is_heard = facts.heard.get(&identity.name).copied().is_some_and(|heard| heard >= since);
-            let patience = if is_heard { shortest * 3 } else { shortest * 2 / 3 };
+            let timeout = if is_heard { shortest * 3 } else { shortest * 2 / 3 };
             let needs = known.membership.refutes_within(&identity.name, since);
-            now.since(since) >= patience.max(needs) && !known.records.has_left(identity)
+            now.since(since) >= timeout.max(needs) && !known.node_states.has_left(identity)
         });
         let mut silent: Vec<_> = silent.map(|(identity, _)| ShortDigest::of_node(&identity.name)).collect();
-        if silent.len() > MOST_SILENT {
+        if silent.len() > MAX_SILENT {
             // The leader has taken out the others already.
             silent.sort_by_key(|member| self.lead.state().out.iter().any(|out| out.member == *member));
-            silent.truncate(MOST_SILENT);
+            silent.truncate(MAX_SILENT);
         }
         silent
     }
@@ -121,7 +121,7 @@ impl Election {
     /// The members that do not answer a majority of the voters, each with these voters. If not all members vote, most of
     /// the voters may be in a small part of a split cluster. So most members must have answered the leader as well.
     pub(crate) fn given_up(&self, known: &Known, facts: &Facts<'_>, now: Instant) -> GivenUp {
-        if self.known_size(known) > MOST_VOTERS {
+        if self.known_size(known) > MAX_VOTERS {
             let Some(since) = facts.doubts_since else { return GivenUp::new() };
 
             let members = known.view.members().iter();
@@ -151,7 +151,7 @@ impl Election {
         let new = given_up.iter().filter(|(member, _)| !is_noted(member));
         let new = new.map(|(member, voters)| Agreed { member: *member, voters: voters.iter().copied().collect() });
         let all = new.chain(before.iter().cloned());
-        all.filter(|agreed| out.iter().any(|out| out.member == agreed.member)).take(MOST_AGREED).collect()
+        all.filter(|agreed| out.iter().any(|out| out.member == agreed.member)).take(MAX_AGREED).collect()
     }
 
     /// The members that a dead one did not answer when the leader took it out of DNS.
@@ -163,8 +163,8 @@ impl Election {
     }
 
     /// In a larger cluster than there are voters, asks all members that were not heard since then.
-    pub(super) fn call_roll(&mut self, known: &Known, facts: &Facts<'_>, since: Instant) {
-        if self.known_size(known) > MOST_VOTERS {
+    pub(super) fn poll_all_members(&mut self, known: &Known, facts: &Facts<'_>, since: Instant) {
+        if self.known_size(known) > MAX_VOTERS {
             let members = known.view.members().iter();
             let silent =
                 members.filter(|(name, it)| it.state.is_active() && !Self::was_heard(known, facts, name, since));
@@ -196,10 +196,10 @@ impl Election {
 
     /// Lets this node lead without the other one of two, if that one is gone and the config allows it, and for as long as
     /// the witness answers.
-    pub(crate) fn go_on_alone(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+    pub(crate) fn lead_alone(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
         if self.is_one_of_two(known) && !facts.is_trusted && self.lead.needed() == 0 && self.lead.is_candidate() {
             self.lead.give_up();
-            return self.note_leader(known, now);
+            return self.record_leader(known, now);
         }
         // The other one may lead, and be there after all.
         let is_free = self.lead.bound_until().is_none_or(|until| until <= now.at);
@@ -213,7 +213,7 @@ impl Election {
 
     /// Whether a member left after it had handed over the lead. It voted for nobody else, and counts no more.
     pub(super) fn has_resigned(&self, known: &Known, name: &NodeName) -> bool {
-        let record = known.records.get(name).filter(|record| record.leaving.is_some());
+        let record = known.node_states.get(name).filter(|record| record.leaving.is_some());
         let is_its = |ballot: &Ballot| record.is_some_and(|record| (&ballot.node, ballot.boot) == (name, record.boot));
         self.attempts.resigned.as_ref().is_some_and(is_its)
     }

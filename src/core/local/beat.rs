@@ -3,7 +3,7 @@
 //! A beat changes this node's verdict like any check. The driver calls this when a beat arrives over the admin socket,
 //! and the node's timer when one is due.
 
-use super::{Cluster, NoSuchApp};
+use super::{Local, NoSuchApp};
 use crate::cluster::known::Known;
 use crate::config::Check;
 use crate::protocol::node_state::AppState;
@@ -21,7 +21,7 @@ pub enum BeatError {
     IsChecked(AppName),
 }
 
-impl Cluster {
+impl Local {
     pub(crate) fn beat(
         &mut self,
         known: &Known,
@@ -41,11 +41,11 @@ impl Cluster {
     }
 
     /// Finds the applications whose beat is late.
-    pub(super) fn look_for_beats(&mut self, known: &Known, now: Instant) {
+    pub(super) fn expire_beats(&mut self, known: &Known, now: Instant) {
         for index in 0..self.health.len() {
             let app = &known.settings.apps[index];
             if let Check::Ttl(ttl) = app.check
-                && self.health[index].look_for_beat(now, app, ttl)
+                && self.health[index].expire_beat(now, app, ttl)
             {
                 self.verdict_changed(known, index);
             }

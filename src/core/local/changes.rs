@@ -1,8 +1,8 @@
 //! What has changed in the cluster: the view is brought up to date from the membership, the node states and the
 //! observers, and compared with what it was before.
 
-use super::Cluster;
-use crate::cluster::dirty::Stale;
+use super::Local;
+use crate::cluster::dirty::Dirty;
 use crate::cluster::known::Known;
 use crate::cluster::view::Fact;
 use crate::protocol::identity::Identity;
@@ -10,35 +10,35 @@ use crate::types::event::Event;
 use crate::types::snapshot::MemberState;
 use crate::types::time::Now;
 
-impl Cluster {
+impl Local {
     /// Brings the view up to date, and returns what has happened since the last look.
     pub(crate) fn look(
         &mut self,
         known: &mut Known,
         now: Now,
-        stale: &Stale,
+        dirty: &Dirty,
         is_degraded: impl Fn(&Identity) -> bool,
     ) -> Vec<Event> {
         // The next look compares with what the view takes in now.
-        known.membership.note_states();
+        known.membership.record_states();
         let own = known.membership.identity().clone();
         let own_state = if known.is_leaving { MemberState::Left } else { MemberState::Alive };
         let mut observed = Self::observed_down(known);
         let was_observed =
             known.view.members().values().flat_map(|it| it.apps.values()).any(|app| app.observed.is_some());
-        let stale = if observed.is_empty() && !was_observed { stale } else { &Stale::All };
+        let dirty = if observed.is_empty() && !was_observed { dirty } else { &Dirty::All };
         let own_fact = Fact {
             name: &own.name,
             address: own.address,
             generation: own.generation,
             state: own_state,
-            record: known.records.get(&own.name),
+            record: known.node_states.get(&own.name),
             observed: observed.remove(&own.name).unwrap_or_default(),
         };
-        let members = known.membership.members().filter(|(identity, _)| stale.includes(&identity.name));
+        let members = known.membership.members().filter(|(identity, _)| dirty.includes(&identity.name));
         let facts = members.map(|(identity, standing)| {
-            let record = known.records.get(&identity.name);
-            let state = match (known.records.has_left(identity), standing.down, standing.suspect) {
+            let record = known.node_states.get(&identity.name);
+            let state = match (known.node_states.has_left(identity), standing.down, standing.suspect) {
                 (true, ..) => MemberState::Left,
                 (_, true, _) => MemberState::Down,
                 _ if is_degraded(identity) => MemberState::Degraded,
@@ -49,7 +49,7 @@ impl Cluster {
             let observed = observed.remove(name).unwrap_or_default();
             Fact { name, address: *address, generation: *generation, state, record, observed }
         });
-        let events = known.view.update(now.wall, &own.name, stale, std::iter::once(own_fact).chain(facts));
+        let events = known.view.update(now.wall, &own.name, dirty, std::iter::once(own_fact).chain(facts));
         self.choose_observed(known, now.at);
         // What a newcomer sees for the first time is no news to the cluster, up to the moment at which it joined.
         let is_joined = known.is_joined();

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::Cluster;
+use super::Local;
 use crate::cluster::known::Known;
 use crate::node::boundary::{Output, Settings};
 use crate::types::name::{AppName, HoldName};
@@ -48,7 +48,7 @@ impl State {
     }
 }
 
-impl Cluster {
+impl Local {
     /// Moves the ends of maintenance and holds if the clock was set.
     pub(crate) fn follow_clock(&mut self, known: &mut Known, now: Now) {
         let State { agreed, maintained, held } = &mut self.clock;
@@ -65,7 +65,7 @@ impl Cluster {
         let ends = known.settings.held.iter_mut().filter(|(name, _)| !held.contains(*name));
         let has_held = ends.filter_map(|(_, until)| until.as_mut()).map(|until| *until = moved(*until)).count() > 0;
         if has_maintained {
-            self.keep_maintenance(known);
+            self.persist_maintenance(known);
         }
         if has_held {
             self.out.output(Output::Hold(Self::held(known)));

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use super::Cluster;
+use super::Local;
 use crate::cluster::known::Known;
 use crate::config::{App, Drain};
 use crate::node::boundary::Notice;
@@ -18,7 +18,7 @@ use crate::types::time::{Instant, Now};
 /// The node stays at least this long, so that it can be asked whether it is still published.
 const SHOWN: Duration = Duration::from_secs(3);
 /// A node that stops although the majority needs it waits at most this long until it is out of the DNS record.
-const AT_MOST: Duration = Duration::from_secs(3);
+const MAX_DURATION: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub(super) struct Draining {
@@ -31,7 +31,7 @@ pub(super) struct Draining {
     is_brief: bool,
 }
 
-impl Cluster {
+impl Local {
     /// Whether this node waits until it is out of DNS, to leave then.
     pub(crate) const fn is_draining(&self) -> bool {
         self.draining.is_some()
@@ -51,8 +51,8 @@ impl Cluster {
         let is_brief = self.draining.as_ref().is_some_and(|draining| draining.is_brief);
         if is_irreplaceable && Self::is_published(known) && !known.is_leaving {
             if !is_brief {
-                let rules = Drain { timeout: AT_MOST, wait: Duration::ZERO };
-                self.draining = Some(Draining { rules, deadline: now + AT_MOST, leaves_at: None, is_brief: true });
+                let rules = Drain { timeout: MAX_DURATION, wait: Duration::ZERO };
+                self.draining = Some(Draining { rules, deadline: now + MAX_DURATION, leaves_at: None, is_brief: true });
                 self.out.push(Effect::Announce);
             }
         } else {

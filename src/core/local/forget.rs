@@ -4,10 +4,10 @@
 //! is a leader. To forget a member, a node gossips in its place that this generation of it has left. If
 //! the member returns, it has a newer generation and is a member again.
 
-use super::Cluster;
+use super::Local;
 use crate::cluster::known::Known;
 use crate::membership::FORGET_AFTER;
-use crate::protocol::node_state::{RENEWALS, Record};
+use crate::protocol::node_state::{NodeState, RENEWALS};
 use crate::types::name::NodeName;
 use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now};
@@ -30,7 +30,7 @@ fn how_to_be_down(state: MemberState) -> &'static str {
     }
 }
 
-impl Cluster {
+impl Local {
     pub(crate) fn forget(known: &mut Known, now: Now, name: &NodeName, is_unseen: bool) -> Result<(), ForgetError> {
         let generation = match known.view.members().get(name) {
             Some(member) if member.state == MemberState::Left && member.holding.is_empty() => return Ok(()),
@@ -39,7 +39,7 @@ impl Cluster {
             // A member that was not seen since this node started is missed all the same. Other nodes may have heard of
             // its last generation.
             None if known.is_forgotten(name) => return Ok(()),
-            None => match known.records.get(name) {
+            None => match known.node_states.get(name) {
                 Some(record) => record.boot.saturating_add(RENEWALS),
                 None if is_unseen => 0,
                 None => return Err(ForgetError::Unknown(name.clone())),
@@ -67,8 +67,8 @@ impl Cluster {
     }
 
     fn say_gone(known: &mut Known, now: Instant, name: &NodeName, generation: u64) {
-        let said = known.records.get(name).cloned();
-        let mut record = said.unwrap_or_else(|| Record::nothing(name.clone(), generation));
+        let said = known.node_states.get(name).cloned();
+        let mut record = said.unwrap_or_else(|| NodeState::nothing(name.clone(), generation));
         record.sequence = record.sequence.saturating_add(1);
         record.leaving = Some(generation);
         record.holding.clear();

@@ -18,7 +18,7 @@ use crate::protocol::restart::Checked;
 use crate::types::time::Instant;
 
 /// If this node looks for a beat this much too late, it was asleep itself, and may not have read the beat yet.
-const OVERSLEPT: Duration = Duration::from_millis(100);
+const STALL_THRESHOLD: Duration = Duration::from_millis(100);
 /// The time to read such a beat.
 const TO_READ: Duration = Duration::from_secs(1);
 
@@ -170,9 +170,9 @@ impl Health {
     /// Checks whether the beat of the application, which has this `ttl`, is late. If this node was asleep at the
     /// deadline, the application's machine may have been too. Then the application gets that time again, once. Returns
     /// whether the state changed.
-    pub fn look_for_beat(&mut self, now: Instant, app: &App, ttl: Duration) -> bool {
+    pub fn expire_beat(&mut self, now: Instant, app: &App, ttl: Duration) -> bool {
         match self.turn {
-            Turn::Beat(by) if now.since(by) > OVERSLEPT => {
+            Turn::Beat(by) if now.since(by) > STALL_THRESHOLD => {
                 self.turn = Turn::LastCall(now + Duration::min(now.since(by) + TO_READ, ttl));
                 false
             }
@@ -379,15 +379,15 @@ mod tests {
         assert!(!health.start_check(at(5000), 1), "an application that beats is not checked");
         assert!(health.beat(at(5000), &app, TTL, &Ok(())));
         for beat in [34_999, 64_998] {
-            assert!(!health.look_for_beat(at(beat), &app, TTL));
+            assert!(!health.expire_beat(at(beat), &app, TTL));
             assert!(!health.beat(at(beat), &app, TTL, &Ok(())));
         }
         assert_eq!((health.state(), health.poll_timeout()), (AppState::Up, Some(at(94_998))));
-        assert!(!health.look_for_beat(at(94_997), &app, TTL));
-        assert!(health.look_for_beat(at(94_998), &app, TTL));
+        assert!(!health.expire_beat(at(94_997), &app, TTL));
+        assert!(health.expire_beat(at(94_998), &app, TTL));
         assert_eq!((health.state(), health.reason()), (AppState::Down, "no beat within 30s"));
         assert_eq!(health.poll_timeout(), None, "it is down until its next beat");
-        assert!(!health.look_for_beat(at(200_000), &app, TTL));
+        assert!(!health.expire_beat(at(200_000), &app, TTL));
         assert!(health.beat(at(200_000), &app, TTL, &Ok(())));
         assert_eq!((health.state(), health.poll_timeout()), (AppState::Up, Some(at(230_000))));
     }
@@ -396,7 +396,7 @@ mod tests {
     fn an_application_that_never_beats_is_down_after_one_ttl() {
         let (app, mut health) = beating(1);
         assert_eq!((health.state(), health.poll_timeout()), (AppState::Unknown, Some(at(30_000))));
-        assert!(health.look_for_beat(at(30_000), &app, TTL));
+        assert!(health.expire_beat(at(30_000), &app, TTL));
         assert_eq!(health.state(), AppState::Down);
     }
 
@@ -409,7 +409,7 @@ mod tests {
         assert!(health.beat(at(2000), &app, TTL, &failure));
         assert_eq!((health.state(), health.reason()), (AppState::Down, "disk full"));
         assert!(!health.beat(at(3000), &app, TTL, &Ok(())));
-        assert!(!health.look_for_beat(at(33_000), &app, TTL));
+        assert!(!health.expire_beat(at(33_000), &app, TTL));
         assert!(!health.beat(at(40_000), &app, TTL, &Ok(())), "that was too late to be the second in a row");
         assert!(health.beat(at(69_999), &app, TTL, &Ok(())));
         assert_eq!(health.state(), AppState::Up);
@@ -419,14 +419,14 @@ mod tests {
     fn a_node_that_was_asleep_extends_the_deadline_once() {
         let (app, mut health) = beating(1);
         health.beat(at(0), &app, TTL, &Ok(()));
-        assert!(!health.look_for_beat(at(34_000), &app, TTL));
+        assert!(!health.expire_beat(at(34_000), &app, TTL));
         assert_eq!((health.state(), health.poll_timeout()), (AppState::Up, Some(at(39_000))));
         // The second deadline is final, even if this node is late again.
-        assert!(health.look_for_beat(at(50_000), &app, TTL));
+        assert!(health.expire_beat(at(50_000), &app, TTL));
 
         let (app, mut health) = beating(1);
         health.beat(at(0), &app, TTL, &Ok(()));
-        assert!(!health.look_for_beat(at(3_600_000), &app, TTL));
+        assert!(!health.expire_beat(at(3_600_000), &app, TTL));
         assert_eq!(health.poll_timeout(), Some(at(3_630_000)), "one ttl at most");
         assert!(!health.beat(at(3_630_000), &app, TTL, &Ok(())));
         assert_eq!((health.state(), health.poll_timeout()), (AppState::Up, Some(at(3_660_000))));
@@ -443,6 +443,6 @@ mod tests {
         assert_eq!(health.running(), Some(7));
         health.start_over(at(2000), &app.check);
         assert_eq!((health.running(), health.state(), health.poll_timeout()), (None, AppState::Up, Some(at(32_000))));
-        assert!(health.look_for_beat(at(32_000), &app, TTL));
+        assert!(health.expire_beat(at(32_000), &app, TTL));
     }
 }

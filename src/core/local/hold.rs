@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use super::Cluster;
+use super::Local;
 use crate::cluster::known::Known;
 use crate::node::boundary::Output;
 use crate::node::effect::Effect;
@@ -47,7 +47,7 @@ pub enum HoldError {
     },
 }
 
-impl Cluster {
+impl Local {
     pub(crate) fn hold(
         &mut self,
         known: &mut Known,

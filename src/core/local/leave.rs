@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::Cluster;
+use super::Local;
 use crate::cluster::known::Known;
 use crate::node::boundary::Output;
 use crate::node::effect::{Effect, Tick};
@@ -20,9 +20,9 @@ use crate::types::name::NodeName;
 use crate::types::time::Instant;
 
 /// How often members that do not know yet are told again.
-const TELL_AGAIN: Duration = Duration::from_millis(250);
+const RESEND_INTERVAL: Duration = Duration::from_millis(250);
 /// After this time the process may end, even if not all members know.
-const AT_MOST: Duration = Duration::from_secs(3);
+const MAX_DURATION: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub(crate) struct Leaving {
@@ -31,16 +31,16 @@ pub(crate) struct Leaving {
     ignorant: BTreeMap<NodeName, SocketAddr>,
 }
 
-impl Cluster {
+impl Local {
     /// Starts to leave. Besides the members, the peers that are `introduced` know this node.
-    pub(crate) fn say_goodbye(&mut self, known: &mut Known, now: Instant, introduced: Vec<Place>) {
+    pub(crate) fn announce_leave(&mut self, known: &mut Known, now: Instant, introduced: Vec<Place>) {
         if self.leaving.is_some() {
             return;
         }
         let active = known.membership.active().map(|identity| (identity.name.clone(), identity.address));
         let ignorant = introduced.into_iter().chain(active).collect();
         known.is_leaving = true;
-        self.leaving = Some(Leaving { until: now + AT_MOST, told: false, ignorant });
+        self.leaving = Some(Leaving { until: now + MAX_DURATION, told: false, ignorant });
         self.out.push(Effect::Announce);
         self.spread_leave(now);
     }
@@ -48,10 +48,10 @@ impl Cluster {
     pub(crate) fn spread_leave(&mut self, now: Instant) {
         let Some(leaving) = self.leaving.as_ref().filter(|leaving| !leaving.told) else { return };
         leaving.ignorant.values().for_each(|to| self.out.push(Effect::Goodbye(*to)));
-        self.out.wake(now + TELL_AGAIN, Tick::SpreadLeave);
+        self.out.wake(now + RESEND_INTERVAL, Tick::SpreadLeave);
     }
 
-    pub(crate) fn note_leave_known(&mut self, member: &NodeName) {
+    pub(crate) fn record_leave_known(&mut self, member: &NodeName) {
         if let Some(leaving) = &mut self.leaving {
             leaving.ignorant.remove(member);
         }

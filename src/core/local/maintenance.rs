@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::Cluster;
+use super::Local;
 use crate::cluster::known::Known;
 use crate::node::boundary::Output;
 use crate::node::effect::Effect;
@@ -29,7 +29,7 @@ pub struct Maintenance {
     pub kept: Vec<AppName>,
 }
 
-impl Cluster {
+impl Local {
     pub(crate) fn maintain(
         &mut self,
         known: &mut Known,
@@ -85,7 +85,7 @@ impl Cluster {
     }
 
     fn maintenance_changed(&mut self, known: &Known) {
-        self.keep_maintenance(known);
+        self.persist_maintenance(known);
         self.out.push(Effect::Announce);
     }
 
@@ -96,11 +96,11 @@ impl Cluster {
         let before = maintained.len();
         maintained.retain(|name, _| apps.iter().any(|app| app.name == *name));
         if maintained.len() != before {
-            self.keep_maintenance(known);
+            self.persist_maintenance(known);
         }
     }
 
-    pub(super) fn keep_maintenance(&mut self, known: &Known) {
+    pub(super) fn persist_maintenance(&mut self, known: &Known) {
         let maintained = known.settings.maintained.iter().map(|(app, until)| (app.clone(), *until)).collect();
         self.out.output(Output::Maintain(maintained));
     }

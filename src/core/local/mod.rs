@@ -26,11 +26,11 @@ pub use self::beat::BeatError;
 pub use self::forget::ForgetError;
 pub use self::hold::{Held, HoldError};
 pub use self::maintenance::{Maintained, Maintenance, NoSuchApp};
-pub(crate) use self::own_state::record_fits;
+pub(crate) use self::own_state::state_fits;
 
 /// The checks of this node, and its way out of the cluster.
 #[derive(Debug)]
-pub(crate) struct Cluster {
+pub(crate) struct Local {
     /// In the order of the applications in the settings.
     health: Vec<Health>,
     checks_started: u64,
@@ -47,7 +47,7 @@ pub(crate) struct Cluster {
     pub(crate) out: Outbox,
 }
 
-impl Cluster {
+impl Local {
     pub(crate) fn new(now: Now, settings: &Settings, rng: StdRng) -> Self {
         Self {
             health: settings.apps.iter().map(|app| Health::new(now.at, &app.check)).collect(),
@@ -70,7 +70,7 @@ impl Cluster {
             self.start_checks(known, now.at);
             self.ask_witness(now.at);
             self.start_observing(now.at);
-            self.look_for_beats(known, now.at);
+            self.expire_beats(known, now.at);
         }
         self.maintenance_due(known, now);
         self.holds_due(known, now);

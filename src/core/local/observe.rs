@@ -12,8 +12,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Cluster;
-use crate::cluster::dirty::Stale;
+use super::Local;
+use crate::cluster::dirty::Dirty;
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::{App, Check};
@@ -21,7 +21,7 @@ use crate::dispatcher::rendezvous;
 use crate::local::health::Health;
 use crate::node::boundary::{Notice, Output};
 use crate::node::effect::Effect;
-use crate::protocol::node_state::{AppState, MAX_SEES_DOWN, Record, ShortDigest, Version};
+use crate::protocol::node_state::{AppState, MAX_SEES_DOWN, NodeState, ShortDigest, Version};
 use crate::protocol::restart::Checked;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
@@ -57,11 +57,11 @@ impl State {
     }
 }
 
-impl Cluster {
+impl Local {
     /// Chooses again what to observe, because the config changed.
     pub(super) fn reset_observed(&mut self, known: &mut Known) {
         self.observe.chosen_from.clear();
-        known.stale = Stale::All;
+        known.dirty = Dirty::All;
     }
 
     /// Chooses what this node observes, from the members as they are now.
@@ -98,11 +98,11 @@ impl Cluster {
             }
         }
         self.observe.chosen_from = observers;
-        self.take_sights(known, now, sights);
+        self.set_observed_apps(known, now, sights);
     }
 
     /// Observes these applications from now on.
-    fn take_sights(&mut self, known: &Known, now: Instant, apps: BTreeMap<(AppName, NodeName), App>) {
+    fn set_observed_apps(&mut self, known: &Known, now: Instant, apps: BTreeMap<(AppName, NodeName), App>) {
         let mut before = std::mem::take(&mut self.observe.sights);
         let sights = apps.into_iter().map(|(key, app)| {
             // At a new address nothing is known yet.
@@ -128,7 +128,7 @@ impl Cluster {
         }
         let unwanted = before.values().filter_map(|sight| sight.health.running());
         self.out.outputs(unwanted.map(|number| Output::EndCheck { number }));
-        self.tell_sights(known);
+        self.publish_observations(known);
     }
 
     pub(super) fn start_observing(&mut self, now: Instant) {
@@ -153,12 +153,12 @@ impl Cluster {
         let reason = if state == AppState::Down { sight.health.reason().to_owned() } else { String::new() };
         let notice = Notice::Observed { app: app.clone(), member: member.clone(), state, reason };
         self.out.notice(notice);
-        self.tell_sights(known);
+        self.publish_observations(known);
     }
 
     /// Changes this node's state if what it observes has changed.
-    fn tell_sights(&mut self, known: &Known) {
-        let said = known.records.get(&known.settings.name).map(|record| &record.sees_down);
+    fn publish_observations(&mut self, known: &Known) {
+        let said = known.node_states.get(&known.settings.name).map(|record| &record.sees_down);
         if said.is_some_and(|said| *said != self.sees_down_tags()) {
             self.out.push(Effect::Announce);
         }
@@ -186,18 +186,18 @@ impl Cluster {
     /// report. There are nearly always none, and then nothing is computed.
     pub(super) fn observed_down(known: &Known) -> BTreeMap<NodeName, BTreeMap<AppName, Version>> {
         let mut down: BTreeMap<NodeName, BTreeMap<AppName, Version>> = BTreeMap::new();
-        if known.records.iter().all(|record| record.sees_down.is_empty()) {
+        if known.node_states.iter().all(|record| record.sees_down.is_empty()) {
             return down;
         }
-        let own = known.records.get(&known.settings.name).filter(|_| !known.is_leaving);
-        let others = known.membership.active().filter(|identity| !known.records.has_left(identity));
-        let others = others.filter_map(|identity| known.records.get(&identity.name));
-        let active: Vec<&Record> = own.into_iter().chain(others).collect();
+        let own = known.node_states.get(&known.settings.name).filter(|_| !known.is_leaving);
+        let others = known.membership.active().filter(|identity| !known.node_states.has_left(identity));
+        let others = others.filter_map(|identity| known.node_states.get(&identity.name));
+        let active: Vec<&NodeState> = own.into_iter().chain(others).collect();
         let observed =
-            |record: &&Record, app: &AppName| record.apps.iter().any(|it| it.name == *app && it.observers > 0);
+            |record: &&NodeState, app: &AppName| record.apps.iter().any(|it| it.name == *app && it.observers > 0);
         let names: BTreeSet<&AppName> = active.iter().flat_map(|record| &record.apps).map(|app| &app.name).collect();
         for app in names {
-            let observers: BTreeMap<&NodeName, &Record> =
+            let observers: BTreeMap<&NodeName, &NodeState> =
                 active.iter().filter(|record| observed(record, app)).map(|record| (&record.node, *record)).collect();
             for (member, record) in &observers {
                 let tag = ShortDigest::of_sight(app, member);
@@ -207,7 +207,7 @@ impl Cluster {
                 let count = record.apps.iter().find(|it| it.name == *app).map_or(0, |it| it.observers);
                 let chosen = rendezvous::observers(app, member, observers.keys().copied(), count.into());
                 let words = chosen.iter().map(|name| observers[name]).filter(|it| it.sees_down.contains(&tag));
-                let words: Vec<Version> = words.map(Record::version).collect();
+                let words: Vec<Version> = words.map(NodeState::version).collect();
                 if let Some(newest) = words.iter().max()
                     && chosen.len() >= ENOUGH
                     && words.len() * 2 > chosen.len()

@@ -2,18 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use super::Cluster;
+use super::Local;
 use crate::cluster::known::Known;
 use crate::config::App;
 use crate::local::health::Health;
 use crate::node::boundary::{Notice, Output, SettingsError};
 use crate::node::effect::Effect;
-use crate::protocol::node_state::{AppRecord, AppState, MAX_RECORD, Record, Release};
+use crate::protocol::node_state::{AppReport, AppState, MAX_NODE_STATE, NodeState, Release};
 use crate::protocol::restart::Checked;
 use crate::protocol::wire::{self, Report};
 use crate::types::time::Instant;
 
-impl Cluster {
+impl Local {
     pub(super) fn start_checks(&mut self, known: &Known, now: Instant) {
         for (app, health) in known.settings.apps.iter().zip(&mut self.health) {
             let number = self.checks_started + 1;
@@ -42,16 +42,16 @@ impl Cluster {
         self.out.push(Effect::Announce);
     }
 
-    pub(crate) fn own_record(&self, known: &Known, sequence: u64) -> Record {
-        let before = known.records.get(&known.settings.name);
+    pub(crate) fn own_state(&self, known: &Known, sequence: u64) -> NodeState {
+        let before = known.node_states.get(&known.settings.name);
         let apps = known.settings.apps.iter().zip(&self.health).map(|(app, health)| {
             let is_maintained = self.draining.is_some() || known.settings.maintained.contains_key(&app.name);
             let state = if is_maintained { AppState::Maintenance } else { health.state() };
             let before = before.and_then(|record| record.apps.iter().find(|it| it.name == app.name));
             let changed = before.filter(|it| it.state == state).map_or(sequence, |it| it.changed);
-            AppRecord { state, changed, ..AppRecord::new(app) }
+            AppReport { state, changed, ..AppReport::new(app) }
         });
-        Record {
+        NodeState {
             node: known.settings.name.clone(),
             boot: known.settings.boot,
             sequence,
@@ -112,9 +112,9 @@ impl Cluster {
 }
 
 /// Whether the node can tell others all of this.
-pub(crate) fn record_fits(record: &Record) -> Result<(), SettingsError> {
+pub(crate) fn state_fits(record: &NodeState) -> Result<(), SettingsError> {
     let size = wire::size(&Report::from(record));
-    if size > MAX_RECORD { Err(SettingsError::RecordTooLarge(size)) } else { Ok(()) }
+    if size > MAX_NODE_STATE { Err(SettingsError::RecordTooLarge(size)) } else { Ok(()) }
 }
 
 /// Whether the application's check has changed, so that earlier results say nothing about it.

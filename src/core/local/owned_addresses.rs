@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::Cluster;
+use super::Local;
 use crate::cluster::known::Known;
-use crate::node::boundary::{Claimed, Output};
+use crate::node::boundary::{Output, OwnedAddresses};
 use crate::node::effect::Effect;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::{Instant, Now};
@@ -16,13 +16,13 @@ use crate::types::time::{Instant, Now};
 const MAX_CLAIMED: usize = 4096;
 /// Claims of members are kept at most this often. Each time takes a write to the disk, and in a starting cluster there
 /// is something new all the time.
-const KEEP_CLAIMED: Duration = Duration::from_secs(5);
+const PERSIST_INTERVAL: Duration = Duration::from_secs(5);
 
-impl Cluster {
+impl Local {
     /// Has the claims of members kept for the next start if there are new ones. A member that is back at a new address
     /// leaves the old one in the DNS record, so the handlers reconcile.
-    pub(crate) fn keep_claimed(&mut self, known: &mut Known, now: Now) {
-        let is_over = |kept: Instant| now.at.since(kept) >= KEEP_CLAIMED;
+    pub(crate) fn persist_owned_addresses(&mut self, known: &mut Known, now: Now) {
+        let is_over = |kept: Instant| now.at.since(kept) >= PERSIST_INTERVAL;
         if known.is_joined() && self.claims_kept.is_none_or(is_over) && known.view.take_new_claims() {
             self.claims_kept = Some(now.at);
             let apps = known.view.apps();
@@ -59,10 +59,10 @@ impl Cluster {
         if new.is_empty() {
             return;
         }
-        let count = |kept: &Claimed| kept.values().map(BTreeSet::len).sum::<usize>();
+        let count = |kept: &OwnedAddresses| kept.values().map(BTreeSet::len).sum::<usize>();
         // A joining node does not know yet which addresses are claimed now.
         if count(kept) + new.len() > MAX_CLAIMED && is_joined {
-            let apps = || known.records.iter().flat_map(|record| &record.apps);
+            let apps = || known.node_states.iter().flat_map(|record| &record.apps);
             let is_claimed =
                 |name: &AppName, address: &IpAddr| apps().any(|app| app.name == *name && app.publish.contains(address));
             new.retain(|(name, (address, _))| is_claimed(name, address));

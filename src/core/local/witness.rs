@@ -10,8 +10,8 @@
 
 use std::time::Duration;
 
-use super::Cluster;
-use crate::cluster::dirty::Stale;
+use super::Local;
+use crate::cluster::dirty::Dirty;
 use crate::cluster::known::Known;
 use crate::config::{App, Check, TcpCheck};
 use crate::local::health::Health;
@@ -74,7 +74,7 @@ impl Witness {
     }
 }
 
-impl Cluster {
+impl Local {
     /// Whether the witness has just answered.
     pub(crate) fn is_attested(&self, now: Instant) -> bool {
         self.witness.as_ref().is_some_and(|witness| witness.attests(now))
@@ -124,7 +124,7 @@ impl Cluster {
         }
         if witness.app.interval == NEEDED {
             // The consequences are drawn in one place.
-            known.stale = Stale::All;
+            known.dirty = Dirty::All;
         }
         if witness.health.finish_check(now, number, &witness.app, result, &mut self.rng) {
             let state = witness.health.state();

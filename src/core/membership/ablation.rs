@@ -6,7 +6,7 @@
 
 /// One thing that keeps this node's view true.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Defence {
+pub enum Safeguard {
     /// Foca's own verdicts are dropped, and so are its down notices to members that have refuted in time.
     DownNoticeFilter,
     /// Suspects are told once a second that they are suspected, so that they can refute.
@@ -29,7 +29,7 @@ pub enum Defence {
     Exchange,
 }
 
-impl Defence {
+impl Safeguard {
     /// All defences.
     pub const ALL: [Self; 10] = [
         Self::DownNoticeFilter,
@@ -47,26 +47,26 @@ impl Defence {
 
 /// The defences that are on: all, unless the simulator switched one off.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Defences {
+pub struct Safeguards {
     #[cfg(feature = "controls")]
-    missing: Option<Defence>,
+    missing: Option<Safeguard>,
 }
 
-impl Defences {
+impl Safeguards {
     /// Whether this defence is on.
-    pub(crate) fn has(self, defence: Defence) -> bool {
+    pub(crate) fn has(self, safeguard: Safeguard) -> bool {
         #[cfg(feature = "controls")]
-        return self.missing != Some(defence);
+        return self.missing != Some(safeguard);
         #[cfg(not(feature = "controls"))]
         {
-            let _ = defence;
+            let _ = safeguard;
             true
         }
     }
 
     /// All defences but one.
     #[cfg(feature = "controls")]
-    pub const fn without(defence: Defence) -> Self {
-        Self { missing: Some(defence) }
+    pub const fn without(safeguard: Safeguard) -> Self {
+        Self { missing: Some(safeguard) }
     }
 }

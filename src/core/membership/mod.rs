@@ -34,14 +34,14 @@ use self::probe_failure::ProbeUnderWay;
 use self::suspicion::Suspicions;
 pub use self::suspicion::{Accuser, Suspicion, Verdict};
 pub use self::timing::FORGET_AFTER;
-use self::timing::{FORGET_LATER, Tempo, config, tempo};
-use crate::cluster::dirty::Stale;
+use self::timing::{FORGET_LATER, Timing, config, timing};
+use crate::cluster::dirty::Dirty;
 use crate::config::Profile;
-use crate::membership::ablation::{Defence, Defences};
+use crate::membership::ablation::{Safeguard, Safeguards};
 use crate::protocol::broadcast::{Broadcasts, News};
 use crate::protocol::identity::Identity;
 use crate::protocol::message::Standing;
-use crate::protocol::node_state::{MAX_BROADCAST, Record, Records};
+use crate::protocol::node_state::{MAX_BROADCAST, NodeState, NodeStates};
 use crate::protocol::receipt::Receipt;
 use crate::protocol::wire::Report;
 use crate::types::name::NodeName;
@@ -54,7 +54,7 @@ const DOWN_NOTICE_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Changes {
     /// The members whose state may have changed.
-    pub members: Stale,
+    pub members: Dirty,
     /// These members came up or have a new identity: ask them for what they say of themselves.
     pub returned: Vec<Identity>,
     /// Wrong suspicions that took longer than a probe to refute.
@@ -106,14 +106,14 @@ pub struct Membership {
     /// The random numbers for the next instance of foca.
     rng: StdRng,
     news: mpsc::Receiver<News>,
-    records: Vec<Report>,
+    node_states: Vec<Report>,
     receipts: Vec<Receipt>,
     sends: Vec<(Identity, Vec<u8>)>,
     /// When this node last told a member that it holds the member for dead.
     recent_down_notices: BTreeMap<NodeName, Instant>,
     changes: Changes,
-    defences: Defences,
-    tempo: Tempo,
+    safeguards: Safeguards,
+    timing: Timing,
     max_packet: usize,
     sized_for: usize,
     /// It follows from the size, and is needed after each input.
@@ -124,9 +124,9 @@ impl Membership {
     /// Starts as the only member. `max_packet` is the room that the envelope leaves in a datagram, in bytes.
     pub fn new(identity: Identity, profile: Profile, max_packet: usize, mut rng: StdRng) -> Self {
         let own_rng = StdRng::from_rng(&mut rng);
-        let tempo = tempo(profile);
+        let timing = timing(profile);
         let (broadcasts, news) = Broadcasts::new(identity.name.clone());
-        let config = config(&tempo, 1, max_packet);
+        let config = config(&timing, 1, max_packet);
         Self {
             foca: Foca::with_custom_broadcast(identity, config, rng, PostcardCodec, broadcasts),
             runtime: AccumulatingRuntime::new(),
@@ -152,14 +152,14 @@ impl Membership {
             must_start_over: false,
             rng: own_rng,
             news,
-            records: Vec::new(),
+            node_states: Vec::new(),
             receipts: Vec::new(),
             sends: Vec::new(),
             recent_down_notices: BTreeMap::new(),
             changes: Changes::default(),
-            defences: Defences::default(),
-            shortest_suspicion: timing::suspicion(&tempo, 1),
-            tempo,
+            safeguards: Safeguards::default(),
+            shortest_suspicion: timing::suspicion(&timing, 1),
+            timing,
             max_packet,
             sized_for: 1,
         }
@@ -167,14 +167,14 @@ impl Membership {
 
     /// Switches off all defences but these.
     #[cfg(feature = "controls")]
-    pub fn set_defences(&mut self, defences: Defences) {
-        self.defences = defences;
+    pub fn set_safeguards(&mut self, safeguards: Safeguards) {
+        self.safeguards = safeguards;
         let _ = self.foca.set_config(self.foca_config(self.sized_for));
     }
 
     /// How often a member is probed.
     pub fn probe_period(&self) -> Duration {
-        self.tempo.probe_period
+        self.timing.probe_period
     }
 
     /// This node's identity; its generation grows when it has to refute its own death.
@@ -226,9 +226,9 @@ impl Membership {
         self.collect(now);
         let header = PostcardCodec.decode_header(&mut &*data);
         if let Ok(header) = &header {
-            self.note_answer(now, header);
+            self.record_answer(now, header);
         }
-        self.take_in_news(now);
+        self.apply_broadcasts(now);
         if self.not_alive.iter().any(|member| member.state() == State::Suspect) {
             // The packet may refute a suspicion.
             self.look_at_suspects(now);
@@ -238,8 +238,8 @@ impl Membership {
     }
 
     /// Runs all timers that are due. A member that has left according to `records` is not expected to answer.
-    pub fn handle_timeout(&mut self, now: Instant, records: &Records) {
-        self.note_lateness(now);
+    pub fn handle_timeout(&mut self, now: Instant, node_states: &NodeStates) {
+        self.record_lateness(now);
         while let Some(timer) = self.timers.pop_due(now) {
             if self.is_cut_off && matches!(timer, foca::Timer::RemoveDown(_)) {
                 // Without its dead members, a minority of the cluster would take itself for the whole.
@@ -251,7 +251,7 @@ impl Membership {
         self.look_for_more(now);
         self.ask_others(now);
         if let Some((_, timer)) = self.probe.take_if(|(due, _)| *due <= now) {
-            self.end_probe(now, timer, records);
+            self.end_probe(now, timer, node_states);
         }
         self.give_up(now);
         if let Some((_, timer)) = self.round.take_if(|(due, _)| self.has_gossip && *due <= now) {
@@ -275,7 +275,7 @@ impl Membership {
             && self.has_gossip
             && !had
         {
-            let period = self.tempo.gossip_period;
+            let period = self.timing.gossip_period;
             let late = now.since(*due).as_nanos();
             // The round that is due right now is over if its timers have already run.
             let is_over = self.done_until == now && *due <= now;
@@ -309,8 +309,8 @@ impl Membership {
     }
 
     /// Spreads this node's own state, or notes another node's state that came by an exchange.
-    pub fn broadcast(&mut self, now: Instant, record: &Record) {
-        let news = News::Record(Report::from(record).within(MAX_BROADCAST - 1));
+    pub fn broadcast(&mut self, now: Instant, record: &NodeState) {
+        let news = News::NodeState(Report::from(record).within(MAX_BROADCAST - 1));
         let _ = self.foca.add_broadcast(&news.encode());
         self.look_for_gossip(now);
     }
@@ -335,7 +335,7 @@ impl Membership {
 
     /// The node states that came with packets.
     pub fn take_news(&mut self) -> Vec<Report> {
-        std::mem::take(&mut self.records)
+        std::mem::take(&mut self.node_states)
     }
 
     /// The receipts that came with packets.
@@ -365,7 +365,7 @@ impl Membership {
                 OwnedNotification::MemberUp(identity) | OwnedNotification::MemberDown(identity) => {
                     self.changes.members.add(&identity.name);
                 }
-                _ => self.changes.members = Stale::All,
+                _ => self.changes.members = Dirty::All,
             }
             match notification {
                 OwnedNotification::MemberUp(identity) | OwnedNotification::Rename(_, identity) => {
@@ -395,8 +395,8 @@ impl Membership {
     /// Decides whether a packet of foca's is sent. Its header also says what has become of this node.
     fn may_send(&mut self, now: Instant, to: &Identity, mut data: &[u8]) -> bool {
         let Ok(header) = PostcardCodec.decode_header(&mut data) else { return true };
-        self.note_own(&header);
-        let is_other = header.message != Message::TurnUndead || !self.defences.has(Defence::DownNoticeFilter);
+        self.record_own(&header);
+        let is_other = header.message != Message::TurnUndead || !self.safeguards.has(Safeguard::DownNoticeFilter);
         is_other || self.is_down_notice_due(now, to)
     }
 

@@ -13,11 +13,11 @@ use foca::{Codec, Header, Member, Message, PostcardCodec, ProbeNumber, State, Ti
 use super::suspicion::{Accuser, LONGEST, Suspicion, Verdict, Waits};
 use super::timing::suspicion;
 use super::{Membership, config};
-use crate::cluster::dirty::Stale;
-use crate::membership::ablation::Defence;
+use crate::cluster::dirty::Dirty;
+use crate::membership::ablation::Safeguard;
 use crate::protocol::broadcast::{Accusation, News, Probe};
 use crate::protocol::identity::Identity;
-use crate::protocol::node_state::{RENEWALS, Records};
+use crate::protocol::node_state::{NodeStates, RENEWALS};
 use crate::types::name::NodeName;
 use crate::types::time::Instant;
 
@@ -89,7 +89,7 @@ impl Membership {
     /// comes early enough, one wake-up serves both.
     pub fn next_look(&self, now: Instant) -> Instant {
         let at_rest = self.suspicions.is_empty();
-        let every = LOOK.min(if at_rest { self.tempo.probe_period } else { suspicion(&self.tempo, 1) / 4 });
+        let every = LOOK.min(if at_rest { self.timing.probe_period } else { suspicion(&self.timing, 1) / 4 });
         self.next_probe().filter(|at| *at > now).map_or(now + every, |probe| probe.min(now + every))
     }
 
@@ -100,7 +100,7 @@ impl Membership {
 
     /// Stores one of foca's timers. The worse this node is doing, the longer it waits for answers.
     pub(super) fn schedule(&mut self, now: Instant, after: Duration, timer: Timer<Identity>) {
-        let patient = now + after * self.patience();
+        let patient = now + after * self.timeout();
         match timer {
             // Only the newest timer counts; an earlier one belongs to a past state.
             Timer::PeriodicGossip(token) => {
@@ -128,7 +128,7 @@ impl Membership {
             }
             Timer::ChangeSuspectToDown { ref member_id, incarnation, .. } => {
                 self.failed = Some((member_id.clone(), incarnation));
-                if !self.defences.has(Defence::DownNoticeFilter) {
+                if !self.safeguards.has(Safeguard::DownNoticeFilter) {
                     self.timers.push(now + after, timer);
                 }
             }
@@ -156,35 +156,35 @@ impl Membership {
         // The score counts against this node only if several others raised it. Of two nodes, the dying one raises it
         // too, and no other is left to lower it.
         let others = u32::try_from(self.sized_for).map_or(u32::MAX, |nodes| nodes.saturating_sub(1).max(1));
-        self.shortest_suspicion() * self.patience().min(others)
+        self.shortest_suspicion() * self.timeout().min(others)
     }
 
     fn waits(&self) -> Waits {
         // A suspect that still sends datagrams, however late, is not dying.
-        let longest = (self.shortest_suspicion() * self.patience()).mul_f64(LONGEST);
+        let longest = (self.shortest_suspicion() * self.timeout()).mul_f64(LONGEST);
         Waits { shortest: self.shortest_wait(), longest }
     }
 
-    pub(super) fn patience(&self) -> u32 {
-        if self.defences.has(Defence::LocalHealth) { self.local_health.multiplier() } else { 1 }
+    pub(super) fn timeout(&self) -> u32 {
+        if self.safeguards.has(Safeguard::LocalHealth) { self.local_health.multiplier() } else { 1 }
     }
 
     /// A late loop may have unread answers, and the others did not hear this node meanwhile.
-    pub(super) fn note_lateness(&mut self, now: Instant) {
+    pub(super) fn record_lateness(&mut self, now: Instant) {
         let late = self.next_timer().map_or(Duration::ZERO, |due| now.since(due));
-        let too_late = self.tempo.probe_rtt / 2;
+        let too_late = self.timing.probe_rtt / 2;
         if late >= too_late {
             self.local_health.worse();
         }
         // Members that are asked only now to reach the target need time to answer.
         if self.asks_others_at().is_some_and(|due| now.since(due) >= too_late) {
-            let answers_by = now + (self.tempo.probe_period - self.tempo.probe_rtt);
+            let answers_by = now + (self.timing.probe_period - self.timing.probe_rtt);
             if let Some((due, _)) = &mut self.probe {
                 *due = answers_by.max(*due);
             }
         }
-        let is_stalled = late >= STALLED.min(suspicion(&self.tempo, 1) / 2);
-        if is_stalled && self.defences.has(Defence::StallPostponement) {
+        let is_stalled = late >= STALLED.min(suspicion(&self.timing, 1) / 2);
+        if is_stalled && self.safeguards.has(Safeguard::StallPostponement) {
             self.suspicions.restart_waits(now);
         }
     }
@@ -198,7 +198,7 @@ impl Membership {
     }
 
     /// After an answer, this node need not wake up to ask others. Foca must still get that timer, and then asks nobody.
-    pub(super) fn note_answer(&mut self, now: Instant, header: &Header<Identity>) {
+    pub(super) fn record_answer(&mut self, now: Instant, header: &Header<Identity>) {
         let Header { src, message: Message::Ack(number), .. } = header else { return };
         let is_answered = |probe: &&mut ProbeUnderWay| probe.target == *src && probe.number == Some(*number);
         let Some(probe) = self.under_way.as_mut().filter(is_answered) else { return };
@@ -219,7 +219,7 @@ impl Membership {
 
     /// Starts the next probe soon, not after a whole period.
     fn end_probe_soon(&mut self, now: Instant) {
-        let soon = now + self.tempo.probe_rtt / 10;
+        let soon = now + self.timing.probe_rtt / 10;
         let asks_others = self.under_way.as_mut().and_then(|probe| probe.ask_others.as_mut());
         for (due, _) in [asks_others, self.probe.as_mut()].into_iter().flatten() {
             *due = soon.min(*due);
@@ -230,7 +230,7 @@ impl Membership {
     /// quickly.
     pub(super) fn look_for_more(&mut self, now: Instant) {
         let is_rested = self.alarmed.is_none_or(|alarmed| now.since(alarmed) >= QUICK_PAUSE);
-        if self.suspicions.raise_alarm(now.before(self.tempo.probe_rtt)) && is_rested {
+        if self.suspicions.raise_alarm(now.before(self.timing.probe_rtt)) && is_rested {
             self.alarmed = Some(now);
             self.probe_quickly(now);
         }
@@ -246,11 +246,11 @@ impl Membership {
 
     /// When to probe the other members because a suspect is silent.
     pub(super) fn next_alarm(&self) -> Option<Instant> {
-        self.suspicions.next_alarm().map(|since| since + self.tempo.probe_rtt)
+        self.suspicions.next_alarm().map(|since| since + self.timing.probe_rtt)
     }
 
     /// Ends a probe and starts the next.
-    pub(super) fn end_probe(&mut self, now: Instant, timer: Timer<Identity>, records: &Records) {
+    pub(super) fn end_probe(&mut self, now: Instant, timer: Timer<Identity>, node_states: &NodeStates) {
         let ended = self.under_way.take();
         let was_accused = ended.as_ref().is_some_and(|probe| self.accuses(&probe.target.name));
         self.quick_probes = self.quick_probes.saturating_sub(1);
@@ -259,7 +259,7 @@ impl Membership {
             (Some((suspect, incarnation)), probe) => {
                 // A member that has left does not answer, and an accused one still does not. Neither says anything
                 // about this node.
-                if !was_accused && !records.has_left(&suspect) {
+                if !was_accused && !node_states.has_left(&suspect) {
                     self.local_health.worse();
                 }
                 let probe = Probe { asked: probe.map_or(0, |probe| probe.asked) };
@@ -271,7 +271,7 @@ impl Membership {
             }
             (None, _) => {}
         }
-        self.hurry_past_the_silent(now, records);
+        self.hurry_past_the_silent(now, node_states);
     }
 
     /// Whether this node's own probe of a suspect has failed.
@@ -282,9 +282,9 @@ impl Membership {
 
     /// Foca also probes members that have left, but this node does not wait for their answers: the next member may be
     /// dead. In a series of quick probes, the same holds for a member that already failed this node's probe.
-    fn hurry_past_the_silent(&mut self, now: Instant, records: &Records) {
+    fn hurry_past_the_silent(&mut self, now: Instant, node_states: &NodeStates) {
         let is_silent =
-            |member: &Identity| records.has_left(member) || (self.quick_probes > 0 && self.accuses(&member.name));
+            |member: &Identity| node_states.has_left(member) || (self.quick_probes > 0 && self.accuses(&member.name));
         let has_next = self.active().any(|other| !is_silent(other));
         if has_next && self.under_way.as_ref().is_some_and(|probe| is_silent(&probe.target)) {
             self.end_probe_soon(now);
@@ -301,10 +301,10 @@ impl Membership {
     }
 
     /// Takes in the broadcasts that came with a packet.
-    pub(super) fn take_in_news(&mut self, now: Instant) {
+    pub(super) fn apply_broadcasts(&mut self, now: Instant) {
         while let Ok(news) = self.news.try_recv() {
             match news {
-                News::Record(record) => self.records.push(record),
+                News::NodeState(record) => self.node_states.push(record),
                 News::Receipt(receipt) => self.receipts.push(receipt),
                 News::Accusation(accusation) => self.hear(now, &accusation),
             }
@@ -325,7 +325,7 @@ impl Membership {
         }
         // The accusation may arrive before foca's own update.
         self.suspect(now, suspect.clone(), *incarnation);
-        if self.defences.has(Defence::Confirmations) {
+        if self.safeguards.has(Safeguard::Confirmations) {
             self.suspicions.accuse(now, accusation);
         }
     }
@@ -357,7 +357,7 @@ impl Membership {
     }
 
     /// Reads this node's incarnation from a packet that it sends. A higher one means that it had to refute.
-    pub(super) fn note_own(&mut self, header: &Header<Identity>) {
+    pub(super) fn record_own(&mut self, header: &Header<Identity>) {
         if header.src_incarnation > self.incarnation {
             self.incarnation = header.src_incarnation;
             self.local_health.worse();
@@ -370,7 +370,7 @@ impl Membership {
     }
 
     /// Notes the members whose state on foca's list has changed since the last look.
-    pub fn note_states(&mut self) {
+    pub fn record_states(&mut self) {
         let not_alive = self.foca.iter_membership_state().filter(|member| member.state() != State::Alive);
         let mut not_alive: Vec<_> = not_alive.cloned().collect();
         // Sorted by name, so that many long dead members cost little.
@@ -383,7 +383,7 @@ impl Membership {
             these.iter().filter(|member| !is_among_those(member)).map(|member| member.id().name.clone()).collect()
         };
         for (these, those) in [(&not_alive, &self.not_alive), (&self.not_alive, &not_alive)] {
-            self.changes.members.join(Stale::These(differing(these, those)));
+            self.changes.members.join(Dirty::These(differing(these, those)));
         }
         self.not_alive = not_alive;
     }
@@ -391,7 +391,7 @@ impl Membership {
     /// Brings the suspicions in line with foca's list, regularly and when the list has changed. Foca does not report
     /// that a member is suspected, has refuted or is forgotten.
     pub fn look_at_suspects(&mut self, now: Instant) {
-        self.note_states();
+        self.record_states();
         let suspects: Vec<_> = self.suspects().map(|(identity, incarnation)| (identity.clone(), incarnation)).collect();
         for (identity, incarnation) in &suspects {
             self.suspicions.hold(now, identity, *incarnation);
@@ -419,13 +419,13 @@ impl Membership {
         for wrong in over.into_iter().filter(has_answered) {
             self.suspicions.was_wrong(now, &wrong);
             let is_same_life = active.get(&wrong.identity.name) == Some(&wrong.identity.generation);
-            if is_same_life && now.since(wrong.since) > self.tempo.probe_period {
+            if is_same_life && now.since(wrong.since) > self.timing.probe_period {
                 self.changes.refuted.push(wrong);
             }
         }
         // A member that was silent for long was cut off, which does not mean that it is slow.
-        let patience = self.shortest_suspicion().mul_f64(LONGEST);
-        let is_slow = |held: &Suspicion| held.heard.is_some() || now.since(held.since) <= patience;
+        let timeout = self.shortest_suspicion().mul_f64(LONGEST);
+        let is_slow = |held: &Suspicion| held.heard.is_some() || now.since(held.since) <= timeout;
         let returned = self.verdicts.extract_if(.., |name, _| active.contains_key(name));
         let suspicions = returned.filter_map(|(_, verdict)| verdict.suspicion);
         for wrong in suspicions.filter(|held| has_answered(held) && is_slow(held)) {
@@ -459,15 +459,15 @@ impl Membership {
     pub(super) fn resize(&mut self) {
         let nodes = self.foca.num_members() + 1;
         if nodes != self.sized_for {
-            (self.sized_for, self.shortest_suspicion) = (nodes, suspicion(&self.tempo, nodes));
+            (self.sized_for, self.shortest_suspicion) = (nodes, suspicion(&self.timing, nodes));
             // Foca refuses only changes of settings that stay the same here.
             let _ = self.foca.set_config(self.foca_config(nodes));
         }
     }
 
     pub(super) fn foca_config(&self, nodes: usize) -> foca::Config {
-        let mut config = config(&self.tempo, nodes, self.max_packet);
-        if !self.defences.has(Defence::Transmissions) {
+        let mut config = config(&self.timing, nodes, self.max_packet);
+        if !self.safeguards.has(Safeguard::Transmissions) {
             let size = NonZeroU32::MIN.saturating_add(u32::try_from(nodes).unwrap_or(u32::MAX) - 1);
             config.max_transmissions = foca::Config::new_lan(size).max_transmissions;
         }

@@ -11,8 +11,8 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 use super::Membership;
-use crate::cluster::dirty::Stale;
-use crate::membership::ablation::Defence;
+use crate::cluster::dirty::Dirty;
+use crate::membership::ablation::Safeguard;
 use crate::protocol::broadcast::Broadcasts;
 use crate::protocol::identity::Identity;
 use crate::types::time::{Instant, TimerQueue};
@@ -26,7 +26,7 @@ impl Membership {
     /// Starts over if the cluster took this node for dead while this node held most others for dead. Foca already has a
     /// new identity then, but would spread its old verdicts under it. None of these packets are sent.
     pub(super) fn start_over_if_needed(&mut self, now: Instant, sent_before: usize) {
-        if std::mem::take(&mut self.must_start_over) && self.defences.has(Defence::StartingOver) {
+        if std::mem::take(&mut self.must_start_over) && self.safeguards.has(Safeguard::StartingOver) {
             self.sends.truncate(sent_before);
             self.start_over(now);
         }
@@ -35,7 +35,7 @@ impl Membership {
     /// Forgets this node's verdicts and takes a new identity. Waiting broadcasts are lost too, so the caller must
     /// announce this node's own state again.
     pub fn start_over(&mut self, now: Instant) {
-        let renewed = self.identity().renew().filter(|_| self.defences.has(Defence::StartingOver));
+        let renewed = self.identity().renew().filter(|_| self.safeguards.has(Safeguard::StartingOver));
         if let Some(identity) = renewed {
             self.start_over_as(now, identity);
         }
@@ -70,7 +70,7 @@ impl Membership {
         let _ = self.foca.apply_many(before.iter_members().cloned(), false, &mut self.runtime);
         // Nodes that were cut off together with this one must not hear first that its old identity is dead.
         let _ = self.foca.gossip(&mut self.runtime);
-        (self.changes.members, self.changes.rejoined) = (Stale::All, true);
+        (self.changes.members, self.changes.rejoined) = (Dirty::All, true);
         self.collect(now);
         // These members were known all the time.
         self.changes.returned.clear();
@@ -86,7 +86,7 @@ impl Membership {
     /// Stops waiting: members that nothing was heard of are down.
     pub fn give_up_on_silent(&mut self, now: Instant) {
         if !self.unsure.is_empty() {
-            self.changes.members = Stale::All;
+            self.changes.members = Dirty::All;
         }
         let down: Vec<_> = self.unsure().cloned().map(|identity| Member::new(identity, 0, State::Down)).collect();
         self.unsure.clear();

@@ -11,7 +11,8 @@ impl Membership {
     pub fn silences(&self, now: Instant, awake_since: Instant) -> Vec<Silence> {
         let suspected = self.suspects().filter_map(|(member, _)| self.suspicions.get(&member.name));
         let down = self.verdicts.values().filter_map(|verdict| verdict.suspicion.as_ref());
-        let is_slow = |held: &Suspicion| self.refutes_within(&held.identity.name, held.since) > self.tempo.probe_period;
+        let is_slow =
+            |held: &Suspicion| self.refutes_within(&held.identity.name, held.since) > self.timing.probe_period;
         let silent = suspected.chain(down).filter(|held| !self.is_cut_off && held.heard.is_none() && !is_slow(held));
         silent.map(|held| held.silence(now, awake_since)).collect()
     }

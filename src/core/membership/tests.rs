@@ -39,19 +39,19 @@ fn alive(name: &str, generation: u64) -> (Identity, Standing) {
 #[test]
 fn small_clusters_repeat_every_update() {
     for nodes in [1, 2, 3, 5, 300] {
-        let config = config(&tempo(Profile::Lan), nodes, 1000);
+        let config = config(&timing(Profile::Lan), nodes, 1000);
         assert!(config.max_transmissions.get() >= MIN_TRANSMISSIONS, "{nodes}");
     }
 }
 
 #[test]
 fn suspicion_grows_with_the_cluster() {
-    let lan = tempo(Profile::Lan);
+    let lan = timing(Profile::Lan);
     let ms = Duration::from_millis;
     assert_eq!(suspicion(&lan, 3), ms(3500));
     assert_eq!(suspicion(&lan, 10), ms(3500));
     assert_eq!(suspicion(&lan, 100), ms(4375));
-    assert_eq!(suspicion(&tempo(Profile::Wan), 3), Duration::from_secs(30));
+    assert_eq!(suspicion(&timing(Profile::Wan), 3), Duration::from_secs(30));
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn an_announce_makes_both_sides_members() {
 /// Lets time pass in silence until `holds` returns true. Returns that time.
 fn pass_until(node: &mut Membership, from: u64, holds: impl Fn(&Membership) -> bool) -> u64 {
     for ms in (from..from + 60_000).step_by(50) {
-        node.handle_timeout(at(ms), &Records::default());
+        node.handle_timeout(at(ms), &NodeStates::default());
         if holds(node) {
             return ms;
         }
@@ -120,8 +120,8 @@ fn a_round_of_gossip_waits_for_something_to_tell() {
             }
             now = next;
             wakes += u32::from(a.poll_timeout().is_some_and(|due| due <= now));
-            a.handle_timeout(now, &Records::default());
-            b.handle_timeout(now, &Records::default());
+            a.handle_timeout(now, &NodeStates::default());
+            b.handle_timeout(now, &NodeStates::default());
         }
     };
     pass(&mut a, &mut b, at(30_000));
@@ -130,7 +130,7 @@ fn a_round_of_gossip_waits_for_something_to_tell() {
     let (wakes, gossip) = pass(&mut a, &mut b, at(40_000));
     assert!(wakes <= 30 && gossip == 0, "{wakes} {gossip}");
     a.apply(at(40_000), vec![alive("c", 1)]);
-    let (_, gossip) = pass(&mut a, &mut b, at(40_000) + tempo(Profile::Lan).gossip_period);
+    let (_, gossip) = pass(&mut a, &mut b, at(40_000) + timing(Profile::Lan).gossip_period);
     assert!(gossip > 0, "news wait no longer than a round");
 }
 
@@ -139,7 +139,7 @@ fn a_suspect_has_more_time_in_a_larger_cluster() {
     let mut a = node("a");
     a.apply(at(0), (0..99).map(|i| alive(&format!("n{i}"), 1)).collect());
     let ms = pass_until(&mut a, 0, is_suspicious);
-    (ms..ms + 7900).step_by(50).for_each(|ms| a.handle_timeout(at(ms), &Records::default()));
+    (ms..ms + 7900).step_by(50).for_each(|ms| a.handle_timeout(at(ms), &NodeStates::default()));
     assert_eq!(a.active().count(), 99);
 }
 
@@ -150,10 +150,10 @@ fn a_process_that_stood_still_gives_no_verdict_at_once() {
     let ms = pass_until(&mut a, 0, is_suspicious);
     // The process slept for ten minutes; the first thing it does must not be a verdict.
     let woken = ms + 600_000;
-    a.handle_timeout(at(woken), &Records::default());
+    a.handle_timeout(at(woken), &NodeStates::default());
     assert_eq!(a.active().count(), 2);
     for later in (woken..woken + 15_000).step_by(50) {
-        a.handle_timeout(at(later), &Records::default());
+        a.handle_timeout(at(later), &NodeStates::default());
     }
     assert_eq!(a.active().count(), 0, "the verdict is postponed, not dropped");
 }
@@ -161,18 +161,18 @@ fn a_process_that_stood_still_gives_no_verdict_at_once() {
 #[test]
 fn a_late_node_waits_longer_for_others() {
     // How patient a node is whose timers always ran `late` milliseconds late.
-    let patience = |late: u64| {
+    let timeout = |late: u64| {
         let mut a = node("a");
         a.apply(at(0), vec![alive("b", 1)]);
         let mut now = at(0);
         while a.active().count() == 1 {
             now = a.poll_timeout().unwrap().max(now) + Duration::from_millis(late);
-            a.handle_timeout(now, &Records::default());
+            a.handle_timeout(now, &NodeStates::default());
         }
-        a.patience()
+        a.timeout()
     };
-    assert_eq!(patience(0), 1);
-    assert!(patience(300) > 1);
+    assert_eq!(timeout(0), 1);
+    assert!(timeout(300) > 1);
 }
 
 #[test]
@@ -180,14 +180,14 @@ fn members_asked_late_for_a_probe_get_time_to_answer() {
     let mut a = node("a");
     a.apply(at(0), vec![alive("b", 1), alive("c", 1)]);
     let begins = a.poll_timeout().unwrap().max(at(1000));
-    a.handle_timeout(begins, &Records::default());
-    let Tempo { probe_period: period, probe_rtt, .. } = tempo(Profile::Lan);
+    a.handle_timeout(begins, &NodeStates::default());
+    let Timing { probe_period: period, probe_rtt, .. } = timing(Profile::Lan);
     // This node stands still at the times when the probed member should have answered and others should have been
     // asked.
     let woken = begins + period + Duration::from_millis(200);
-    a.handle_timeout(woken, &Records::default());
+    a.handle_timeout(woken, &NodeStates::default());
     assert_eq!(a.suspects().count(), 0, "no member could have answered yet");
-    a.handle_timeout(woken + (period - probe_rtt), &Records::default());
+    a.handle_timeout(woken + (period - probe_rtt), &NodeStates::default());
     assert_eq!(a.suspects().count(), 1);
 }
 
@@ -203,7 +203,7 @@ fn no_down_notice_goes_to_a_member_that_refuted() {
     a.take_sends();
     // The old suspicion's timer fires. No packet may tell b that it is dead while a knows that it is alive.
     for ms in (ms..ms + 4_100).step_by(50) {
-        a.handle_timeout(at(ms), &Records::default());
+        a.handle_timeout(at(ms), &NodeStates::default());
         assert!(a.take_sends().iter().all(|(_, data)| !is_down_notice(data)));
     }
 }
@@ -293,7 +293,7 @@ fn dead_members_are_forgotten_unless_most_are_dead() {
         let end = now + time;
         while let Some(due) = a.poll_timeout().filter(|due| *due <= end) {
             now = due.max(now);
-            a.handle_timeout(now, &Records::default());
+            a.handle_timeout(now, &NodeStates::default());
         }
         now = end;
     };
@@ -312,7 +312,7 @@ fn a_later_version_still_reads_gossip() {
     let suspect = (identity("c", 1), Standing { generation: 1, down: false, incarnation: 2, suspect: true });
     a.apply(at(0), vec![alive("b", 1), suspect]);
     let release = Release { major: 0, minor: 1, patch: 0 };
-    let record = Record { release, ..Record::nothing(NodeName::new("a").unwrap(), 1) };
+    let record = NodeState { release, ..NodeState::nothing(NodeName::new("a").unwrap(), 1) };
     a.broadcast(at(0), &record);
     let receipt = crate::protocol::receipt::tests::receipt("a", 1_700_000_000_000);
     a.broadcast_receipt(at(0), &receipt);

@@ -21,7 +21,7 @@ const LIST_FOR: Duration = Duration::from_secs(96 * 3600);
 pub(super) const FORGET_LATER: Duration = Duration::from_secs(3600);
 
 /// The timings of one profile.
-pub(super) struct Tempo {
+pub(super) struct Timing {
     pub(super) probe_period: Duration,
     pub(super) probe_rtt: Duration,
     pub(super) suspicion_multiplier: f64,
@@ -29,30 +29,30 @@ pub(super) struct Tempo {
     pub(super) gossip_members: usize,
 }
 
-pub(super) const fn tempo(profile: Profile) -> Tempo {
+pub(super) const fn timing(profile: Profile) -> Timing {
     match profile {
-        Profile::Lan => Tempo {
+        Profile::Lan => Timing {
             probe_period: Duration::from_secs(1),
             probe_rtt: Duration::from_millis(500),
             suspicion_multiplier: 3.5,
             gossip_period: Duration::from_millis(200),
             gossip_members: 3,
         },
-        Profile::Wan => Tempo {
+        Profile::Wan => Timing {
             probe_period: Duration::from_secs(5),
             probe_rtt: Duration::from_secs(3),
             suspicion_multiplier: 6.0,
             gossip_period: Duration::from_millis(500),
             gossip_members: 4,
         },
-        Profile::Local => Tempo {
+        Profile::Local => Timing {
             probe_period: Duration::from_millis(500),
             probe_rtt: Duration::from_millis(200),
             suspicion_multiplier: 4.0,
             gossip_period: Duration::from_millis(100),
             gossip_members: 3,
         },
-        Profile::Fast => Tempo {
+        Profile::Fast => Timing {
             probe_period: Duration::from_millis(350),
             probe_rtt: Duration::from_millis(150),
             suspicion_multiplier: 4.5,
@@ -65,20 +65,20 @@ pub(super) const fn tempo(profile: Profile) -> Tempo {
 /// How long a suspect that others suspect as well has to refute, in a cluster of `nodes`. Up to ten nodes it is
 /// `multiplier` probe periods. Larger clusters add a quarter of what memberlist adds (`log10 n`), because here a
 /// suspect is told directly and answers directly.
-pub(super) fn suspicion(tempo: &Tempo, nodes: usize) -> Duration {
+pub(super) fn suspicion(timing: &Timing, nodes: usize) -> Duration {
     let size = f64::max(1.0, libm::log10(nodes.max(1) as f64));
-    tempo.probe_period.mul_f64(tempo.suspicion_multiplier * (3.0 + size) / 4.0)
+    timing.probe_period.mul_f64(timing.suspicion_multiplier * (3.0 + size) / 4.0)
 }
 
-pub(super) fn config(tempo: &Tempo, nodes: usize, max_packet: usize) -> foca::Config {
+pub(super) fn config(timing: &Timing, nodes: usize, max_packet: usize) -> foca::Config {
     let log = 4.0 * libm::log10((nodes + 1) as f64);
     let transmissions = (log as u8).max(MIN_TRANSMISSIONS);
     foca::Config {
-        probe_period: tempo.probe_period,
-        probe_rtt: tempo.probe_rtt,
+        probe_period: timing.probe_period,
+        probe_rtt: timing.probe_rtt,
         num_indirect_probes: NonZeroUsize::new(3).expect("not zero"),
         max_transmissions: NonZeroU8::new(transmissions).expect("not zero"),
-        suspect_to_down_after: suspicion(tempo, nodes),
+        suspect_to_down_after: suspicion(timing, nodes),
         remove_down_after: Some(LIST_FOR),
         max_packet_size: NonZeroUsize::new(max_packet).expect("an envelope leaves room"),
         notify_down_members: true,
@@ -86,8 +86,8 @@ pub(super) fn config(tempo: &Tempo, nodes: usize, max_packet: usize) -> foca::Co
         periodic_announce: None,
         periodic_announce_to_down_members: None,
         periodic_gossip: Some(PeriodicParams {
-            frequency: tempo.gossip_period,
-            num_members: NonZeroUsize::new(tempo.gossip_members).expect("not zero"),
+            frequency: timing.gossip_period,
+            num_members: NonZeroUsize::new(timing.gossip_members).expect("not zero"),
         }),
     }
 }

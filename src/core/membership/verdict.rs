@@ -16,7 +16,7 @@ impl Membership {
     /// When the next suspect is to be asked.
     pub(super) fn next_question(&self) -> Option<Instant> {
         let (confirmed, _) = self.suspicions.next_unasked(self.shortest_wait())?;
-        Some(confirmed - self.tempo.probe_rtt * ASK_BEFORE)
+        Some(confirmed - self.timing.probe_rtt * ASK_BEFORE)
     }
 
     /// Notes which suspects to ask now. Their verdicts wait for one round trip, or for
@@ -26,7 +26,7 @@ impl Membership {
             && self.next_question().is_some_and(|ask_at| ask_at <= now)
         {
             let (identity, incarnation) = (held.identity.clone(), held.incarnation);
-            self.suspicions.ask(&identity.name, now + self.tempo.probe_rtt);
+            self.suspicions.ask(&identity.name, now + self.timing.probe_rtt);
             self.questions.push((identity, incarnation));
         }
     }

@@ -8,15 +8,15 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cluster::app_health::AppStanding;
+use crate::cluster::app_health::AppCondition;
 use crate::config::{App, GovernorRules, Handler, Profile, Seed, TcpCheck, TwoNode};
 use crate::dispatcher::agreement::Difference;
 use crate::dispatcher::ledger::Delivery;
-use crate::dispatcher::stored_delivery::Letter;
+use crate::dispatcher::stored_delivery::StoredDelivery;
 use crate::dispatcher::versions::Takeover;
 use crate::protocol::envelope::{ClusterKey, Refusal};
 use crate::protocol::identity::Place;
-use crate::protocol::node_state::{AppState, MAX_RECORD};
+use crate::protocol::node_state::{AppState, MAX_NODE_STATE};
 use crate::protocol::receipt::Receipt;
 use crate::protocol::restart::RestartNote;
 use crate::protocol::route::Connection;
@@ -34,7 +34,7 @@ use super::{Held, Maintained};
 
 /// Addresses that members have published, by application, each with its member if that is known. Several members may
 /// have published the same address.
-pub type Claimed = BTreeMap<AppName, BTreeSet<(IpAddr, Option<NodeName>)>>;
+pub type OwnedAddresses = BTreeMap<AppName, BTreeSet<(IpAddr, Option<NodeName>)>>;
 
 /// Everything that a node starts with.
 #[derive(Clone, Debug)]
@@ -55,7 +55,7 @@ pub struct Settings {
     /// looks for its cluster it greets them like seeds, but it does not wait for them.
     pub remembered: Vec<Place>,
     /// The addresses that members published before this start, by application, as [`Output::KeepClaimed`] gave it.
-    pub claimed: Claimed,
+    pub claimed: OwnedAddresses,
     /// The receipts from when this node last ran, as [`Output::KeepReceipts`] gave it.
     pub receipts: Vec<Receipt>,
     /// How fast the gossip is.
@@ -83,7 +83,7 @@ pub struct Settings {
     pub handlers: Vec<Handler>,
     /// Deliveries left over from the last run of the process: those of [`Output::Keep`] without those of
     /// [`Output::Settled`].
-    pub letters: Vec<Letter>,
+    pub letters: Vec<StoredDelivery>,
     /// The note of the life right before this one, as [`super::Node::end_for_restart`] gave it.
     pub restart_note: Option<RestartNote>,
     /// The seed of all its randomness.
@@ -95,7 +95,7 @@ pub struct Settings {
 pub enum SettingsError {
     /// The node's own state is too large to travel.
     #[error(
-        "the applications and handlers of this node take {0} bytes of what it can tell the others, and {MAX_RECORD} are \
+        "the applications and handlers of this node take {0} bytes of what it can tell the others, and {MAX_NODE_STATE} are \
          possible: use shorter names, fewer of them or fewer publish addresses"
     )]
     RecordTooLarge(usize),
@@ -297,7 +297,7 @@ pub enum Output {
     /// Keep these members for the next start, when every seed may be gone.
     Remember(Vec<Place>),
     /// Keep exactly these claims of members for the next start.
-    KeepClaimed(Claimed),
+    KeepClaimed(OwnedAddresses),
     /// Keep exactly these receipts of what was published last for the next start.
     KeepReceipts(Vec<Receipt>),
     /// Keep exactly these applications as in maintenance for the next start.
@@ -306,7 +306,7 @@ pub enum Output {
     Hold(Vec<Held>),
     /// Keep this delivery for the next start, in place of what was kept of it before. It must be on the disk before the
     /// [`Notice::Ended`] that follows is shown to anybody. Nothing else waits for the disk.
-    Keep(Arc<Letter>),
+    Keep(Arc<StoredDelivery>),
     /// Forget what was kept of this delivery, as with [`Output::Keep`].
     Settled(DeliveryId),
     /// Something that a person may want to know.
@@ -432,7 +432,7 @@ pub enum Notice {
         /// The gate.
         reason: Gate,
         /// How the application stands on the member.
-        standing: AppStanding,
+        standing: AppCondition,
     },
     /// A gate delays this member's change no longer.
     Released {

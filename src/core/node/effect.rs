@@ -85,7 +85,7 @@ pub(crate) enum Effect {
     Decide {
         out: Vec<Out>,
         given_up: GivenUp,
-        is_doubted: bool,
+        is_unconfirmed: bool,
     },
     Reconcile(Vec<AppName>),
 

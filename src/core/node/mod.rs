@@ -34,16 +34,16 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 use self::effect::{Effect, Tick};
-use crate::cluster::dirty::Stale;
+use crate::cluster::dirty::Dirty;
 use crate::cluster::known::{Known, PERIOD, RETURN_BY};
 use crate::dispatcher::Dispatcher;
 use crate::election::Election;
-use crate::local::Cluster;
+use crate::local::Local;
 use crate::peers::Peers;
 use crate::publisher::Publisher;
 use crate::types::time::{Instant, Now, TimerQueue};
 
-pub use self::boundary::{Claimed, Input, Invocation, Notice, Output, Settings, SettingsError};
+pub use self::boundary::{Input, Invocation, Notice, Output, OwnedAddresses, Settings, SettingsError};
 pub use self::reconfigure::Reconfiguration;
 pub use crate::dispatcher::ManualError;
 pub use crate::local::{BeatError, ForgetError, Held, HoldError, Maintained, Maintenance, NoSuchApp};
@@ -53,7 +53,7 @@ pub use crate::peers::MAX_REMEMBERED;
 pub struct Node {
     known: Known,
     peers: Peers,
-    cluster: Cluster,
+    local: Local,
     election: Election,
     publisher: Publisher,
     dispatcher: Dispatcher,
@@ -71,7 +71,7 @@ impl Node {
         let known = Known::new(now, settings, rng());
         let mut node = Self {
             peers: Peers::new(now.at, &known.settings, rng()),
-            cluster: Cluster::new(now, &known.settings, rng()),
+            local: Local::new(now, &known.settings, rng()),
             election: Election::new(now.at, &known.settings, rng()),
             publisher: Publisher::default(),
             dispatcher: Dispatcher::new(rng()),
@@ -79,15 +79,15 @@ impl Node {
             outputs: VecDeque::new(),
             known,
         };
-        node.cluster.resume_checks(&node.known, now.at);
-        let record = node.own_record(1);
-        crate::local::record_fits(&record)?;
+        node.local.resume_checks(&node.known, now.at);
+        let record = node.own_state(1);
+        crate::local::state_fits(&record)?;
         node.known.membership.broadcast(now.at, &record);
-        node.known.records.take(record);
+        node.known.node_states.take(record);
         node.timers.push(node.known.membership.next_look(now.at), Tick::Look);
         node.timers.push(now.at + PERIOD, Tick::Exchange);
         node.timers.push(now.at + RETURN_BY, Tick::ReturnOver);
-        node.cluster(now, Cluster::end_foreign_maintenance);
+        node.local(now, Local::end_foreign_maintenance);
         node.dispatcher(now, |it, known, _| {
             known.settings.handlers.iter().for_each(|handler| it.schedule_reconcile(now.at, handler));
             it.restore(known, now, letters);
@@ -97,15 +97,15 @@ impl Node {
 
     /// Keeps only these defences on from now on.
     #[cfg(feature = "controls")]
-    pub fn set_defences(&mut self, defences: crate::membership::ablation::Defences) {
-        self.known.defences = defences;
-        self.known.membership.set_defences(defences);
+    pub fn set_safeguards(&mut self, safeguards: crate::membership::ablation::Safeguards) {
+        self.known.safeguards = safeguards;
+        self.known.membership.set_safeguards(safeguards);
     }
 
     /// Makes this node one of a later release.
     #[cfg(any(feature = "controls", debug_assertions))]
-    pub fn come_from_tomorrow(&mut self, at: Instant) {
-        self.peers(Now { at, ..self.known.seen }, Peers::come_from_tomorrow);
+    pub fn fake_future_release(&mut self, at: Instant) {
+        self.peers(Now { at, ..self.known.seen }, Peers::fake_future_release);
     }
 
     /// Whether this node has found its cluster. Before that it decides nothing.
@@ -138,7 +138,7 @@ impl Node {
     pub fn handle_all(&mut self, now: Now, inputs: impl IntoIterator<Item = Input>) {
         let mut inputs = inputs.into_iter().peekable();
         if inputs.peek().is_some() {
-            self.peers(now, |it, known| it.note_standstill(known, now));
+            self.peers(now, |it, known| it.record_standstill(known, now));
             inputs.for_each(|input| self.take(now, input));
             self.settle(now);
         }
@@ -157,7 +157,7 @@ impl Node {
                 self.peers(now, |it, known| it.on_resolved(known, now.at, name, port, addresses));
             }
             Input::CheckDone { number, result } => {
-                self.cluster(now, |it, known| it.on_check_done(known, now.at, number, result));
+                self.local(now, |it, known| it.on_check_done(known, now.at, number, result));
             }
             Input::RunDone { id, end, took, version } => {
                 self.dispatcher(now, |it, known, facts| it.on_run_done(known, facts, now, &id, (end, took), version));
@@ -179,17 +179,17 @@ impl Node {
             }
             Input::Leave => {
                 let is_irreplaceable = self.election.is_irreplaceable(&self.known, now.at);
-                self.cluster(now, |it, known| it.leave(known, now.at, is_irreplaceable));
+                self.local(now, |it, known| it.leave(known, now.at, is_irreplaceable));
             }
         }
     }
 
     /// Does everything that is due.
     pub fn handle_timeout(&mut self, now: Now) {
-        self.peers(now, |it, known| it.note_standstill(known, now));
-        self.cluster(now, |it, known| it.follow_clock(known, now));
-        self.known.membership.handle_timeout(now.at, &self.known.records);
-        self.cluster(now, |it, known| it.handle_timeout(known, now));
+        self.peers(now, |it, known| it.record_standstill(known, now));
+        self.local(now, |it, known| it.follow_clock(known, now));
+        self.known.membership.handle_timeout(now.at, &self.known.node_states);
+        self.local(now, |it, known| it.handle_timeout(known, now));
         self.peers(now, |it, known| it.handle_timeout(known, now.at));
         if self.dispatcher.reconcile_at().is_some_and(|at| at <= now.at) {
             self.dispatcher(now, |it, known, facts| it.reconcile_due(known, facts, now));
@@ -197,11 +197,11 @@ impl Node {
         self.election(now, |it, known, facts| it.handle_timeout(known, facts, now));
         while let Some(tick) = self.timers.pop_due(now.at) {
             match tick {
-                Tick::Look => self.look_around(now),
+                Tick::Look => self.housekeeping(now),
                 Tick::Exchange => {
                     self.peers(now, |it, known| it.exchange_with_somebody(known, now.at));
                     self.peers(now, |it, known| it.remember(known, now.at));
-                    Cluster::forget_the_long_gone(&mut self.known, now.at);
+                    Local::forget_the_long_gone(&mut self.known, now.at);
                     self.dispatcher(now, |it, _, _| it.expire_letters(now.wall));
                 }
                 Tick::LookAgain(key) => {
@@ -212,38 +212,38 @@ impl Node {
                     self.dispatcher(now, |it, known, facts| it.reconcile_where(known, facts, now, |_, _| true));
                 }
                 Tick::EndFailing(key) => self.dispatcher(now, |it, _, _| it.end_failing(now.at, &key)),
-                Tick::SpreadLeave => self.cluster(now, |it, _| it.spread_leave(now.at)),
-                Tick::HangUp(number) => self.peers(now, |it, known| it.hang_up(known, now.at, number)),
+                Tick::SpreadLeave => self.local(now, |it, _| it.spread_leave(now.at)),
+                Tick::HangUp(number) => self.peers(now, |it, known| it.close_expired(known, now.at, number)),
             }
         }
         self.settle(now);
     }
 
-    fn look_around(&mut self, now: Now) {
-        self.peers(now, |it, known| it.look_around(known, now));
+    fn housekeeping(&mut self, now: Now) {
+        self.peers(now, |it, known| it.housekeeping(known, now));
         self.dispatcher(now, |it, known, _| it.retry_after_all_failed(known, now.at));
-        self.election(now, |it, known, _| it.tend_voters(known, now));
-        self.cluster(now, |it, known| it.keep_claimed(known, now));
-        if self.known.records.get(&self.known.settings.name).is_some_and(|own| own.ready != self.says_ready()) {
+        self.election(now, |it, known, _| it.update_voters(known, now));
+        self.local(now, |it, known| it.persist_owned_addresses(known, now));
+        if self.known.node_states.get(&self.known.settings.name).is_some_and(|own| own.ready != self.says_ready()) {
             self.carry_out(now, Effect::Announce);
         }
         // Before this node runs handlers, it waits for a time that may come without any change.
         if !self.known.has_settled_in {
-            self.known.stale = Stale::All;
+            self.known.dirty = Dirty::All;
         }
         self.timers.push(self.known.membership.next_look(now.at), Tick::Look);
     }
 
     /// When to call [`Node::handle_timeout`], at the latest.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let Self { known, peers, cluster, election, publisher, dispatcher, .. } = self;
+        let Self { known, peers, local, election, publisher, dispatcher, .. } = self;
         let now = known.seen.at;
         let next_delivery =
             || dispatcher.next_delivery(known, &wiring::dispatcher_facts(now, known, peers, election, publisher));
         let owners = [
             peers.poll_timeout(known),
-            cluster.poll_timeout(known),
-            election.poll_timeout(known, &wiring::election_facts(now, known, peers, cluster, publisher, dispatcher)),
+            local.poll_timeout(known),
+            election.poll_timeout(known, &wiring::election_facts(now, known, peers, local, publisher, dispatcher)),
             publisher.poll_timeout(known),
             dispatcher.reconcile_at(),
             if dispatcher.is_idle() { None } else { next_delivery() },

@@ -7,7 +7,7 @@ use super::effect::Effect;
 use super::{BeatError, ForgetError, Held, HoldError, Maintenance, ManualError, NoSuchApp, Node};
 use crate::config::Drain;
 use crate::dispatcher::ledger::ScopeKey;
-use crate::local::Cluster;
+use crate::local::Local;
 use crate::protocol::node_state::AppState;
 use crate::publisher::governor::Gate;
 use crate::types::event::{DeliveryId, Event, EventKind};
@@ -21,7 +21,7 @@ impl Node {
     /// # Errors
     /// If this node has no such application, or does not expect beats from it.
     pub fn beat(&mut self, now: Now, app: &AppName, result: &Result<(), String>) -> Result<AppState, BeatError> {
-        self.cluster(now, |it, known| it.beat(known, now, app, result)).inspect(|_| self.settle(now))
+        self.local(now, |it, known| it.beat(known, now, app, result)).inspect(|_| self.settle(now))
     }
 
     /// Keeps an application or a member published although it fails, for `limit` or until it is released. Returns the
@@ -30,7 +30,7 @@ impl Node {
     /// # Errors
     /// If nothing has that name, or this node has too many holds.
     pub fn hold(&mut self, now: Now, name: &HoldName, limit: Option<Duration>) -> Result<Vec<Held>, HoldError> {
-        self.cluster(now, |it, known| it.hold(known, now, name, limit)).inspect(|_| self.settle(now))
+        self.local(now, |it, known| it.hold(known, now, name, limit)).inspect(|_| self.settle(now))
     }
 
     /// Ends a hold. Returns the holds that are left on this node.
@@ -38,7 +38,7 @@ impl Node {
     /// # Errors
     /// If this node has no such hold.
     pub fn release(&mut self, now: Now, name: &HoldName) -> Result<Vec<Held>, HoldError> {
-        self.cluster(now, |it, known| it.release(known, name)).inspect(|_| self.settle(now))
+        self.local(now, |it, known| it.release(known, name)).inspect(|_| self.settle(now))
     }
 
     /// Puts `app`, or all applications of this node, into maintenance or ends it. Maintenance ends by itself after
@@ -53,7 +53,7 @@ impl Node {
         on: bool,
         limit: Option<Duration>,
     ) -> Result<Maintenance, NoSuchApp> {
-        let apps = self.cluster(now, |it, known| it.maintain(known, now, app, on, limit))?;
+        let apps = self.local(now, |it, known| it.maintain(known, now, app, on, limit))?;
         self.settle(now);
         Ok(Maintenance { kept: self.kept(apps.iter().map(|(app, _)| app)), apps })
     }
@@ -61,7 +61,7 @@ impl Node {
     /// Starts to drain this node, which leaves by itself afterwards. Returns the applications that stay published
     /// because they are up nowhere else.
     pub fn drain(&mut self, now: Now, rules: Drain) -> Vec<AppName> {
-        self.cluster(now, |it, known| it.drain(known, now, rules));
+        self.local(now, |it, known| it.drain(known, now, rules));
         self.settle(now);
         self.kept(self.known.settings.apps.iter().map(|app| &app.name))
     }
@@ -82,7 +82,7 @@ impl Node {
         let unseen = self.peers.unseen().iter().find(|(unseen, _)| unseen == name).map(|(_, address)| *address);
         let address = unseen.or(self.known.view.members().get(name).map(|member| member.address));
         let is_unseen = self.unseen().contains(name);
-        Cluster::forget(&mut self.known, now, name, is_unseen)?;
+        Local::forget(&mut self.known, now, name, is_unseen)?;
         address.into_iter().for_each(|address| self.peers.desert(address));
         self.carry_out(now, Effect::Govern);
         if is_unseen {

@@ -7,10 +7,10 @@
 
 use super::effect::Effect;
 use super::{Node, SettingsError};
-use crate::cluster::dirty::Stale;
+use crate::cluster::dirty::Dirty;
 use crate::config::{App, GovernorRules, Handler, Seed, TcpCheck, TwoNode};
-use crate::local::record_fits;
-use crate::protocol::node_state::{AppRecord, HandlerTag, Record};
+use crate::local::state_fits;
+use crate::protocol::node_state::{AppReport, HandlerTag, NodeState};
 use crate::types::time::Now;
 
 /// The settings that a node can change while it runs.
@@ -44,24 +44,24 @@ impl Node {
         }
         let Reconfiguration { apps, handlers, seeds, expect, two_node, witness, governor } = new;
         let handler_tags = handlers.iter().map(|handler| HandlerTag::new(handler, None)).collect();
-        let apps_said = apps.iter().map(AppRecord::new).collect();
-        record_fits(&Record { apps: apps_said, handlers: handler_tags, ..self.own_record(u64::MAX) })?;
-        self.cluster(now, |it, known| it.replace_apps(known, now.at, apps));
+        let apps_said = apps.iter().map(AppReport::new).collect();
+        state_fits(&NodeState { apps: apps_said, handlers: handler_tags, ..self.own_state(u64::MAX) })?;
+        self.local(now, |it, known| it.replace_apps(known, now.at, apps));
         let old = std::mem::replace(&mut self.known.settings.handlers, handlers);
         self.dispatcher(now, |it, known, facts| it.replace_handlers(known, facts, now, &old));
         if seeds != self.known.settings.seeds {
-            self.peers.look_among(now.at, &seeds, self.known.settings.advertise);
+            self.peers.set_seeds(now.at, &seeds, self.known.settings.advertise);
             self.known.settings.seeds = seeds;
         }
         self.election.set_expected_size(&self.known, expect);
         (self.known.settings.expect, self.known.settings.two_node, self.known.settings.governor) =
             (expect, two_node, governor);
-        self.cluster(now, |it, known| it.replace_witness(known, now.at, witness));
-        let said = self.known.records.get(&self.known.settings.name);
-        if said != Some(&self.own_record(said.map_or(0, |record| record.sequence))) {
+        self.local(now, |it, known| it.replace_witness(known, now.at, witness));
+        let said = self.known.node_states.get(&self.known.settings.name);
+        if said != Some(&self.own_state(said.map_or(0, |record| record.sequence))) {
             self.carry_out(now, Effect::Announce);
         }
-        self.known.stale = Stale::All;
+        self.known.dirty = Dirty::All;
         self.settle(now);
         Ok(())
     }

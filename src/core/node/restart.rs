@@ -7,15 +7,15 @@ use crate::types::time::{Instant, Now};
 impl Node {
     /// Hands over the lead, and returns the note for the next start. The node must get no input after this.
     pub fn end_for_restart(&mut self, now: Now) -> RestartNote {
-        self.peers(now, |it, known| it.note_standstill(known, now));
+        self.peers(now, |it, known| it.record_standstill(known, now));
         self.election(now, |it, known, _| it.hand_over(known, now.at));
         RestartNote {
             node: self.known.settings.name.clone(),
             ended: now.wall,
             lease: self.election.granted(now.at),
             silent: self.known.membership.silences(now.at, self.peers.awake_since()),
-            checks: self.cluster.checked(&self.known),
-            observed: self.cluster.observed(),
+            checks: self.local.checked(&self.known),
+            observed: self.local.observed(),
         }
     }
 

@@ -2,9 +2,9 @@
 
 use super::Node;
 use super::effect::{Effect, GivenUp};
-use crate::cluster::known::{PERIOD, SETTLE_AT_MOST};
+use crate::cluster::known::{MAX_SETTLE_TIME, PERIOD};
 use crate::publisher;
-use crate::publisher::governor::Part;
+use crate::publisher::governor::Role;
 use crate::types::event::Event;
 use crate::types::name::AppName;
 use crate::types::time::Now;
@@ -13,20 +13,20 @@ impl Node {
     /// Updates everything after an input. This is the only place that acts on changes.
     pub(super) fn settle(&mut self, now: Now) {
         self.known.seen = now;
-        self.peers(now, |it, known| it.take_gossip(known, now));
-        self.cluster(now, |it, known| it.drain_due(known, now.at));
+        self.peers(now, |it, known| it.merge_gossip(known, now));
+        self.local(now, |it, known| it.drain_due(known, now.at));
         self.known.is_survivor = self.election(now, |it, known, facts| {
-            it.go_on_alone(known, facts, now);
-            it.note_majority(known, now.at);
+            it.lead_alone(known, facts, now);
+            it.record_majority(known, now.at);
             it.may_go_on_alone(known, facts)
         });
         self.known.led_since = self.election.led_since();
-        if !self.known.stale.is_empty() {
+        if !self.known.dirty.is_empty() {
             let events = self.look(now);
             let changed = self.govern(now);
             self.deliver(now, &events, &changed);
             // A new member must not wait for its vote: until then it cannot replace one that dies.
-            self.election(now, |it, known, _| it.tend_voters(known, now));
+            self.election(now, |it, known, _| it.update_voters(known, now));
         }
         if self.publisher.govern_due(&self.known, now.at) || self.election.recount_at().is_some_and(|at| at <= now.at) {
             let changed = self.govern(now);
@@ -34,41 +34,41 @@ impl Node {
         }
         if !self.dispatcher.is_idle() {
             self.dispatcher(now, |it, known, facts| {
-                it.tell_single_events(known, facts, now);
+                it.deliver_one_shot_events(known, facts, now);
                 it.dispatch(known, facts, now);
             });
         }
-        self.peers(now, |it, known| it.keep_receipts(known));
+        self.peers(now, |it, known| it.persist_receipts(known));
         self.end_leave(now);
         self.peers(now, |it, known| it.flush(known));
         let outboxes =
-            [&self.peers.out, &self.cluster.out, &self.election.out, &self.publisher.out, &self.dispatcher.out];
+            [&self.peers.out, &self.local.out, &self.election.out, &self.publisher.out, &self.dispatcher.out];
         debug_assert!(outboxes.iter().all(|out| out.is_empty()), "each call of an owner has its effects");
     }
 
     /// Brings the view up to date, and returns what has happened.
     fn look(&mut self, now: Now) -> Vec<Event> {
-        let stale = std::mem::take(&mut self.known.stale);
-        let events = self.cluster.look(&mut self.known, now, &stale, |member| self.peers.is_degraded(member));
-        self.cluster.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
+        let dirty = std::mem::take(&mut self.known.dirty);
+        let events = self.local.look(&mut self.known, now, &dirty, |member| self.peers.is_degraded(member));
+        self.local.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
         let has_had_leader = self.election.has_had_leader();
-        self.dispatcher(now, |it, known, _| it.note_releases(known, has_had_leader));
+        self.dispatcher(now, |it, known, _| it.record_releases(known, has_had_leader));
         events
     }
 
     /// Updates the published sets, and returns the applications whose set has changed.
     fn govern(&mut self, now: Now) -> Vec<AppName> {
         let census = self.peers.census(&self.known, now.at);
-        let (part, given_up) = self.election(now, |it, known, facts| {
+        let (role, given_up) = self.election(now, |it, known, facts| {
             it.count(known, facts, now.at, census);
-            let part = it.part(known, now.at);
-            (part, if part == Part::Leads { it.given_up(known, facts, now.at) } else { GivenUp::new() })
+            let role = it.role(known, now.at);
+            (role, if role == Role::Leads { it.given_up(known, facts, now.at) } else { GivenUp::new() })
         });
-        self.cluster.need_witness(now.at, self.election.is_one_of_two(&self.known));
+        self.local.need_witness(now.at, self.election.is_one_of_two(&self.known));
         let (decisions, heard) = (self.election.decisions(), self.peers.heard_at());
         let awake = self.peers.awake_since();
         let was_away = awake > self.known.started && now.at.since(awake) < PERIOD;
-        let facts = &publisher::Facts { part, was_away, decisions, given_up: &given_up, heard };
+        let facts = &publisher::Facts { role, was_away, decisions, given_up: &given_up, heard };
         let changed = self.publisher.govern(&self.known, facts, now);
         self.publisher.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
         changed
@@ -91,9 +91,9 @@ impl Node {
     fn settle_in(&mut self, now: Now) {
         let Some(joined) = self.known.joined_at.filter(|_| !self.known.has_settled_in) else { return };
         let Some(enough) = self.election.enough_since() else { return };
-        if self.known.view.is_complete() || now.at.since(joined.max(enough)) >= SETTLE_AT_MOST {
+        if self.known.view.is_complete() || now.at.since(joined.max(enough)) >= MAX_SETTLE_TIME {
             self.known.has_settled_in = true;
-            self.election.stand_in_line(now.at);
+            self.election.enable_campaigning(now.at);
             self.peers(now, |it, known| it.remember(known, now.at));
             self.carry_out(now, Effect::Announce);
         }
@@ -101,13 +101,13 @@ impl Node {
 
     /// A node that leaves finishes its runs, hands over the lead, and waits for the next leader.
     fn end_leave(&mut self, now: Now) {
-        let Some(until) = self.cluster.leaves_by() else { return };
+        let Some(until) = self.local.leaves_by() else { return };
         let runs = self.dispatcher.is_running();
         if !runs || now.at >= until {
             self.election(now, |it, known, _| it.hand_over(known, now.at));
         }
         let is_needed =
             runs || self.election.awaits_successor(&self.known) && self.election.can_be_replaced(&self.known);
-        self.cluster(now, |it, _| it.end_leave(now.at, is_needed));
+        self.local(now, |it, _| it.end_leave(now.at, is_needed));
     }
 }

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use super::Node;
 use crate::cluster::view::{Member, MemberApp};
-use crate::local::Cluster;
+use crate::local::Local;
 use crate::protocol::envelope::VERSION;
 use crate::protocol::node_state::ShortDigest;
-use crate::protocol::receipt::LONGEST_AGE;
+use crate::protocol::receipt::MAX_AGE;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::MemberState;
 use crate::types::status::{AppStatus, HoldStatus, MemberStatus, Status};
@@ -16,7 +16,7 @@ use crate::types::time::Wall;
 impl Node {
     /// A snapshot of what this node knows and does.
     pub fn status(&self) -> Status {
-        let state = match (self.known.is_leaving, self.cluster.is_draining(), self.known.is_joined()) {
+        let state = match (self.known.is_leaving, self.local.is_draining(), self.known.is_joined()) {
             (true, ..) => "leaving",
             (_, true, _) => "draining",
             (.., true) => "joined",
@@ -27,7 +27,7 @@ impl Node {
             address: member.address.to_string(),
             state: member.state.to_string(),
             generation: member.generation,
-            release: self.known.records.get(name).map(|record| record.release.to_string()),
+            release: self.known.node_states.get(name).map(|record| record.release.to_string()),
             protocol: if *name == self.known.settings.name { Some(VERSION) } else { self.peers.protocol(name) },
             round_trip_us: self.known.membership.round_trip(name).and_then(|took| u64::try_from(took.as_micros()).ok()),
             evidence: self.known.evidence(self.known.seen, name).filter(|_| member.state != MemberState::Left),
@@ -53,9 +53,9 @@ impl Node {
             known_size: self.election.known_size(&self.known),
             unseen: self.unseen().into_iter().map(ToString::to_string).collect(),
             leader: self.election.leader_status(&self.known),
-            witness: self.cluster.witness_status(),
+            witness: self.local.witness_status(),
             holds: holds.collect(),
-            operator_holds: Cluster::operator_holds(&self.known),
+            operator_holds: Local::operator_holds(&self.known),
             receipts: self.known.receipt_status(),
             problems: self.peers.problem_status(),
             // The shell adds them: only it sees certificates.
@@ -93,7 +93,7 @@ impl Node {
     /// of others. Ages beyond the longest that a receipt can tell are left out.
     fn app_since(&self, member: &NodeName, seen: &MemberApp, app: &AppName) -> Option<Wall> {
         let failure = self.publisher.governor().failure(app, member, self.known.seen.at);
-        let failure = failure.filter(|(ago, _)| !seen.up && *ago < LONGEST_AGE);
+        let failure = failure.filter(|(ago, _)| !seen.up && *ago < MAX_AGE);
         seen.since.or(failure.map(|(ago, _)| self.known.seen.wall.before(ago)))
     }
 }

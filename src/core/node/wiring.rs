@@ -2,17 +2,17 @@
 
 use super::Node;
 use super::effect::Effect;
-use crate::cluster::dirty::Stale;
+use crate::cluster::dirty::Dirty;
 use crate::cluster::known::Known;
 use crate::config::TwoNode;
 use crate::dispatcher::Dispatcher;
 use crate::election::Election;
-use crate::local::Cluster;
+use crate::local::Local;
 use crate::peers::Peers;
 use crate::protocol::message::Message;
-use crate::protocol::node_state::Record;
+use crate::protocol::node_state::NodeState;
 use crate::protocol::route::Route;
-use crate::protocol::vote::{Ask, Word};
+use crate::protocol::vote::{LeaderUpdate, VoteRequest};
 use crate::publisher::Publisher;
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, Now};
@@ -22,7 +22,7 @@ pub(super) fn election_facts<'a>(
     now: Instant,
     known: &Known,
     peers: &'a Peers,
-    cluster: &Cluster,
+    local: &Local,
     publisher: &Publisher,
     dispatcher: &Dispatcher,
 ) -> election::Facts<'a> {
@@ -30,7 +30,7 @@ pub(super) fn election_facts<'a>(
         heard: peers.heard_at(),
         awake_since: peers.awake_since(),
         is_reuniting: peers.is_reuniting(),
-        is_trusted: known.settings.two_node == TwoNode::TrustSurvivor || cluster.is_attested(now),
+        is_trusted: known.settings.two_node == TwoNode::TrustSurvivor || local.is_attested(now),
         doubts_since: publisher.doubts_since(),
         is_asking: publisher.is_asking(known, known.seen.at),
         is_busy: dispatcher.is_busy(known.seen.at),
@@ -64,9 +64,9 @@ impl Node {
         result
     }
 
-    pub(super) fn cluster<T>(&mut self, now: Now, call: impl FnOnce(&mut Cluster, &mut Known) -> T) -> T {
-        let result = call(&mut self.cluster, &mut self.known);
-        self.cluster.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
+    pub(super) fn local<T>(&mut self, now: Now, call: impl FnOnce(&mut Local, &mut Known) -> T) -> T {
+        let result = call(&mut self.local, &mut self.known);
+        self.local.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
         result
     }
 
@@ -75,7 +75,7 @@ impl Node {
         now: Now,
         call: impl FnOnce(&mut Election, &Known, &election::Facts<'_>) -> T,
     ) -> T {
-        let facts = election_facts(now.at, &self.known, &self.peers, &self.cluster, &self.publisher, &self.dispatcher);
+        let facts = election_facts(now.at, &self.known, &self.peers, &self.local, &self.publisher, &self.dispatcher);
         let result = call(&mut self.election, &self.known, &facts);
         self.election.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
         result
@@ -113,9 +113,9 @@ impl Node {
             Effect::Announce => self.announce(now.at, 0),
             Effect::Outrank(sequence) => self.announce(now.at, sequence),
             Effect::Received(from, sender, message) => self.receive(now, from, sender, message),
-            Effect::Heard(member) => self.publisher.note_heard(&member),
-            Effect::Met(member) => self.dispatcher(now, |it, known, _| it.tell_foreign(known, &member)),
-            Effect::Written(scope) => self.dispatcher.note_written(&scope),
+            Effect::Heard(member) => self.publisher.record_heard(&member),
+            Effect::Met(member) => self.dispatcher(now, |it, known, _| it.send_foreign(known, &member)),
+            Effect::Written(scope) => self.dispatcher.record_written(&scope),
             Effect::Joined => {
                 self.recall_silences(now.at);
                 self.publisher.start_over();
@@ -123,18 +123,18 @@ impl Node {
             }
             Effect::Reunited => {
                 self.dispatcher.release_scopes();
-                self.known.stale = Stale::All;
+                self.known.dirty = Dirty::All;
             }
             Effect::Elected { is_first } => self.publisher.begin_to_lead(is_first),
             Effect::Undecided(voter) => {
-                let verdicts = self.publisher.doubted().map(|name| Peers::entry(&self.known, name, true, false));
+                let verdicts = self.publisher.unconfirmed().map(|name| Peers::entry(&self.known, name, true, false));
                 let verdicts = verdicts.filter(|entry| entry.member.is_some()).collect();
                 self.peers(now, |it, known| it.send_entries(known, voter, verdicts));
             }
-            Effect::NewLeader => self.known.stale = Stale::All,
+            Effect::NewLeader => self.known.dirty = Dirty::All,
             Effect::Govern => self.publisher.look_again(),
-            Effect::Decide { out, given_up, is_doubted } => {
-                self.election(now, |it, known, _| it.decide(known, now, out, &given_up, is_doubted));
+            Effect::Decide { out, given_up, is_unconfirmed } => {
+                self.election(now, |it, known, _| it.decide(known, now, out, &given_up, is_unconfirmed));
             }
             Effect::Reconcile(apps) => {
                 self.dispatcher(now, |it, known, facts| it.reconcile_apps(known, facts, now, &apps));
@@ -142,28 +142,30 @@ impl Node {
             Effect::Leave => {
                 self.election.retire();
                 let introduced = self.peers.introduced_to().map(|(name, address)| (name.clone(), address)).collect();
-                self.cluster(now, |it, known| it.say_goodbye(known, now.at, introduced));
+                self.local(now, |it, known| it.announce_leave(known, now.at, introduced));
             }
             Effect::Goodbye(to) => self.peers(now, |it, known| it.send_goodbye(known, to)),
-            Effect::KnowsOfLeave(member) => self.cluster.note_leave_known(&member),
+            Effect::KnowsOfLeave(member) => self.local.record_leave_known(&member),
         }
     }
 
     fn receive(&mut self, now: Now, from: Route, sender: NodeName, message: Message) {
         match message {
-            Message::Ask(ask) => {
+            Message::VoteRequest(ask) => {
                 self.election(now, |it, known, facts| it.on_ask(known, facts, now, from, &sender, &ask));
             }
-            Message::Answer(answer) => {
+            Message::VoteResponse(answer) => {
                 self.election(now, |it, known, facts| it.on_answer(known, facts, now, from, &sender, &answer));
             }
             Message::Follow { known: theirs, sent } => {
                 self.election(now, |it, known, _| it.on_follow(known, now.at, from, &theirs, sent));
             }
-            Message::Word(word) => self.election(now, |it, known, _| it.on_word(known, now, from, &sender, word)),
-            Message::Claims(claims) => self.cluster(now, |it, known| it.on_claims(known, claims)),
+            Message::LeaderUpdate(word) => {
+                self.election(now, |it, known, _| it.on_word(known, now, from, &sender, word))
+            }
+            Message::Claims(claims) => self.local(now, |it, known| it.on_claims(known, claims)),
             Message::Foreign { handler, app, addresses } => {
-                self.dispatcher.take_foreign(&self.known, now, sender, (handler, app), addresses);
+                self.dispatcher.store_foreign(&self.known, now, sender, (handler, app), addresses);
             }
             // `peers` keeps all others.
             _ => {}
@@ -172,7 +174,8 @@ impl Node {
 
     /// Adds to a message of the leader how long its oldest event has waited.
     fn with_owed(&self, now: Instant, mut message: Message) -> Message {
-        if let Message::Ask(Ask { owed_for, .. }) | Message::Word(Word { owed_for, .. }) = &mut message
+        if let Message::VoteRequest(VoteRequest { owed_for, .. }) | Message::LeaderUpdate(LeaderUpdate { owed_for, .. }) =
+            &mut message
             && !self.dispatcher.is_idle()
         {
             let facts = &dispatcher_facts(now, &self.known, &self.peers, &self.election, &self.publisher);
@@ -182,12 +185,12 @@ impl Node {
     }
 
     /// What this node says of itself.
-    pub(super) fn own_record(&self, sequence: u64) -> Record {
-        Record {
+    pub(super) fn own_state(&self, sequence: u64) -> NodeState {
+        NodeState {
             ready: self.says_ready(),
             handlers: self.dispatcher.handler_tags(&self.known),
             failing: self.dispatcher.failing_tags(),
-            ..self.cluster.own_record(&self.known, sequence)
+            ..self.local.own_state(&self.known, sequence)
         }
     }
 
@@ -198,7 +201,7 @@ impl Node {
 
     fn announce(&mut self, now: Instant, at_least: u64) {
         let next =
-            self.known.records.get(&self.known.settings.name).map_or(1, |record| record.sequence.saturating_add(1));
-        self.known.spread(now, self.own_record(next.max(at_least)));
+            self.known.node_states.get(&self.known.settings.name).map_or(1, |record| record.sequence.saturating_add(1));
+        self.known.spread(now, self.own_state(next.max(at_least)));
     }
 }

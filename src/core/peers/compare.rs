@@ -8,7 +8,7 @@ use crate::cluster::known::Known;
 use crate::node::effect::Effect;
 use crate::protocol::envelope::MAX_DATAGRAM;
 use crate::protocol::message::{Digest, DigestLine, Entry, Message};
-use crate::protocol::node_state::{MAX_BROADCAST, MAX_RECORD, Record};
+use crate::protocol::node_state::{MAX_BROADCAST, MAX_NODE_STATE, NodeState};
 use crate::protocol::route::Route;
 use crate::protocol::wire::{self, Report, Wire};
 use crate::types::name::NodeName;
@@ -29,7 +29,7 @@ impl Peers {
         for (identity, standing) in members.filter(|(identity, _)| in_range(&identity.name)) {
             lines.entry(identity.name.clone()).or_insert_with(|| line(&identity.name)).standing = Some(standing);
         }
-        for record in known.records.iter().filter(|record| in_range(&record.node)) {
+        for record in known.node_states.iter().filter(|record| in_range(&record.node)) {
             lines.entry(record.node.clone()).or_insert_with(|| line(&record.node)).record = Some(record.version());
         }
         lines
@@ -114,7 +114,7 @@ impl Peers {
             }
         }
         self.send_entries(known, from, lacking);
-        let version = || known.records.get(own).map(Record::version);
+        let version = || known.node_states.get(own).map(NodeState::version);
         if known.is_leaving && theirs.get(own).is_some_and(|line| line.record >= version()) {
             self.out.push(Effect::KnowsOfLeave(sender.clone()));
         }
@@ -122,13 +122,13 @@ impl Peers {
             self.send_digest(known, from, digest.from.clone(), digest.to.clone(), false);
         } else if !known.is_joined() {
             let matched = (!behind).then(|| (digest.from.clone(), digest.to.clone()));
-            self.note_view(known, now, sender, from.peer(), digest.joined, matched);
+            self.record_view(known, now, sender, from.peer(), digest.joined, matched);
         } else if !behind && (digest.joined || !self.heal.stood_still()) {
             // Of two nodes that stood still, neither can bring the other up to date.
-            self.note_match(known, now, sender, (digest.from.clone(), digest.to.clone()));
+            self.record_match(known, now, sender, (digest.from.clone(), digest.to.clone()));
         }
         if !digest.reply {
-            self.note_range(from, (digest.from.clone(), digest.to.clone()));
+            self.record_range(from, (digest.from.clone(), digest.to.clone()));
         }
     }
 
@@ -141,7 +141,7 @@ impl Peers {
         };
         Entry {
             member: member.filter(|_| standing),
-            record: known.records.get(name).filter(|_| record).map(Report::from),
+            record: known.node_states.get(name).filter(|_| record).map(Report::from),
         }
     }
 
@@ -153,7 +153,7 @@ impl Peers {
         let to = to.into();
         let budget = known.budget(to);
         // Only a whole frame has room for a large node state.
-        let at_most = if budget > MAX_DATAGRAM { MAX_RECORD } else { MAX_BROADCAST };
+        let at_most = if budget > MAX_DATAGRAM { MAX_NODE_STATE } else { MAX_BROADCAST };
         let entries = entries
             .into_iter()
             .map(|entry| Entry { record: entry.record.map(|report| report.within(at_most)), ..entry });
@@ -170,7 +170,7 @@ impl Peers {
         let mut members = Vec::new();
         for Entry { member, record } in entries {
             if let Some((identity, _)) = member.as_ref().filter(|(identity, _)| identity.name == own.name) {
-                self.note_own_name(known, now, identity);
+                self.record_own_name(known, now, identity);
             }
             // About this node itself, only a report that it is suspected or dead is news. foca refutes it.
             members.extend(member.filter(|(identity, standing)| {
@@ -179,11 +179,11 @@ impl Peers {
                 is_other || (*identity == own && (standing.down || standing.suspect))
             }));
             match record {
-                Some(report) if *report.node() == own.name => self.hear_of_self(known, now, &report),
+                Some(report) if *report.node() == own.name => self.refute_own_state(known, now, &report),
                 Some(report) => {
                     if let Some(record) = self.hear(known, now, report) {
                         known.membership.broadcast(now, &record);
-                        known.take_record(record);
+                        known.merge_state(record);
                     }
                 }
                 None => {}

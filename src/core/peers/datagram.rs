@@ -11,7 +11,7 @@ use rand::RngExt;
 
 use super::Peers;
 use crate::cluster::known::Known;
-use crate::membership::ablation::Defence;
+use crate::membership::ablation::Safeguard;
 use crate::node::boundary::{Notice, Output};
 use crate::node::effect::Effect;
 use crate::protocol::envelope::{MAX_DATAGRAM, Refusal};
@@ -22,7 +22,7 @@ use crate::types::name::NodeName;
 use crate::types::time::{Instant, Now};
 
 /// Refused datagrams are reported at most this often for each reason.
-const TELL_REFUSALS: Duration = Duration::from_secs(60);
+const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 impl Peers {
     /// Seals and sends what foca wants to send.
@@ -63,9 +63,9 @@ impl Peers {
 
     pub(crate) fn refuse(&mut self, now: Instant, from: SocketAddr, refusal: Refusal) {
         let count = self.count(refusal.as_str());
-        self.note_refused(now, from, refusal);
+        self.record_refused(now, from, refusal);
         let told = self.refusals_told.get(&refusal);
-        if told.is_none_or(|told| now.since(*told) >= TELL_REFUSALS) {
+        if told.is_none_or(|told| now.since(*told) >= REFUSAL_LOG_INTERVAL) {
             self.refusals_told.insert(refusal, now);
             self.out.notice(Notice::Refused { refusal, from, count });
         }
@@ -123,8 +123,8 @@ impl Peers {
             return self.skip(now.at, from, payload);
         };
         self.count("accepted");
-        self.note_heard(known, now.at, sender);
-        self.note_arrival(known, now.at, from, sender, &message);
+        self.record_heard(known, now.at, sender);
+        self.record_arrival(known, now.at, from, sender, &message);
         // A member that answers this node's own question on a connection is about to clear all doubts.
         if !matches!(from.connection(), Some(Connection::Dialed(_))) {
             self.answer_doubts(known, now.at, from, sender);
@@ -132,7 +132,7 @@ impl Peers {
         let generation = known.membership.identity().generation;
         match message {
             Message::Gossip(data) => match known.membership.handle_data(now.at, &data) {
-                Ok(identity) => self.contacts.note_advertised(sender, identity.address),
+                Ok(identity) => self.contacts.record_advertised(sender, identity.address),
                 Err(_) => self.refuse(now.at, from.peer(), Refusal::Malformed),
             },
             Message::Hello { nonce, identity } => {
@@ -145,7 +145,7 @@ impl Peers {
             Message::NameContested { nonce: Some(nonce), holder, claimant } => {
                 self.on_name_taken(known, nonce, holder, Some(claimant));
             }
-            Message::NameContested { nonce: None, holder, claimant } => self.note_claim(now, holder, claimant),
+            Message::NameContested { nonce: None, holder, claimant } => self.record_claim(now, holder, claimant),
             Message::Namesake { majority_for, address } => {
                 if *sender == known.settings.name {
                     self.on_namesake(known, now.at, from, majority_for, address);
@@ -156,27 +156,27 @@ impl Peers {
                     self.start_new_boot(known, now.at, latest, scatter, Some((sender, from)));
                 }
             }
-            Message::Ask(_)
-            | Message::Answer(_)
+            Message::VoteRequest(_)
+            | Message::VoteResponse(_)
             | Message::Follow { .. }
-            | Message::Word(_)
+            | Message::LeaderUpdate(_)
             | Message::Claims(_)
             | Message::Foreign { .. } => self.out.push(Effect::Received(from, sender.clone(), message)),
             Message::Challenge { nonce } => self.send(from, &Message::Response { nonce }),
             Message::Response { nonce } => {
-                self.note_holder(now.at, from, sender, nonce);
-                self.note_outdated_answer(known, from, sender, nonce);
-                self.note_datagrams_pass(known, from, sender, nonce);
+                self.record_holder(now.at, from, sender, nonce);
+                self.record_outdated_answer(known, from, sender, nonce);
+                self.record_datagrams_pass(known, from, sender, nonce);
             }
             Message::Digest(digest) => self.on_digest(known, now.at, from, sender, &digest),
             Message::Entries(entries) => self.take_entries(known, now.at, from, sender, entries),
             Message::Receipts { told, rest } => self.on_receipts(known, now.at, sender, told, rest),
-            Message::Unreached { address } => self.note_unreached(known, now.at, sender, address),
+            Message::Unreached { address } => self.record_unreached(known, now.at, sender, address),
             Message::Summary(parts) => self.on_summary(known, from, &parts),
             Message::Differing(ranges) => self.on_differing(known, from, ranges),
             Message::Suspected { identity, incarnation } => {
                 if identity.name == known.settings.name {
-                    self.note_own_name(known, now.at, &identity);
+                    self.record_own_name(known, now.at, &identity);
                 }
                 known.membership.refute(now.at, &identity, incarnation, sender);
                 self.answer_suspicion(known, from, &identity, incarnation);
@@ -196,8 +196,8 @@ impl Peers {
         }
     }
 
-    pub(super) fn tell_suspects(&mut self, known: &Known) {
-        if !known.defences.has(Defence::BuddyNotice) {
+    pub(super) fn notify_suspects(&mut self, known: &Known) {
+        if !known.safeguards.has(Safeguard::BuddyNotice) {
             return;
         }
         let suspects: Vec<_> = known.membership.suspects().map(|(id, incarnation)| (id.clone(), incarnation)).collect();

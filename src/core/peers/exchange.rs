@@ -17,10 +17,10 @@ use super::Peers;
 use super::missing::MAX_REMEMBERED;
 use super::range::{Range, cover_everything};
 use super::stream::About;
-use crate::cluster::dirty::Stale;
+use crate::cluster::dirty::Dirty;
 use crate::cluster::known::{Known, PERIOD};
 use crate::config::Seed;
-use crate::membership::ablation::Defence;
+use crate::membership::ablation::Safeguard;
 use crate::node::boundary::{Notice, Output, Settings};
 use crate::node::effect::{Effect, Tick};
 use crate::protocol::identity::{Identity, Place};
@@ -47,7 +47,7 @@ const ADDRESSES_OF_A_NAME: usize = 8;
 const FORGET_GREETING: Duration = Duration::from_secs(10);
 /// While every peer that answers is still looking for the cluster itself, this node waits this long for a member.
 /// Datagrams get lost, and a node that goes on without the rest of its cluster publishes only a part of it.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// A node without seeds is its own cluster if it has heard nobody by then. Members that knew it before a restart would
 /// speak to it: each probes it every few seconds.
 const LISTEN: Duration = Duration::from_secs(3);
@@ -95,12 +95,12 @@ impl State {
         let remembered: BTreeSet<_> = settings.remembered.iter().take(MAX_REMEMBERED).cloned().collect();
         let mut state = Self { started: now, remembered: remembered.clone(), ..Self::default() };
         state.miss(remembered.into_iter().collect(), (&settings.name, settings.advertise));
-        state.look_among(now, &settings.seeds, settings.advertise);
+        state.set_seeds(now, &settings.seeds, settings.advertise);
         state
     }
 
     /// Looks for the cluster at these seeds from now on, and starts at once.
-    pub(crate) fn look_among(&mut self, now: Instant, seeds: &[Seed], own: SocketAddr) {
+    pub(crate) fn set_seeds(&mut self, now: Instant, seeds: &[Seed], own: SocketAddr) {
         let addresses = seeds.iter().filter_map(|seed| match seed {
             Seed::Address(address) => Some(*address),
             Seed::Name(..) => None,
@@ -179,7 +179,7 @@ pub(crate) fn one_way_each(own: SocketAddr, mut addresses: Vec<SocketAddr>) -> V
 impl Peers {
     /// Records how many receipts a peer has, and which members it misses. This may come just after this node has
     /// joined, and the missing members count all the same.
-    pub(super) fn note_rest(&mut self, known: &mut Known, now: Instant, peer: &NodeName, rest: Rest) {
+    pub(super) fn record_rest(&mut self, known: &mut Known, now: Instant, peer: &NodeName, rest: Rest) {
         self.exchange.miss(rest.unseen, (&known.settings.name, known.settings.advertise));
         if known.is_joined() {
             return self.out.push(Effect::Govern);
@@ -206,7 +206,7 @@ impl Peers {
         let active: BTreeSet<SocketAddr> = known.membership.active().map(|identity| identity.address).collect();
         let mut addresses: Vec<_> = self.exchange.seed_addresses.difference(&active).copied().collect();
         let missing = known.membership.members().filter(|(identity, standing)| {
-            let left = known.records.get(&identity.name).is_some_and(|record| record.leaving.is_some());
+            let left = known.node_states.get(&identity.name).is_some_and(|record| record.leaving.is_some());
             standing.down && !left
         });
         let missing: Vec<_> = missing.map(|(identity, _)| identity.address).collect();
@@ -220,7 +220,7 @@ impl Peers {
         let unseen = unseen.filter(|address| is_other(address) && !addresses.contains(address));
         let unseen = unseen.sample(&mut self.rng, MISSING_AT_ONCE);
         addresses.extend(unseen);
-        if !joined || known.defences.has(Defence::Greeting) {
+        if !joined || known.safeguards.has(Safeguard::Greeting) {
             self.greet(known, now, addresses);
         }
         let lookup_due = self.exchange.resolved.is_none_or(|last| now.since(last) >= RESOLVE_AGAIN);
@@ -325,8 +325,8 @@ impl Peers {
             // Two nodes have one name. A node that is joined keeps it; of two that are joining, the one that started
             // first.
             if known.is_joined() || own.generation < identity.generation {
-                self.tell_claimant(from, nonce, own.address);
-                self.note_claim(now, own.address, from.peer());
+                self.reject_claimant(from, nonce, own.address);
+                self.record_claim(now, own.address, from.peer());
             }
             return;
         }
@@ -336,7 +336,7 @@ impl Peers {
     /// Whether an answer belongs to a greeting that this node has sent.
     pub(super) fn take_greeted(&mut self, nonce: u64) -> bool {
         let greeted = self.exchange.greetings.remove(&nonce);
-        greeted.inspect(|(_, to)| self.note_greeted(*to)).is_some()
+        greeted.inspect(|(_, to)| self.record_greeted(*to)).is_some()
     }
 
     pub(super) fn on_welcome(&mut self, known: &mut Known, now: Instant, from: Route, nonce: u64, identity: Identity) {
@@ -345,13 +345,13 @@ impl Peers {
             return;
         }
         let to = identity.address;
-        self.note_answer(known, now, &identity);
+        self.record_answer(known, now, &identity);
         if !known.is_joined() {
             self.exchange.peers.entry(identity.name.clone()).or_default().address = Some(to);
         }
         known.membership.announce(now, identity);
         if from.connection().is_some() {
-            self.go_on_to_exchange(known, from);
+            self.start_exchange_on_stream(known, from);
             return;
         }
         // A joining node asks over UDP and TCP at once: a quick answer matters more than a complete one.
@@ -368,7 +368,7 @@ impl Peers {
             return self.send_entries(known, identity.address, vec![entry]);
         }
         let range = Some(identity.name.clone());
-        if !known.defences.has(Defence::Exchange) {
+        if !known.safeguards.has(Safeguard::Exchange) {
             return;
         }
         self.send_digest(known, identity.address, range.clone(), range, true);
@@ -376,7 +376,7 @@ impl Peers {
 
     pub(crate) fn exchange_with_somebody(&mut self, known: &Known, now: Instant) {
         let peer = known.membership.active().map(|identity| identity.address).choose(&mut self.rng);
-        if let Some(peer) = peer.filter(|_| !known.is_leaving && known.defences.has(Defence::Exchange))
+        if let Some(peer) = peer.filter(|_| !known.is_leaving && known.safeguards.has(Safeguard::Exchange))
             && !self.exchange_by_stream(known, now, peer)
         {
             self.send_summary(known, peer);
@@ -397,7 +397,7 @@ impl Peers {
     }
 
     /// Records what a peer's digest says while this node joins, and the range in which the peer has nothing more.
-    pub(super) fn note_view(
+    pub(super) fn record_view(
         &mut self,
         known: &mut Known,
         now: Instant,
@@ -426,7 +426,7 @@ impl Peers {
             return;
         }
         let matched: Vec<_> = self.exchange.peers.values().filter(|peer| cover_everything(&peer.matched)).collect();
-        let is_recent = |since: Instant| now.since(since) < PATIENCE;
+        let is_recent = |since: Instant| now.since(since) < TIMEOUT;
         let has_receipts = |peer: &Peer| peer.receipts.is_some_and(|count| known.receipts.len() >= count.into());
         // Not all receipts of a later version may be readable here.
         let is_told = |peer: &Peer| has_receipts(peer) || !is_recent(self.exchange.started);
@@ -448,7 +448,7 @@ impl Peers {
             known.joined_at = Some(now);
             self.exchange.peers.clear();
             self.recall_receipts(known, now);
-            known.stale = Stale::All;
+            known.dirty = Dirty::All;
             self.out.push(Effect::Joined);
             self.out.notice(Notice::Joined { members: known.membership.active().count() + 1 });
         }

@@ -11,11 +11,11 @@ use crate::protocol::wire::Later;
 use crate::types::time::Instant;
 
 /// A number that no message and no broadcast of this release has.
-const KIND_OF_TOMORROW: u8 = 200;
+const FUTURE_KIND: u8 = 200;
 
 impl Peers {
     /// Makes this node one of a later release.
-    pub(crate) fn come_from_tomorrow(&mut self, known: &mut Known) {
+    pub(crate) fn fake_future_release(&mut self, known: &mut Known) {
         known.later = Later::new(b"news of tomorrow");
         self.sealer.speak(VERSION + 1);
         self.out.push(Effect::Announce);
@@ -26,7 +26,7 @@ impl Peers {
         if known.later == Later::default() {
             return;
         }
-        let text = [&[KIND_OF_TOMORROW][..], &now.since_origin().as_millis().to_be_bytes()].concat();
+        let text = [&[FUTURE_KIND][..], &now.since_origin().as_millis().to_be_bytes()].concat();
         known.membership.broadcast_later(now, &text);
         let member = known.membership.active().map(|member| member.address).choose(&mut self.rng);
         member.into_iter().for_each(|to| self.send_bytes(to.into(), &text));

@@ -30,7 +30,7 @@ pub(super) struct State {
 }
 
 impl Peers {
-    pub(super) fn note_heard(&mut self, known: &Known, now: Instant, member: &NodeName) {
+    pub(super) fn record_heard(&mut self, known: &Known, now: Instant, member: &NodeName) {
         // A node may be its own seed and hear itself. Frames that have waited are old news too.
         if *member == known.settings.name || self.is_old_news(now) {
             return;
@@ -54,7 +54,7 @@ impl Peers {
 
     /// Finds out whether this node stood still for a while. Then it has heard nobody, other nodes may have acted, and what
     /// arrives now may have waited. So no handler runs before one of them has sent what it holds.
-    pub(crate) fn note_standstill(&mut self, known: &mut Known, now: Now) {
+    pub(crate) fn record_standstill(&mut self, known: &mut Known, now: Now) {
         let silence = known.membership.probe_period() * SILENT_PROBES;
         if now.at.since(known.seen.at) <= silence {
             return;
@@ -72,7 +72,7 @@ impl Peers {
             self.hearing.heard.clear();
             self.hearing.last_heard = None;
             self.reunite(known, now.at, &name, Some(address));
-            self.heal.note_standstill();
+            self.heal.record_standstill();
         }
     }
 

@@ -12,7 +12,7 @@ use super::Peers;
 use crate::cluster::known::Known;
 use crate::node::boundary::{Notice, Output};
 use crate::node::effect::Effect;
-use crate::protocol::node_state::{RENEWALS, Record, Version};
+use crate::protocol::node_state::{NodeState, RENEWALS, Version};
 use crate::protocol::wire::Report;
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, Now};
@@ -27,9 +27,9 @@ pub(super) type Lacking = BTreeMap<NodeName, (Version, Instant)>;
 
 impl Peers {
     /// Takes in what a node says of itself. Returns the whole state if it is complete.
-    pub(super) fn hear(&mut self, known: &Known, now: Instant, report: Report) -> Option<Record> {
+    pub(super) fn hear(&mut self, known: &Known, now: Instant, report: Report) -> Option<NodeState> {
         let (node, version) = (report.node().clone(), report.version());
-        let held = known.records.get(&node);
+        let held = known.node_states.get(&node);
         if held.is_some_and(|held| held.version() >= version) {
             return None;
         }
@@ -56,8 +56,8 @@ impl Peers {
 
     /// Asks somebody for the node states that this node still lacks.
     pub(super) fn ask_again(&mut self, known: &Known, now: Instant) {
-        let records = &known.records;
-        self.lacking.retain(|node, (version, _)| records.get(node).is_none_or(|held| held.version() < *version));
+        let node_states = &known.node_states;
+        self.lacking.retain(|node, (version, _)| node_states.get(node).is_none_or(|held| held.version() < *version));
         let due = self.lacking.values_mut().filter(|(_, asked)| now.since(*asked) >= ASK_AGAIN).take(AT_ONCE);
         let count = due.map(|(_, asked)| *asked = now).count();
         let members = known.membership.active().map(|member| member.address);
@@ -67,20 +67,20 @@ impl Peers {
     }
 
     /// Takes in all that gossip has brought.
-    pub(crate) fn take_gossip(&mut self, known: &mut Known, now: Now) {
+    pub(crate) fn merge_gossip(&mut self, known: &mut Known, now: Now) {
         for report in known.membership.take_news() {
             if *report.node() == known.settings.name {
-                self.hear_of_self(known, now.at, &report);
+                self.refute_own_state(known, now.at, &report);
             } else if let Some(record) = self.hear(known, now.at, report) {
-                known.take_record(record);
+                known.merge_state(record);
             }
         }
         let receipts = known.membership.take_receipts();
         self.take_receipts(known, now.at, receipts);
         let changes = known.membership.take_changes();
         if !changes.members.is_empty() {
-            self.note_losses(known, now.at);
-            known.stale.join(changes.members);
+            self.record_losses(known, now.at);
+            known.dirty.join(changes.members);
         }
         if changes.rejoined {
             let generation = known.membership.identity().generation;
@@ -108,10 +108,10 @@ impl Peers {
 
     /// Publishes this node's own state again if another node has said something newer about it: that it was forgotten,
     /// which is over. The new state outranks that.
-    pub(super) fn hear_of_self(&mut self, known: &mut Known, now: Instant, said: &Report) {
+    pub(super) fn refute_own_state(&mut self, known: &mut Known, now: Instant, said: &Report) {
         let (said_boot, said_sequence) = said.version();
-        self.note_later_self(known, now, said_boot);
-        let own = known.records.get(&known.settings.name);
+        self.record_later_self(known, now, said_boot);
+        let own = known.node_states.get(&known.settings.name);
         let is_newer = own.is_some_and(|own| said_boot == own.boot && said_sequence >= own.sequence);
         let Some(sequence) = said_sequence.checked_add(1).filter(|_| is_newer) else { return };
         if said.clone().complete(own).as_ref() != own {

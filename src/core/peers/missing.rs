@@ -15,7 +15,7 @@ use crate::cluster::view::Member;
 use crate::membership::FORGET_AFTER;
 use crate::node::boundary::Output;
 use crate::protocol::identity::{Identity, Place};
-use crate::protocol::node_state::Record;
+use crate::protocol::node_state::NodeState;
 use crate::protocol::wire;
 use crate::types::name::NodeName;
 use crate::types::snapshot::MemberState;
@@ -73,7 +73,7 @@ impl Peers {
         // was not seen since the start.
         let taken = LazyCell::new(|| Self::taken(known));
         let is_replaced = |identity: &Identity| taken.since(identity.address, identity.generation);
-        let there = known.membership.members().filter(|(identity, _)| !known.records.has_left(identity));
+        let there = known.membership.members().filter(|(identity, _)| !known.node_states.has_left(identity));
         let there = there.filter(|(identity, standing)| !standing.down || !is_replaced(identity));
         let there = there.map(|(identity, _)| identity).chain([known.membership.identity()]);
         let there = there.map(|identity| (identity.name.clone(), identity.address));
@@ -95,7 +95,7 @@ impl Peers {
     pub(super) fn taken(known: &Known) -> Taken {
         let mut taken = BTreeMap::from([(known.membership.identity().address, u64::MAX)]);
         for (identity, standing) in known.membership.members() {
-            let has_left = known.records.has_left(identity);
+            let has_left = known.node_states.has_left(identity);
             if has_left || !standing.down {
                 let last = taken.entry(identity.address).or_default();
                 *last = if has_left { identity.generation.max(*last) } else { u64::MAX };
@@ -156,11 +156,11 @@ impl Peers {
     /// The members that are known by their node state alone. A node in one part of a split cluster does not tell
     /// newcomers of members that it takes for dead, as it may be wrong. It does pass on their node states.
     fn hidden<'a>(&self, known: &'a Known, now: Instant) -> Vec<&'a NodeName> {
-        if known.records.len() <= known.view.members().len() || !self.exchange.is_recent(now) {
+        if known.node_states.len() <= known.view.members().len() || !self.exchange.is_recent(now) {
             return Vec::new();
         }
-        let hidden = |record: &&Record| record.leaving.is_none() && !known.view.has_seen(&record.node);
-        known.records.iter().filter(hidden).map(|record| &record.node).collect()
+        let hidden = |record: &&NodeState| record.leaving.is_none() && !known.view.has_seen(&record.node);
+        known.node_states.iter().filter(hidden).map(|record| &record.node).collect()
     }
 
     /// Counts the members.

@@ -79,8 +79,8 @@ impl Peers {
     }
 
     /// Looks for the cluster at these seeds from now on, and starts at once.
-    pub(crate) fn look_among(&mut self, now: Instant, seeds: &[Seed], own: SocketAddr) {
-        self.exchange.look_among(now, seeds, own);
+    pub(crate) fn set_seeds(&mut self, now: Instant, seeds: &[Seed], own: SocketAddr) {
+        self.exchange.set_seeds(now, seeds, own);
     }
 
     /// Whether this node was away and does not know yet what the others hold. Deliveries wait meanwhile.
@@ -158,10 +158,10 @@ impl Peers {
     }
 
     /// The regular look at everything that no message reports.
-    pub(crate) fn look_around(&mut self, known: &mut Known, now: Now) {
+    pub(crate) fn housekeeping(&mut self, known: &mut Known, now: Now) {
         self.look_at_members(known, now.at);
-        self.look_at_reach(known, now.at);
-        self.look_for_problems(known, now);
+        self.probe_reachability(known, now.at);
+        self.detect_problems(known, now);
         self.ask_again(known, now.at);
         #[cfg(any(feature = "controls", debug_assertions))]
         self.speak_of_tomorrow(known, now.at);
@@ -172,12 +172,12 @@ impl Peers {
             known.membership.give_up_on_silent(now);
         }
         known.membership.look_at_suspects(now);
-        self.note_losses(known, now);
-        self.tell_suspects(known);
+        self.record_losses(known, now);
+        self.notify_suspects(known);
         if let Some(identity) = known.membership.later_self().cloned() {
-            self.note_own_name(known, now, &identity);
+            self.record_own_name(known, now, &identity);
         }
-        self.look_at_degraded(known);
+        self.probe_degraded(known);
         // After a power cut, a member that is not on the disk would count for no majority.
         if known.has_settled_in && std::mem::take(&mut self.exchange.has_met) {
             self.remember(known, now);

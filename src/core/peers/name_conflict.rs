@@ -48,9 +48,9 @@ const DIAL_HOLDER: Duration = Duration::from_secs(1);
 /// less than once a minute.
 const FORGET_CONTEST: Duration = Duration::from_secs(120);
 /// The holder of a name hears about a claim at most this often, and logs the same claim at most this often.
-const TELL_CLAIM: Duration = Duration::from_secs(60);
+const CONFLICT_REPORT_INTERVAL: Duration = Duration::from_secs(60);
 /// Another member with this node's name is asked for its age at most this often.
-const ASK_NAMESAKE: Duration = Duration::from_secs(1);
+const CONFLICT_QUERY_INTERVAL: Duration = Duration::from_secs(1);
 /// Times that differ by less count as alike, since messages may be late.
 const ALIKE: Duration = Duration::from_secs(5);
 /// How long `status` shows a claim after it was last heard of.
@@ -63,13 +63,13 @@ const ABSURD: u64 = 1 << 61;
 /// The pause between two new boots: the first pause, which doubles with each new boot that follows soon, and the
 /// longest.
 const PAUSE: Duration = Duration::from_secs(1);
-const LONGEST_PAUSE: Duration = Duration::from_secs(64);
+const MAX_PAUSE: Duration = Duration::from_secs(64);
 /// A new boot within this time follows soon.
 const SOON: Duration = Duration::from_secs(600);
 
 /// A node claims the name of another node that was heard elsewhere.
 #[derive(Debug)]
-struct Contest {
+struct NameConflict {
     /// The nonce of the question to the holder. It goes only to where the holder was last heard and to its advertised
     /// address.
     nonce: u64,
@@ -86,7 +86,7 @@ struct Contest {
 
 #[derive(Debug, Default)]
 pub(crate) struct State {
-    contests: BTreeMap<NodeName, Contest>,
+    contests: BTreeMap<NodeName, NameConflict>,
     /// A live node elsewhere that claims this node's name: when it was last heard of, and when it was logged.
     claim: Option<(Instant, Instant, NameClaimStatus)>,
     /// When another member with this node's name was last asked for its age.
@@ -109,7 +109,7 @@ impl Peers {
         let contests = &mut self.namesakes.contests;
         contests.retain(|_, contest| now.since(contest.last) < FORGET_CONTEST);
         let nonce = self.rng.random_range(1..=u64::MAX);
-        let new = Contest { nonce, since: now, last: now, asked: 0, dialed: None, answered: None, told: None };
+        let new = NameConflict { nonce, since: now, last: now, asked: 0, dialed: None, answered: None, told: None };
         let contest = contests.entry(id.0.clone()).or_insert(new);
         contest.last = now;
         if contest.answered.is_some_and(|answered| now.since(answered) < ANSWER_COUNTS) {
@@ -157,7 +157,7 @@ impl Peers {
     }
 
     /// Takes an answer of the holder of a contested name, and refuses all others that claim it.
-    pub(super) fn note_holder(&mut self, now: Instant, from: Route, sender: &NodeName, nonce: u64) {
+    pub(super) fn record_holder(&mut self, now: Instant, from: Route, sender: &NodeName, nonce: u64) {
         let contest = self.namesakes.contests.get_mut(sender).filter(|contest| contest.nonce == nonce);
         let Some(contest) = contest else { return };
         (contest.answered, contest.asked) = (Some(now), 0);
@@ -172,12 +172,13 @@ impl Peers {
         let mut claimant = None;
         for (route, payload) in self.contacts.turn_away(id) {
             if let Some(Message::Hello { nonce, .. }) = Message::decode(&payload) {
-                self.tell_claimant(route, nonce, holder);
+                self.reject_claimant(route, nonce, holder);
                 claimant = Some(route.peer());
             }
         }
         let contest = self.namesakes.contests.get_mut(&id.0);
-        let contest = contest.filter(|contest| contest.told.is_none_or(|told| now.since(told) >= TELL_CLAIM));
+        let contest =
+            contest.filter(|contest| contest.told.is_none_or(|told| now.since(told) >= CONFLICT_REPORT_INTERVAL));
         if let (Some(claimant), Some(contest)) = (claimant, contest) {
             contest.told = Some(now);
             self.send(holder, &Message::NameContested { nonce: None, holder, claimant });
@@ -185,7 +186,7 @@ impl Peers {
     }
 
     /// Tells a node whose hello came by `route` that its name is taken.
-    pub(super) fn tell_claimant(&mut self, route: Route, nonce: u64, holder: SocketAddr) {
+    pub(super) fn reject_claimant(&mut self, route: Route, nonce: u64, holder: SocketAddr) {
         let claimant = route.peer();
         self.send(route, &Message::NameContested { nonce: Some(nonce), holder, claimant });
         // Earlier versions understand only this message.
@@ -201,11 +202,11 @@ impl Peers {
     }
 
     /// Reports that another live node claims this node's name and is refused.
-    pub(super) fn note_claim(&mut self, now: Now, holder: SocketAddr, claimant: SocketAddr) {
+    pub(super) fn record_claim(&mut self, now: Now, holder: SocketAddr, claimant: SocketAddr) {
         let (holder, claimant, time) = (holder.to_string(), claimant.to_string(), now.wall.rfc3339());
         let claim = NameClaimStatus { holder, claimant, time };
         let logged = self.namesakes.claim.as_ref().map(|(_, logged, _)| *logged);
-        let logged = logged.filter(|logged| now.at.since(*logged) < TELL_CLAIM);
+        let logged = logged.filter(|logged| now.at.since(*logged) < CONFLICT_REPORT_INTERVAL);
         self.namesakes.claim = Some((now.at, logged.unwrap_or(now.at), claim.clone()));
         if logged.is_none() {
             self.out.notice(Notice::NameClaimed(Box::new(claim)));
@@ -223,14 +224,14 @@ impl Peers {
         data: &[u8],
     ) -> bool {
         self.refuse(now.at, from.peer(), refusal);
-        if !matches!(refusal, Refusal::Stale | Refusal::Replay) || known.is_leaving || self.is_old_news(now.at) {
+        if !matches!(refusal, Refusal::Dirty | Refusal::Replay) || known.is_leaving || self.is_old_news(now.at) {
             return false;
         }
         let opened = self.contacts.open_outdated(&self.keys, data, envelope::MAX_FRAME);
         let Some((id, payload)) = opened.filter(|((name, _), _)| *name != known.settings.name) else { return false };
         let answer = match Message::decode(&payload) {
             Some(Message::Response { nonce }) if self.contacts.answer_outdated(&id, nonce) => {
-                self.tell_outdated(known, from, &id.0);
+                self.notify_outdated(known, from, &id.0);
                 return true;
             }
             Some(Message::Challenge { nonce }) if self.contacts.outdated_lives(now.at, &id) => {
@@ -253,14 +254,14 @@ impl Peers {
 
     /// Takes the answer of a contact that was asked whether it is alive although its counters are old. They still are,
     /// but this node happens not to have seen some of them.
-    pub(super) fn note_outdated_answer(&mut self, known: &Known, from: Route, sender: &NodeName, nonce: u64) {
+    pub(super) fn record_outdated_answer(&mut self, known: &Known, from: Route, sender: &NodeName, nonce: u64) {
         let id = self.contacts.known(sender).map(|(boot, _)| (sender.clone(), boot));
         if id.is_some_and(|id| self.contacts.answer_outdated(&id, nonce)) {
-            self.tell_outdated(known, from, sender);
+            self.notify_outdated(known, from, sender);
         }
     }
 
-    fn tell_outdated(&mut self, known: &Known, to: Route, name: &NodeName) {
+    fn notify_outdated(&mut self, known: &Known, to: Route, name: &NodeName) {
         let (latest, scatter) = (self.latest_boot(known, name), self.rng.random());
         self.send(to, &Message::Outdated { latest, scatter });
     }
@@ -270,23 +271,23 @@ impl Peers {
         let contact = self.contacts.known(name).map(|(boot, _)| boot);
         let members = known.membership.members().filter(|(member, _)| member.name == *name);
         let member = members.map(|(member, _)| member.generation).max();
-        let record = known.records.get(name).map(|record| record.boot);
+        let record = known.node_states.get(name).map(|record| record.boot);
         [contact, member, record].into_iter().flatten().filter(|boot| *boot < ABSURD).max().unwrap_or_default()
     }
 
     /// Takes a report that others know a later generation of this node.
-    pub(super) fn note_later_self(&mut self, known: &mut Known, now: Instant, generation: u64) {
+    pub(super) fn record_later_self(&mut self, known: &mut Known, now: Instant, generation: u64) {
         if generation > known.membership.identity().generation {
             self.start_new_boot(known, now, generation, 0, None);
         }
     }
 
     /// Takes a report of a member with this node's name. If it advertises another address, it may be another live node.
-    pub(super) fn note_own_name(&mut self, known: &mut Known, now: Instant, identity: &Identity) {
+    pub(super) fn record_own_name(&mut self, known: &mut Known, now: Instant, identity: &Identity) {
         if identity.address != known.settings.advertise && known.is_joined() && self.may_ask_namesake(now) {
             self.send_namesake(known, now, identity.address.into());
         }
-        self.note_later_self(known, now, identity.generation);
+        self.record_later_self(known, now, identity.generation);
     }
 
     fn send_namesake(&mut self, known: &Known, now: Instant, to: Route) {
@@ -320,7 +321,7 @@ impl Peers {
     }
 
     fn may_ask_namesake(&mut self, now: Instant) -> bool {
-        let may = self.namesakes.asked.is_none_or(|asked| now.since(asked) >= ASK_NAMESAKE);
+        let may = self.namesakes.asked.is_none_or(|asked| now.since(asked) >= CONFLICT_QUERY_INTERVAL);
         self.namesakes.asked = if may { Some(now) } else { self.namesakes.asked };
         may
     }
@@ -339,7 +340,7 @@ impl Peers {
         if latest < known.settings.boot || latest >= ABSURD || is_early || known.is_leaving {
             return;
         }
-        let pause = last.filter(|(since, _)| *since < SOON).map_or(PAUSE, |(_, pause)| (pause * 2).min(LONGEST_PAUSE));
+        let pause = last.filter(|(since, _)| *since < SOON).map_or(PAUSE, |(_, pause)| (pause * 2).min(MAX_PAUSE));
         let (own, wall) = (known.membership.identity().generation, known.seen.wall);
         let above = latest.max(own).saturating_add(RENEWALS).max(wall.0).min(own.saturating_add(FARTHEST));
         let boot = above.saturating_add(u64::from(scatter) + self.rng.random_range(1..=u64::from(u16::MAX)));

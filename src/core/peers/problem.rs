@@ -90,7 +90,7 @@ pub(crate) struct State {
 
 impl Peers {
     /// Looks for problems, and reports those that have started or ended.
-    pub(super) fn look_for_problems(&mut self, known: &Known, now: Now) {
+    pub(super) fn detect_problems(&mut self, known: &Known, now: Now) {
         let is_quiet = self.problems.found.is_empty() && known.is_joined() && !self.is_hard_to_reach();
         let wait = if is_quiet { AT_REST } else { Duration::ZERO };
         if known.is_leaving || self.problems.looked.is_some_and(|looked| now.at.since(looked) < wait) {
@@ -196,7 +196,8 @@ impl Peers {
             )
         };
         if known.settings.handlers.is_empty() {
-            let has_some = |name: &&NodeName| known.records.get(name).is_some_and(|record| !record.handlers.is_empty());
+            let has_some =
+                |name: &&NodeName| known.node_states.get(name).is_some_and(|record| !record.handlers.is_empty());
             let holders: Vec<_> = members().filter(|(name, _)| has_some(name)).collect();
             return match holders[..] {
                 [(holder, _), ..] if holders.iter().all(|(_, member)| member.state == MemberState::Down) => {
@@ -214,7 +215,7 @@ impl Peers {
         let for_one = known.settings.handlers.iter().filter(|handler| handler.run_on == RunOn::One);
         let is_lone = |name: &HandlerName| {
             let name = ShortDigest::of_name(name);
-            let has_it = |member: &NodeName| known.records.get(member).is_some_and(|it| it.handler(name).is_some());
+            let has_it = |member: &NodeName| known.node_states.get(member).is_some_and(|it| it.handler(name).is_some());
             !members().any(|(member, _)| member != own && has_it(member))
         };
         let lone = for_one.map(|handler| &handler.name).filter(|name| is_lone(name));

@@ -28,7 +28,7 @@ const NO_PROBES: u32 = 8;
 /// Datagrams count as arriving if one did within this time.
 const LATELY: Duration = Duration::from_secs(10);
 /// A node that was not called for this long stood still, and knows nothing of that time.
-const STOOD_STILL: Duration = Duration::from_millis(2500);
+const STALL_THRESHOLD: Duration = Duration::from_millis(2500);
 /// How many members dial a member that has come up.
 const DIALERS: usize = 3;
 /// A member is told after this many connections in a row without an answer.
@@ -114,7 +114,7 @@ impl State {
 
 impl Peers {
     /// Records that the node at `greeted` has answered a greeting.
-    pub(super) fn note_greeted(&mut self, greeted: SocketAddr) {
+    pub(super) fn record_greeted(&mut self, greeted: SocketAddr) {
         if self.exchange.is_seed(&greeted) {
             self.reach.seeds.entry(greeted).or_default().has_answered = true;
         }
@@ -122,7 +122,7 @@ impl Peers {
 
     /// Records that something from `from` was refused. This node does not answer it, and remembers one stranger at
     /// most.
-    pub(super) fn note_refused(&mut self, now: Instant, from: SocketAddr, refusal: Refusal) {
+    pub(super) fn record_refused(&mut self, now: Instant, from: SocketAddr, refusal: Refusal) {
         if !matches!(refusal, Refusal::Cluster | Refusal::Key | Refusal::Version) {
             return;
         }
@@ -134,7 +134,7 @@ impl Peers {
     }
 
     /// Records that a message from a member has arrived.
-    pub(super) fn note_arrival(
+    pub(super) fn record_arrival(
         &mut self,
         known: &Known,
         now: Instant,
@@ -163,12 +163,12 @@ impl Peers {
     }
 
     /// Records that a member has answered on a connection that this node opened.
-    pub(super) fn note_reached(&mut self, member: &NodeName) {
+    pub(super) fn record_reached(&mut self, member: &NodeName) {
         self.reach.tests.remove(member);
     }
 
     /// Records that `sender` cannot reach this node at `address` over TCP.
-    pub(super) fn note_unreached(&mut self, known: &Known, now: Instant, sender: &NodeName, address: SocketAddr) {
+    pub(super) fn record_unreached(&mut self, known: &Known, now: Instant, sender: &NodeName, address: SocketAddr) {
         if address != known.settings.advertise {
             return;
         }
@@ -201,7 +201,7 @@ impl Peers {
     }
 
     /// Records that a connection of this node ended without an answer.
-    pub(super) fn note_unanswered(
+    pub(super) fn record_unanswered(
         &mut self,
         known: &Known,
         now: Instant,
@@ -225,9 +225,9 @@ impl Peers {
     }
 
     /// Dials members that have not answered yet.
-    pub(super) fn look_at_reach(&mut self, known: &Known, now: Instant) {
+    pub(super) fn probe_reachability(&mut self, known: &Known, now: Instant) {
         let looked = self.reach.looked.replace(now);
-        let stood_still = looked.is_some_and(|looked| now.since(looked) >= STOOD_STILL);
+        let stood_still = looked.is_some_and(|looked| now.since(looked) >= STALL_THRESHOLD);
         self.reach.heard.take_if(|(_, last)| stood_still || now.since(*last) >= FORGET);
         if self.reach.tests.is_empty() {
             return;

@@ -21,7 +21,7 @@ impl Peers {
 
     /// Has the receipts kept for the next start if they say anything new. The kept ones are not overwritten before they
     /// were recalled.
-    pub(crate) fn keep_receipts(&mut self, known: &mut Known) {
+    pub(crate) fn persist_receipts(&mut self, known: &mut Known) {
         if known.settings.receipts.is_empty() && known.receipts.take_news() {
             self.out.output(Output::KeepReceipts(known.receipts.iter().cloned().collect()));
         }
@@ -38,9 +38,9 @@ impl Peers {
     ) {
         let count = told.len();
         self.take_receipts(known, now, told);
-        self.note_receipts(known, now, sender, count, rest.as_ref().map(|rest| rest.known));
+        self.record_receipts(known, now, sender, count, rest.as_ref().map(|rest| rest.known));
         if let Some(rest) = rest.filter(|_| !known.has_settled_in) {
-            self.note_rest(known, now, sender, rest);
+            self.record_rest(known, now, sender, rest);
         }
     }
 

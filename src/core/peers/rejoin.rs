@@ -17,7 +17,7 @@ use super::Peers;
 use super::exchange::RETRY;
 use super::range::{Range, cover_everything};
 use crate::cluster::known::Known;
-use crate::membership::ablation::Defence;
+use crate::membership::ablation::Safeguard;
 use crate::node::boundary::Notice;
 use crate::node::effect::Effect;
 use crate::protocol::identity::Identity;
@@ -29,13 +29,13 @@ use crate::types::time::Instant;
 /// Members that were lost within this time count as lost at once.
 pub(crate) const AT_ONCE: Duration = Duration::from_secs(60);
 /// The longest exchange with a member that is heard again.
-const REUNION_AT_MOST: Duration = Duration::from_secs(3);
+const MAX_REJOIN_TIME: Duration = Duration::from_secs(3);
 /// The member is asked again after this time, as datagrams may be lost.
 const ASK_AGAIN: Duration = Duration::from_millis(250);
 /// A member that is asked whether it is alive gets this long to answer. It is asked again at each report of its death.
 const ANSWERS: Duration = Duration::from_secs(1);
 /// A member is told at most this often that it is suspected or taken for down.
-const TELL_AGAIN: Duration = Duration::from_millis(500);
+const RESEND_INTERVAL: Duration = Duration::from_millis(500);
 /// A node that is cut off looks for the others at this fraction of the time since then, so less and less often.
 const LOOK_AFTER_PART: u32 = 60;
 
@@ -96,7 +96,7 @@ impl State {
     }
 
     /// Marks the reunion that has started as that of a node that stood still.
-    pub(crate) fn note_standstill(&mut self) {
+    pub(crate) fn record_standstill(&mut self) {
         self.reunion.iter_mut().for_each(|reunion| reunion.stood_still = true);
     }
 
@@ -118,10 +118,10 @@ impl State {
 impl Peers {
     /// Decides after a change of members whether the others are gone, or this node is cut off. It is called before the
     /// view takes the change.
-    pub(super) fn note_losses(&mut self, known: &mut Known, now: Instant) {
+    pub(super) fn record_losses(&mut self, known: &mut Known, now: Instant) {
         let taken = LazyCell::new(|| Self::taken(known));
         let is_missed = |identity: &Identity| {
-            !known.records.has_left(identity) && !taken.since(identity.address, identity.generation)
+            !known.node_states.has_left(identity) && !taken.since(identity.address, identity.generation)
         };
         let down = known.membership.members().filter(|(identity, standing)| standing.down && is_missed(identity));
         let (down, places): (BTreeSet<_>, BTreeSet<_>) =
@@ -129,7 +129,7 @@ impl Peers {
         let was_there = |name: &&NodeName| known.view.members().get(*name).is_some_and(|it| it.state.is_active());
         let newly: Vec<_> = down.difference(&self.heal.down).filter(was_there).cloned().collect();
         // A suspect answers no more than a dead member. A member that has left is neither there nor missing.
-        let is_member = |identity: &&Identity| !known.records.has_left(identity);
+        let is_member = |identity: &&Identity| !known.node_states.has_left(identity);
         let suspects = known.membership.suspects().map(|(identity, _)| identity).filter(is_member).count();
         let left = known.membership.active().filter(is_member).count() + 1 - suspects;
         self.heal.lost.retain(|name, _| down.contains(name));
@@ -172,7 +172,7 @@ impl Peers {
         if !(is_suspect || is_down) || !known.is_member() {
             return;
         }
-        self.heal.told.retain(|_, told| now.since(*told) < TELL_AGAIN);
+        self.heal.told.retain(|_, told| now.since(*told) < RESEND_INTERVAL);
         if self.heal.told.contains_key(sender) {
             return;
         }
@@ -183,7 +183,7 @@ impl Peers {
             let verdict = Self::entry(known, sender, true, false);
             self.send_entries(known, from, vec![verdict]);
         } else if let Some(held) =
-            known.membership.suspicion(sender).filter(|_| known.defences.has(Defence::BuddyNotice))
+            known.membership.suspicion(sender).filter(|_| known.safeguards.has(Safeguard::BuddyNotice))
         {
             let (identity, incarnation) = (held.identity.clone(), held.incarnation);
             self.send(from, &Message::Suspected { identity, incarnation });
@@ -192,7 +192,7 @@ impl Peers {
 
     /// Takes an answer from a member that this node takes for down. If it is the same generation, the verdict was
     /// wrong. If most others are down as well, the fault was this node's.
-    pub(super) fn note_answer(&mut self, known: &mut Known, now: Instant, identity: &Identity) {
+    pub(super) fn record_answer(&mut self, known: &mut Known, now: Instant, identity: &Identity) {
         let is_wrong = |member: &Identity| member.name == identity.name && member.generation == identity.generation;
         let mut down = known.membership.members().filter(|(_, standing)| standing.down);
         let is_cut_off = self.heal.cut_off_since.is_some() && !self.is_reuniting();
@@ -208,7 +208,7 @@ impl Peers {
         let listed = || known.membership.active().find(|member| member.name == *peer).map(|member| member.address);
         let Some(address) = address.or_else(listed) else { return };
         self.hearing.awake_since = now;
-        let until = now + REUNION_AT_MOST;
+        let until = now + MAX_REJOIN_TIME;
         let (peer, ask_again) = (peer.clone(), now + ASK_AGAIN);
         // A node that stood still has still done so when it learns that it was given up.
         let stood_still = self.heal.stood_still();
@@ -217,12 +217,12 @@ impl Peers {
     }
 
     /// Records that a member has sent its digest of a range of names, and this node lacks nothing of it.
-    pub(super) fn note_match(&mut self, known: &mut Known, now: Instant, sender: &NodeName, range: Range) {
-        self.note_told(known, now, sender, |told| told.matched.push(range));
+    pub(super) fn record_match(&mut self, known: &mut Known, now: Instant, sender: &NodeName, range: Range) {
+        self.record_told(known, now, sender, |told| told.matched.push(range));
     }
 
     /// Records that a member has sent some of its receipts. It has one for each of `scopes` scopes.
-    pub(super) fn note_receipts(
+    pub(super) fn record_receipts(
         &mut self,
         known: &mut Known,
         now: Instant,
@@ -230,13 +230,13 @@ impl Peers {
         receipts: usize,
         scopes: Option<u16>,
     ) {
-        self.note_told(known, now, sender, |told| {
+        self.record_told(known, now, sender, |told| {
             told.receipts += receipts;
             told.scopes = scopes.map(usize::from).or(told.scopes);
         });
     }
 
-    fn note_told(&mut self, known: &mut Known, now: Instant, sender: &NodeName, note: impl FnOnce(&mut Told)) {
+    fn record_told(&mut self, known: &mut Known, now: Instant, sender: &NodeName, note: impl FnOnce(&mut Told)) {
         // A node that stood still asks several members, and the answer of any of them is as good.
         let is_asked = |reunion: &&mut Reunion| reunion.stood_still || reunion.peer == *sender;
         let Some(reunion) = self.heal.reunion.as_mut().filter(is_asked) else { return };
@@ -259,18 +259,18 @@ impl Peers {
     pub(super) fn was_cut_off_too(&mut self, known: &Known, now: Instant, identity: &Identity) -> bool {
         let was_away = self.heal.reunion.as_ref().is_some_and(|reunion| !reunion.stood_still);
         // The members report it one after the other.
-        let is_just_back = self.heal.back_since.is_some_and(|back| now.since(back) < REUNION_AT_MOST);
+        let is_just_back = self.heal.back_since.is_some_and(|back| now.since(back) < MAX_REJOIN_TIME);
         let is_away = self.heal.cut_off_since.is_some() || was_away || is_just_back;
         if !is_away || known.membership.active().all(|active| active != identity) {
             return false;
         }
-        let was_lately = self.heal.was_cut_off.filter(|(_, until)| now.since(*until) < REUNION_AT_MOST * 2);
+        let was_lately = self.heal.was_cut_off.filter(|(_, until)| now.since(*until) < MAX_REJOIN_TIME * 2);
         let cut_off_since = self.heal.cut_off_since.or(was_lately.map(|(since, _)| since));
         let since = cut_off_since.unwrap_or(now.before(known.membership.shortest_suspicion()));
         if self.heard(&identity.name).is_some_and(|heard| heard >= since) {
             return true;
         }
-        self.heal.asked.retain(|_, asked| now.since(*asked) < REUNION_AT_MOST);
+        self.heal.asked.retain(|_, asked| now.since(*asked) < MAX_REJOIN_TIME);
         let asked = *self.heal.asked.entry(identity.name.clone()).or_insert(now);
         self.challenge(identity.address);
         now.since(asked) < ANSWERS

@@ -4,7 +4,7 @@
 //! asked over TCP before its verdict, because a network may drop datagrams only. The process has to answer, not just
 //! the kernel: a process that stands still accepts connections but never answers.
 //!
-//! If TCP does not work, everything goes on by datagrams. A conversation ends with its answer, or after `AT_MOST`,
+//! If TCP does not work, everything goes on by datagrams. A conversation ends with its answer, or after `MAX_DURATION`,
 //! whatever the shell does.
 
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use rand::RngExt;
 use super::Peers;
 use super::range::{Range, cover_everything};
 use crate::cluster::known::Known;
-use crate::membership::ablation::Defence;
+use crate::membership::ablation::Safeguard;
 use crate::membership::own_standing;
 use crate::node::boundary::{Notice, Output};
 use crate::node::effect::Tick;
@@ -30,7 +30,7 @@ use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now};
 
 /// The longest conversation.
-const AT_MOST: Duration = Duration::from_secs(5);
+const MAX_DURATION: Duration = Duration::from_secs(5);
 /// A refused connection is refused within this time.
 const REFUSED_WITHIN: Duration = Duration::from_secs(2);
 /// How many connections this node has open at once.
@@ -122,7 +122,7 @@ impl Peers {
         let number = self.streams.opened;
         let new = Conversation { to, about, since: now, is_made: false, is_answered: false };
         self.streams.conversations.insert(number, new);
-        self.out.wake(now + AT_MOST, Tick::HangUp(number));
+        self.out.wake(now + MAX_DURATION, Tick::HangUp(number));
         let connection = Connection::Dialed(number);
         self.out.output(Output::Dial { connection, to });
         Some(Route::Stream { connection, peer: to })
@@ -139,7 +139,7 @@ impl Peers {
     }
 
     /// Goes on to compare views on the connection on which a seed was greeted, now that it is known.
-    pub(super) fn go_on_to_exchange(&mut self, known: &Known, route: Route) {
+    pub(super) fn start_exchange_on_stream(&mut self, known: &Known, route: Route) {
         if let Some(conversation) = self.conversation(route) {
             conversation.about = About::Exchange(Vec::new());
             self.send_digest(known, route, None, None, true);
@@ -162,11 +162,11 @@ impl Peers {
     }
 
     /// Records that `sender` has answered on a connection.
-    fn note_answered(&mut self, route: Route, sender: &NodeName) {
+    fn record_answered(&mut self, route: Route, sender: &NodeName) {
         let Some(conversation) = self.conversation(route) else { return };
         conversation.is_answered = true;
         let is_over = matches!(conversation.about, About::Reach);
-        self.note_reached(sender);
+        self.record_reached(sender);
         if is_over {
             self.close(route);
         }
@@ -190,12 +190,12 @@ impl Peers {
         let route = Route::Stream { connection, peer: from };
         let is_confirmed = match self.contacts.open(&self.keys, now.at, route, data, MAX_FRAME) {
             Ok(Opened::Confirmed(sender, payload)) => {
-                self.note_answered(route, &sender);
+                self.record_answered(route, &sender);
                 self.on_payload(known, now, route, &sender, &payload);
                 true
             }
             Ok(Opened::Stranger(id, payload)) => {
-                self.note_answered(route, &id.0);
+                self.record_answered(route, &id.0);
                 self.on_stranger(known, now, route, &id, payload);
                 false
             }
@@ -220,12 +220,12 @@ impl Peers {
         if let Some(Conversation { to, about, since, is_made, is_answered: false }) = &ended {
             let took = now.since(*since);
             let how = match (is_made, took) {
-                (true, took) if took >= AT_MOST => Unanswered::Mute,
+                (true, took) if took >= MAX_DURATION => Unanswered::Mute,
                 (true, _) => Unanswered::Cut,
                 (false, took) if took < REFUSED_WITHIN => Unanswered::Refused,
                 (false, _) => Unanswered::Silent,
             };
-            self.note_unanswered(known, now, *to, about, how);
+            self.record_unanswered(known, now, *to, about, how);
         }
         match ended.map(|ended| (ended.to, ended.about)) {
             Some((to, About::Exchange(_))) if !known.is_leaving => self.send_summary(known, to),
@@ -235,7 +235,7 @@ impl Peers {
     }
 
     /// Ends a conversation whose time is over.
-    pub(crate) fn hang_up(&mut self, known: &mut Known, now: Instant, number: u64) {
+    pub(crate) fn close_expired(&mut self, known: &mut Known, now: Instant, number: u64) {
         if self.streams.conversations.contains_key(&number) {
             let connection = Connection::Dialed(number);
             self.out.output(Output::Close { connection });
@@ -251,7 +251,7 @@ impl Peers {
     }
 
     /// Records that a peer has sent its digest of a range, after all entries in it that this node lacked.
-    pub(super) fn note_range(&mut self, route: Route, range: Range) {
+    pub(super) fn record_range(&mut self, route: Route, range: Range) {
         if let Some(Conversation { about: About::Exchange(compared), .. }) = self.conversation(route) {
             compared.push(range);
             if cover_everything(compared) {
@@ -264,7 +264,7 @@ impl Peers {
     pub(super) fn ask_suspects(&mut self, known: &mut Known, now: Instant) {
         for (identity, incarnation) in known.membership.take_questions() {
             let about = About::Verdict(identity.name.clone());
-            let may_ask = known.defences.has(Defence::Question);
+            let may_ask = known.safeguards.has(Safeguard::Question);
             match may_ask.then(|| self.dial(known, now, identity.address, about)).flatten() {
                 Some(route) => self.send(route, &Message::Suspected { identity, incarnation }),
                 None => known.membership.stop_waiting(&identity.name),
@@ -320,7 +320,7 @@ impl Peers {
     }
 
     /// Asks the members that answered over TCP again by datagram.
-    pub(super) fn look_at_degraded(&mut self, known: &mut Known) {
+    pub(super) fn probe_degraded(&mut self, known: &mut Known) {
         if self.streams.by_stream.is_empty() {
             return;
         }
@@ -341,7 +341,7 @@ impl Peers {
             questions.push((*address, held.nonce));
         }
         self.streams.by_stream.retain(|name, _| !gone.contains(name));
-        gone.iter().chain(&degraded).for_each(|name| known.stale.add(name));
+        gone.iter().chain(&degraded).for_each(|name| known.dirty.add(name));
         for (to, nonce) in questions {
             self.send(to, &Message::Challenge { nonce });
         }
@@ -351,13 +351,13 @@ impl Peers {
     }
 
     /// Ends the degraded state of a member that has answered a challenge by datagram.
-    pub(super) fn note_datagrams_pass(&mut self, known: &mut Known, route: Route, sender: &NodeName, nonce: u64) {
+    pub(super) fn record_datagrams_pass(&mut self, known: &mut Known, route: Route, sender: &NodeName, nonce: u64) {
         let held = self.streams.by_stream.get(sender).filter(|held| held.nonce == nonce);
         if let (Route::Datagram(_), Some(held)) = (route, held) {
             let was_degraded = held.missed >= MISSED;
             self.streams.by_stream.remove(sender);
             if was_degraded {
-                known.stale.add(sender);
+                known.dirty.add(sender);
                 self.out.notice(Notice::Degraded { member: sender.clone(), recovered: true });
             }
         }

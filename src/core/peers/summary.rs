@@ -17,7 +17,7 @@ use crate::types::name::NodeName;
 use ring::digest;
 
 /// With fewer names, the lines are sent at once.
-const WORTH_IT: usize = 32;
+const MIN_NAMES_TO_SUMMARIZE: usize = 32;
 /// How many names share a hash. It is more if the hashes would not fit into a datagram.
 const NAMES_IN_A_PART: usize = 16;
 
@@ -26,7 +26,7 @@ impl Peers {
     pub(super) fn send_summary(&mut self, known: &Known, to: impl Into<Route>) {
         let to = to.into();
         let lines = Self::digest_lines(known, None, None);
-        if lines.len() < WORTH_IT || !known.is_joined() {
+        if lines.len() < MIN_NAMES_TO_SUMMARIZE || !known.is_joined() {
             return self.send_digest(known, to, None, None, true);
         }
         let mut size = NAMES_IN_A_PART;
@@ -75,7 +75,7 @@ impl Peers {
         let mut equal_from = None;
         for (range_from, range_to) in ranges {
             if range_from.is_some() {
-                self.note_range(from, (equal_from, range_from.clone()));
+                self.record_range(from, (equal_from, range_from.clone()));
             }
             self.send_digest(known, from, range_from, range_to.clone(), true);
             if range_to.is_none() {
@@ -83,7 +83,7 @@ impl Peers {
             }
             equal_from = range_to;
         }
-        self.note_range(from, (equal_from, None));
+        self.record_range(from, (equal_from, None));
     }
 }
 

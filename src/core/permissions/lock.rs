@@ -29,7 +29,7 @@ const IDLE_IMPORTS: [&str; 8] = [
 
 /// The name of an imported interface without its version, or `None` if the import gives no rights. An interface that
 /// was renamed since an earlier draft has its present name.
-pub fn telling_import(name: &str) -> Option<&str> {
+pub fn significant_import(name: &str) -> Option<&str> {
     let name = match name.split('@').next().unwrap_or(name) {
         "wasi:config/runtime" => "wasi:config/store",
         name => name,
@@ -53,7 +53,7 @@ pub struct Pin {
     /// The signer whose signature was verified, if there was one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signer: Option<String>,
-    /// The interfaces that it imports, by [`telling_import`].
+    /// The interfaces that it imports, by [`significant_import`].
     pub imports: BTreeSet<String>,
     /// Its asks: kind and value with a space between them.
     pub asks: BTreeSet<String>,
@@ -295,7 +295,7 @@ mod tests {
             ("wasi:filesystem/preopens@0.2.0", None),
             ("wasi:sockets/tcp@0.2.0", None),
         ] {
-            assert_eq!(telling_import(import), telling, "{import}");
+            assert_eq!(significant_import(import), telling, "{import}");
         }
     }
 

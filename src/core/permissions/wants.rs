@@ -12,7 +12,7 @@ use crate::types::event::EventKind;
 
 /// Whether an ask is granted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum WantStatus {
     /// It is granted.
     Granted,
     /// It is not granted, and a call that needs it is refused. The value has the lines of the handler's section that
@@ -25,7 +25,7 @@ pub enum Standing {
     Unknown(String),
 }
 
-impl Standing {
+impl WantStatus {
     /// The standing in one word: `granted`, `missing`, `unset` or `unknown`.
     pub const fn as_str(&self) -> &'static str {
         match self {
@@ -49,17 +49,17 @@ impl Standing {
 const CLUSTER: [&str; 5] = ["node", "members", "apps", "endpoints", "revision"];
 
 /// Whether an ask of this kind and value is granted to `handler`. Templates (`{key}`) are filled from its config.
-pub fn standing(kind: &str, value: &str, handler: &Handler) -> Standing {
+pub fn standing(kind: &str, value: &str, handler: &Handler) -> WantStatus {
     match kind {
         "event" => event(value, handler),
         "http" => http(value, handler).unwrap_or_else(|standing| standing),
-        "config" if handler.config.contains_key(value) => Standing::Granted,
-        "config" => config_lines(value).map_or_else(no_key, Standing::Unset),
-        "cluster" if CLUSTER.contains(&value) => Standing::Granted,
-        "cluster" => Standing::Unknown(format!("the cluster has no function {}", quoted(value))),
-        "keyvalue" => Standing::Granted,
+        "config" if handler.config.contains_key(value) => WantStatus::Granted,
+        "config" => config_lines(value).map_or_else(no_key, WantStatus::Unset),
+        "cluster" if CLUSTER.contains(&value) => WantStatus::Granted,
+        "cluster" => WantStatus::Unknown(format!("the cluster has no function {}", quoted(value))),
+        "keyvalue" => WantStatus::Granted,
         "secret" => secret(value, handler),
-        _ => Standing::Unknown("this version of picored cannot grant anything of this kind".into()),
+        _ => WantStatus::Unknown("this version of picored cannot grant anything of this kind".into()),
     }
 }
 
@@ -73,19 +73,21 @@ pub fn is_bare_key(key: &str) -> bool {
     !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte))
 }
 
-fn no_key() -> Standing {
-    Standing::Unknown("a key of the config has letters, digits, `-` and `_`".into())
+fn no_key() -> WantStatus {
+    WantStatus::Unknown("a key of the config has letters, digits, `-` and `_`".into())
 }
 
 /// A `secret` ask names the scheme with which a secret is sent. The handler never sees the secret, so it may work
 /// without.
-fn secret(scheme: &str, handler: &Handler) -> Standing {
+fn secret(scheme: &str, handler: &Handler) -> WantStatus {
     if handler.http.iter().filter_map(|grant| grant.auth.as_ref()).any(|auth| auth.scheme.as_str() == scheme) {
-        return Standing::Granted;
+        return WantStatus::Granted;
     }
     match auth_lines(scheme) {
-        Some(lines) => Standing::Unset(format!("# add to its [[handler.http]]; NAME is a name in [secrets]\n{lines}")),
-        None => Standing::Unknown("this version of picored has no such scheme".into()),
+        Some(lines) => {
+            WantStatus::Unset(format!("# add to its [[handler.http]]; NAME is a name in [secrets]\n{lines}"))
+        }
+        None => WantStatus::Unknown("this version of picored has no such scheme".into()),
     }
 }
 
@@ -104,24 +106,24 @@ pub fn auth_lines(scheme: &str) -> Option<String> {
     Some(format!("{paths}auth = {{ scheme = \"{scheme}\", {keys}secret = \"NAME\" }}"))
 }
 
-fn event(pattern: &str, handler: &Handler) -> Standing {
+fn event(pattern: &str, handler: &Handler) -> WantStatus {
     let mut wanted = EventKind::ALL.into_iter().filter(|kind| kind.fits(pattern)).peekable();
     if wanted.peek().is_none() {
-        return Standing::Unknown("this version of picored has no such event".into());
+        return WantStatus::Unknown("this version of picored has no such event".into());
     }
     if wanted.all(|kind| handler.on.contains(&kind)) {
-        return Standing::Granted;
+        return WantStatus::Granted;
     }
     let known = handler.on.iter().filter(|kind| !kind.fits(pattern)).map(|kind| kind.as_str());
     let list: Vec<String> = known.chain([pattern]).map(|kind| format!("\"{kind}\"")).collect();
-    Standing::Missing(format!("on = [{}]", list.join(", ")))
+    WantStatus::Missing(format!("on = [{}]", list.join(", ")))
 }
 
 /// The narrowest grant for an `http` ask, as an operator would write it who knows which `requests` will come. The
 /// requests only matter if the ask leaves a segment of the path open. Then the grant has the segments of the requests.
 ///
 /// The ask's [standing] if nothing can be granted.
-pub fn granted(value: &str, handler: &Handler, requests: &[Target]) -> Result<Grant, Standing> {
+pub fn granted(value: &str, handler: &Handler, requests: &[Target]) -> Result<Grant, WantStatus> {
     let asked = Asked::read(value, handler)?;
     let path = asked.target.path();
     let paths = if path.contains(OPEN) {
@@ -147,17 +149,17 @@ fn beginning(request: &Target, path: &str, config: &BTreeMap<String, String>) ->
 }
 
 /// A segment of the path without a value in the config matches any segment.
-fn http(value: &str, handler: &Handler) -> Result<Standing, Standing> {
+fn http(value: &str, handler: &Handler) -> Result<WantStatus, WantStatus> {
     let asked = Asked::read(value, handler)?;
     let grants = handler.http.iter();
     let grants = grants.filter(|grant| grant.origin.covers(&asked.origin) && grant.methods.contains(&asked.method));
     let mut paths = grants.flat_map(|grant| grant.for_config(&handler.config).paths);
     if paths.any(|prefix| covers(&prefix, asked.target.path())) {
-        return Ok(Standing::Granted);
+        return Ok(WantStatus::Granted);
     }
     let narrowest = vec![PathPrefix::of(&asked.target)];
     let lines = asked.grant(narrowest).to_string().replace(OPEN, "{").replace(CLOSE, "}");
-    Ok(Standing::Missing(match unfilled(&lines) {
+    Ok(WantStatus::Missing(match unfilled(&lines) {
         Some(key) => format!("{lines}\n# replace {{{key}}} with its value"),
         None => lines,
     }))
@@ -172,19 +174,19 @@ struct Asked {
 }
 
 impl Asked {
-    fn read(value: &str, handler: &Handler) -> Result<Self, Standing> {
-        let unknown = |why: String| Standing::Unknown(why);
+    fn read(value: &str, handler: &Handler) -> Result<Self, WantStatus> {
+        let unknown = |why: String| WantStatus::Unknown(why);
         let form = || unknown("this is not METHOD URL".into());
         let (method, template) = value.split_once(' ').ok_or_else(form)?;
         let method = method.parse().map_err(|error: GrantError| unknown(error.to_string()))?;
         let url = filled(template.trim(), &handler.config);
         let (scheme, rest) = url.split_once("://").ok_or_else(|| match unfilled(&url) {
-            Some(key) => config_lines(key).map_or_else(no_key, Standing::Missing),
+            Some(key) => config_lines(key).map_or_else(no_key, WantStatus::Missing),
             None => form(),
         })?;
         let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
         if let Some(key) = unfilled(authority) {
-            return Err(config_lines(key).map_or_else(no_key, Standing::Missing));
+            return Err(config_lines(key).map_or_else(no_key, WantStatus::Missing));
         }
         let origin = format!("{scheme}://{authority}").parse();
         let origin = origin.map_err(|error: GrantError| unknown(error.to_string()))?;
@@ -341,7 +343,7 @@ auth = { scheme = \"bearer\", secret = \"token\" }";
         ] {
             let standing = standing(kind, value, &handler);
             assert_eq!(standing.as_str(), expected, "{kind} {value}: {standing:?}");
-            assert_eq!(standing.remedy().is_empty(), standing == Standing::Granted);
+            assert_eq!(standing.remedy().is_empty(), standing == WantStatus::Granted);
         }
     }
 
@@ -406,9 +408,9 @@ auth = { scheme = \"bearer\", secret = \"token\" }";
     #[test]
     fn the_lines_for_a_secret_are_valid_config() {
         for scheme in AuthScheme::NAMES {
-            let Standing::Unset(lines) = standing("secret", scheme, &config("")) else { panic!("{scheme} is unset") };
+            let WantStatus::Unset(lines) = standing("secret", scheme, &config("")) else { panic!("{scheme} is unset") };
             let handler = config(&format!("[[handler.http]]\nallow = \"https://api.example.org\"\n{lines}"));
-            assert_eq!(standing("secret", scheme, &handler), Standing::Granted, "{lines}");
+            assert_eq!(standing("secret", scheme, &handler), WantStatus::Granted, "{lines}");
         }
     }
 
@@ -418,12 +420,16 @@ auth = { scheme = \"bearer\", secret = \"token\" }";
         for value in
             ["PATCH {api}/api/v1/servers/a/zones/{zone}", "GET {api}/", "POST https://*.org/", "GET http://[::1]/a/"]
         {
-            let Standing::Missing(lines) = standing("http", value, &handler) else { panic!("{value} is missing") };
-            assert_eq!(standing("http", value, &config(&format!("{HANDLER}\n{lines}"))), Standing::Granted, "{lines}");
+            let WantStatus::Missing(lines) = standing("http", value, &handler) else { panic!("{value} is missing") };
+            assert_eq!(
+                standing("http", value, &config(&format!("{HANDLER}\n{lines}"))),
+                WantStatus::Granted,
+                "{lines}"
+            );
         }
-        let Standing::Missing(line) = standing("event", "member-*", &handler) else { panic!("it is missing") };
+        let WantStatus::Missing(line) = standing("event", "member-*", &handler) else { panic!("it is missing") };
         assert_eq!(line, "on = [\"app-up\", \"app-down\", \"reconcile\", \"member-*\"]");
-        assert_eq!(standing("event", "member-*", &config(&line)), Standing::Granted);
+        assert_eq!(standing("event", "member-*", &config(&line)), WantStatus::Granted);
 
         let template = standing("http", "PATCH {api}/zones/{server}", &handler);
         assert_eq!(

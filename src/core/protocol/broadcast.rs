@@ -8,7 +8,7 @@ use std::convert::Infallible;
 use std::sync::mpsc;
 
 use crate::protocol::identity::Identity;
-use crate::protocol::node_state::{MAX_BROADCAST, MAX_RECORDS, Version};
+use crate::protocol::node_state::{MAX_BROADCAST, MAX_NODE_STATES, Version};
 use crate::protocol::receipt::{MAX_SCOPES, Receipt, Scope};
 use crate::protocol::wire::{self, Report};
 use crate::types::name::NodeName;
@@ -51,7 +51,7 @@ impl Accusation {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum News {
     /// A node's own state.
-    Record(Report),
+    NodeState(Report),
     /// A node's accusation of another.
     Accusation(Accusation),
     /// The endpoints that a node has written to DNS.
@@ -62,7 +62,7 @@ pub enum News {
 #[derive(Debug)]
 pub enum BroadcastKey {
     /// A node state.
-    Record {
+    NodeState {
         /// The node.
         node: NodeName,
         /// Its version.
@@ -91,7 +91,7 @@ pub enum BroadcastKey {
 impl foca::Invalidates for BroadcastKey {
     fn invalidates(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Record { node, version }, Self::Record { node: other, version: older }) => {
+            (Self::NodeState { node, version }, Self::NodeState { node: other, version: older }) => {
                 node == other && version >= older
             }
             (Self::Receipt { scope, epoch }, Self::Receipt { scope: other, epoch: older }) => {
@@ -143,7 +143,7 @@ impl Broadcasts {
         if !is_new {
             return None;
         }
-        make_room(&mut self.versions, MAX_RECORDS);
+        make_room(&mut self.versions, MAX_NODE_STATES);
         self.versions.insert(node.clone(), version);
         // A state that came from a peer is passed on. Of the local ones only this node's own is news to others. A state
         // that came by an exchange is only noted, so that its broadcast does not count as news again. A leave is always
@@ -151,9 +151,9 @@ impl Broadcasts {
         let pass_on = !is_own_doing || node == self.own || report.leaving().is_some();
         if !is_own_doing {
             // The receiver lives as long as foca does; without it no one needs the state.
-            let _ = self.news.send(News::Record(report));
+            let _ = self.news.send(News::NodeState(report));
         }
-        pass_on.then_some(BroadcastKey::Record { node, version })
+        pass_on.then_some(BroadcastKey::NodeState { node, version })
     }
 
     /// As with node states, a receipt that came by an exchange is only noted.
@@ -175,7 +175,7 @@ impl Broadcasts {
     /// Each accuser is news once, and only the first few accusers are.
     fn receive_accusation(&mut self, accusation: Accusation, is_own_doing: bool) -> Option<BroadcastKey> {
         let (suspect, charge) = (accusation.suspect.name.clone(), accusation.charge());
-        make_room(&mut self.accused, MAX_RECORDS);
+        make_room(&mut self.accused, MAX_NODE_STATES);
         let none = Accusers { charge, names: Vec::new() };
         let known = self.accused.entry(suspect.clone()).or_insert(none);
         if known.charge < charge {
@@ -223,7 +223,7 @@ impl foca::BroadcastHandler<Identity> for Broadcasts {
             return Ok(None);
         }
         Ok(match News::decode(data) {
-            Some(News::Record(report)) => self.receive_record(report, is_own_doing),
+            Some(News::NodeState(report)) => self.receive_record(report, is_own_doing),
             Some(News::Accusation(accusation)) => self.receive_accusation(accusation, is_own_doing),
             Some(News::Receipt(receipt)) => self.receive_receipt(receipt, is_own_doing),
             None if News::is_later(data) => self.receive_later(data),
@@ -238,10 +238,10 @@ mod tests {
 
     use super::*;
     use crate::protocol::node_state::tests::record;
-    use crate::protocol::node_state::{AppState, Record};
+    use crate::protocol::node_state::{AppState, NodeState};
 
-    fn state(record: &Record) -> Vec<u8> {
-        News::Record(Report::from(record)).encode()
+    fn state(record: &NodeState) -> Vec<u8> {
+        News::NodeState(Report::from(record)).encode()
     }
 
     fn name(text: &str) -> NodeName {
@@ -269,7 +269,7 @@ mod tests {
         assert!(broadcasts.receive_item(&state(&record("c", 1, 1, AppState::Up)), None).unwrap().is_none());
         assert!(broadcasts.receive_item(&state(&record("c", 1, 1, AppState::Up)), Some(&peer)).unwrap().is_none());
         // A leave is passed on however it was learnt.
-        let leaving = Record { leaving: Some(1), ..record("d", 1, 2, AppState::Up) };
+        let leaving = NodeState { leaving: Some(1), ..record("d", 1, 2, AppState::Up) };
         assert!(broadcasts.receive_item(&state(&leaving), None).unwrap().is_some());
         // The node's own state is broadcast.
         assert!(broadcasts.receive_item(&state(&record("me", 1, 1, AppState::Up)), None).unwrap().is_some());
@@ -345,7 +345,7 @@ mod tests {
 
     #[test]
     fn newer_broadcasts_replace_older_ones() {
-        let key = |node: &str, version| BroadcastKey::Record { node: name(node), version };
+        let key = |node: &str, version| BroadcastKey::NodeState { node: name(node), version };
         assert!(key("a", (1, 2)).invalidates(&key("a", (1, 1))));
         assert!(!key("a", (1, 1)).invalidates(&key("a", (1, 2))));
         assert!(!key("b", (1, 2)).invalidates(&key("a", (1, 1))));

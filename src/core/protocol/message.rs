@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::protocol::identity::{Identity, Place};
 use crate::protocol::node_state::{ShortDigest, Version};
 use crate::protocol::receipt::Receipt;
-use crate::protocol::vote::{Answer, Ask, Stamp, Word};
+use crate::protocol::vote::{LeaderUpdate, Stamp, VoteRequest, VoteResponse};
 use crate::protocol::wire::Report;
 use crate::types::name::{AppName, NodeName};
 
@@ -111,9 +111,9 @@ pub enum Message {
         address: SocketAddr,
     },
     /// To a voter: the sender wants to lead, or leads.
-    Ask(Ask),
+    VoteRequest(VoteRequest),
     /// A voter's answer.
-    Answer(Answer),
+    VoteResponse(VoteResponse),
     /// To the leader: does it still lead, and what has it decided?
     Follow {
         /// The newest decisions that the sender knows.
@@ -122,7 +122,7 @@ pub enum Message {
         sent: Duration,
     },
     /// The answer to that, and to members without a vote at each decision.
-    Word(Word),
+    LeaderUpdate(LeaderUpdate),
 }
 
 /// What such a node needs besides receipts.

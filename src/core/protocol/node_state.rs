@@ -20,7 +20,7 @@ use crate::types::name::{AppName, HandlerName, NodeName};
 /// The maximum length of a broadcast in bytes, so that it fits into one datagram with foca's header.
 pub const MAX_BROADCAST: usize = 820;
 /// The maximum length of a whole record in bytes, so that it fits into one frame with everything around it.
-pub const MAX_RECORD: usize = 15 << 10;
+pub const MAX_NODE_STATE: usize = 15 << 10;
 /// The maximum number of failing scopes and handlers that a record names.
 pub const MAX_FAILING: usize = 8;
 /// The maximum number of applications and members that an operator can hold on one node.
@@ -32,7 +32,7 @@ const HANDLER_BYTES: usize = 13;
 /// A process uses at most this many generations above its boot; the boot of the next process is higher.
 pub const RENEWALS: u64 = 1024;
 /// The maximum number of records that a node keeps; a cluster has a few hundred nodes.
-pub const MAX_RECORDS: usize = 4096;
+pub const MAX_NODE_STATES: usize = 4096;
 
 /// An application's health, as its own node reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -61,7 +61,7 @@ impl AppState {
 
 /// An application in a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AppRecord {
+pub struct AppReport {
     /// Its name.
     pub name: AppName,
     /// Its health.
@@ -78,7 +78,7 @@ pub struct AppRecord {
     pub later: Later,
 }
 
-impl AppRecord {
+impl AppReport {
     /// The application as `app` describes it, not yet checked.
     pub fn new(app: &crate::config::App) -> Self {
         Self {
@@ -92,7 +92,7 @@ impl AppRecord {
         }
     }
 
-    /// How many bytes of [`MAX_RECORD`] it takes at most.
+    /// How many bytes of [`MAX_NODE_STATE`] it takes at most.
     pub fn size(&self) -> usize {
         const NAME: usize = 1;
         const STATE_AND_CHANGED: usize = 6;
@@ -103,8 +103,8 @@ impl AppRecord {
     }
 }
 
-/// The part of [`MAX_RECORD`] that is left for applications on a node with the most handlers.
-pub const ROOM_FOR_APPS: usize = MAX_RECORD - CONDITION - HANDLER_BYTES * crate::config::MAX_HANDLERS;
+/// The part of [`MAX_NODE_STATE`] that is left for applications on a node with the most handlers.
+pub const ROOM_FOR_APPS: usize = MAX_NODE_STATE - CONDITION - HANDLER_BYTES * crate::config::MAX_HANDLERS;
 
 /// The maximum size of what a node says besides its applications and handlers, with the lengths of all lists. A node
 /// changes its state less than 2^28 times in a boot.
@@ -239,7 +239,7 @@ impl fmt::Display for Release {
 
 /// Everything that one node reports about itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record {
+pub struct NodeState {
     /// Its owner.
     pub node: NodeName,
     /// The owner's boot.
@@ -249,7 +249,7 @@ pub struct Record {
     /// The owner's generation when it announced that it leaves.
     pub leaving: Option<u64>,
     /// The owner's applications.
-    pub apps: Vec<AppRecord>,
+    pub apps: Vec<AppReport>,
     /// Whether the owner can run handlers now. It cannot until it knows the state of the cluster's applications.
     pub ready: bool,
     /// The owner's handlers.
@@ -268,7 +268,7 @@ pub struct Record {
     pub later: Later,
 }
 
-impl Record {
+impl NodeState {
     /// The record of a node that has not reported anything yet.
     pub(crate) fn nothing(node: NodeName, boot: u64) -> Self {
         Self {
@@ -308,19 +308,19 @@ pub type Version = (u64, u64);
 
 /// The newest known record of each node.
 #[derive(Debug, Default)]
-pub struct Records {
-    by_node: BTreeMap<NodeName, Record>,
+pub struct NodeStates {
+    by_node: BTreeMap<NodeName, NodeState>,
 }
 
-impl Records {
-    /// Stores `record` if it is news. If there are [`MAX_RECORDS`], a new node takes the place of the oldest one that has
+impl NodeStates {
+    /// Stores `record` if it is news. If there are [`MAX_NODE_STATES`], a new node takes the place of the oldest one that has
     /// left, or is refused.
-    pub fn take(&mut self, record: Record) -> bool {
+    pub fn take(&mut self, record: NodeState) -> bool {
         match self.by_node.get(&record.node) {
             Some(held) if held.version() >= record.version() => return false,
-            None if self.by_node.len() >= MAX_RECORDS => {
+            None if self.by_node.len() >= MAX_NODE_STATES => {
                 let left = self.by_node.values().filter(|held| held.leaving.is_some()).min_by_key(|held| held.boot);
-                let is_older = |left: &&Record| record.leaving.is_none() || left.boot < record.boot;
+                let is_older = |left: &&NodeState| record.leaving.is_none() || left.boot < record.boot;
                 let Some(left) = left.filter(is_older).map(|left| left.node.clone()) else { return false };
                 self.by_node.remove(&left);
             }
@@ -331,7 +331,7 @@ impl Records {
     }
 
     /// The record of `node`.
-    pub fn get(&self, node: &NodeName) -> Option<&Record> {
+    pub fn get(&self, node: &NodeName) -> Option<&NodeState> {
         self.by_node.get(node)
     }
 
@@ -351,7 +351,7 @@ impl Records {
     }
 
     /// All records, by node.
-    pub fn iter(&self) -> impl Iterator<Item = &Record> {
+    pub fn iter(&self) -> impl Iterator<Item = &NodeState> {
         self.by_node.values()
     }
 }
@@ -360,8 +360,8 @@ impl Records {
 pub(crate) mod tests {
     use super::*;
 
-    pub(crate) fn record(node: &str, boot: u64, sequence: u64, state: AppState) -> Record {
-        let app = AppRecord {
+    pub(crate) fn record(node: &str, boot: u64, sequence: u64, state: AppState) -> NodeState {
+        let app = AppReport {
             name: AppName::new("www").unwrap(),
             state,
             changed: sequence,
@@ -370,32 +370,32 @@ pub(crate) mod tests {
             observers: 0,
             later: Later::default(),
         };
-        Record { sequence, apps: vec![app], ..Record::nothing(NodeName::new(node).unwrap(), boot) }
+        NodeState { sequence, apps: vec![app], ..NodeState::nothing(NodeName::new(node).unwrap(), boot) }
     }
 
     #[test]
     fn only_news_is_taken() {
-        let mut records = Records::default();
-        assert!(records.take(record("a", 1, 5, AppState::Up)));
-        assert!(!records.take(record("a", 1, 5, AppState::Down)), "same version");
-        assert!(!records.take(record("a", 1, 4, AppState::Down)), "older");
-        assert!(records.take(record("a", 2, 1, AppState::Down)), "a new boot starts again");
-        assert!(!records.take(record("a", 1, 9, AppState::Up)), "an old boot is over");
-        assert_eq!(records.iter().count(), 1);
+        let mut node_states = NodeStates::default();
+        assert!(node_states.take(record("a", 1, 5, AppState::Up)));
+        assert!(!node_states.take(record("a", 1, 5, AppState::Down)), "same version");
+        assert!(!node_states.take(record("a", 1, 4, AppState::Down)), "older");
+        assert!(node_states.take(record("a", 2, 1, AppState::Down)), "a new boot starts again");
+        assert!(!node_states.take(record("a", 1, 9, AppState::Up)), "an old boot is over");
+        assert_eq!(node_states.iter().count(), 1);
     }
 
     #[test]
     fn records_of_new_nodes_have_a_limit() {
-        let mut records = Records::default();
-        for i in 0..MAX_RECORDS {
-            assert!(records.take(record(&format!("n{i}"), 1, 1, AppState::Up)));
+        let mut node_states = NodeStates::default();
+        for i in 0..MAX_NODE_STATES {
+            assert!(node_states.take(record(&format!("n{i}"), 1, 1, AppState::Up)));
         }
-        assert!(!records.take(record("late", 1, 1, AppState::Up)));
-        assert!(records.take(record("n7", 1, 2, AppState::Up)), "known nodes can still report");
-        let left = |node: &str, boot: u64| Record { leaving: Some(boot), ..record(node, boot, 3, AppState::Up) };
-        assert!(records.take(left("n7", 1)) && records.take(left("n8", 2)));
-        assert!(records.take(record("late", 1, 1, AppState::Up)), "the first one that left makes room");
-        assert!(!records.take(left("n7", 1)), "it does not come back");
-        assert!(records.get(&NodeName::new("n8").unwrap()).is_some() && records.len() == MAX_RECORDS);
+        assert!(!node_states.take(record("late", 1, 1, AppState::Up)));
+        assert!(node_states.take(record("n7", 1, 2, AppState::Up)), "known nodes can still report");
+        let left = |node: &str, boot: u64| NodeState { leaving: Some(boot), ..record(node, boot, 3, AppState::Up) };
+        assert!(node_states.take(left("n7", 1)) && node_states.take(left("n8", 2)));
+        assert!(node_states.take(record("late", 1, 1, AppState::Up)), "the first one that left makes room");
+        assert!(!node_states.take(left("n7", 1)), "it does not come back");
+        assert!(node_states.get(&NodeName::new("n8").unwrap()).is_some() && node_states.len() == MAX_NODE_STATES);
     }
 }

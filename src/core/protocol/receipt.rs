@@ -21,7 +21,7 @@ const FEW: usize = 32;
 /// A receipt has at most this many failures, the newest.
 const MAX_FAILURES: usize = 32;
 /// The highest age of a failure in a receipt; older ones are sent with this age.
-pub const LONGEST_AGE: Duration = Duration::from_secs(u16::MAX as u64);
+pub const MAX_AGE: Duration = Duration::from_secs(u16::MAX as u64);
 /// The number that stands for a weight of one in a receipt.
 const WEIGHT: f64 = 16.0;
 /// The highest valid epoch; no clock is that wrong.

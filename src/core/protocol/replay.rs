@@ -103,7 +103,7 @@ impl Contacts {
         let (name, boot, counter) = (envelope.sender.clone(), envelope.boot, envelope.counter);
         if let Some(contact) = self.known.get_mut(&name) {
             if boot < contact.boot {
-                return Err(Refusal::Stale);
+                return Err(Refusal::Dirty);
             }
             if boot == contact.boot {
                 if !contact.window.is_new(counter) {
@@ -227,7 +227,7 @@ impl Contacts {
     }
 
     /// Notes the address that a contact advertises.
-    pub fn note_advertised(&mut self, name: &NodeName, address: SocketAddr) {
+    pub fn record_advertised(&mut self, name: &NodeName, address: SocketAddr) {
         if let Some(contact) = self.known.get_mut(name) {
             contact.advertised = Some(address);
         }
@@ -382,7 +382,7 @@ mod tests {
         let mut scene = scene();
         let recording = scene.sealer(4).seal(b"old");
         scene.meet(5);
-        assert_eq!(scene.open(&recording), Err(Refusal::Stale));
+        assert_eq!(scene.open(&recording), Err(Refusal::Dirty));
     }
 
     #[test]
@@ -423,7 +423,7 @@ mod tests {
         assert!(scene.answer(6, nonce));
         scene.contacts.confirm(&(name(), 6), from()).unwrap();
         let late = old.seal(b"z");
-        assert_eq!(scene.open(&late), Err(Refusal::Stale));
+        assert_eq!(scene.open(&late), Err(Refusal::Dirty));
     }
 
     #[test]

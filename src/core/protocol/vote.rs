@@ -33,13 +33,13 @@ pub enum Voters {
 }
 
 /// More voters than these would cause more traffic than they are worth.
-pub const MOST_VOTERS: usize = 31;
+pub const MAX_VOTERS: usize = 31;
 
 /// A state names at most this many, to fit into a message. The next leader decides again about the others.
-pub const MOST_OUT: usize = 700;
+pub const MAX_OUT: usize = 700;
 
 /// A state says for at most this many members who agreed that they are dead.
-pub const MOST_AGREED: usize = 16;
+pub const MAX_AGREED: usize = 16;
 
 /// The voters that a dead member did not answer when it was taken out.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -98,7 +98,7 @@ impl State {
 
 /// What a node asks the voters for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Wish {
+pub enum Phase {
     /// A promise to accept no lower ballot. The asker knows the state with this stamp.
     Promise(Stamp),
     /// A lease for the leader, from each voter that has this step of its state. A voter that lacks it gets the state.
@@ -107,7 +107,7 @@ pub enum Wish {
 
 /// From a node that wants to lead, or leads, to each voter.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Ask {
+pub struct VoteRequest {
     /// Its ballot.
     pub ballot: Ballot,
     /// The time on the asker's clock, which the answer repeats.
@@ -119,12 +119,12 @@ pub struct Ask {
     /// How long the oldest event has waited that the leader has not delivered yet.
     pub owed_for: Duration,
     /// What it asks for.
-    pub wish: Wish,
+    pub phase: Phase,
 }
 
 /// A voter's answer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Answer {
+pub struct VoteResponse {
     /// The ballot of the question.
     pub ballot: Ballot,
     /// The time of the question.
@@ -145,7 +145,7 @@ pub struct Answer {
 
 /// What the leader says to members that ask it, or that have no vote.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Word {
+pub struct LeaderUpdate {
     /// The time of the question. 0 if there was none.
     pub sent: Duration,
     /// How long the sender will still lead, if no voter answers it any more. 0 if it does not lead.

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{Facts, Publisher, Unheard};
-use crate::cluster::app_health::{AppStanding, Claim};
+use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::known::Known;
 use crate::node::boundary::Notice;
 use crate::node::effect::Effect;
 use crate::protocol::node_state::ShortDigest;
-use crate::publisher::governor::{Conditions, Part};
+use crate::publisher::governor::{Conditions, Role};
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now};
@@ -30,7 +30,7 @@ impl Publisher {
     /// When to look at the published sets although nothing happened.
     pub(super) fn govern_timeout(&self, known: &Known) -> Option<Instant> {
         let looked = self.looked;
-        let doubts = self.doubted.values().map(|since| *since + Self::decided_within(known));
+        let doubts = self.unconfirmed.values().map(|since| *since + Self::decided_within(known));
         let asked = self.unheard.values().filter_map(|it| it.asked);
         let asked = asked.map(|at| at + known.membership.probe_period());
         let doubts = doubts.filter(|at| *at > looked);
@@ -39,7 +39,7 @@ impl Publisher {
 
     /// Since when the leader has asked about the member that was last doubted.
     pub(crate) fn doubts_since(&self) -> Option<Instant> {
-        self.doubted.values().max().copied()
+        self.unconfirmed.values().max().copied()
     }
 
     /// Whether the leader waits for the voters to say that a member is down.
@@ -69,12 +69,12 @@ impl Publisher {
         facts: &Facts<'_>,
         now: Instant,
         app: &AppName,
-    ) -> BTreeMap<NodeName, Claim> {
-        let (mut claims, patience) = (known.view.claims(app), Self::decided_within(known));
+    ) -> BTreeMap<NodeName, AppHealth> {
+        let (mut claims, timeout) = (known.view.claims(app), Self::decided_within(known));
         let published: BTreeSet<_> = self.governor.published(app).cloned().collect();
         for (member, claim) in claims.iter_mut().filter(|(member, _)| **member != known.settings.name) {
             match claim.standing {
-                AppStanding::Up if !published.contains(member) => {
+                AppCondition::Up if !published.contains(member) => {
                     let failure = self.governor.failure(app, member, now);
                     let since = failure.map(|(ago, _)| now.before(ago)).unwrap_or_default();
                     let is_suspect =
@@ -85,16 +85,16 @@ impl Publisher {
                         unheard.looked = now;
                         // Perhaps only the way between the two is broken.
                         if is_suspect || now.since(unheard.since) < known.membership.probe_period() * HEARSAY_PROBES {
-                            claim.standing = AppStanding::Unknown;
+                            claim.standing = AppCondition::Unknown;
                         }
                     }
                 }
-                AppStanding::MemberDown if published.contains(member) && !self.given_up.contains(member) => {
-                    let since = *self.doubted.entry(member.clone()).or_insert(now);
-                    if now.since(since) < patience {
-                        claim.standing = AppStanding::Unknown;
+                AppCondition::MemberDown if published.contains(member) && !self.given_up.contains(member) => {
+                    let since = *self.unconfirmed.entry(member.clone()).or_insert(now);
+                    if now.since(since) < timeout {
+                        claim.standing = AppCondition::Unknown;
                     } else {
-                        claim.is_doubted = true;
+                        claim.is_unconfirmed = true;
                     }
                 }
                 _ => {}
@@ -118,28 +118,28 @@ impl Publisher {
     pub(crate) fn govern(&mut self, known: &Known, facts: &Facts<'_>, time: Now) -> Vec<AppName> {
         let now = time.at;
         (self.has_news, self.looked) = (false, now);
-        let Facts { part, given_up, .. } = *facts;
+        let Facts { role, given_up, .. } = *facts;
         let is_down = |name: &NodeName| known.view.members().get(name).is_some_and(|it| it.state == MemberState::Down);
-        self.doubted.retain(|name, _| part == Part::Leads && is_down(name));
-        let doubted = self.doubted.len();
-        if part != Part::Leads {
+        self.unconfirmed.retain(|name, _| role == Role::Leads && is_down(name));
+        let unconfirmed = self.unconfirmed.len();
+        if role != Role::Leads {
             self.unheard.clear();
         }
         let is_given_up =
             |name: &NodeName| self.given_up.contains(name) || given_up.contains_key(&ShortDigest::of_node(name));
-        let down = known.view.members().keys().filter(|name| part == Part::Leads && is_down(name));
+        let down = known.view.members().keys().filter(|name| role == Role::Leads && is_down(name));
         self.given_up = down.filter(|name| is_given_up(name)).cloned().collect();
         let apps: Vec<_> = known.view.all_apps().cloned().collect();
         let mut seen = Vec::new();
         for app in apps {
             let claims = known.view.claims(&app);
             self.adopt(known, facts, time, &app, &claims);
-            let claims = if part == Part::Leads { self.app_claims(known, facts, now, &app) } else { claims };
+            let claims = if role == Role::Leads { self.app_claims(known, facts, now, &app) } else { claims };
             seen.push((app, claims));
         }
-        self.must_adopt &= part != Part::Leads;
-        self.doubted.retain(|name, _| !self.given_up.contains(name));
-        let conditions = Conditions { now, part, rules: known.settings.governor };
+        self.must_adopt &= role != Role::Leads;
+        self.unconfirmed.retain(|name, _| !self.given_up.contains(name));
+        let conditions = Conditions { now, role, rules: known.settings.governor };
         let updates = self.governor.update(&conditions, seen.into_iter());
         let mut changed = Vec::new();
         for (app, update) in updates {
@@ -157,16 +157,16 @@ impl Publisher {
         // A member that may return and is alive answers within one probe period.
         let period = known.membership.probe_period();
         let may_return = self.unheard.values().any(|it| it.looked == now && now.since(it.since) < period);
-        let is_told_soon = part == Part::Follows && self.governor.is_undecided();
+        let is_told_soon = role == Role::Follows && self.governor.is_undecided();
         let is_undecided = self.is_asking(known, now) || may_return || is_told_soon;
         self.undecided_since = self.undecided_since.or(Some(now)).filter(|_| is_undecided);
-        if part == Part::Leads {
+        if role == Role::Leads {
             self.ask_unheard(known, now);
-            let is_doubted = self.doubted.len() > doubted;
+            let is_unconfirmed = self.unconfirmed.len() > unconfirmed;
             self.out.push(Effect::Decide {
                 out: self.outs(known, facts, time),
                 given_up: given_up.clone(),
-                is_doubted,
+                is_unconfirmed,
             });
         }
         changed

@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::known::Known;
 use crate::node::effect::{GivenUp, Outbox};
-use crate::publisher::governor::{Governor, Part};
+use crate::publisher::governor::{Governor, Role};
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
 
 /// What the publisher needs from the other owners.
 pub(crate) struct Facts<'a> {
-    pub(crate) part: Part,
+    pub(crate) role: Role,
     /// What the leader has decided so far.
     pub(crate) decisions: &'a crate::protocol::vote::State,
     /// The members that a majority does not hear. Only the leader knows them.
@@ -48,7 +48,7 @@ pub(crate) struct Publisher {
     /// Whether this node has just been elected, and must first take over what was decided before.
     must_adopt: bool,
     /// Members that are down here, and for which a majority has not said so yet. With the time of the first question.
-    doubted: BTreeMap<NodeName, Instant>,
+    unconfirmed: BTreeMap<NodeName, Instant>,
     /// Members that are down, and that a majority has given up.
     given_up: BTreeSet<NodeName>,
     /// Members that may return once they are heard.
@@ -65,8 +65,8 @@ impl Publisher {
     }
 
     /// The members that are down, although no majority has said so yet.
-    pub(crate) fn doubted(&self) -> impl Iterator<Item = &NodeName> {
-        self.doubted.keys()
+    pub(crate) fn unconfirmed(&self) -> impl Iterator<Item = &NodeName> {
+        self.unconfirmed.keys()
     }
 
     /// Forgets what was decided from an incomplete view. Nothing has been published by it.
@@ -80,7 +80,7 @@ impl Publisher {
     }
 
     /// A member that was not heard since it failed is heard.
-    pub(crate) fn note_heard(&mut self, member: &NodeName) {
+    pub(crate) fn record_heard(&mut self, member: &NodeName) {
         self.has_news |= self.unheard.remove(member).is_some();
     }
 

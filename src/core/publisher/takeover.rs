@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Facts, Publisher};
-use crate::cluster::app_health::{AppStanding, Claim};
+use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::known::Known;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Members;
-use crate::protocol::vote::{MOST_OUT, Out};
-use crate::publisher::governor::{Part, Past};
+use crate::protocol::vote::{MAX_OUT, Out};
+use crate::publisher::governor::{Past, Role};
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::Endpoint;
 use crate::types::time::{Now, Wall};
@@ -48,16 +48,16 @@ impl Publisher {
         facts: &Facts<'_>,
         time: Now,
         app: &AppName,
-        claims: &BTreeMap<NodeName, Claim>,
+        claims: &BTreeMap<NodeName, AppHealth>,
     ) {
         let met = self.met.entry(app.clone()).or_default();
         let new: BTreeSet<_> = claims.keys().filter(|member| met.insert((*member).clone())).cloned().collect();
-        let is_settled = facts.part == Part::Leads && !self.must_adopt;
+        let is_settled = facts.role == Role::Leads && !self.must_adopt;
         if is_settled && new.is_empty() {
             return;
         }
         // What a leader has not taken out is in.
-        let is_told = !is_settled && facts.part != Part::Waits;
+        let is_told = !is_settled && facts.role != Role::Waits;
         let published: BTreeSet<_> = self.governor.published(app).cloned().collect();
         let kept = known.claims.get(app);
         // Later than that, its address has been taken out.
@@ -72,19 +72,19 @@ impl Publisher {
         // Then the member must answer first.
         let must_answer = |member: &NodeName| {
             let own = &known.settings.name;
-            let is_unheard = facts.part == Part::Leads && member != own && !facts.heard.contains_key(member);
+            let is_unheard = facts.role == Role::Leads && member != own && !facts.heard.contains_key(member);
             is_unheard
                 && receipt.is_some_and(|(_, it)| (it.node == *own || facts.was_away) && !it.has_published(member))
         };
         let past = |member: &NodeName| {
             let claim = &claims[member];
             let is_new = new.contains(member);
-            if claim.standing == AppStanding::TakenOut || is_settled && !is_new {
+            if claim.standing == AppCondition::TakenOut || is_settled && !is_new {
                 return None;
             }
             // This node may be wrong about a failure, and must not remove a member that the leader keeps.
             let is_kept = || claim.standing.has_failed() && is_listed(member);
-            let is_in = published.contains(member) || is_told && (claim.standing == AppStanding::Up || is_kept());
+            let is_in = published.contains(member) || is_told && (claim.standing == AppCondition::Up || is_kept());
 
             match Self::past(known, facts, time, app, member) {
                 Past::Published if is_told && must_answer(member) => Some(Past::Out),
@@ -108,7 +108,7 @@ impl Publisher {
             let claims = known.view.claims(app);
             let out = claims
                 .iter()
-                .filter(|(member, claim)| !published.contains(member) && claim.standing != AppStanding::TakenOut);
+                .filter(|(member, claim)| !published.contains(member) && claim.standing != AppCondition::TakenOut);
             for (member, _) in out {
                 let (ago, weight) = self.governor.failure(app, member, time.at).unwrap_or_default();
                 let (app, member) = (ShortDigest::of_held(app.as_str()), ShortDigest::of_node(member));
@@ -121,7 +121,7 @@ impl Publisher {
             }
         }
         outs.sort_unstable();
-        outs.truncate(MOST_OUT);
+        outs.truncate(MAX_OUT);
         outs
     }
 }

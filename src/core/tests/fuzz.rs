@@ -19,7 +19,7 @@ use picored_core::node::{Input, Node, Output, Settings};
 use picored_core::protocol::envelope::{Cluster, ClusterKey, MAX_DATAGRAM, MAX_FRAME, Sealer};
 use picored_core::protocol::identity::Identity;
 use picored_core::protocol::message::{Digest, DigestLine, Entry, Message, Part, Rest, Standing};
-use picored_core::protocol::node_state::{AppRecord, AppState, HandlerTag, Record, Release, ShortDigest};
+use picored_core::protocol::node_state::{AppReport, AppState, HandlerTag, NodeState, Release, ShortDigest};
 use picored_core::protocol::receipt::{Members, Receipt};
 use picored_core::protocol::route::Connection;
 use picored_core::protocol::wire::{Later, Report};
@@ -236,7 +236,7 @@ impl Fuzz {
     }
 
     fn report(&mut self) -> Report {
-        let app = AppRecord {
+        let app = AppReport {
             name: AppName::new("www").unwrap(),
             state: AppState::Up,
             changed: 1,
@@ -248,7 +248,7 @@ impl Fuzz {
         let short = ShortDigest::new(&self.rng.random());
         let handlers = vec![HandlerTag { name: short, config: short, component: Some(short) }];
         let (boot, sequence) = (self.rng.random_range(0..3), self.rng.random());
-        let record = Record {
+        let record = NodeState {
             node: self.name(),
             boot,
             sequence,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::dispatcher::stored_delivery::{LastEnd, Letter};
+use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
 
 /// The whole answer.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -71,7 +71,7 @@ pub struct Status {
     pub deliveries: Vec<DeliveryStatus>,
     /// Deliveries that were given up, the oldest first; `/v1/deliveries` has them.
     #[serde(skip)]
-    pub dead: Vec<Arc<Letter>>,
+    pub dead: Vec<Arc<StoredDelivery>>,
 }
 
 impl Status {
@@ -277,8 +277,8 @@ pub struct DeliveryStatus {
     pub last: Option<LastEnd>,
 }
 
-impl From<&Letter> for DeliveryStatus {
-    fn from(letter: &Letter) -> Self {
+impl From<&StoredDelivery> for DeliveryStatus {
+    fn from(letter: &StoredDelivery) -> Self {
         Self {
             delivery: letter.id().to_string(),
             handler: letter.handler.to_string(),

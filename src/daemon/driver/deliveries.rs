@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use picored_core::dispatcher::ledger::Delivery;
-use picored_core::dispatcher::stored_delivery::Letter;
+use picored_core::dispatcher::stored_delivery::StoredDelivery;
 use picored_core::node::Notice;
 use picored_core::types::digest::Digest;
 use picored_core::types::event::DeliveryId;
@@ -22,9 +22,9 @@ const PREFIX: &str = "delivery/";
 const HELD: usize = 1024;
 
 /// The deliveries that a journal has kept.
-pub fn letters(journal: &Journal, values: &Values) -> Vec<Letter> {
+pub fn letters(journal: &Journal, values: &Values) -> Vec<StoredDelivery> {
     let kept = values.iter().filter(|(key, _)| key.starts_with(PREFIX));
-    let read = kept.filter_map(|(key, value)| match serde_json::from_slice::<Letter>(value) {
+    let read = kept.filter_map(|(key, value)| match serde_json::from_slice::<StoredDelivery>(value) {
         Ok(letter) => Some(letter),
         Err(error) => {
             tracing::error!(target: "picored::store", key, %error, "a delivery cannot be read and is forgotten");
@@ -83,7 +83,7 @@ impl Kept {
         Self { journal, written: 0, durable: 0, open, waits, held }
     }
 
-    pub(super) fn keep(&mut self, letter: &Letter) {
+    pub(super) fn keep(&mut self, letter: &StoredDelivery) {
         let value = serde_json::to_vec(letter).expect("plain data has a JSON form");
         self.write(letter.id(), Some(value));
     }

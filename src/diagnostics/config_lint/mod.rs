@@ -21,7 +21,7 @@ use crate::checks::Prober;
 use crate::handler::Loaded;
 
 /// How long a witness may take to accept a connection.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// The key by which the stock handlers are told which application they publish.
 const APP_KEY: &str = "app";
 
@@ -72,8 +72,8 @@ async fn witness(config: &Config) -> Option<String> {
         name: AppName::new("witness").ok()?,
         publish: Vec::new(),
         check: Check::Tcp(check),
-        interval: PATIENCE,
-        timeout: PATIENCE,
+        interval: TIMEOUT,
+        timeout: TIMEOUT,
         retry_interval: None,
         rise: 1,
         fall: 1,

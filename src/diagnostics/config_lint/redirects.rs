@@ -11,7 +11,7 @@ use crate::checks::Prober;
 use crate::telemetry::log::printable;
 
 /// How long all URLs together may take to answer.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Checks whose URL does nothing but redirect: the redirect may come from a web server whose application is down. Each
 /// URL is asked once, as the daemon would. What does not answer is no concern of this one.
@@ -33,7 +33,7 @@ pub(super) async fn redirects(apps: &[App]) -> Vec<String> {
             found.extend(answer.ok().flatten());
         }
     };
-    let _ = tokio::time::timeout(PATIENCE, all).await;
+    let _ = tokio::time::timeout(TIMEOUT, all).await;
     found.sort();
     found.into_iter().map(|(_, warning)| warning).collect()
 }

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::sys::uptime::uptime;
 
 /// A deadline that is noticed so late was passed while the process stood still.
-const OVERSLEPT: Duration = Duration::from_secs(1);
+const STALL_THRESHOLD: Duration = Duration::from_secs(1);
 const STOOD_STILL: &str = "its deadline passed while it stood still";
 const NO_LEADER: &str = "this node is not the leader, and has not heard from it for a moment";
 
@@ -74,7 +74,7 @@ impl Fence {
 
     /// Why a run that took too long did so, if the reason is that nothing went on here at all.
     pub(crate) fn stood_still(&self) -> Option<&'static str> {
-        (uptime() > self.deadline + OVERSLEPT).then_some(STOOD_STILL)
+        (uptime() > self.deadline + STALL_THRESHOLD).then_some(STOOD_STILL)
     }
 }
 

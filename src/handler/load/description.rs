@@ -21,13 +21,13 @@ use crate::handler::runtime::text::{SHORT, clean};
 use crate::handler::{LoadError, Shared};
 
 /// Room for all that a component says of itself, imports and asks for, in bytes.
-const MOST_DESCRIBED: usize = 32 << 10;
+const MAX_DESCRIPTION_BYTES: usize = 32 << 10;
 /// At most this many asks are kept.
-const MOST_WANTS: usize = 256;
+const MAX_WANTS: usize = 256;
 /// At most this many keys are kept with their usual numbers, and as many ranges of each.
-const MOST_USUAL: usize = 16;
+const MAX_USUAL: usize = 16;
 /// A longer key is not kept, in bytes.
-const MOST_KEY: usize = 128;
+const MAX_KEY_BYTES: usize = 128;
 /// The attributes that name the usual values of a config key begin with this.
 const USUAL: &str = "usual:";
 
@@ -82,8 +82,8 @@ impl Usual {
             let (first, last) = text.split_once('-').unwrap_or((text, text));
             Some((first.trim().parse().ok()?, last.trim().parse().ok()?))
         };
-        let key = name.strip_prefix(USUAL).filter(|key| wants::is_bare_key(key) && key.len() <= MOST_KEY)?;
-        let ranges = value.split(',').take(MOST_USUAL).map(range).collect::<Option<_>>()?;
+        let key = name.strip_prefix(USUAL).filter(|key| wants::is_bare_key(key) && key.len() <= MAX_KEY_BYTES)?;
+        let ranges = value.split(',').take(MAX_USUAL).map(range).collect::<Option<_>>()?;
         Some(Self { key: key.to_owned(), ranges })
     }
 
@@ -138,8 +138,9 @@ pub(crate) async fn describe(
     let wants = said.wants.iter().flat_map(|want| [&want.kind, &want.value, &want.reason]);
     let texts = [&said.name, &said.version, &said.summary].into_iter().chain(wants).chain(&imports);
     let size: usize = texts.map(String::len).sum();
-    if size > MOST_DESCRIBED {
-        let why = format!("what it is, imports and asks for takes {size} bytes, at most {MOST_DESCRIBED} are kept");
+    if size > MAX_DESCRIPTION_BYTES {
+        let why =
+            format!("what it is, imports and asks for takes {size} bytes, at most {MAX_DESCRIPTION_BYTES} are kept");
         return Err(LoadError::Describe { source_text: handler.source.to_string(), reason: StopReason::Limit, why });
     }
     let line = |text: &str| clean(&secrets.scrub(text), SHORT);
@@ -150,8 +151,8 @@ pub(crate) async fn describe(
         name: line(&said.name),
         version: line(&said.version),
         summary: line(&said.summary),
-        wants: said.wants.iter().take(MOST_WANTS).map(want).collect(),
-        usual: usual.take(MOST_USUAL).collect(),
+        wants: said.wants.iter().take(MAX_WANTS).map(want).collect(),
+        usual: usual.take(MAX_USUAL).collect(),
         imports,
     })
 }

@@ -26,7 +26,7 @@ const WASI: &str = "0.2.12";
 const WASI_PACKAGES: [&str; 7] = ["cli", "clocks", "filesystem", "http", "io", "random", "sockets"];
 /// Interfaces and their functions that a component may import if it does not fit at once. A small component can name one
 /// long interface many times, and each function that is newer than this host takes memory while it is linked.
-const MOST_ITEMS: usize = 10_000;
+const MAX_IMPORTED_ITEMS: usize = 10_000;
 /// The list of functions that are newer than this host is cut to about this many bytes.
 const LIST_BYTES: usize = 512;
 
@@ -135,8 +135,10 @@ fn widen(linker: &mut Linker<State>, component: &Component) -> wasmtime::Result<
     for (import, item) in kind.imports(engine) {
         let ComponentItem::ComponentInstance(instance) = item.ty else { continue };
         seen += 1 + instance.exports(engine).len();
-        if seen > MOST_ITEMS {
-            return Err(wasmtime::Error::msg(format!("it imports more than {MOST_ITEMS} interfaces and functions")));
+        if seen > MAX_IMPORTED_ITEMS {
+            return Err(wasmtime::Error::msg(format!(
+                "it imports more than {MAX_IMPORTED_ITEMS} interfaces and functions"
+            )));
         }
         let served = match origin(import) {
             Origin::Compatible(served) => served,

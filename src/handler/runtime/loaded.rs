@@ -10,7 +10,7 @@ use std::time::Duration;
 use picored_core::config::Handler;
 use picored_core::permissions::lock;
 use picored_core::permissions::policy::Grant;
-use picored_core::permissions::wants::{self, Standing};
+use picored_core::permissions::wants::{self, WantStatus};
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{Event, RunEnd, StopReason};
 use picored_core::types::snapshot::Snapshot;
@@ -36,7 +36,7 @@ use crate::handler::testing::dry_run::DryRun;
 use crate::handler::{LoadError, Shared};
 
 /// The longest text with which a run may end, in bytes. Its beginning is shown.
-const MOST_SAID: usize = 64 << 10;
+const MAX_OUTCOME_BYTES: usize = 64 << 10;
 
 /// A handler that can be run.
 pub struct Loaded {
@@ -185,7 +185,7 @@ impl Loaded {
     /// What the component needs and its section of the config does not grant.
     pub fn missing(&self) -> Vec<MissingAsk> {
         let missing = |want: &Want| match wants::standing(&want.kind, &want.value, &self.handler) {
-            Standing::Missing(remedy) => {
+            WantStatus::Missing(remedy) => {
                 let value = wants::filled(&want.value, &self.handler.config);
                 Some(MissingAsk { ask: format!("{} {value}", want.kind), remedy })
             }
@@ -259,9 +259,9 @@ impl Loaded {
             Err(guest::Failure::RetryAfter(delay)) => delay.reason.len(),
             Err(guest::Failure::Retry(reason) | guest::Failure::Permanent(reason)) => reason.len(),
         };
-        if said > MOST_SAID {
+        if said > MAX_OUTCOME_BYTES {
             // To look for secrets in it would take the daemon's time, not the run's.
-            let reason = format!("ended with a text of {said} bytes; the limit is {MOST_SAID}");
+            let reason = format!("ended with a text of {said} bytes; the limit is {MAX_OUTCOME_BYTES}");
             return Err(Stop::new(StopReason::Limit, reason));
         }
         let line = |text: &str| clean(&secrets.scrub(text), SHORT);
@@ -405,7 +405,7 @@ fn check_exports(host: &Shared, handler: &Handler, component: &Component) -> Res
 
 fn imports(host: &Shared, component: &Component) -> Vec<String> {
     let kind = component.component_type();
-    kind.imports(&host.engine).filter_map(|(name, _)| lock::telling_import(name)).map(str::to_owned).collect()
+    kind.imports(&host.engine).filter_map(|(name, _)| lock::significant_import(name)).map(str::to_owned).collect()
 }
 
 /// Finds all that it imports and exports. Answers also with what it imports that only a newer picored has.

@@ -16,7 +16,7 @@ use crate::handler::egress::secrets::{MAX_SECRET_BYTES, Secrets};
 /// How much of a body is kept, in bytes.
 const BODY_BYTES: usize = 4 << 10;
 /// No secret is longer than this in any form that is looked for: in hexadecimal, each digit escaped as in JSON.
-const LONGEST_FORM: usize = 12 * MAX_SECRET_BYTES;
+const MAX_ENCODED_SECRET_BYTES: usize = 12 * MAX_SECRET_BYTES;
 
 /// What a run asked for. A run sends one request at a time.
 #[derive(Debug, Default)]
@@ -40,7 +40,7 @@ impl Stub for DryRun {
     fn begin(&self, request: &Request, secrets: &Secrets) {
         // What begins before the cut is rid of secrets as a whole: half of one would not be found.
         let shown = |text: &[u8], limit: usize| {
-            let text = String::from_utf8_lossy(&text[..text.len().min(limit + LONGEST_FORM)]);
+            let text = String::from_utf8_lossy(&text[..text.len().min(limit + MAX_ENCODED_SECRET_BYTES)]);
             let text = secrets.scrub(&text);
             text[..text.floor_char_boundary(limit)].to_owned()
         };

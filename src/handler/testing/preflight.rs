@@ -21,7 +21,7 @@ use crate::handler::egress::secrets::Secrets;
 use crate::handler::runtime::loaded::Setting;
 
 /// How long a handler is watched. Whatever takes longer is no mistake in a config.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Loaded {
     /// Why the handler gives this event up without having sent a request; none if it got that far.
@@ -37,7 +37,7 @@ impl Loaded {
         tokio::select! {
             biased;
             () = first.made.notified() => None,
-            () = tokio::time::sleep(PATIENCE) => None,
+            () = tokio::time::sleep(TIMEOUT) => None,
             end = run => match end {
                 RunEnd::Permanent(reason) => Some(reason),
                 RunEnd::Stopped(reason, text) if !matches!(reason, StopReason::Load | StopReason::Fenced) => Some(text),

@@ -73,19 +73,19 @@ mod tests {
 
     use super::*;
 
-    const AT_MOST: usize = 300;
+    const MAX_BYTES: usize = 300;
 
     /// All frames of `bytes`, which come in pieces of `piece` bytes, and how it ended.
     async fn read(bytes: &[u8], piece: usize) -> (Vec<Vec<u8>>, Result<(), Broken>) {
         let (mut reader, mut frames) = (Reader::default(), Vec::new());
         let mut from = tokio_test_pieces(bytes, piece);
         loop {
-            match reader.next(&mut from, AT_MOST).await {
+            match reader.next(&mut from, MAX_BYTES).await {
                 Ok(Some(frame)) => frames.push(frame),
                 Ok(None) => return (frames, Ok(())),
                 Err(broken) => return (frames, Err(broken)),
             }
-            assert!(reader.buffer.capacity() <= LENGTH + AT_MOST, "{}", reader.buffer.capacity());
+            assert!(reader.buffer.capacity() <= LENGTH + MAX_BYTES, "{}", reader.buffer.capacity());
         }
     }
 
@@ -102,10 +102,10 @@ mod tests {
 
     #[tokio::test]
     async fn every_length_passes_whole_and_a_longer_one_does_not() {
-        for length in 0..AT_MOST + 3 {
+        for length in 0..MAX_BYTES + 3 {
             let frame = vec![7; length];
             let (frames, end) = read(&[encode(&frame), encode(b"next")].concat(), 1 + length % 5).await;
-            if length <= AT_MOST {
+            if length <= MAX_BYTES {
                 assert_eq!(frames, [frame, b"next".to_vec()], "{length}");
                 end.unwrap();
             } else {
@@ -126,10 +126,10 @@ mod tests {
 
     #[tokio::test]
     async fn what_a_frame_claims_is_not_set_aside() {
-        for claim in [AT_MOST as u32 + 1, 1 << 16, 1 << 31, u32::MAX] {
+        for claim in [MAX_BYTES as u32 + 1, 1 << 16, 1 << 31, u32::MAX] {
             let mut reader = Reader::default();
             let bytes = [&claim.to_be_bytes()[..], &[0; 100]].concat();
-            assert!(matches!(reader.next(&mut &bytes[..], AT_MOST).await, Err(Broken::Length)), "{claim}");
+            assert!(matches!(reader.next(&mut &bytes[..], MAX_BYTES).await, Err(Broken::Length)), "{claim}");
             assert!(reader.buffer.capacity() <= 64, "{}", reader.buffer.capacity());
         }
     }

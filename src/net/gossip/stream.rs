@@ -34,7 +34,7 @@ const FIRST_FRAME: Duration = Duration::from_secs(3);
 /// Time limit for opening a connection.
 const CONNECT: Duration = Duration::from_secs(3);
 /// The longest life of a connection.
-const AT_MOST: Duration = Duration::from_secs(10);
+const MAX_DURATION: Duration = Duration::from_secs(10);
 /// How long a peer may take to receive the last frames.
 const LINGER: Duration = Duration::from_secs(1);
 /// How many orders may wait for one connection. If a peer receives nothing, its connection is closed.
@@ -134,7 +134,7 @@ impl Streams {
                     let _ = events.send(Event::Input(Input::Connected { connection })).await;
                     let talk = Talk { connection, peer: to, events: events.clone(), at_most: Some(MAX_FRAME) };
                     // However the connection ends, the node gets an event.
-                    let _ = timeout(AT_MOST, talk.run(stream, Reader::default(), wanted)).await;
+                    let _ = timeout(MAX_DURATION, talk.run(stream, Reader::default(), wanted)).await;
                 }
                 Ok(Err(error)) => tracing::debug!(target: "picored::net::stream", %to, %error, "connecting"),
                 Err(_) => tracing::debug!(target: "picored::net::stream", %to, "connecting takes too long"),
@@ -255,7 +255,7 @@ async fn receive(
     let _ = events.send(Event::Begun(connection, orders)).await;
     let _ = events.send(Event::Input(Input::Frame { connection, from: peer, data })).await;
     let talk = Talk { connection, peer, events: events.clone(), at_most: None };
-    let refusal = timeout(AT_MOST, talk.run(stream, reader, wanted)).await.unwrap_or_default();
+    let refusal = timeout(MAX_DURATION, talk.run(stream, reader, wanted)).await.unwrap_or_default();
     let _ = events.send(Event::Ended(connection)).await;
     refusal
 }

@@ -84,7 +84,7 @@ impl Simulation {
         let (now, at) = (self.now_on(machine), self.now);
         let handlers: Vec<_> = settings.handlers.iter().map(|handler| handler.name.clone()).collect();
         #[cfg(feature = "controls")]
-        let (defences, is_of_tomorrow) = (self.defences, self.of_tomorrow.contains(&machine));
+        let (safeguards, is_of_tomorrow) = (self.safeguards, self.of_tomorrow.contains(&machine));
         self.addresses.insert(settings.advertise, machine);
         let state = &mut self.machines[machine];
         (state.durable_generation, state.address) = (settings.boot, settings.advertise);
@@ -94,13 +94,13 @@ impl Simulation {
         state.program = Some(Program::start(self.system, now, settings, self.size));
         #[cfg(feature = "controls")]
         if let Some(node) = self.node_mut(machine) {
-            node.set_defences(defences);
+            node.set_safeguards(safeguards);
             if is_of_tomorrow {
-                node.come_from_tomorrow(at);
+                node.fake_future_release(at);
             }
         }
         self.measures.on_start(at, machine);
-        self.note_dead();
+        self.record_dead();
         self.after(machine);
         for handler in handlers {
             let version = Digest::new([1; 32]);
@@ -141,12 +141,12 @@ impl Simulation {
         self.end_streams(machine);
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
         self.measures.on_gone(&truth, machine, crashed);
-        self.note_dead();
+        self.record_dead();
     }
 
-    fn note_dead(&mut self) {
+    fn record_dead(&mut self) {
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
-        self.measures.note_dead(&truth);
+        self.measures.record_dead(&truth);
     }
 
     /// Gives a machine an empty disk, so that its program knows nobody. Only the highest generation is kept, as the
@@ -167,7 +167,7 @@ impl Simulation {
             self.rewake(machine);
             let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
             self.measures.on_gone(&truth, machine, false);
-            self.note_dead();
+            self.record_dead();
         }
     }
 
@@ -176,7 +176,7 @@ impl Simulation {
         self.fault(Some(machine), "goes on");
         let Some(held) = self.machines[machine].held.take() else { return };
         self.machines[machine].turn(self.now, true);
-        self.note_dead();
+        self.record_dead();
         let timers_first = self.rng.random_bool(0.5);
         if timers_first {
             self.call(machine);

@@ -41,7 +41,7 @@ const GOOD_CHECK: Duration = Duration::from_millis(5);
 const READ_AFTER: Duration = Duration::from_millis(1);
 
 /// A program that wants to be called this often at one moment does not do what is due.
-const MOST_CALLS: usize = 4;
+const MAX_CALLS: usize = 4;
 
 /// One cluster with one seed, and so one history.
 pub struct Simulation {
@@ -82,7 +82,7 @@ pub struct Simulation {
     open: BTreeSet<(usize, u32, DeliveryId)>,
     /// The defences of nodes that start from now on.
     #[cfg(feature = "controls")]
-    pub defences: picored_core::membership::ablation::Defences,
+    pub safeguards: picored_core::membership::ablation::Safeguards,
     /// The machines that run a later release, from their next start on.
     #[cfg(feature = "controls")]
     pub of_tomorrow: BTreeSet<usize>,
@@ -117,7 +117,7 @@ impl Simulation {
             ended: BTreeSet::new(),
             open: BTreeSet::new(),
             #[cfg(feature = "controls")]
-            defences: Default::default(),
+            safeguards: Default::default(),
             #[cfg(feature = "controls")]
             of_tomorrow: BTreeSet::new(),
         }
@@ -323,7 +323,7 @@ impl Simulation {
         let now = self.now_on(machine);
         if let Some(program) = &mut self.machines[machine].program {
             // This may make something else due, but not without end.
-            let wake = (0..MOST_CALLS).find_map(|_| {
+            let wake = (0..MAX_CALLS).find_map(|_| {
                 program.handle_timeout(now);
                 Some(program.poll_timeout()).filter(|wake| wake.is_none_or(|at| at > now.at))
             });

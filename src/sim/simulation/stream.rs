@@ -24,11 +24,11 @@ const HEADER: usize = 32;
 /// A lost frame is sent again after this time, which doubles with each try.
 const AGAIN: Duration = Duration::from_millis(200);
 /// A request for a connection is sent again after this time.
-const KNOCK_AGAIN: Duration = Duration::from_secs(1);
+const CONNECT_RETRY: Duration = Duration::from_secs(1);
 /// A connection that is not made by then is given up, as in the shell.
 const CONNECT: Duration = Duration::from_secs(3);
 /// The longest time that a connection lasts, as in the shell.
-const AT_MOST: Duration = Duration::from_secs(10);
+const MAX_DURATION: Duration = Duration::from_secs(10);
 
 /// The two ends of a connection.
 const DIALER: usize = 0;
@@ -132,7 +132,7 @@ impl Simulation {
             is_over: false,
         };
         self.streams.links.insert(id, link);
-        self.arrivals.push(self.now + AT_MOST, Arrival::Stream { id, turn: Turn::Over });
+        self.arrivals.push(self.now + MAX_DURATION, Arrival::Stream { id, turn: Turn::Over });
         self.knock(id);
     }
 
@@ -173,7 +173,7 @@ impl Simulation {
         let back = there.and_then(|there| Some(self.carry_piece(acceptor, dialer, 0)? + (there - self.now)));
         let (at, turn) = match back {
             Some(at) => (at, Turn::Answer(self.machines[acceptor].runs())),
-            None => (self.now + KNOCK_AGAIN, Turn::Knock),
+            None => (self.now + CONNECT_RETRY, Turn::Knock),
         };
         self.arrivals.push(at, Arrival::Stream { id, turn });
     }

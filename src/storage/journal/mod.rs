@@ -20,7 +20,7 @@ pub use self::file::{Changes, Values, decode, encode};
 /// The content of an empty journal.
 pub const EMPTY: &str = "picored journal 1\n";
 /// The longest wait for the disk; after that, callers continue without the receipt.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// Failed writes are logged at most this often.
 const COMPLAIN_EVERY: Duration = Duration::from_secs(60);
 
@@ -77,8 +77,8 @@ pub struct Receipt(oneshot::Receiver<()>);
 impl Receipt {
     /// Waits for the disk. Failed writes are logged once for all callers.
     pub async fn wait(self) {
-        if tokio::time::timeout(PATIENCE, self.0).await.is_err() {
-            tracing::warn!(target: "picored::store", "the disk needs more than {PATIENCE:?} for a write; continuing without it");
+        if tokio::time::timeout(TIMEOUT, self.0).await.is_err() {
+            tracing::warn!(target: "picored::store", "the disk needs more than {TIMEOUT:?} for a write; continuing without it");
         }
     }
 }

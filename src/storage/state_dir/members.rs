@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use picored_core::node::Claimed;
+use picored_core::node::OwnedAddresses;
 use picored_core::protocol::identity::Place;
 use picored_core::protocol::receipt::Receipt;
 use picored_core::types::name::{AppName, NodeName};
@@ -34,9 +34,9 @@ impl StateDir {
     }
 
     /// What [`Self::keep_claimed`] kept.
-    pub fn claimed(&self) -> Claimed {
+    pub fn claimed(&self) -> OwnedAddresses {
         let parse = |text: &str| {
-            let mut claimed = Claimed::new();
+            let mut claimed = OwnedAddresses::new();
             for line in whole_lines(text)? {
                 let (app, address) = line.split_once(' ')?;
                 // Older versions did not note the member.
@@ -53,7 +53,7 @@ impl StateDir {
     }
 
     /// Keeps what members have published.
-    pub fn keep_claimed(&self, claimed: &Claimed) {
+    pub fn keep_claimed(&self, claimed: &OwnedAddresses) {
         let line = |app: &AppName, (address, member): &(IpAddr, Option<NodeName>)| match member {
             Some(member) => format!("{app} {address} {member}\n"),
             None => format!("{app} {address}\n"),
@@ -88,20 +88,20 @@ mod tests {
     async fn what_members_published_is_kept_and_a_damaged_file_is_forgotten() {
         let dir = tempfile::tempdir().unwrap();
         let state = StateDir::open(dir.path()).unwrap();
-        assert_eq!(state.claimed(), Claimed::new());
+        assert_eq!(state.claimed(), OwnedAddresses::new());
         let claims = [("192.0.2.1", Some("web1")), ("2001:db8::5", Some("web2")), ("2001:db8::5", None)];
         let claim = |(address, member): (&str, Option<&str>)| {
             (address.parse().unwrap(), member.map(|member| member.parse().unwrap()))
         };
         let addresses = claims.map(claim).into();
-        let claimed = Claimed::from([(AppName::new("www").unwrap(), addresses)]);
+        let claimed = OwnedAddresses::from([(AppName::new("www").unwrap(), addresses)]);
         state.keep_claimed(&claimed);
         state.written().await;
         assert_eq!(state.claimed(), claimed);
         fs::write(dir.path().join("claimed"), "www 192.0.2.1").unwrap();
-        assert_eq!(state.claimed(), Claimed::new(), "the last digits may be missing");
+        assert_eq!(state.claimed(), OwnedAddresses::new(), "the last digits may be missing");
         fs::write(dir.path().join("claimed"), "www 192.0.2.1\n").unwrap();
-        let older = Claimed::from([(AppName::new("www").unwrap(), [claim(("192.0.2.1", None))].into())]);
+        let older = OwnedAddresses::from([(AppName::new("www").unwrap(), [claim(("192.0.2.1", None))].into())]);
         assert_eq!(state.claimed(), older, "an older version has not noted the member");
     }
 

@@ -177,7 +177,7 @@ impl Past {
 mod tests {
     use super::super::{Events, Happening, Lost, REMEMBERED};
     use super::*;
-    use picored_core::cluster::app_health::AppStanding;
+    use picored_core::cluster::app_health::AppCondition;
     use picored_core::node::Notice;
     use picored_core::publisher::governor::Gate;
     use picored_core::types::name::{AppName, NodeName};
@@ -186,7 +186,7 @@ mod tests {
     fn held(events: &Events, minute: u64) {
         let (app, member) = (AppName::new("www").unwrap(), NodeName::new("web1").unwrap());
         events.note(
-            &Notice::Held { app, member, reason: Gate::NeverEmpty, standing: AppStanding::Unknown },
+            &Notice::Held { app, member, reason: Gate::NeverEmpty, standing: AppCondition::Unknown },
             Wall(minute * 60_000),
         );
     }

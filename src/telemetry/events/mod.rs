@@ -485,13 +485,13 @@ impl Lines {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use picored_core::cluster::app_health::AppStanding;
+    use picored_core::cluster::app_health::AppCondition;
     use picored_core::publisher::governor::Gate;
     use picored_core::types::name::{AppName, NodeName};
 
     fn held(events: &Events, app: &str) {
         let (app, member) = (AppName::new(app).unwrap(), NodeName::new("web1").unwrap());
-        let standing = AppStanding::CheckFailed;
+        let standing = AppCondition::CheckFailed;
         events.note(&Notice::Held { app, member, reason: Gate::NeverEmpty, standing }, Wall(1_700_000_000_000));
     }
 

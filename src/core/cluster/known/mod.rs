@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 
-use crate::cluster::dirty::Stale;
+use crate::cluster::dirty::Dirty;
 use crate::cluster::view::View;
 use crate::config::Handler;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::membership::Membership;
-use crate::membership::ablation::Defences;
-use crate::node::boundary::{Claimed, Settings};
+use crate::membership::ablation::Safeguards;
+use crate::node::boundary::{OwnedAddresses, Settings};
 use crate::protocol::envelope::{self, MAX_DATAGRAM, MAX_FRAME};
 use crate::protocol::identity::Identity;
-use crate::protocol::node_state::{Record, Records};
+use crate::protocol::node_state::{NodeState, NodeStates};
 use crate::protocol::receipt::Receipts;
 use crate::protocol::route::{Connection, Route};
 use crate::protocol::wire::Later;
@@ -31,22 +31,22 @@ const MESSAGE_OVERHEAD: usize = 4;
 /// How often a node compares its view with one random member.
 pub(crate) const PERIOD: Duration = Duration::from_secs(30);
 /// An application whose checks never agree stays unknown for ever. Nothing else waits for it longer than this.
-pub(crate) const SETTLE_AT_MOST: Duration = Duration::from_secs(30);
+pub(crate) const MAX_SETTLE_TIME: Duration = Duration::from_secs(30);
 
 pub(crate) struct Known {
     pub(crate) settings: Settings,
-    pub(crate) defences: Defences,
+    pub(crate) safeguards: Safeguards,
     /// What this node says besides all that this release can read.
     pub(crate) later: Later,
     /// The members, their node states, and the view that follows from both.
     pub(crate) membership: Membership,
-    pub(crate) records: Records,
+    pub(crate) node_states: NodeStates,
     pub(crate) view: View,
     /// The members whose entry in the view may be wrong.
-    pub(crate) stale: Stale,
+    pub(crate) dirty: Dirty,
     pub(crate) receipts: Receipts,
     /// The addresses that members have published, also before this node's start.
-    pub(crate) claims: Claimed,
+    pub(crate) claims: OwnedAddresses,
     /// The time of the last call.
     pub(crate) seen: Now,
     pub(crate) started: Instant,
@@ -79,12 +79,12 @@ impl Known {
         let identity = Identity { name: settings.name.clone(), generation: settings.boot, address: settings.advertise };
         let max_packet = MAX_DATAGRAM - envelope::overhead(&settings.name) - MESSAGE_OVERHEAD;
         Self {
-            defences: Defences::default(),
+            safeguards: Safeguards::default(),
             later: Later::default(),
             membership: Membership::new(identity, settings.profile, max_packet, rng),
-            records: Records::default(),
+            node_states: NodeStates::default(),
             view: View::default(),
-            stale: Stale::All,
+            dirty: Dirty::All,
             receipts: Receipts::default(),
             claims: std::mem::take(&mut settings.claimed),
             seen: now,
@@ -124,12 +124,12 @@ impl Known {
 
     /// Whether a member has a release that elects leaders, as far as this node knows.
     pub(crate) fn can_answer(&self, name: &NodeName) -> bool {
-        self.records.get(name).is_none_or(|record| record.release.has_leader())
+        self.node_states.get(name).is_none_or(|record| record.release.has_leader())
     }
 
     /// Whether a member has left or was forgotten.
     pub(crate) fn is_forgotten(&self, name: &NodeName) -> bool {
-        self.records.get(name).is_some_and(|record| record.leaving.is_some())
+        self.node_states.get(name).is_some_and(|record| record.leaving.is_some())
     }
 
     /// How many bytes of lines or entries fit into one datagram or frame, beside the names of the range. A node that
@@ -147,23 +147,24 @@ impl Known {
         self.settings.handlers.iter().find(|handler| handler.name == key.handler)
     }
 
-    pub(crate) fn take_record(&mut self, record: Record) {
+    pub(crate) fn merge_state(&mut self, record: NodeState) {
         let name = record.node.clone();
-        let sees_down = |records: &Records| records.get(&name).map(|it| it.sees_down.clone()).unwrap_or_default();
-        let before = sees_down(&self.records);
-        if self.records.take(record) {
-            if before == sees_down(&self.records) {
-                self.stale.add(&name);
+        let sees_down =
+            |node_states: &NodeStates| node_states.get(&name).map(|it| it.sees_down.clone()).unwrap_or_default();
+        let before = sees_down(&self.node_states);
+        if self.node_states.take(record) {
+            if before == sees_down(&self.node_states) {
+                self.dirty.add(&name);
             } else {
-                self.stale = Stale::All;
+                self.dirty = Dirty::All;
             }
         }
     }
 
     /// Takes a node state that this node has written, and gossips it.
-    pub(crate) fn spread(&mut self, now: Instant, record: Record) {
+    pub(crate) fn spread(&mut self, now: Instant, record: NodeState) {
         self.membership.broadcast(now, &record);
-        self.take_record(record);
+        self.merge_state(record);
         self.membership.gossip(now);
     }
 }

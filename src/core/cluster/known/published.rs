@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::Known;
-use crate::cluster::app_health::AppStanding;
+use crate::cluster::app_health::AppCondition;
 use crate::config::{Handler, RunOn};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Receipt;
@@ -28,7 +28,7 @@ impl Known {
     /// that is left.
     pub(crate) fn claimed(&self, now: Instant, app: &AppName) -> Vec<IpAddr> {
         let mut claimed: BTreeSet<_> = self.view.claimed(app).map(|(address, _)| *address).collect();
-        let is_up = self.view.claims(app).values().any(|claim| claim.standing == AppStanding::Up);
+        let is_up = self.view.claims(app).values().any(|claim| claim.standing == AppCondition::Up);
         if let Some(kept) = self.claims.get(app).filter(|_| is_up) {
             // A member that is back has said what it publishes now, and nobody waits for one that was forgotten.
             let members = self.view.members();

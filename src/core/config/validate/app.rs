@@ -10,7 +10,7 @@ use super::super::{App, Check, MAX_PUBLISH_PER_APP, Observe};
 use super::value::{count, duration, name, not_dialable};
 use super::{app_check, at_most};
 use crate::permissions::policy::quoted;
-use crate::protocol::node_state::{AppRecord, ROOM_FOR_APPS};
+use crate::protocol::node_state::{AppReport, ROOM_FOR_APPS};
 
 pub(super) const KEYS: [&str; 10] =
     ["name", "publish", "check", "interval", "timeout", "retry_interval", "rise", "fall", "observers", "observe"];
@@ -22,7 +22,7 @@ pub(super) fn apps(tables: &[Table<'_>], findings: &mut Findings) -> Result<Vec<
     let apps = all(tables.iter().map(|table| app(table, findings)))?;
     let mut total = 0;
     for (app, table) in apps.iter().zip(tables) {
-        total += AppRecord::new(app).size();
+        total += AppReport::new(app).size();
         if total > ROOM_FOR_APPS {
             let message = format!(
                 "the apps up to this one take {total} bytes of what a node can tell the others, and {ROOM_FOR_APPS} are \

@@ -35,9 +35,9 @@ const ENDS: [&str; 5] = ["done", "retry", "retry-after", "permanent", "stopped"]
 const EXPECT_KEYS: [&str; 7] = ["done", "retry", "retry-after", "permanent", "stopped", "text", "state"];
 
 /// The maximum delay of an answer.
-const LONGEST_DELAY: Duration = Duration::from_secs(3600);
+const MAX_DELAY: Duration = Duration::from_secs(3600);
 /// The maximum that the contract can express.
-const LONGEST_RETRY: Duration = Duration::from_millis(u32::MAX as u64);
+const MAX_RETRY_DELAY: Duration = Duration::from_millis(u32::MAX as u64);
 
 /// Reads and checks the whole text.
 pub(in crate::config) fn cases(text: &str, findings: &mut Findings) -> Result<Cases, Reported> {
@@ -153,7 +153,7 @@ fn exchange(
     let request = request.and_then(|text| request_line("request", &text, config, findings));
     let sends = table.text("sends", findings);
     let sends_headers = headers(table, "sends_headers", findings);
-    let delay = value::duration(table, "delay", Duration::ZERO, Duration::ZERO..=LONGEST_DELAY, findings);
+    let delay = value::duration(table, "delay", Duration::ZERO, Duration::ZERO..=MAX_DELAY, findings);
     let status = value::count(table, "status", 200, 200..=599, findings);
     let headers = headers(table, "headers", findings);
     let body = table.text("body", findings);
@@ -219,7 +219,7 @@ fn end(table: &Table<'_>, findings: &mut Findings) -> Result<RunEnd, Reported> {
             Ok(RunEnd::Done { changed: changed?, text: text? })
         }
         ["retry-after"] => {
-            let range = Duration::ZERO..=LONGEST_RETRY;
+            let range = Duration::ZERO..=MAX_RETRY_DELAY;
             let wait = value::required_duration(table, "retry-after", Duration::from_secs(30), range, findings);
             Ok(RunEnd::RetryAfter(wait?, text?))
         }

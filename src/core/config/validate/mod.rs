@@ -31,7 +31,7 @@ use super::{
 use crate::permissions::policy::{host_name_problem, port_slip, quoted};
 
 /// The maximum of `flap_hold`, also after it has doubled.
-pub const LONGEST_FLAP_HOLD: Duration = Duration::from_secs(600);
+pub const MAX_FLAP_HOLD: Duration = Duration::from_secs(600);
 /// The default gossip port.
 const DEFAULT_PORT: u16 = 7946;
 /// The port for metrics in messages.
@@ -120,7 +120,7 @@ fn governor(root: &Table<'_>, findings: &mut Findings) -> Result<GovernorRules, 
     let Some(table) = root.table("governor", "[governor]", Some(&GOVERNOR_KEYS), findings)? else { return Ok(default) };
     let budget_ratio = value::ratio(&table, "budget_ratio", default.budget_ratio, findings);
     let panic_ratio = value::ratio(&table, "panic_ratio", default.panic_ratio, findings);
-    let range = Duration::ZERO..=LONGEST_FLAP_HOLD;
+    let range = Duration::ZERO..=MAX_FLAP_HOLD;
     let flap_hold = value::duration(&table, "flap_hold", default.flap_hold, range, findings);
     Ok(GovernorRules { budget_ratio: budget_ratio?, panic_ratio: panic_ratio?, flap_hold: flap_hold? })
 }

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use crate::dispatcher::stored_delivery::{LastEnd, Letter};
+use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
 use crate::types::event::{DeliveryId, Event, EventKind, Outcome, RunEnd};
 use crate::types::name::{AppName, HandlerName};
 use crate::types::time::{Instant, Now, Wall};
@@ -35,7 +35,7 @@ pub const DEAD_LETTERS: usize = 32;
 pub const DEAD_LETTER_AGE: Duration = Duration::from_secs(72 * 3600);
 
 /// The maximum number of parallel runs of one handler: each may use all the memory that a run may have.
-const MOST_AT_ONCE: usize = 4;
+const MAX_CONCURRENT_RUNS: usize = 4;
 
 /// A scope of a handler, whose deliveries never overlap.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -87,7 +87,7 @@ pub struct Ledger {
     lines: BTreeMap<ScopeKey, Line>,
     next_number: u64,
     /// The dead letters, oldest first.
-    dead: Vec<Arc<Letter>>,
+    dead: Vec<Arc<StoredDelivery>>,
 }
 
 /// A delivery that runs or waits.
@@ -158,7 +158,7 @@ impl Ledger {
         let runs = |other: &ScopeKey, line: &Line| line.running.is_some() && other.handler == key.handler;
         let running = || self.lines.iter().filter(|(other, line)| runs(other, line)).map(|(other, _)| other);
         let overlaps = |other: &ScopeKey| other.app == key.app || other.app.is_none() || key.app.is_none();
-        !running().any(overlaps) && running().count() < MOST_AT_ONCE
+        !running().any(overlaps) && running().count() < MAX_CONCURRENT_RUNS
     }
 
     /// Starts the next delivery that `may_start` lets through, if one is due. It runs until [`Ledger::finish`] or [`Ledger::hand_over`] ends it.
@@ -224,25 +224,31 @@ impl Ledger {
     }
 
     /// Keeps the waiting delivery of a line on disk, as if it were a retry.
-    pub fn keep_waiting(&mut self, key: &ScopeKey) {
+    pub fn persist_waiting(&mut self, key: &ScopeKey) {
         if let Some((_, delivery)) = self.lines.get_mut(key).and_then(|line| line.waiting.as_mut()) {
             delivery.last.get_or_insert_with(|| Box::new(LastEnd::none()));
         }
     }
 
     /// The entry to keep on disk for a delivery that waits for another try.
-    pub fn letter(&self, now: Now, key: &ScopeKey) -> Option<Letter> {
+    pub fn letter(&self, now: Now, key: &ScopeKey) -> Option<StoredDelivery> {
         let line = self.lines.get(key)?;
         let (due, delivery) = line.waiting.as_ref()?;
         let last = LastEnd::clone(delivery.last.as_ref()?);
         let time = now.wall.after(due.since(now.at));
         let paused = line.paused_until >= *due && *due > now.at;
-        Some(Letter { time, paused, ..letter(delivery, Outcome::Retry, last) })
+        Some(StoredDelivery { time, paused, ..letter(delivery, Outcome::Retry, last) })
     }
 
     /// Keeps a delivery that was given up as a dead letter, with its outcome and the end of its last try.
-    pub fn keep_dead_letter(&mut self, now: Wall, delivery: &Delivery, outcome: Outcome, end: &RunEnd) -> Arc<Letter> {
-        let letter = Arc::new(Letter { time: now, ..letter(delivery, outcome, LastEnd::new(end)) });
+    pub fn persist_dead_letter(
+        &mut self,
+        now: Wall,
+        delivery: &Delivery,
+        outcome: Outcome,
+        end: &RunEnd,
+    ) -> Arc<StoredDelivery> {
+        let letter = Arc::new(StoredDelivery { time: now, ..letter(delivery, outcome, LastEnd::new(end)) });
         self.dead.push(letter.clone());
         letter
     }
@@ -253,7 +259,7 @@ impl Ledger {
         for letter in &self.dead {
             *kept.entry(letter.handler.clone()).or_default() += 1;
         }
-        let goes = |letter: &mut Arc<Letter>| {
+        let goes = |letter: &mut Arc<StoredDelivery>| {
             let kept = kept.entry(letter.handler.clone()).or_default();
             let goes = *kept > DEAD_LETTERS || now.since(letter.time) >= DEAD_LETTER_AGE;
             *kept -= usize::from(goes);
@@ -263,7 +269,7 @@ impl Ledger {
     }
 
     /// The dead letters, oldest first.
-    pub fn dead(&self) -> &[Arc<Letter>] {
+    pub fn dead(&self) -> &[Arc<StoredDelivery>] {
         &self.dead
     }
 
@@ -285,7 +291,7 @@ impl Ledger {
     /// Takes over a delivery that was kept on disk before a restart. A retry waits for its time again, and replaces the
     /// waiting delivery, which is returned. Its time is a time of day, and the clock may have been set. So a retry
     /// never waits longer than the longest pause of its kind.
-    pub fn restore(&mut self, now: Now, letter: Letter) -> Option<Delivery> {
+    pub fn restore(&mut self, now: Now, letter: StoredDelivery) -> Option<Delivery> {
         self.next_number = self.next_number.max(letter.number);
         if letter.outcome != Outcome::Retry {
             self.dead.push(Arc::new(letter));
@@ -302,9 +308,9 @@ impl Ledger {
     }
 }
 
-fn letter(delivery: &Delivery, outcome: Outcome, last: LastEnd) -> Letter {
+fn letter(delivery: &Delivery, outcome: Outcome, last: LastEnd) -> StoredDelivery {
     let Delivery { id, event, attempt, .. } = delivery;
-    Letter {
+    StoredDelivery {
         handler: id.handler.clone(),
         number: id.number,
         event: event.kind,
@@ -321,7 +327,7 @@ fn letter(delivery: &Delivery, outcome: Outcome, last: LastEnd) -> Letter {
 }
 
 /// The delivery of a letter.
-pub fn delivery(since: Instant, letter: &Letter) -> Delivery {
+pub fn delivery(since: Instant, letter: &StoredDelivery) -> Delivery {
     let key = ScopeKey { handler: letter.handler.clone(), app: letter.app.clone() };
     let (attempt, last) = (letter.attempt, Some(Box::new(letter.last.clone())));
     Delivery { id: letter.id(), key, event: letter.to_event(), attempt, since, last }

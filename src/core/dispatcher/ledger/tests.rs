@@ -228,12 +228,12 @@ fn now(ms: u64, wall: u64) -> Now {
 }
 
 /// Runs the due delivery, which fails for good.
-fn give_up(ledger: &mut Ledger, scope: &str, wall: u64) -> (Arc<Letter>, Option<DeliveryId>) {
+fn give_up(ledger: &mut Ledger, scope: &str, wall: u64) -> (Arc<StoredDelivery>, Option<DeliveryId>) {
     offer(ledger, 0, scope, "e");
     let run = ledger.start(at(0), |_| true).unwrap();
     let end = RunEnd::Permanent("no such zone".into());
     let (delivery, outcome) = ledger.finish(at(0), &run.id, &end, &mut rng()).unwrap();
-    let letter = ledger.keep_dead_letter(Wall(wall), &delivery, outcome, &end);
+    let letter = ledger.persist_dead_letter(Wall(wall), &delivery, outcome, &end);
     (letter, ledger.expire(Wall(wall)).pop())
 }
 
@@ -266,7 +266,7 @@ fn a_retry_keeps_its_time_over_a_restart() {
     {
         let time = if wall == 0 { Wall(u64::MAX) } else { letter.time };
         let mut next = Ledger::default();
-        next.restore(now(7, wall), Letter { time, paused, ..letter.clone() });
+        next.restore(now(7, wall), StoredDelivery { time, paused, ..letter.clone() });
         assert_eq!(next.poll_timeout(|_| true), Some(at(7) + wait));
     }
 }
@@ -292,7 +292,7 @@ fn dead_letters_are_limited_in_number_and_age() {
     let other = ScopeKey { handler: HandlerName::new("other").unwrap(), app: None };
     ledger.offer(at(0), other.clone(), event(EventKind::MemberUp, "e"));
     let run = ledger.start(at(0), |_| true).unwrap();
-    ledger.keep_dead_letter(Wall(0), &run, Outcome::Dead, &RunEnd::Retry("no".into()));
+    ledger.persist_dead_letter(Wall(0), &run, Outcome::Dead, &RunEnd::Retry("no".into()));
     for number in 0..DEAD_LETTERS as u64 {
         assert_eq!(give_up(&mut ledger, "www", 10 + number).1, None);
     }
@@ -331,10 +331,10 @@ fn a_dead_letter_is_redelivered_unless_a_newer_delivery_waits() {
 #[test]
 fn parallel_runs_of_one_handler_are_limited() {
     let mut ledger = Ledger::default();
-    let scopes: Vec<_> = (0..=MOST_AT_ONCE).map(|number| format!("app{number}")).collect();
+    let scopes: Vec<_> = (0..=MAX_CONCURRENT_RUNS).map(|number| format!("app{number}")).collect();
     scopes.iter().for_each(|scope| drop(offer(&mut ledger, 0, scope, "e")));
     let running: Vec<_> = std::iter::from_fn(|| ledger.start(at(0), |_| true)).collect();
-    assert_eq!((running.len(), ledger.poll_timeout(|_| true)), (MOST_AT_ONCE, None));
+    assert_eq!((running.len(), ledger.poll_timeout(|_| true)), (MAX_CONCURRENT_RUNS, None));
     ledger.finish(at(1), &running[0].id, &done(), &mut rng()).unwrap();
     assert!(ledger.start(at(1), |_| true).is_some());
 }

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::protocol::restart::Lease;
-use crate::protocol::vote::{Answer, Ask, Ballot, Stamp, State, Voters, Wish};
+use crate::protocol::vote::{Ballot, Phase, Stamp, State, VoteRequest, VoteResponse, Voters};
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, Wall};
 
@@ -201,19 +201,19 @@ impl Lead {
     }
 
     /// The question for one voter. The caller fills in what is owed.
-    pub fn ask(&self, now: Instant, voter: &NodeName) -> Option<Ask> {
-        let wish = if self.is_elected() {
+    pub fn ask(&self, now: Instant, voter: &NodeName) -> Option<VoteRequest> {
+        let phase = if self.is_elected() {
             let has_state = self.grants.get(voter).is_some_and(|grant| grant.step == self.state.step);
-            Wish::Lease(self.state.step, (!has_state).then(|| self.state.clone()))
+            Phase::Lease(self.state.step, (!has_state).then(|| self.state.clone()))
         } else {
-            Wish::Promise(self.state.stamp())
+            Phase::Promise(self.state.stamp())
         };
         let (ballot, leads) = (self.ballot.clone()?, self.leads(now));
-        Some(Ask { ballot, sent: whole_ms(now), lease: self.lease, leads, owed_for: Duration::ZERO, wish })
+        Some(VoteRequest { ballot, sent: whole_ms(now), lease: self.lease, leads, owed_for: Duration::ZERO, phase })
     }
 
     /// Answers a question as a voter. The caller fills in what is silent.
-    pub fn on_ask(&mut self, now: Instant, ask: &Ask) -> Answer {
+    pub fn on_ask(&mut self, now: Instant, ask: &VoteRequest) -> VoteResponse {
         let ballot = &ask.ballot;
         self.latest = self.latest.max(ballot.time);
         let is_owner = self.promised.as_ref().is_some_and(|it| (&it.node, it.boot) == (&ballot.node, ballot.boot));
@@ -226,18 +226,18 @@ impl Lead {
             }
         }
         // Another node knows of a leader, and this one has to learn of it first.
-        let is_behind = self.is_unsure && matches!(&ask.wish, Wish::Promise((Some(_), _)));
+        let is_behind = self.is_unsure && matches!(&ask.phase, Phase::Promise((Some(_), _)));
         let is_open = !self.is_retired && !is_behind || self.is_own(ballot);
         let may_grant = is_open && self.promised.as_ref() <= Some(ballot) && (is_owner || now >= self.until);
-        let (asked, step) = match &ask.wish {
-            Wish::Promise(known) => (known.clone(), 0),
-            Wish::Lease(step, state) => {
+        let (asked, step) = match &ask.phase {
+            Phase::Promise(known) => (known.clone(), 0),
+            Phase::Lease(step, state) => {
                 state.iter().for_each(|state| self.learn(state.clone()));
                 let is_held = self.state.ballot.as_ref() == Some(ballot);
                 ((Some(ballot.clone()), *step), if is_held { self.state.step.min(*step) } else { 0 })
             }
         };
-        let is_lease = matches!(ask.wish, Wish::Lease(..));
+        let is_lease = matches!(ask.phase, Phase::Lease(..));
         let granted = may_grant && (!is_lease || step > 0);
         if granted {
             self.promised = Some(ballot.clone());
@@ -246,7 +246,7 @@ impl Lead {
             }
         }
         let newer = Some(self.state.stamp()).filter(|own| *own > asked);
-        Answer {
+        VoteResponse {
             ballot: ballot.clone(),
             sent: ask.sent,
             granted,
@@ -259,9 +259,9 @@ impl Lead {
     }
 
     /// Answers a question without granting anything. A voter may always do so.
-    pub fn refuse(&self, ask: &Ask) -> Answer {
+    pub fn refuse(&self, ask: &VoteRequest) -> VoteResponse {
         let (ballot, promised) = (ask.ballot.clone(), self.promised.clone().filter(|it| *it != ask.ballot));
-        Answer {
+        VoteResponse {
             ballot,
             sent: ask.sent,
             granted: false,
@@ -274,7 +274,7 @@ impl Lead {
     }
 
     /// Takes a voter's answer. Returns whether this node is elected by it.
-    pub fn on_answer(&mut self, from: &NodeName, answer: &Answer) -> bool {
+    pub fn on_answer(&mut self, from: &NodeName, answer: &VoteResponse) -> bool {
         answer.state.iter().for_each(|state| self.learn(state.clone()));
         self.latest = answer.promised.iter().fold(self.latest, |latest, ballot| latest.max(ballot.time));
         // A voter whose newer state is still to come has not been read yet.

@@ -13,7 +13,7 @@ use super::net::{Net, address, node_name, seeds};
 use crate::protocol::envelope::{Cluster, ClusterKey, Sealer};
 use crate::protocol::identity::Identity;
 use crate::protocol::message::{Digest, DigestLine, Entry, Message, Part, Standing};
-use crate::protocol::node_state::{HandlerTag, MAX_RECORD, Record, Release, ShortDigest};
+use crate::protocol::node_state::{HandlerTag, MAX_NODE_STATE, NodeState, Release, ShortDigest};
 use crate::protocol::wire::{Later, Report};
 use crate::types::name::{ClusterName, HandlerName, NodeName};
 
@@ -85,7 +85,7 @@ fn any_standing(rng: &mut StdRng) -> Standing {
 }
 
 fn any_record(rng: &mut StdRng) -> Report {
-    let record = Record {
+    let record = NodeState {
         release: Release::OWN,
         later: Later::default(),
         failing: vec![],
@@ -99,7 +99,7 @@ fn any_record(rng: &mut StdRng) -> Report {
         ready: rng.random(),
         handlers: vec![any_tag(rng)],
     };
-    Report::from(&record).within(if rng.random() { 0 } else { MAX_RECORD })
+    Report::from(&record).within(if rng.random() { 0 } else { MAX_NODE_STATE })
 }
 
 fn any_tag(rng: &mut StdRng) -> HandlerTag {

@@ -169,14 +169,14 @@ fn a_majority_forgets_a_member_after_three_days() {
     net.kill(3);
     net.run(20_000);
     let (node, now) = (net.node(0), net.now().at);
-    assert_eq!(crate::node::Cluster::long_gone(&node.known, now + FORGET_AFTER - Duration::from_secs(60)), []);
-    let gone = crate::node::Cluster::long_gone(&node.known, now + FORGET_AFTER);
+    assert_eq!(crate::local::Local::long_gone(&node.known, now + FORGET_AFTER - Duration::from_secs(60)), []);
+    let gone = crate::local::Local::long_gone(&node.known, now + FORGET_AFTER);
     assert_eq!(gone.iter().map(|(name, _)| name).collect::<Vec<_>>(), [&node_name(3)]);
     net.kill(2);
     net.kill(1);
     net.run(20_000);
     assert_eq!(
-        crate::node::Cluster::long_gone(&net.node(0).known, net.now().at + FORGET_AFTER),
+        crate::local::Local::long_gone(&net.node(0).known, net.now().at + FORGET_AFTER),
         [],
         "a minority forgets nobody"
     );

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::net::{Net, node_name, seeds};
 use super::reload::as_started;
-use crate::dispatcher::MOST_FAILING;
+use crate::dispatcher::MAX_FAILING_NODES;
 use crate::types::event::{EventKind, RunEnd};
 
 fn retry() -> RunEnd {
@@ -89,7 +89,7 @@ fn if_many_nodes_fail_the_rest_do_not_try() {
         net.trace.clear();
         net.run(60_000);
         let tried: BTreeSet<_> = net.runs().iter().map(|(_, node, _)| *node).collect();
-        assert!(tried.len() == MOST_FAILING && tried.contains(&runner), "{tried:?}");
+        assert!(tried.len() == MAX_FAILING_NODES && tried.contains(&runner), "{tried:?}");
         net.run_ends.clear();
         net.run(60_000);
         assert_eq!(net.record.len(), 8);

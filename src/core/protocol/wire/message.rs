@@ -31,10 +31,10 @@ kinds!(Message {
     15 Outdated { latest, scatter },
     16 NameContested { nonce, holder, claimant },
     17 Namesake { majority_for, address },
-    18 Ask(ask),
-    19 Answer(answer),
+    18 VoteRequest(ask),
+    19 VoteResponse(answer),
     20 Follow { known, sent },
-    21 Word(word),
+    21 LeaderUpdate(word),
 });
 
 alone!(Message, 22 kinds);

@@ -8,7 +8,7 @@
 use std::net::IpAddr;
 
 use super::{Later, Wire, bytes, fields, kinds, read_sized, short_hash, size, write_sized};
-use crate::protocol::node_state::{AppRecord, AppState, HandlerTag, Record, Release, ShortDigest, Version};
+use crate::protocol::node_state::{AppReport, AppState, HandlerTag, NodeState, Release, ShortDigest, Version};
 use crate::types::name::{AppName, NodeName};
 
 /// What a node says of itself, as far as it travels.
@@ -100,20 +100,20 @@ fn digest<T: Wire>(items: &Vec<T>) -> u64 {
     short_hash(&bytes(items))
 }
 
-impl From<&AppRecord> for Description {
-    fn from(AppRecord { name, port, publish, observers, later, .. }: &AppRecord) -> Self {
+impl From<&AppReport> for Description {
+    fn from(AppReport { name, port, publish, observers, later, .. }: &AppReport) -> Self {
         Self { name: name.clone(), port: *port, publish: publish.clone(), observers: *observers, later: later.clone() }
     }
 }
 
-fn descriptions(apps: &[AppRecord]) -> Vec<Description> {
+fn descriptions(apps: &[AppReport]) -> Vec<Description> {
     apps.iter().map(Description::from).collect()
 }
 
-impl From<&Record> for Report {
+impl From<&NodeState> for Report {
     /// The whole state.
-    fn from(record: &Record) -> Self {
-        let Record { node, boot, sequence, leaving, ready, failing, holding, sees_down, release, later, .. } =
+    fn from(record: &NodeState) -> Self {
+        let NodeState { node, boot, sequence, leaving, ready, failing, holding, sees_down, release, later, .. } =
             record.clone();
         let health = record.apps.iter().map(|app| (app.state, app.changed)).collect();
         let apps = List::Whole(descriptions(&record.apps));
@@ -163,16 +163,16 @@ impl Report {
 
     /// The whole state. Lists that did not travel are taken from an earlier state of the same node. None if that has
     /// others.
-    pub fn complete(self, known: Option<&Record>) -> Option<Record> {
+    pub fn complete(self, known: Option<&NodeState>) -> Option<NodeState> {
         let Self { node, boot, sequence, leaving, ready, failing, holding, sees_down, release, later, .. } = self;
         let apps = self.apps.complete(|| known.map(|known| descriptions(&known.apps)))?;
         let handlers = self.handlers.complete(|| known.map(|known| known.handlers.clone()))?;
         let apps = apps.into_iter().zip(self.health).map(|(app, (state, changed))| {
             let Description { name, port, publish, observers, later } = app;
-            AppRecord { name, state, changed, port, publish, observers, later }
+            AppReport { name, state, changed, port, publish, observers, later }
         });
         let apps = apps.collect();
-        Some(Record {
+        Some(NodeState {
             node,
             boot,
             sequence,

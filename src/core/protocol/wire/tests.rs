@@ -6,11 +6,12 @@ use crate::protocol::identity::Identity;
 use crate::protocol::message::{Digest, DigestLine, Entry, Message, Part, Rest, Standing};
 use crate::protocol::node_state::tests::record;
 use crate::protocol::node_state::{
-    AppState, HandlerTag, MAX_BROADCAST, MAX_FAILING, MAX_HOLDING, MAX_RECORD, MAX_SEES_DOWN, ROOM_FOR_APPS, Record,
-    Release,
+    AppState, HandlerTag, MAX_BROADCAST, MAX_FAILING, MAX_HOLDING, MAX_NODE_STATE, MAX_SEES_DOWN, NodeState,
+    ROOM_FOR_APPS, Release,
 };
 use crate::protocol::vote::{
-    Agreed, Answer, Ask, Ballot, LATEST, MOST_AGREED, MOST_OUT, MOST_VOTERS, Out, State, Voters, Wish, Word,
+    Agreed, Ballot, LATEST, LeaderUpdate, MAX_AGREED, MAX_OUT, MAX_VOTERS, Out, Phase, State, VoteRequest,
+    VoteResponse, Voters,
 };
 
 /// One message of each kind, in the order of the format.
@@ -22,7 +23,7 @@ fn one_of_each() -> Vec<Message> {
     let line = DigestLine { node: name("web1"), standing: Some(standing), record: Some((1_700_000_000_000, 7)) };
     let (from, to) = (Some(name("web1")), None);
     let release = Release { major: 0, minor: 1, patch: 0 };
-    let record = Record { release, ..record("web1", 1_700_000_000_000, 7, AppState::Up) };
+    let record = NodeState { release, ..record("web1", 1_700_000_000_000, 7, AppState::Up) };
     let ballot = Ballot { time: 1_700_000_000_000, node: name("web1"), boot: 1_700_000_000_000 };
     let tag = ShortDigest::new(&[7; 32]);
     let state = State {
@@ -62,15 +63,15 @@ fn one_of_each() -> Vec<Message> {
         Message::Outdated { latest: 1_700_000_000_000, scatter: 7 },
         Message::NameContested { nonce: Some(7), holder: address, claimant: "192.0.2.9:7946".parse().unwrap() },
         Message::Namesake { majority_for: 86_400_000, address },
-        Message::Ask(Ask {
+        Message::VoteRequest(VoteRequest {
             ballot: ballot.clone(),
             sent: Duration::from_secs(9),
             lease: Duration::from_millis(3500),
             leads: true,
             owed_for: Duration::from_millis(900),
-            wish: Wish::Lease(7, Some(state.clone())),
+            phase: Phase::Lease(7, Some(state.clone())),
         }),
-        Message::Answer(Answer {
+        Message::VoteResponse(VoteResponse {
             ballot: ballot.clone(),
             sent: Duration::from_secs(9),
             granted: false,
@@ -81,7 +82,7 @@ fn one_of_each() -> Vec<Message> {
             silent: vec![ShortDigest::new(&[7; 32])],
         }),
         Message::Follow { known: (None, 0), sent: Duration::from_secs(9) },
-        Message::Word(Word {
+        Message::LeaderUpdate(LeaderUpdate {
             sent: Duration::from_secs(9),
             leads_for: Duration::from_millis(2400),
             owed_for: Duration::ZERO,
@@ -110,10 +111,10 @@ fn the_largest_decisions_fit_into_a_message() {
     let state = State {
         ballot: Some(ballot.clone()),
         step: u64::MAX,
-        voters: Voters::These((0..MOST_VOTERS).map(voter).collect()),
-        before: Some(Voters::These((100..100 + MOST_VOTERS).map(voter).collect())),
-        out: vec![Out { app: tag, member: tag, since: 4_000_000_000, weight: u8::MAX }; MOST_OUT],
-        agreed: vec![Agreed { member: tag, voters: vec![tag; MOST_VOTERS] }; MOST_AGREED],
+        voters: Voters::These((0..MAX_VOTERS).map(voter).collect()),
+        before: Some(Voters::These((100..100 + MAX_VOTERS).map(voter).collect())),
+        out: vec![Out { app: tag, member: tag, since: 4_000_000_000, weight: u8::MAX }; MAX_OUT],
+        agreed: vec![Agreed { member: tag, voters: vec![tag; MAX_VOTERS] }; MAX_AGREED],
     };
     // A message has some more fields, and is sealed.
     assert!(size(&state) + 400 < crate::protocol::envelope::MAX_FRAME, "{}", size(&state));
@@ -153,7 +154,7 @@ fn a_wrong_length_allocates_nothing() {
 }
 
 /// The state of a node with `apps` applications and a few handlers.
-fn large(apps: usize) -> Record {
+fn large(apps: usize) -> NodeState {
     let mut large = record("web1", 1, 7, AppState::Up);
     large.apps = vec![large.apps[0].clone(); apps];
     let tag = ShortDigest::new(&[1; 32]);
@@ -176,10 +177,10 @@ fn what_a_later_release_says_is_passed_on() {
 #[test]
 fn a_large_state_travels_without_what_its_receiver_has() {
     let before = large(MAX_APPS);
-    let mut now = Record { sequence: 8, ..before.clone() };
+    let mut now = NodeState { sequence: 8, ..before.clone() };
     now.apps[3].state = AppState::Down;
     let report = Report::from(&now);
-    assert!(size(&report) > MAX_BROADCAST && report.clone().within(MAX_RECORD) == report);
+    assert!(size(&report) > MAX_BROADCAST && report.clone().within(MAX_NODE_STATE) == report);
     let short = report.within(MAX_BROADCAST);
     assert!(size(&short) <= MAX_BROADCAST);
     assert_eq!(short.clone().complete(Some(&before)), Some(now));
@@ -190,7 +191,7 @@ fn a_large_state_travels_without_what_its_receiver_has() {
 #[test]
 fn the_largest_config_fits() {
     let longest = "x".repeat(crate::types::name::MAX_LEN);
-    let mut largest = Record { sequence: 1 << 28, leaving: Some(1 << 48), boot: 1 << 48, ..large(MAX_APPS) };
+    let mut largest = NodeState { sequence: 1 << 28, leaving: Some(1 << 48), boot: 1 << 48, ..large(MAX_APPS) };
     largest.node = NodeName::new(&longest).unwrap();
     let tag = ShortDigest::new(&[1; 32]);
     largest.handlers = vec![largest.handlers[0]; MAX_HANDLERS];
@@ -206,5 +207,5 @@ fn the_largest_config_fits() {
     assert!(taken <= ROOM_FOR_APPS, "{taken}");
     let report = Report::from(&largest);
     let (whole, short) = (size(&report), size(&report.within(MAX_BROADCAST)));
-    assert!(whole <= MAX_RECORD && short < MAX_BROADCAST, "{whole}, {short}");
+    assert!(whole <= MAX_NODE_STATE && short < MAX_BROADCAST, "{whole}, {short}");
 }

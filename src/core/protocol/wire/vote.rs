@@ -1,16 +1,18 @@
 //! The bytes of votes, and of what the leader has decided.
 
 use super::{Wire, fields, kinds, read_sized, write_sized};
-use crate::protocol::vote::{Agreed, Answer, Ask, Ballot, LATEST, Out, State, Voters, Wish, Word};
+use crate::protocol::vote::{
+    Agreed, Ballot, LATEST, LeaderUpdate, Out, Phase, State, VoteRequest, VoteResponse, Voters,
+};
 
 fields!(fixed Out { app, member, since, weight });
 fields!(fixed Agreed { member, voters });
 fields!(growing State { ballot, step, voters, before, out, agreed });
-fields!(fixed Ask { ballot, sent, lease, leads, owed_for, wish });
-fields!(fixed Answer { ballot, sent, granted, step, promised, newer, state, silent });
-fields!(fixed Word { sent, leads_for, owed_for, stamp, is_accepted, state });
+fields!(fixed VoteRequest { ballot, sent, lease, leads, owed_for, phase });
+fields!(fixed VoteResponse { ballot, sent, granted, step, promised, newer, state, silent });
+fields!(fixed LeaderUpdate { sent, leads_for, owed_for, stamp, is_accepted, state });
 kinds!(Voters { 0 Any(size), 1 These(names) });
-kinds!(Wish { 0 Promise(known), 1 Lease(step, state) });
+kinds!(Phase { 0 Promise(known), 1 Lease(step, state) });
 
 impl Wire for Ballot {
     fn write(&self, to: &mut Vec<u8>) {

@@ -26,8 +26,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use crate::cluster::app_health::{AppStanding, Claim};
-use crate::config::{GovernorRules, LONGEST_FLAP_HOLD};
+use crate::cluster::app_health::{AppCondition, AppHealth};
+use crate::config::{GovernorRules, MAX_FLAP_HOLD};
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::Endpoint;
 use crate::types::time::Instant;
@@ -97,7 +97,7 @@ impl fmt::Display for Gate {
 
 /// What this node has to do with a decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum Role {
     /// It is the leader, and decides.
     Leads,
     /// Another node leads. This one only finds out which gates delay a change.
@@ -112,7 +112,7 @@ pub struct Conditions {
     /// Now.
     pub now: Instant,
     /// This node's part.
-    pub part: Part,
+    pub role: Role,
     /// How careful removals are.
     pub rules: GovernorRules,
 }
@@ -123,7 +123,7 @@ pub struct Update {
     /// Whether the published set changed.
     pub changed: bool,
     /// Members for which a gate has closed, or another gate than before, and how the application stands there.
-    pub delayed: Vec<(NodeName, Gate, AppStanding)>,
+    pub delayed: Vec<(NodeName, Gate, AppCondition)>,
     /// Members whose gate has opened.
     pub released: Vec<(NodeName, Gate)>,
 }
@@ -156,7 +156,7 @@ impl Failure {
             return Duration::ZERO;
         }
         let doublings = (self.weight - FLAPS).floor().clamp(0.0, 16.0) as u32;
-        rules.flap_hold.saturating_mul(1 << doublings).min(LONGEST_FLAP_HOLD)
+        rules.flap_hold.saturating_mul(1 << doublings).min(MAX_FLAP_HOLD)
     }
 }
 
@@ -230,7 +230,7 @@ impl Governor {
         &mut self,
         now: Instant,
         app: &AppName,
-        claims: &BTreeMap<NodeName, Claim>,
+        claims: &BTreeMap<NodeName, AppHealth>,
         past: impl Fn(&NodeName) -> Option<Past>,
     ) {
         let governed = self.apps.entry(app.clone()).or_default();
@@ -269,7 +269,7 @@ impl Governor {
     pub fn update(
         &mut self,
         conditions: &Conditions,
-        seen: impl Iterator<Item = (AppName, BTreeMap<NodeName, Claim>)>,
+        seen: impl Iterator<Item = (AppName, BTreeMap<NodeName, AppHealth>)>,
     ) -> Vec<(AppName, Update)> {
         self.next = None;
         let updates = seen.map(|(app, claims)| {
@@ -283,76 +283,76 @@ impl Governor {
 }
 
 impl Governed {
-    fn update(&mut self, conditions: &Conditions, claims: &BTreeMap<NodeName, Claim>) -> Update {
+    fn update(&mut self, conditions: &Conditions, claims: &BTreeMap<NodeName, AppHealth>) -> Update {
         let now = conditions.now;
         self.is_undecided = false;
-        let leads = conditions.part == Part::Leads;
+        let leads = conditions.role == Role::Leads;
         self.update_failures(now, claims);
-        let standing = |member: &NodeName| claims.get(member).map_or(AppStanding::TakenOut, |claim| claim.standing);
+        let standing = |member: &NodeName| claims.get(member).map_or(AppCondition::TakenOut, |claim| claim.standing);
         let mut delays = BTreeMap::new();
         let mut published = Published::new();
         let is_flapping = |member: &NodeName| self.delays.get(member) == Some(&Gate::Flap);
         for (member, claim) in claims {
             match claim.standing {
-                AppStanding::Up if self.published.contains_key(member) => {
+                AppCondition::Up if self.published.contains_key(member) => {
                     published.insert(member.clone(), claim.endpoints.clone());
                 }
-                AppStanding::Up if self.may_return(conditions, member) => {
+                AppCondition::Up if self.may_return(conditions, member) => {
                     if leads {
                         published.insert(member.clone(), claim.endpoints.clone());
                     }
                     self.is_undecided |= !leads;
                 }
-                AppStanding::Up => drop(delays.insert(member.clone(), Gate::Flap)),
-                AppStanding::Unknown if is_flapping(member) => drop(delays.insert(member.clone(), Gate::Flap)),
+                AppCondition::Up => drop(delays.insert(member.clone(), Gate::Flap)),
+                AppCondition::Unknown if is_flapping(member) => drop(delays.insert(member.clone(), Gate::Flap)),
                 _ => {}
             }
         }
         if published.is_empty() && leads {
             // A member that may fail again is better than an empty set.
             delays.clear();
-            let up = claims.iter().filter(|(_, claim)| claim.standing == AppStanding::Up);
+            let up = claims.iter().filter(|(_, claim)| claim.standing == AppCondition::Up);
             published.extend(up.map(|(member, claim)| (member.clone(), claim.endpoints.clone())));
         }
         let mut removed = Vec::new();
         if published.is_empty() {
             // A member that an operator takes out is removed all the same, if a member that an operator holds is left.
-            let is_left = |member: &NodeName| standing(member) != AppStanding::TakenOut;
+            let is_left = |member: &NodeName| standing(member) != AppCondition::TakenOut;
             let is_held = |member: &NodeName| claims.get(member).is_some_and(|claim| claim.is_held);
             let has_held = self.published.keys().any(|member| is_left(member) && is_held(member));
             published = self.published.clone();
             published.retain(|member, _| is_left(member) || !has_held);
-            let down = published.keys().filter(|member| standing(member) != AppStanding::Unknown);
+            let down = published.keys().filter(|member| standing(member) != AppCondition::Unknown);
             delays.extend(down.map(|member| (member.clone(), Gate::NeverEmpty)));
         } else {
             let mut budget = self.budget(conditions, claims, &published);
             let mut left = published.len() + self.published.keys().filter(|it| !published.contains_key(*it)).count();
-            let mut leaving: Vec<_> = self.published.iter().filter(|it| standing(it.0) != AppStanding::Up).collect();
+            let mut leaving: Vec<_> = self.published.iter().filter(|it| standing(it.0) != AppCondition::Up).collect();
             // Certain failures use up the budget before uncertain ones.
             leaving.sort_by_key(|(member, _)| standing(member));
             for (member, endpoints) in leaving {
                 let is_held = claims.get(member).is_some_and(|claim| claim.is_held);
-                let is_doubted = claims.get(member).is_some_and(|claim| claim.is_doubted);
+                let is_unconfirmed = claims.get(member).is_some_and(|claim| claim.is_unconfirmed);
                 let gate = match standing(member) {
-                    AppStanding::TakenOut => None,
-                    AppStanding::Unknown | AppStanding::Up => {
+                    AppCondition::TakenOut => None,
+                    AppCondition::Unknown | AppCondition::Up => {
                         published.insert(member.clone(), endpoints.clone());
                         continue;
                     }
                     _ if is_held => Some(Gate::Operator),
-                    _ if conditions.part == Part::Waits || is_doubted => Some(Gate::Quorum),
-                    AppStanding::Unreached if budget == 0 => Some(Gate::Budget),
-                    AppStanding::CheckFailed | AppStanding::Unreached
+                    _ if conditions.role == Role::Waits || is_unconfirmed => Some(Gate::Quorum),
+                    AppCondition::Unreached if budget == 0 => Some(Gate::Budget),
+                    AppCondition::CheckFailed | AppCondition::Unreached
                         if is_panic(&conditions.rules, size(claims), left - 1) =>
                     {
                         Some(Gate::Panic)
                     }
-                    _ if conditions.part == Part::Follows => {
+                    _ if conditions.role == Role::Follows => {
                         published.insert(member.clone(), endpoints.clone());
                         self.is_undecided = true;
                         continue;
                     }
-                    AppStanding::MemberDown | AppStanding::CheckFailed | AppStanding::Unreached => {
+                    AppCondition::MemberDown | AppCondition::CheckFailed | AppCondition::Unreached => {
                         budget = budget.saturating_sub(1);
                         removed.push(member.clone());
                         None
@@ -378,7 +378,7 @@ impl Governed {
         &mut self,
         published: Published,
         delays: BTreeMap<NodeName, Gate>,
-        standing: impl Fn(&NodeName) -> AppStanding,
+        standing: impl Fn(&NodeName) -> AppCondition,
     ) -> Update {
         let delayed = delays.iter().filter(|(member, gate)| self.delays.get(*member) != Some(*gate));
         let delayed = delayed.map(|(member, gate)| (member.clone(), *gate, standing(member))).collect();
@@ -398,12 +398,12 @@ impl Governed {
         self.wanted.sort();
     }
 
-    fn update_failures(&mut self, now: Instant, claims: &BTreeMap<NodeName, Claim>) {
+    fn update_failures(&mut self, now: Instant, claims: &BTreeMap<NodeName, AppHealth>) {
         self.failures.retain(|member, failure| {
             let standing = claims.get(member).map(|claim| claim.standing);
-            let is_up = standing == Some(AppStanding::Up);
+            let is_up = standing == Some(AppCondition::Up);
             // A member whose state is unknown at the moment has not failed again.
-            let is_unbroken = is_up || standing == Some(AppStanding::Unknown);
+            let is_unbroken = is_up || standing == Some(AppCondition::Unknown);
             failure.up_since = failure.up_since.filter(|_| is_unbroken).or(is_up.then_some(now));
             failure.is_back |= self.published.contains_key(member);
             // A failure that weighs next to nothing no longer counts for the budget either.
@@ -417,7 +417,7 @@ impl Governed {
     }
 
     /// How many more members may be removed, if those in `published` stay.
-    fn budget(&self, conditions: &Conditions, claims: &BTreeMap<NodeName, Claim>, published: &Published) -> usize {
+    fn budget(&self, conditions: &Conditions, claims: &BTreeMap<NodeName, AppHealth>, published: &Published) -> usize {
         let at_once = ((size(claims) as f64 * conditions.rules.budget_ratio) as usize).max(1);
         at_once
             .saturating_sub(self.spent(conditions.now).filter(|(member, _)| !published.contains_key(*member)).count())
@@ -442,8 +442,8 @@ impl Governed {
 }
 
 /// The number of members that have the application.
-fn size(claims: &BTreeMap<NodeName, Claim>) -> usize {
-    claims.values().filter(|claim| claim.standing != AppStanding::TakenOut).count()
+fn size(claims: &BTreeMap<NodeName, AppHealth>) -> usize {
+    claims.values().filter(|claim| claim.standing != AppCondition::TakenOut).count()
 }
 
 /// Whether so few members would be left that the checks are more likely wrong than the members.

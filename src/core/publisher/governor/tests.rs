@@ -1,7 +1,7 @@
 //! Each gate, and the order of the gates.
 
 use super::*;
-use AppStanding::{CheckFailed, MemberDown, TakenOut, Unknown, Unreached, Up};
+use AppCondition::{CheckFailed, MemberDown, TakenOut, Unknown, Unreached, Up};
 
 /// One application and a clock.
 #[derive(Default)]
@@ -31,26 +31,29 @@ impl Site {
     }
 
     /// Updates with how the application stands on members `a`, `b`, and so on. Returns the published members.
-    fn see(&mut self, standings: &[AppStanding]) -> String {
+    fn see(&mut self, standings: &[AppCondition]) -> String {
         self.update(standings);
         let wanted = self.governor.wanted(&www()).unwrap_or_default();
         wanted.iter().map(|endpoint| endpoint.member.as_str()).collect()
     }
 
-    fn claims(&self, standings: &[AppStanding]) -> BTreeMap<NodeName, Claim> {
+    fn claims(&self, standings: &[AppCondition]) -> BTreeMap<NodeName, AppHealth> {
         let claims = standings.iter().zip('a'..).map(|(standing, name)| {
             let member = NodeName::new(&name.to_string()).unwrap();
             let address = [192, 0, 2, name as u8].into();
             let endpoints = vec![Endpoint { member: member.clone(), address, port: 80 }];
-            (member, Claim { standing: *standing, is_held: self.held.contains(name), is_doubted: false, endpoints })
+            (
+                member,
+                AppHealth { standing: *standing, is_held: self.held.contains(name), is_unconfirmed: false, endpoints },
+            )
         });
         claims.collect()
     }
 
-    fn update(&mut self, standings: &[AppStanding]) -> Update {
+    fn update(&mut self, standings: &[AppCondition]) -> Update {
         let conditions = Conditions {
             now: at(self.seconds),
-            part: if self.no_quorum { Part::Waits } else { Part::Leads },
+            role: if self.no_quorum { Role::Waits } else { Role::Leads },
             rules: self.rules,
         };
         let seen = std::iter::once((www(), self.claims(standings)));
@@ -109,7 +112,7 @@ fn the_published_set_is_never_empty() {
 #[test]
 fn gates_close_in_order_and_let_operators_pass() {
     // Of ten members the first two have failed, and three may be removed at a time.
-    let seen = |first: AppStanding| [&[first, first][..], &[Up; 8]].concat();
+    let seen = |first: AppCondition| [&[first, first][..], &[Up; 8]].concat();
     for (no_quorum, gate) in [(true, "quorum"), (false, "")] {
         for (failed, passes) in [(CheckFailed, false), (MemberDown, false), (Unreached, false), (TakenOut, true)] {
             let mut site = Site { no_quorum, ..Site::of(10) };
@@ -303,9 +306,9 @@ fn a_changed_address_is_no_removal() {
     let endpoints = vec![Endpoint { member: member.clone(), address: [198, 51, 100, 1].into(), port: 80 }];
     let claims = BTreeMap::from([(
         member,
-        Claim { standing: Up, is_held: false, is_doubted: false, endpoints: endpoints.clone() },
+        AppHealth { standing: Up, is_held: false, is_unconfirmed: false, endpoints: endpoints.clone() },
     )]);
-    let conditions = Conditions { now: at(1), part: Part::Waits, rules: site.rules };
+    let conditions = Conditions { now: at(1), role: Role::Waits, rules: site.rules };
     let updates = site.governor.update(&conditions, std::iter::once((www(), claims)));
     assert!(updates[0].1.changed);
     // The other member no longer has the application: its owner removed it on purpose.

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use picored_core::membership::ablation::{Defence, Defences};
+use picored_core::membership::ablation::{Safeguard, Safeguards};
 use picored_sim::{Report, Scenario, Simulation, System, Template};
 use rand::RngExt;
 
@@ -50,9 +50,9 @@ fn bare(seed: u64, count: usize) -> Simulation {
 }
 
 /// A settled cluster without one defence, or with all of them.
-fn weakened(seed: u64, count: usize, missing: Option<Defence>) -> Simulation {
+fn weakened(seed: u64, count: usize, missing: Option<Safeguard>) -> Simulation {
     let mut simulation = Simulation::new(seed, System::Picored, Template::website(), count);
-    simulation.defences = missing.map(Defences::without).unwrap_or_default();
+    simulation.safeguards = missing.map(Safeguards::without).unwrap_or_default();
     for _ in 0..count {
         simulation.add();
         simulation.run(Duration::from_millis(100));
@@ -91,14 +91,14 @@ fn bare_foca_does_not_tolerate_a_short_outage() {
 }
 
 /// Asserts that `harm` is zero with all defences, and not zero without this one.
-fn is_needed(defence: Defence, harm: impl Fn(Option<Defence>) -> u64) {
+fn is_needed(safeguard: Safeguard, harm: impl Fn(Option<Safeguard>) -> u64) {
     assert_eq!(harm(None), 0, "with all of them");
-    assert!(harm(Some(defence)) > 0, "without {defence:?}");
+    assert!(harm(Some(safeguard)) > 0, "without {safeguard:?}");
 }
 
 #[test]
 fn without_the_down_notice_filter_live_nodes_must_renew() {
-    is_needed(Defence::DownNoticeFilter, |missing| {
+    is_needed(Safeguard::DownNoticeFilter, |missing| {
         let mut simulation = weakened(1, 5, missing);
         simulation.network.conditions = lossy(0.1);
         simulation.run(secs(1800));
@@ -108,14 +108,14 @@ fn without_the_down_notice_filter_live_nodes_must_renew() {
 
 #[test]
 fn without_the_buddy_notice_an_outage_is_not_tolerated() {
-    is_needed(Defence::BuddyNotice, |missing| {
+    is_needed(Safeguard::BuddyNotice, |missing| {
         (1..=60).map(|seed| outage(datagrams_only(weakened(seed, 3, missing))).false_downs()).sum()
     });
 }
 
 #[test]
 fn without_confirmations_crashes_are_detected_late() {
-    is_needed(Defence::Confirmations, |missing| {
+    is_needed(Safeguard::Confirmations, |missing| {
         let is_late = |seed| {
             let mut simulation = weakened(seed, 5, missing);
             simulation.kill(1);
@@ -128,7 +128,7 @@ fn without_confirmations_crashes_are_detected_late() {
 
 #[test]
 fn without_more_transmissions_changes_get_lost() {
-    is_needed(Defence::Transmissions, |missing| {
+    is_needed(Safeguard::Transmissions, |missing| {
         let mut simulation = weakened(1, 2, missing);
         simulation.network.conditions = lossy(0.2);
         for _ in 0..30 {
@@ -145,7 +145,7 @@ fn without_more_transmissions_changes_get_lost() {
 
 #[test]
 fn without_postponement_a_paused_node_calls_live_ones_down() {
-    is_needed(Defence::StallPostponement, |missing| {
+    is_needed(Safeguard::StallPostponement, |missing| {
         let stalled = |seed: u64| {
             let mut simulation = datagrams_only(weakened(seed, 2, missing));
             let cuts = simulation.cut_off(1);
@@ -165,18 +165,18 @@ fn without_postponement_a_paused_node_calls_live_ones_down() {
 
 #[test]
 fn without_greeting_a_split_never_heals() {
-    is_needed(Defence::Greeting, |missing| (1..=5).filter(|seed| !split(weakened(*seed, 2, missing))).count() as u64);
+    is_needed(Safeguard::Greeting, |missing| (1..=5).filter(|seed| !split(weakened(*seed, 2, missing))).count() as u64);
 }
 
 #[test]
 fn without_the_exchange_lost_gossip_is_never_recovered() {
-    is_needed(Defence::Exchange, |missing| {
+    is_needed(Safeguard::Exchange, |missing| {
         let failing = |seed| {
             let mut simulation = weakened(seed, 3, missing);
             simulation.set_apps(1, false);
             simulation
         };
-        let untold = |seed| {
+        let undelivered = |seed| {
             // The same seed gives the same history, so the time of the verdict can be found out first.
             let verdict = failing(seed).run_until(secs(30), |simulation| !simulation.all_told()).expect("a verdict");
             let mut simulation = failing(seed);
@@ -189,13 +189,13 @@ fn without_the_exchange_lost_gossip_is_never_recovered() {
             simulation.run(secs(120));
             u64::from(!simulation.all_told())
         };
-        (1..=10).map(untold).sum()
+        (1..=10).map(undelivered).sum()
     });
 }
 
 #[test]
 fn without_local_health_a_slow_node_keeps_all_busy() {
-    is_needed(Defence::LocalHealth, |missing| {
+    is_needed(Safeguard::LocalHealth, |missing| {
         let mut simulation = weakened(1, 5, missing);
         simulation.network.slow.insert(0, secs(3));
         simulation.run(secs(1800));
@@ -206,7 +206,7 @@ fn without_local_health_a_slow_node_keeps_all_busy() {
 
 #[test]
 fn without_starting_over_a_split_heals_too_slowly() {
-    is_needed(Defence::StartingOver, |missing| {
+    is_needed(Safeguard::StartingOver, |missing| {
         let unhealed = |seed| {
             let mut simulation = weakened(seed, 5, missing);
             let cuts = simulation.partition(&[vec![0, 1], vec![2, 3, 4]]);
@@ -221,7 +221,7 @@ fn without_starting_over_a_split_heals_too_slowly() {
 
 #[test]
 fn without_the_question_tcp_only_nodes_are_called_down() {
-    is_needed(Defence::Question, |missing| {
+    is_needed(Safeguard::Question, |missing| {
         let mut simulation = weakened(1, 5, missing);
         simulation.network.no_datagrams = [0].into();
         simulation.run(secs(300));
@@ -232,8 +232,8 @@ fn without_the_question_tcp_only_nodes_are_called_down() {
 #[test]
 fn every_defence_has_its_test() {
     let text = include_str!("controls.rs");
-    for defence in Defence::ALL {
-        assert!(text.contains(&format!("is_needed(Defence::{defence:?},")), "{defence:?}");
+    for safeguard in Safeguard::ALL {
+        assert!(text.contains(&format!("is_needed(Defence::{safeguard:?},")), "{safeguard:?}");
     }
     assert!(nodes(1, 2).all_see_each_other());
 }

@@ -9,7 +9,7 @@ use picored_core::publisher::governor::Gate;
 use picored_core::types::event::RunEnd;
 use picored_core::types::name::{AppName, NodeName};
 use picored_core::types::status::MemberStatus;
-use picored_sim::{LATE_AT_MOST, Mood, RUN_TIMEOUT, Simulation, System, What, node_name};
+use picored_sim::{MAX_WRITE_DELAY, Mood, RUN_TIMEOUT, Simulation, System, What, node_name};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
@@ -24,7 +24,7 @@ const RECONCILES: u64 = 340;
 
 /// A healthy member that no gate delays is in the DNS record after this many seconds. They cover a suspicion, as the
 /// runner may just have died, and the time after which a runner that too few members hear gives way.
-const MISSED_AT_MOST: u64 = 30;
+const MAX_MISSED: u64 = 30;
 
 /// A member that is down, or whose node reports its application as down, leaves the DNS record within this many
 /// seconds. That holds even if the node that would write it dies.
@@ -382,7 +382,7 @@ fn the_record_is_soon_right_after_any_provider_fault() {
         if away > 0 {
             simulation.run_ends = (0..count).map(|machine| (machine, RunEnd::Retry("503".into()))).collect();
         }
-        simulation.run(secs(20 + away) + RUN_TIMEOUT + LATE_AT_MOST);
+        simulation.run(secs(20 + away) + RUN_TIMEOUT + MAX_WRITE_DELAY);
         simulation.run_ends.clear();
         simulation.run(secs(30));
         let others: BTreeSet<_> = (0..count).filter(|it| *it != subject).map(node_name).collect();
@@ -421,7 +421,7 @@ impl Missed {
                 let missed = self.seconds.entry(name).or_default();
                 // Fewer nodes could not act, however many are dead.
                 *missed = if holders * 2 > simulation.len() && !is_published { *missed + 1 } else { 0 };
-                assert!(*missed <= MISSED_AT_MOST, "{:?}\n{}", self.seconds, what_was_done(simulation));
+                assert!(*missed <= MAX_MISSED, "{:?}\n{}", self.seconds, what_was_done(simulation));
             }
         }
     }

@@ -14,9 +14,9 @@ const VOTERS: usize = 3;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Packet {
     /// To every voter.
-    Ask(Ask),
+    VoteRequest(VoteRequest),
     /// From a voter to the node of the ballot.
-    Answer(usize, Answer),
+    VoteResponse(usize, VoteResponse),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -71,8 +71,8 @@ impl Cluster {
         node.grants.values_mut().for_each(|grant| grant.sent = age(grant.sent));
         for packet in &mut world.network {
             let (ballot, sent) = match packet {
-                Packet::Ask(ask) => (&ask.ballot, &mut ask.sent),
-                Packet::Answer(_, answer) => (&answer.ballot, &mut answer.sent),
+                Packet::VoteRequest(ask) => (&ask.ballot, &mut ask.sent),
+                Packet::VoteResponse(_, answer) => (&answer.ballot, &mut answer.sent),
             };
             if number(&ballot.node) == id {
                 *sent = age(Instant::from_origin(*sent)).since_origin();
@@ -85,14 +85,16 @@ impl Cluster {
         let Some(ask) = world.nodes[id].ask(NOW, &name(VOTERS)) else { return };
         let answer = world.nodes[id].on_ask(NOW, &ask);
         world.nodes[id].on_answer(&name(id), &answer);
-        self.put(world, Packet::Ask(ask));
+        self.put(world, Packet::VoteRequest(ask));
     }
 
     /// Of messages that differ in their age only the youngest matters.
     fn put(&self, world: &mut World, packet: Packet) {
         let without_age = |packet: &Packet| match packet.clone() {
-            Packet::Ask(ask) => Packet::Ask(Ask { sent: Duration::ZERO, leads: false, ..ask }),
-            Packet::Answer(from, answer) => Packet::Answer(from, Answer { sent: Duration::ZERO, ..answer }),
+            Packet::VoteRequest(ask) => Packet::VoteRequest(VoteRequest { sent: Duration::ZERO, leads: false, ..ask }),
+            Packet::VoteResponse(from, answer) => {
+                Packet::VoteResponse(from, VoteResponse { sent: Duration::ZERO, ..answer })
+            }
         };
         let new = without_age(&packet);
         world.network.retain(|other| without_age(other) != new);
@@ -149,11 +151,11 @@ impl Model for Cluster {
         }
         for packet in &world.network {
             match packet {
-                Packet::Ask(ask) => {
+                Packet::VoteRequest(ask) => {
                     let others = (0..VOTERS).filter(|id| *id != number(&ask.ballot.node));
                     actions.extend(others.map(|id| Action::Deliver(id, Box::new(packet.clone()))));
                 }
-                Packet::Answer(_, answer) => {
+                Packet::VoteResponse(_, answer) => {
                     actions.push(Action::Deliver(number(&answer.ballot.node), Box::new(packet.clone())));
                 }
             }
@@ -182,14 +184,14 @@ impl Model for Cluster {
                 self.send(&mut world, id);
             }
             Action::Deliver(to, packet) => match *packet {
-                Packet::Ask(ask) => {
+                Packet::VoteRequest(ask) => {
                     let answer = world.nodes[to].on_ask(NOW, &ask);
                     // A refusal without news is as good as a loss.
                     if answer.granted || answer.newer.is_some() {
-                        self.put(&mut world, Packet::Answer(to, answer));
+                        self.put(&mut world, Packet::VoteResponse(to, answer));
                     }
                 }
-                Packet::Answer(from, answer) => {
+                Packet::VoteResponse(from, answer) => {
                     if world.nodes[to].on_answer(&name(from), &answer) {
                         self.send(&mut world, to);
                     }

@@ -12,8 +12,8 @@ const NODES: usize = 7;
 
 #[derive(Clone, Debug)]
 enum Event {
-    Ask(usize, Ask),
-    Answer(usize, usize, Answer),
+    VoteRequest(usize, VoteRequest),
+    VoteResponse(usize, usize, VoteResponse),
     /// A node looks what is due.
     Wake(usize, u64),
     Start(usize),
@@ -108,7 +108,7 @@ impl Sim {
             let machine = &self.machines[id];
             let ask = machine.node.ask(machine.asked, &name(to)).filter(|_| machine.node.is_voter(&name(to)));
             if let Some(ask) = ask {
-                self.send(id, to, &Event::Ask(to, ask));
+                self.send(id, to, &Event::VoteRequest(to, ask));
             }
         }
     }
@@ -205,7 +205,7 @@ impl Sim {
         let event = self.events.pop_due(at).unwrap();
         self.now = at.since_origin().as_millis() as u64;
         let to = match &event {
-            Event::Ask(to, _) | Event::Answer(to, ..) | Event::Wake(to, _) => Some(*to),
+            Event::VoteRequest(to, _) | Event::VoteResponse(to, ..) | Event::Wake(to, _) => Some(*to),
             Event::Start(_) | Event::Fault => None,
         };
         if let Some(machine) = to.map(|to| &self.machines[to]) {
@@ -226,7 +226,7 @@ impl Sim {
                 self.after(pause, Event::Wake(id, boot));
             }
             Event::Wake(..) => {}
-            Event::Ask(to, ask) => {
+            Event::VoteRequest(to, ask) => {
                 let from = (0..NODES).find(|id| name(*id) == ask.ballot.node).unwrap();
                 let machine = &mut self.machines[to];
                 let now = machine.clock(self.now);
@@ -234,9 +234,9 @@ impl Sim {
                 if answer.granted && from != to {
                     machine.next_try = machine.next_try.max(now + LEASE.mul_f64(self.rng.random_range(0.33..0.66)));
                 }
-                self.send(to, from, &Event::Answer(from, to, answer));
+                self.send(to, from, &Event::VoteResponse(from, to, answer));
             }
-            Event::Answer(to, from, mut answer) => {
+            Event::VoteResponse(to, from, mut answer) => {
                 if self.broken == Some(Broken::CountedFromAnswer) {
                     answer.sent = self.machines[to].clock(self.now).since_origin();
                 }

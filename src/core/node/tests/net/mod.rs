@@ -13,10 +13,10 @@ use rand::{RngExt, SeedableRng};
 pub(super) use self::report::{Line, What, wanted};
 use self::start::published;
 pub(super) use self::start::{address, names, node_name, www};
-use super::super::{Claimed, Held, Input, Invocation, Maintained, Node, Output, Reconfiguration, SettingsError};
+use super::super::{Held, Input, Invocation, Maintained, Node, Output, OwnedAddresses, Reconfiguration, SettingsError};
 use super::tcp::Tcp;
 use crate::config::TwoNode;
-use crate::dispatcher::stored_delivery::Letter;
+use crate::dispatcher::stored_delivery::StoredDelivery;
 pub(crate) use crate::node::tests::seeds::seeds;
 use crate::protocol::identity::Place;
 use crate::protocol::receipt::Receipt;
@@ -76,7 +76,7 @@ pub(super) struct Net {
     /// The holds that each disk keeps.
     held: BTreeMap<usize, Vec<Held>>,
     /// The deliveries that each disk keeps.
-    pub(super) letters: BTreeMap<usize, BTreeMap<DeliveryId, Letter>>,
+    pub(super) letters: BTreeMap<usize, BTreeMap<DeliveryId, StoredDelivery>>,
     /// The rule for the survivor when one of two nodes is missing.
     pub(super) two_node: TwoNode,
     /// Whether all nodes have a witness, and the nodes that cannot reach it.
@@ -95,7 +95,7 @@ pub(super) struct Net {
     pub(super) generations: BTreeMap<usize, u64>,
     /// The members that each disk keeps.
     pub(super) remembered: BTreeMap<usize, Vec<Place>>,
-    pub(super) claimed: BTreeMap<usize, Claimed>,
+    pub(super) claimed: BTreeMap<usize, OwnedAddresses>,
     pub(super) receipts: BTreeMap<usize, Vec<Receipt>>,
     /// A version whose runs all end like this.
     pub(super) bad_version: Option<(Digest, RunEnd)>,
@@ -331,7 +331,7 @@ impl Net {
                 Output::Keep(letter) => {
                     self.trace.push(Line { at_ms, node: slot, what: What::Kept(letter.id()) });
                     let letters = self.letters.entry(slot).or_default();
-                    letters.insert(letter.id(), Letter::clone(&letter));
+                    letters.insert(letter.id(), StoredDelivery::clone(&letter));
                 }
                 Output::Settled(id) => drop(self.letters.entry(slot).or_default().remove(&id)),
                 Output::Remember(members) => drop(self.remembered.insert(slot, members)),
