@@ -79,7 +79,7 @@ impl Asked {
 
 /// Decides how the provider treats the next run, with one of `moods` or none.
 pub(crate) fn answer(moods: &[Mood], rng: &mut impl RngExt, prompt: Duration) -> Answer {
-    let done = RunEnd::Done { changed: true, text: String::new() };
+    let done = RunEnd::Done { changed: true, text: String::new(), attributes: Vec::new() };
     let good = Answer { takes: prompt, end: done, late: None, share: 1.0 };
     // In half of its answers it has no mood.
     let Some(mood) = moods.choose(rng).filter(|_| rng.random_bool(0.5)) else { return good };

@@ -51,7 +51,7 @@ impl Scene {
     /// Runs once; whether it says that it changed something, and what it says.
     async fn publish(&self, wanted: &[&str]) -> (bool, String) {
         match self.run(wanted).await {
-            RunEnd::Done { changed, text } => (changed, text),
+            RunEnd::Done { changed, text, .. } => (changed, text),
             other => panic!("{other:?}"),
         }
     }

@@ -202,7 +202,7 @@ impl Scene {
     /// Runs once; whether it says that it changed something, and what it says.
     async fn publish(&self, wanted: &[&str], claimed: &[&str]) -> (bool, String) {
         match run(&self.loaded, cluster(wanted, claimed)).await {
-            RunEnd::Done { changed, text } => (changed, text),
+            RunEnd::Done { changed, text, .. } => (changed, text),
             other => panic!("{other:?}"),
         }
     }
@@ -227,8 +227,6 @@ async fn it_takes_out_what_is_the_clusters_and_keeps_what_is_not(subject: (Compo
     scene.server.put("A", 30, &[("192.0.2.1", false), ("192.0.2.2", false), ("198.51.100.9", false)]).await;
     let (changed, text) = scene.publish(&["192.0.2.1"], &["192.0.2.1", "192.0.2.2"]).await;
     let words = "A: 192.0.2.1 (removed 192.0.2.2; kept foreign 198.51.100.9)";
-    let foreign = picored_core::dispatcher::compat::foreign(&text);
-    assert_eq!(foreign, ["198.51.100.9".parse().unwrap()].into(), "the daemon reads them from the text");
     assert_eq!((changed, text), (true, format!("{NAME} {words}")));
     assert_eq!(scene.server.published().await, addresses(&["192.0.2.1", "198.51.100.9"]));
 }

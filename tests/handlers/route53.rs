@@ -101,7 +101,7 @@ impl Scene {
     /// Runs once. What it says, after whether it changed something.
     async fn publish(&self, wanted: &[&str]) -> (bool, String) {
         match run_in(&self.loaded, cluster(wanted, &OURS)).await {
-            RunEnd::Done { changed, text } => (changed, text),
+            RunEnd::Done { changed, text, .. } => (changed, text),
             other => panic!("{other:?}"),
         }
     }

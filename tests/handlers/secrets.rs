@@ -8,6 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use picored::handler::{Host, Secrets};
 use picored_core::config::Config;
+use picored_core::types::event::RunEnd;
 use tempfile::TempDir;
 
 use crate::proxy::Proxy;
@@ -224,4 +225,15 @@ async fn a_changed_file_is_read_again_and_a_bad_one_is_not() {
     assert_eq!(last().await, "one-more-key");
     fs::write(scene.folder.path().join("key"), "two-more-key").unwrap();
     assert_eq!(last().await, "two-more-key");
+}
+
+#[tokio::test]
+async fn secrets_are_redacted_from_attributes() {
+    // The host loads only secrets that a grant uses. No request is sent.
+    let scene = Scene::new(grant("http://127.0.0.1", r#"auth = { scheme = "bearer", secret = "key" }"#));
+    let config = config(scene.folder.path(), "leak", &[("say", &format!("key {KEY}")), ("end", "done")], "");
+    let end = run(&scene.host.load(&config.handlers[0]).await.unwrap()).await;
+    let RunEnd::Done { text, attributes, .. } = end else { panic!("{end:?}") };
+    assert!(text.starts_with("key ") && !text.contains(KEY), "{text}");
+    assert_eq!(attributes, [(text.clone(), text)]);
 }

@@ -28,7 +28,7 @@ async fn told(server: &Server) -> RunEnd {
 async fn the_receiver_knows_the_sender_by_the_signature() {
     let server = Server::start("").await;
     let end = told(&server).await;
-    assert_eq!(end, RunEnd::Done { changed: true, text: "app-down sent: status 200".into() });
+    assert_eq!(end, RunEnd::Done { changed: true, text: "app-down sent: status 200".into(), attributes: Vec::new() });
     let seen = server.seen();
     let [request] = seen.as_slice() else { panic!("{seen:?}") };
     let (head, body) = request.split_once("\r\n\r\n").unwrap();

@@ -57,6 +57,8 @@ pub struct Case {
     pub http: Vec<Exchange>,
     /// The expected end of the run. In the text, `*` matches anything.
     pub end: RunEnd,
+    /// The expected values of some of the outcome's attributes, in order. Other keys are not checked.
+    pub attributes: BTreeMap<String, Vec<String>>,
     /// The expected data in `wasi:keyvalue` after the run, if it is checked.
     pub state_after: Option<BTreeMap<String, String>>,
 }

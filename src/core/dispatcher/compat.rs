@@ -1,19 +1,32 @@
-//! Foreign addresses: those in a DNS record that belong to no member. A handler reports them in the text of a
-//! successful run.
+//! Compatibility with DNS handlers that set no attributes, such as those built with the SDKs of 0.2.0.
 //!
-//! The handler contract has no field for them, but the text of a run names them: `A: 192.0.2.1 (unchanged; kept foreign
-//! 198.51.100.9)`. `picored_handler::record` writes these words for every stock handler.
+//! Such a handler lists foreign addresses in its text, `A: 192.0.2.1 (unchanged; kept foreign 198.51.100.9)`, and has the
+//! record's name in the config key `record`. No other module of the core knows either convention.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+
+use crate::types::dns_report::{DnsReport, MAX_FOREIGN};
 
 /// The addresses follow these words, with a space between them, up to the next `;` or `)`.
 const WORDS: &str = "kept foreign ";
-/// The maximum number of addresses that are read from one text.
-pub const MAX_FOREIGN: usize = 16;
+
+/// The report of a run without DNS attributes.
+pub(super) fn report(text: &str) -> DnsReport {
+    DnsReport { foreign: foreign(text).into_iter().collect(), ..DnsReport::default() }
+}
+
+/// The name of a record for the status: the `reported` one, or else that in the handler's `config`. If both are the same
+/// name, the status keeps the config's spelling.
+pub(super) fn record_name(reported: Option<&str>, config: Option<&BTreeMap<String, String>>) -> Option<String> {
+    let configured = config.and_then(|config| config.get("record")).map(String::as_str);
+    let agrees =
+        |name: &&str| reported.is_none_or(|reported| name.trim_end_matches('.').eq_ignore_ascii_case(reported));
+    configured.filter(agrees).or(reported).map(str::to_owned)
+}
 
 /// The foreign addresses that `text` names.
-pub fn foreign(text: &str) -> BTreeSet<IpAddr> {
+fn foreign(text: &str) -> BTreeSet<IpAddr> {
     let lists = text.split(WORDS).skip(1).map(|rest| match rest.find([';', ')']) {
         Some(end) => &rest[..end],
         // The text was cut off here, so the last address may be incomplete.
@@ -25,6 +38,20 @@ pub fn foreign(text: &str) -> BTreeSet<IpAddr> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn reported_name_wins_over_the_config() {
+        let config = BTreeMap::from([("record".to_owned(), "WWW.example.org.".to_owned())]);
+        for (reported, config, expected) in [
+            (None, None, None),
+            (None, Some(&config), Some("WWW.example.org.")),
+            (Some("www.example.org"), Some(&config), Some("WWW.example.org.")),
+            (Some("api.example.org"), Some(&config), Some("api.example.org")),
+            (Some("api.example.org"), None, Some("api.example.org")),
+        ] {
+            assert_eq!(record_name(reported, config).as_deref(), expected);
+        }
+    }
 
     #[test]
     fn only_whole_addresses_after_the_words_are_foreign() {

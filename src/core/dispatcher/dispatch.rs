@@ -92,9 +92,7 @@ impl Dispatcher {
             self.keep(now, &delivery, outcome, &end);
             self.issue_receipt(known, &delivery, &end);
             self.record_end(known, now.at, &delivery.key, &end);
-            if let RunEnd::Done { text, .. } = &end {
-                self.record_foreign(known, now, &delivery.key, text);
-            }
+            self.record_foreign(known, now, &delivery.key, &end);
             self.record_change(known, now.at, &delivery, &end);
             if !matches!(end, RunEnd::Done { .. }) {
                 self.failed_at.insert(delivery.key.clone(), now.at);

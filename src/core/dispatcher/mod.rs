@@ -5,7 +5,7 @@
 //! record waits in one queue. An event that belongs to no application waits in the handler's own queue.
 
 pub mod agreement;
-pub mod compat;
+mod compat;
 mod deliver;
 mod dispatch;
 mod foreign;

@@ -135,7 +135,9 @@ mod tests {
                     versions.take_over(version, Takeover::Rollback);
                     continue;
                 }
-                Good(version) => (version, RunEnd::Done { changed: false, text: String::new() }),
+                Good(version) => {
+                    (version, RunEnd::Done { changed: false, text: String::new(), attributes: Vec::new() })
+                }
                 Bad(version) => (version, bad_ends.next().expect("it cycles")),
                 Pause(version) => (version, RunEnd::RetryAfter(Duration::ZERO, String::new())),
                 Fenced(version) => (version, RunEnd::Stopped(StopReason::Fenced, String::new())),

@@ -56,7 +56,7 @@ impl Node {
             witness: self.local.witness_status(),
             holds: holds.collect(),
             operator_holds: Local::operator_holds(&self.known),
-            receipts: self.known.receipt_status(),
+            receipts: self.known.receipt_status(|receipt| self.dispatcher.record_name(&self.known, receipt)),
             problems: self.peers.problem_status(),
             // The shell adds them: only it sees certificates.
             certificates: Vec::new(),

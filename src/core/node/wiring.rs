@@ -14,6 +14,7 @@ use crate::protocol::node_state::NodeState;
 use crate::protocol::route::Route;
 use crate::protocol::vote::{LeaderUpdate, VoteRequest};
 use crate::publisher::Publisher;
+use crate::types::dns_report::DnsReport;
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, Now};
 use crate::{dispatcher, election};
@@ -164,8 +165,9 @@ impl Node {
                 self.election(now, |it, known, _| it.on_word(known, now, from, &sender, word))
             }
             Message::Claims(claims) => self.local(now, |it, known| it.on_claims(known, claims)),
-            Message::Foreign { handler, app, addresses } => {
-                self.dispatcher.store_foreign(&self.known, now, sender, (handler, app), addresses);
+            Message::Foreign { handler, app, addresses, names } => {
+                let report = DnsReport { foreign: addresses, names };
+                self.dispatcher.store_foreign(&self.known, now, sender, (handler, app), &report);
             }
             // `peers` keeps all others.
             _ => {}

@@ -8,6 +8,7 @@ use crate::protocol::node_state::{ShortDigest, Version};
 use crate::protocol::receipt::Receipt;
 use crate::protocol::vote::{LeaderUpdate, Stamp, VoteRequest, VoteResponse};
 use crate::protocol::wire::Report;
+use crate::types::dns_report::RecordNames;
 use crate::types::name::{AppName, NodeName};
 
 /// One message.
@@ -71,7 +72,7 @@ pub enum Message {
     },
     /// To a node that is looking for its cluster: the addresses that members have ever claimed for an application.
     Claims(Vec<(AppName, IpAddr)>),
-    /// The foreign addresses that a handler found in an application's DNS record and left there.
+    /// A handler's report on an application's DNS records: their names, and the foreign addresses that it left there.
     Foreign {
         /// The handler's name.
         handler: ShortDigest,
@@ -79,6 +80,8 @@ pub enum Message {
         app: AppName,
         /// The addresses. Empty: those found before are gone.
         addresses: Vec<IpAddr>,
+        /// The records that the addresses are in. Nodes of 0.2.0 neither send nor read this.
+        names: RecordNames,
     },
     /// To a member whose datagrams the sender gets, but which does not answer over TCP.
     Unreached {

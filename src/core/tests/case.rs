@@ -16,7 +16,7 @@ fn missing_values_have_sensible_defaults() {
     let case = case("expect = { done = \"unchanged\" }");
     assert_eq!((case.event, case.app.as_ref().unwrap().as_str()), (EventKind::Reconcile, "www"));
     assert_eq!(case.config, [("a".into(), "1".into()), ("b".into(), "2".into())].into());
-    assert_eq!(case.end, RunEnd::Done { changed: false, text: "*".into() });
+    assert_eq!(case.end, RunEnd::Done { changed: false, text: "*".into(), attributes: Vec::new() });
     assert_eq!((&case.state_after, case.http.len()), (&None, 0));
     assert_eq!(case.event().time.rfc3339(), "2026-01-31T12:00:00.000Z");
 }
@@ -48,7 +48,7 @@ fn a_request_has_its_answer() {
 #[test]
 fn every_end_can_be_expected() {
     for (expect, end) in [
-        ("done = \"changed\", text = \"t\"", RunEnd::Done { changed: true, text: "t".into() }),
+        ("done = \"changed\", text = \"t\"", RunEnd::Done { changed: true, text: "t".into(), attributes: Vec::new() }),
         ("retry = \"r\"", RunEnd::Retry("r".into())),
         ("permanent = \"p\"", RunEnd::Permanent("p".into())),
         ("retry-after = \"1m\"", RunEnd::RetryAfter(Duration::from_secs(60), "*".into())),

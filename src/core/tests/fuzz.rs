@@ -194,7 +194,7 @@ impl Fuzz {
                     self.nodes[node].handle(now, Input::HandlerReady { handler, version, takeover });
                 }
                 Output::Invoke(run) => {
-                    let end = RunEnd::Done { changed: true, text: String::new() };
+                    let end = RunEnd::Done { changed: true, text: String::new(), attributes: Vec::new() };
                     let (id, version) = (run.delivery.id, Some(digest::Digest::new([1; 32])));
                     self.nodes[node].handle(now, Input::RunDone { id, end, took: Duration::from_millis(1), version });
                 }

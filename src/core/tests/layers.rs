@@ -23,10 +23,7 @@ const fn separate(name: &'static str, modules: &'static str) -> Layer {
 
 /// From the bottom up.
 const CORE: &[Layer] = &[
-    together(
-        "values",
-        "types config permissions protocol cluster membership::ablation dispatcher::stored_delivery dispatcher::compat",
-    ),
+    together("values", "types config permissions protocol cluster membership::ablation dispatcher::stored_delivery"),
     separate(
         "state machines",
         "config::diff protocol::replay membership cluster::view local::health election::lease publisher::governor \

@@ -142,6 +142,8 @@ pub enum RunEnd {
         changed: bool,
         /// One line for the event log.
         text: String,
+        /// The outcome's attributes, as `wit/handler.wit` documents them.
+        attributes: Vec<(String, String)>,
     },
     /// The handler asked for another try, after the usual backoff.
     Retry(String),

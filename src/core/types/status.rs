@@ -207,7 +207,7 @@ pub struct CertificateStatus {
 pub struct ForeignStatus {
     /// The application.
     pub app: String,
-    /// The name of the DNS record, if this node has the handler and its config says so.
+    /// The name of the DNS record, if it is known.
     pub record: Option<String>,
     /// The node whose handler found them.
     pub node: String,
@@ -247,7 +247,7 @@ pub struct ReceiptStatus {
     pub revision: String,
     /// The members whose addresses are in it; or may be in it, if it has no name.
     pub published: Vec<String>,
-    /// The name of the DNS record; none if this node does not have the handler, or the handler keeps no record.
+    /// The name of the DNS record; none if it is not known, or the handler keeps no record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub record: Option<String>,
 }

@@ -31,7 +31,7 @@ use crate::handler::runtime::bindings::exports::picored::handler::guest;
 use crate::handler::runtime::bindings::{Sandbox, SandboxPre};
 use crate::handler::runtime::run::{Bounds, Stop, call, contained};
 use crate::handler::runtime::store::{Authority, State, new_store};
-use crate::handler::runtime::text::{SHORT, clean};
+use crate::handler::runtime::text::{SHORT, clean, clean_attributes};
 use crate::handler::testing::dry_run::DryRun;
 use crate::handler::{LoadError, Shared};
 
@@ -274,7 +274,8 @@ impl Loaded {
         Ok(match ended {
             Ok(outcome) => {
                 setting.keyvalue.commit(state.authority.keyvalue).await;
-                RunEnd::Done { changed: outcome.changed, text: line(&outcome.text) }
+                let attributes = clean_attributes(&outcome.attributes, line);
+                RunEnd::Done { changed: outcome.changed, text: line(&outcome.text), attributes }
             }
             Err(guest::Failure::Retry(text)) => RunEnd::Retry(reason(&text)),
             Err(guest::Failure::RetryAfter(delay)) => {

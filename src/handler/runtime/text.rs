@@ -24,9 +24,28 @@ pub(crate) fn clean(text: &str, limit: usize) -> String {
     clean
 }
 
+/// The number of an outcome's attributes that are read, and the maximum size of key and value together, in bytes.
+const MAX_ATTRIBUTES: usize = 256;
+const MAX_ATTRIBUTE_SIZE: usize = 512;
+
+/// The attributes within the limits, with `clean` applied to keys and values. A large attribute is skipped, because
+/// truncation could split a secret. Excess is not an error: the contract lets a handler set any attributes.
+pub(crate) fn clean_attributes(all: &[(String, String)], clean: impl Fn(&str) -> String) -> Vec<(String, String)> {
+    let small = all.iter().take(MAX_ATTRIBUTES).filter(|(key, value)| key.len() + value.len() <= MAX_ATTRIBUTE_SIZE);
+    small.map(|(key, value)| (clean(key), clean(value))).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn attributes_are_bounded_and_cleaned() {
+        let mut all = vec![("k\n.".to_owned(), "\u{1b}".to_owned()); 2 * MAX_ATTRIBUTES];
+        all[0].1 = "x".repeat(MAX_ATTRIBUTE_SIZE);
+        let expected = vec![("k\\n.".to_owned(), "\\u{1b}".to_owned()); MAX_ATTRIBUTES - 1];
+        assert_eq!(clean_attributes(&all, |text| clean(text, SHORT)), expected);
+    }
 
     #[test]
     fn nothing_leaves_the_line() {

@@ -72,7 +72,7 @@ impl Known {
     }
 
     /// The newest receipts, for people.
-    pub(crate) fn receipt_status(&self) -> Vec<ReceiptStatus> {
+    pub(crate) fn receipt_status(&self, record_name: impl Fn(&Receipt) -> Option<String>) -> Vec<ReceiptStatus> {
         let status = |(receipt, handler): (&Receipt, Option<&Handler>)| {
             let members = self.view.claims(&receipt.app);
             ReceiptStatus {
@@ -82,8 +82,7 @@ impl Known {
                 time: Wall(receipt.epoch).rfc3339(),
                 revision: receipt.revision.clone(),
                 published: members.keys().filter(|it| receipt.has_published(it)).map(ToString::to_string).collect(),
-                // Every handler that writes a DNS record uses this key.
-                record: handler.and_then(|handler| handler.config.get("record").cloned()),
+                record: record_name(receipt),
             }
         };
         self.published_last().map(status).collect()

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::super::case::{Answer, Case, Cases, Exchange, NetworkError, Reply, default_app};
 use super::super::error::{Findings, Reported, all};
-use super::super::raw::{Table, Text, document};
+use super::super::raw::{Table, Text, as_text, document};
 use super::app_check::headers;
 use super::handler::pairs;
 use super::{one_of, unique, value};
@@ -32,7 +32,7 @@ const EVENT_KEYS: [&str; 3] = ["kind", "app", "member"];
 const HTTP_KEYS: [&str; 8] = ["request", "sends", "sends_headers", "status", "headers", "body", "error", "delay"];
 /// How a run can end. `stopped` covers all reasons of the host.
 const ENDS: [&str; 5] = ["done", "retry", "retry-after", "permanent", "stopped"];
-const EXPECT_KEYS: [&str; 7] = ["done", "retry", "retry-after", "permanent", "stopped", "text", "state"];
+const EXPECT_KEYS: [&str; 8] = ["done", "retry", "retry-after", "permanent", "stopped", "text", "attributes", "state"];
 
 /// The maximum delay of an answer.
 const MAX_DELAY: Duration = Duration::from_secs(3600);
@@ -86,7 +86,7 @@ fn case(table: &Table<'_>, shared: &BTreeMap<String, String>, findings: &mut Fin
     let (event, app, member) = event?;
     let (wanted, mut claimed) = (wanted?, claimed?);
     claimed.retain(|address| !wanted.contains(address));
-    let (end, state_after) = expect?;
+    let (end, attributes, state_after) = expect?;
     Ok(Case {
         name: (*name?.get_ref()).to_owned(),
         event,
@@ -100,6 +100,7 @@ fn case(table: &Table<'_>, shared: &BTreeMap<String, String>, findings: &mut Fin
         state: state?,
         http: http?,
         end,
+        attributes,
         state_after,
     })
 }
@@ -201,13 +202,30 @@ fn request_line(
     Ok((method?, target?))
 }
 
-/// The expected end of the run, and the expected data after it.
-type Expected = (RunEnd, Option<BTreeMap<String, String>>);
+/// The expected end of the run, its attributes, and the data after it.
+type Expected = (RunEnd, BTreeMap<String, Vec<String>>, Option<BTreeMap<String, String>>);
 
 fn expected(table: &Table<'_>, findings: &mut Findings) -> Result<Expected, Reported> {
     let state = table.get("state").map(|_| pairs(table, "state", "`state`", findings)).transpose();
     let end = end(table, findings);
-    Ok((end?, state?))
+    let attributes = attributes(table, findings);
+    Ok((end?, attributes?, state?))
+}
+
+/// Each key has one value, or a list of values.
+fn attributes(expect: &Table<'_>, findings: &mut Findings) -> Result<BTreeMap<String, Vec<String>>, Reported> {
+    let Some(table) = expect.table("attributes", "`attributes`", None, findings)? else { return Ok(BTreeMap::new()) };
+    if expect.get("done").is_none() {
+        let help = "remove `attributes`, or expect done = \"changed\" or done = \"unchanged\"";
+        return Err(findings.report(expect.place_of("attributes"), "only a successful run has attributes", help));
+    }
+    all(table.entries().map(|(key, value)| {
+        let key = key.into_inner();
+        let values = value.get_ref().as_array().map_or(std::slice::from_ref(value), |list| list);
+        let values = all(values.iter().map(|value| Ok(as_text(key, value, findings)?.into_inner().to_owned())))?;
+        Ok((key.to_owned(), values))
+    }))
+    .map(BTreeMap::from_iter)
 }
 
 fn end(table: &Table<'_>, findings: &mut Findings) -> Result<RunEnd, Reported> {
@@ -216,7 +234,7 @@ fn end(table: &Table<'_>, findings: &mut Findings) -> Result<RunEnd, Reported> {
     match said[..] {
         ["done"] => {
             let changed = word(table, "done", &[("changed", true), ("unchanged", false)], findings);
-            Ok(RunEnd::Done { changed: changed?, text: text? })
+            Ok(RunEnd::Done { changed: changed?, text: text?, attributes: Vec::new() })
         }
         ["retry-after"] => {
             let range = Duration::ZERO..=MAX_RETRY_DELAY;

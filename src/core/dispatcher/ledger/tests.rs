@@ -16,7 +16,7 @@ fn at(ms: u64) -> Instant {
     Instant::from_origin(Duration::from_millis(ms))
 }
 fn done() -> RunEnd {
-    RunEnd::Done { changed: true, text: String::new() }
+    RunEnd::Done { changed: true, text: String::new(), attributes: Vec::new() }
 }
 fn rng() -> StdRng {
     StdRng::seed_from_u64(1)

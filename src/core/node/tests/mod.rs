@@ -390,7 +390,7 @@ fn failures_are_tried_again_with_the_newest_state() {
 fn one_node_reconciles_at_each_interval() {
     let mut net = Net::settled(6, 3);
     for slot in 0..3 {
-        net.run_ends.insert(slot, RunEnd::Done { changed: false, text: "in order".into() });
+        net.run_ends.insert(slot, RunEnd::Done { changed: false, text: "in order".into(), attributes: Vec::new() });
     }
     // The DNS record that was written at the start is read again after a minute.
     net.run(70_000);

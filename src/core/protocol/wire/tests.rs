@@ -13,6 +13,7 @@ use crate::protocol::vote::{
     Agreed, Ballot, LATEST, LeaderUpdate, MAX_AGREED, MAX_OUT, MAX_VOTERS, Out, Phase, State, VoteRequest,
     VoteResponse, Voters,
 };
+use crate::types::dns_report::{DnsReport, RecordNames};
 
 /// One message of each kind, in the order of the format.
 fn one_of_each() -> Vec<Message> {
@@ -58,6 +59,7 @@ fn one_of_each() -> Vec<Message> {
             handler: ShortDigest::new(&[7; 32]),
             app: AppName::new("www").unwrap(),
             addresses: vec!["198.51.100.9".parse().unwrap()],
+            names: RecordNames::default(),
         },
         Message::Unreached { address },
         Message::Outdated { latest: 1_700_000_000_000, scatter: 7 },
@@ -91,6 +93,20 @@ fn one_of_each() -> Vec<Message> {
             state: Some(state),
         }),
     ]
+}
+
+#[test]
+fn record_names_extend_the_released_message_and_fit_into_a_datagram() {
+    let names = RecordNames(vec![("x".repeat(75), 2); 99]);
+    let DnsReport { foreign, names } = DnsReport { foreign: vec![[1; 16].into(); 99], names }.validated();
+    let (handler, app) = (ShortDigest::new(&[7; 32]), AppName::new(&"x".repeat(63)).unwrap());
+    let message = |names| Message::Foreign { handler, app: app.clone(), addresses: foreign.clone(), names };
+    let (new, released) = (message(names), message(RecordNames::default()).encode());
+    let bytes = new.encode();
+    assert!(bytes.len() > released.len() + 600 && bytes.starts_with(&released));
+    assert_eq!(Message::decode(&bytes), Some(new));
+    let overhead = crate::protocol::envelope::overhead(&NodeName::new(&"x".repeat(63)).unwrap());
+    assert!(bytes.len() + overhead <= crate::protocol::envelope::MAX_DATAGRAM, "{}", bytes.len());
 }
 
 #[test]

@@ -55,6 +55,16 @@ pub(super) fn run(case: &Case, sent: &[Sent], end: &RunEnd, state: &Entries) -> 
         let whole = |end: &RunEnd| format!("{}: {}", named(end), end.text());
         found.push(Difference::new("end", whole(&case.end), whole(end)));
     }
+    if let RunEnd::Done { attributes, .. } = end {
+        for (key, expected) in &case.attributes {
+            let there: Vec<&str> = attributes.iter().filter(|(it, _)| it == key).map(|(_, it)| it.as_str()).collect();
+            if expected.len() != there.len() || !expected.iter().zip(&there).all(|(pattern, text)| fits(pattern, text))
+            {
+                let (expected, there) = (Value::from(expected.clone()).to_string(), Value::from(there).to_string());
+                found.push(Difference::new(format!("attribute {key}"), expected, there));
+            }
+        }
+    }
     for key in case.state_after.iter().flat_map(|expected| expected.keys().chain(state.keys())).collect::<BTreeSet<_>>()
     {
         let expected = case.state_after.as_ref().and_then(|expected| expected.get(key));
@@ -211,7 +221,24 @@ mod tests {
     }
 
     fn changed(text: &str) -> RunEnd {
-        RunEnd::Done { changed: true, text: text.into() }
+        RunEnd::Done { changed: true, text: text.into(), attributes: Vec::new() }
+    }
+
+    #[test]
+    fn listed_attributes_are_compared_in_order() {
+        let attributes = [("a", "1"), ("b", "x"), ("a", "2")].map(|(key, value)| (key.into(), value.into())).into();
+        let end = RunEnd::Done { changed: true, text: String::new(), attributes };
+        for (expected, differing) in [
+            (r#"a = ["1", "*"], c = []"#, vec![]),
+            (r#"b = "x""#, vec![]),
+            (r#"a = ["2", "1"]"#, vec![["attribute a", r#"["2","1"]"#, r#"["1","2"]"#]]),
+            (r#"b = [], c = "y""#, vec![["attribute b", "[]", r#"["x"]"#], ["attribute c", r#"["y"]"#, "[]"]]),
+        ] {
+            let lines = format!("expect = {{ done = \"changed\", attributes = {{ {expected} }} }}");
+            assert_eq!(differences(&lines, &[], &end), differing, "{expected}");
+        }
+        let failing = "[[case]]\nname = \"x\"\nexpect = { retry = \"*\", attributes = { a = \"1\" } }";
+        assert!(Cases::parse(failing).unwrap_err().to_string().contains("only a successful run has attributes"));
     }
 
     #[test]

@@ -436,7 +436,7 @@ impl Net {
             Arrival::RunDone { node, life, run, version } => {
                 if self.slots[node].life == life {
                     let changed = run.snapshot.apps.contains_key(&www()) && self.record != wanted(&run);
-                    let done = RunEnd::Done { changed, text: String::new() };
+                    let done = RunEnd::Done { changed, text: String::new(), attributes: Vec::new() };
                     let end = match &self.bad_version {
                         Some((bad, end)) if version == Some(*bad) => end.clone(),
                         _ => self.run_ends.get(&node).cloned().unwrap_or(done),

@@ -1,0 +1,136 @@
+//! What a successful run reports about DNS: the records that it wrote or read, and the foreign addresses in them, which
+//! belong to no member.
+//!
+//! A handler reports both in the attributes of its outcome, which `wit/handler.wit` documents. The limits here keep a
+//! report within one datagram.
+
+use std::net::IpAddr;
+
+const RECORD: &str = "dns-record";
+const FOREIGN: &str = "dns-foreign";
+
+/// The maximum number of foreign addresses in a report.
+pub const MAX_FOREIGN: usize = 16;
+/// The maximum number of records in a report.
+const MAX_RECORDS: usize = 8;
+/// The maximum length of a domain name, and of all names in a report together.
+const MAX_NAME: usize = 253;
+const MAX_NAMES: usize = 600;
+
+/// The DNS records of one run. The default reports nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DnsReport {
+    /// The foreign addresses, grouped by record in the order of `names`. Those after the last group are in a record
+    /// without a name.
+    pub foreign: Vec<IpAddr>,
+    /// The names of the records.
+    pub names: RecordNames,
+}
+
+/// The name of each record without the final dot, and the number of its foreign addresses.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RecordNames(pub Vec<(String, u8)>);
+
+impl DnsReport {
+    /// Reads the attributes of an outcome. `None` if there is no DNS attribute. Invalid values are skipped.
+    pub fn from_attributes(attributes: &[(String, String)]) -> Option<Self> {
+        attributes.iter().find(|(key, _)| key == RECORD || key == FOREIGN)?;
+        let mut report = Self::default();
+        // Addresses before the first name belong to the first record.
+        let mut count = 0;
+        for (key, value) in attributes {
+            if key == RECORD {
+                count = if report.names.0.is_empty() { count } else { 0 };
+                report.names.0.push((value.trim_end_matches('.').to_owned(), count));
+            } else if let Some(address) = value.parse().ok().filter(|_| key == FOREIGN)
+                && report.foreign.len() < MAX_FOREIGN
+                && !report.foreign[report.foreign.len() - usize::from(count)..].contains(&address)
+            {
+                report.foreign.push(address);
+                count += 1;
+                report.names.0.last_mut().into_iter().for_each(|(_, own)| *own = count);
+            }
+        }
+        Some(report.validated())
+    }
+
+    /// The report within its limits. A record whose name is invalid or does not fit is dropped with its addresses.
+    pub fn validated(&self) -> Self {
+        let (mut valid, mut room) = (Self::default(), MAX_NAMES);
+        for (name, foreign) in self.records() {
+            let foreign = &foreign[..foreign.len().min(MAX_FOREIGN - valid.foreign.len())];
+            if let Some(name) = name {
+                let is_printable = !name.contains(|it: char| it.is_control() || it.is_whitespace());
+                if !is_printable
+                    || !(1..=room.min(MAX_NAME)).contains(&name.len())
+                    || valid.names.0.len() == MAX_RECORDS
+                {
+                    continue;
+                }
+                room -= name.len();
+                valid.names.0.push((name.to_owned(), foreign.len() as u8));
+            }
+            valid.foreign.extend(foreign);
+        }
+        valid
+    }
+
+    /// Each record's name, if it has one, and its foreign addresses.
+    pub fn records(&self) -> impl Iterator<Item = (Option<&str>, &[IpAddr])> {
+        let (mut names, mut rest) = (self.names.0.iter(), self.foreign.as_slice());
+        std::iter::from_fn(move || {
+            let (name, count) = match names.next() {
+                Some((name, count)) => (Some(name.as_str()), rest.len().min(usize::from(*count))),
+                None if rest.is_empty() => return None,
+                None => (None, rest.len()),
+            };
+            Some((name, rest.split_off(..count)?))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Parses `key=value` words.
+    fn report(words: &str) -> Option<DnsReport> {
+        let pairs = words.split(' ').filter_map(|word| word.split_once('='));
+        DnsReport::from_attributes(&pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn foreign_addresses_belong_to_the_preceding_record() {
+        for (words, expected) in [
+            ("dns-record=a.org.", "a.org []"),
+            ("dns-foreign=::1", "- [::1]"),
+            ("dns-foreign=::1 dns-record=a dns-foreign=::2", "a [::1, ::2]"),
+            ("dns-record=a dns-foreign=::1 dns-record=b dns-record=c dns-foreign=::1", "a [::1]; b []; c [::1]"),
+            ("dns-record=a dns-foreign=::1 dns-foreign=0::1 dns-foreign=x other=::2", "a [::1]"),
+            ("dns-record= dns-foreign=::1 dns-record=a\nb dns-record=c dns-foreign=::2", "c [::2]"),
+        ] {
+            let report = report(words).unwrap();
+            let records = report.records().map(|(name, foreign)| format!("{} {foreign:?}", name.unwrap_or("-")));
+            assert_eq!(records.collect::<Vec<_>>().join("; "), expected, "{words}");
+        }
+    }
+
+    #[test]
+    fn other_attributes_are_not_a_report() {
+        assert_eq!((report(""), report("record=a foreign=::1")), (None, None));
+    }
+
+    #[test]
+    fn report_is_bounded() {
+        let sizes = |length: usize| {
+            let words: String = (0..99).map(|n| format!("dns-record={n:x>length$} dns-foreign=::{n} ")).collect();
+            let report = report(&words).unwrap();
+            (report.names.0.len(), report.foreign.len())
+        };
+        assert_eq!([sizes(9), sizes(MAX_NAME), sizes(MAX_NAME + 1)], [(MAX_RECORDS, MAX_RECORDS), (2, 2), (0, 0)]);
+        let many: String = (0..999).map(|n| format!("dns-foreign=::{n} ")).collect();
+        assert_eq!(report(&many).unwrap().foreign.len(), MAX_FOREIGN);
+        let received = DnsReport { foreign: vec![[0; 4].into(); 99], names: RecordNames(vec![("a".into(), 255)]) };
+        assert_eq!(received.validated().names.0, [("a".to_owned(), MAX_FOREIGN as u8)]);
+    }
+}
