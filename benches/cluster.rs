@@ -18,9 +18,9 @@ use picored::admin::client;
 use picored_core::types::status::MemberStatus;
 use serde_json::Value;
 
-/// Nothing is waited for longer.
+/// The timeout of every wait.
 pub(crate) const CEILING: Duration = Duration::from_secs(300);
-/// Log lines that wait to be read; a node that logs more is held up.
+/// The number of unread log lines at which a node blocks.
 const WAITING_LINES: usize = 4096;
 /// How often a node is asked whether it sees all others.
 const ASK_EVERY: Duration = Duration::from_millis(50);
@@ -29,7 +29,7 @@ const ASK_EVERY: Duration = Duration::from_millis(50);
 pub(crate) struct Line {
     /// The node's index.
     pub(crate) node: usize,
-    /// What it says, by name.
+    /// The line's JSON fields.
     pub(crate) fields: Value,
     /// When it was read.
     pub(crate) at: Instant,
@@ -41,12 +41,12 @@ impl Line {
         self.fields[field].as_str().unwrap_or_default()
     }
 
-    /// The node and all that it wrote.
+    /// The node's name and the whole line.
     pub(crate) fn shown(&self) -> String {
         format!("{} {}", name(self.node), self.fields)
     }
 
-    /// Whether it says `message` of a handler's run: `started` or `ended`.
+    /// Whether the line is this `message` about a handler run: `started` or `ended`.
     pub(crate) fn is_run(&self, message: &str) -> bool {
         self.text("target") == "picored::delivery" && self.text("message") == message
     }
@@ -63,8 +63,8 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Writes the configs of as many nodes as there are addresses, each a seed of the others, with what `more` adds to
-    /// one: its apps and handlers. Starts nothing.
+    /// Writes the configs of as many nodes as there are addresses, each a seed of the others. `more` returns a node's
+    /// apps and handlers. Starts nothing.
     pub(crate) fn new(
         picored: &Path,
         addresses: &[SocketAddr],
@@ -107,7 +107,7 @@ impl Cluster {
         let config = self.folder.path().join(format!("{}.toml", name(node)));
         command.args(["run", "--log-format", "json", "--config"]).arg(config);
         let mut child = command.stdout(Stdio::piped()).spawn().with_context(|| format!("{command:?}"))?;
-        let stdout = child.stdout.take().context("a pipe was asked for")?;
+        let stdout = child.stdout.take().context("the child has no pipe")?;
         self.nodes[node] = Some(child);
         let writer = self.writer.clone();
         std::thread::spawn(move || {
@@ -153,7 +153,7 @@ impl Cluster {
         self.folder.path().join(format!("{}.sock", name(node)))
     }
 
-    /// Waits for what is asked over an admin socket.
+    /// Blocks on a request to an admin socket.
     pub(crate) fn ask<T>(&self, asking: impl Future<Output = T>) -> T {
         self.runtime.block_on(asking)
     }
@@ -177,7 +177,7 @@ impl Cluster {
 
     fn sees_all(&self, node: usize) -> bool {
         let socket = self.admin_socket(node);
-        // Not listening yet is one more reason to ask again.
+        // The node may not be listening yet.
         let Ok(status) = self.ask(client::status(&socket)) else { return false };
         let well = |member: &&MemberStatus| member.state == "alive" && member.apps.iter().all(|app| app.state == "up");
         let seen = status.status.members.iter().filter(well).count();
@@ -199,9 +199,9 @@ pub(crate) fn name(node: usize) -> String {
     format!("web{}", node + 1)
 }
 
-/// Addresses of this machine's own whose ports are free.
+/// Loopback addresses with free ports.
 pub(crate) fn local_addresses<const N: usize>() -> anyhow::Result<Vec<SocketAddr>> {
-    // A node needs TCP and UDP of one. All are bound before one is let go, so that no two are the same.
+    // A node needs the port for TCP and UDP. All ports stay bound until the end, so that they differ.
     let both = |_| {
         let stream = TcpListener::bind("127.0.0.1:0")?;
         let address = stream.local_addr()?;

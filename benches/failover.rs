@@ -81,7 +81,7 @@ fn main() -> anyhow::Result<ExitCode> {
 /// A random number from 0 to 1.
 fn random() -> anyhow::Result<f64> {
     let mut bytes = [0; 4];
-    SystemRandom::new().fill(&mut bytes).map_err(|_| anyhow::anyhow!("the system gives no random bytes"))?;
+    SystemRandom::new().fill(&mut bytes).map_err(|_| anyhow::anyhow!("cannot get random bytes from the system"))?;
     Ok(f64::from(u32::from_le_bytes(bytes)) / 2_f64.powi(32))
 }
 

@@ -89,7 +89,7 @@ fn host(cache: &Path) -> Host {
 /// Measures `dns-powerdns` in each available language.
 async fn measure_languages() {
     let cache = tempfile::tempdir().expect("a temporary directory");
-    // The second one never learns.
+    // The second server always returns a wrong address, so every run writes.
     let [right, wrong] = ["192.0.2.1", "192.0.2.9"].map(power_dns);
     println!(
         "{:<28}{:>12}{:>12}{:>12}{:>16}",

@@ -150,7 +150,7 @@ fn ip(pid: u32, lines: &str) -> anyhow::Result<()> {
 
 fn feed(command: &mut Command, lines: &str) -> anyhow::Result<()> {
     let mut child = command.stdin(Stdio::piped()).spawn().context("nsenter")?;
-    child.stdin.take().context("a pipe was asked for")?.write_all(lines.as_bytes())?;
+    child.stdin.take().context("the child has no pipe")?.write_all(lines.as_bytes())?;
     let status = child.wait()?;
     ensure!(status.success(), "{command:?} failed ({status}) at:\n{lines}");
     Ok(())

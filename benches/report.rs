@@ -40,11 +40,11 @@ struct Args {
 fn main() -> anyhow::Result<ExitCode> {
     let args = Args::parse();
     ensure!(args.rounds > 0, "--rounds 0 measures nothing");
-    println!("{:<28}{:>9}{:>9}{:>9}", "word to start, ms", "median", "p99", "largest");
+    println!("{:<28}{:>9}{:>9}{:>9}", "beat to start, ms", "median", "p99", "largest");
     let alone = measure(&args, "one handler", &[])?;
     let beside = measure(&args, "beside sleep and spin", &OTHERS)?;
     let (largest, added) = (alone[alone.len() - 1], p99(&beside) - p99(&alone));
-    println!("\nlargest with one handler {largest:.2} ms, the others add {added:.2} ms to the 99th of 100");
+    println!("\nlargest with one handler {largest:.2} ms, the others add {added:.2} ms to the 99th percentile");
     if largest <= LARGEST_WANTED && added <= ADDED_WANTED {
         return Ok(ExitCode::SUCCESS);
     }
@@ -64,8 +64,8 @@ fn measure(args: &Args, what: &str, others: &[&str]) -> anyhow::Result<Vec<f64>>
     let socket = cluster.admin_socket(0);
     // Until there is a socket.
     cluster.find("that it is joined", |line| (line.text("message") == "joined").then_some(()))?;
-    let say = |fails: bool| cluster.ask(client::beat(&socket, &app, fails, None)).context("the application's word");
-    say(false)?;
+    let beat = |fails: bool| cluster.ask(client::beat(&socket, &app, fails, None)).context("cannot send the beat");
+    beat(false)?;
     for handler in others.iter().chain(&["ok"]) {
         cluster.find("that its handlers run", |line| {
             (line.is_run("started") && line.text("handler") == *handler).then_some(())
@@ -75,14 +75,14 @@ fn measure(args: &Args, what: &str, others: &[&str]) -> anyhow::Result<Vec<f64>>
     let mut all = Vec::new();
     for round in 0..args.rounds {
         cluster.skip_lines();
-        let (fails, said) = (round % 2 == 0, Instant::now());
-        say(fails)?;
+        let (fails, sent) = (round % 2 == 0, Instant::now());
+        beat(fails)?;
         let event = if fails { "app-down" } else { "app-up" };
         let is_it = |line: &cluster::Line, message| {
             line.is_run(message) && line.text("handler") == "ok" && line.text("event") == event
         };
         let started = cluster.find("the start of a handler", |line| is_it(line, "started").then_some(line.at))?;
-        all.push(started.duration_since(said).as_secs_f64() * 1e3);
+        all.push(started.duration_since(sent).as_secs_f64() * 1e3);
         cluster.find("its end", |line| is_it(line, "ended").then_some(()))?;
     }
     all.sort_unstable_by(f64::total_cmp);

@@ -1,5 +1,5 @@
 //! The parts of `picored demo` on real sockets: its DNS server, its PowerDNS-like API, its web server and its visitor.
-#![allow(clippy::unwrap_used, reason = "a test ends where something is not as it should be")]
+#![allow(clippy::unwrap_used, reason = "a test fails at an unexpected value")]
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -337,7 +337,7 @@ async fn api_replaces_and_deletes_and_dns_says_so_at_once() {
     assert_eq!(answer.metadata.response_code, ResponseCode::NXDomain);
     assert_eq!(fixture.patch(&one).await.0, StatusCode::NO_CONTENT);
     assert_eq!(fixture.patch(&set("REPLACE", json!([]))).await.0, StatusCode::NO_CONTENT);
-    assert!(seen.borrow_and_update().addresses(&name).is_empty(), "an empty set is none");
+    assert!(seen.borrow_and_update().addresses(&name).is_empty(), "an empty set is deleted");
 }
 
 #[tokio::test]
@@ -392,7 +392,7 @@ async fn api_refuses_with_the_codes_of_powerdns() {
         assert_eq!(got, status, "{method} {path} {body}: {answer}");
         assert!(answer["error"].as_str().is_some_and(|text| !text.is_empty()), "{method} {path} {body}: {answer}");
     }
-    assert!(!seen.has_changed().unwrap(), "nothing was half done");
+    assert!(!seen.has_changed().unwrap(), "the zone is unchanged");
     let without_dot = ZONE_PATH.trim_end_matches('.');
     assert_eq!(fixture.call("PATCH", without_dot, Some(KEY), &good).await.0, StatusCode::NO_CONTENT);
 }
@@ -430,6 +430,6 @@ async fn a_visitor_gives_up_on_a_site_that_hangs() {
     fixture.set("www.example.org.", "A", &["127.0.0.1"]);
     let name = Name::from_ascii("www.example.org.").unwrap();
     let visit = Visit { dns: fixture.dns, name, port: silent.local_addr().unwrap().port() };
-    let result = timeout(Duration::from_secs(30), visit_once(&visit)).await.expect("it gives up by itself");
+    let result = timeout(Duration::from_secs(30), visit_once(&visit)).await.expect("the visit times out");
     assert!(format!("{:#}", result.unwrap_err()).contains("did not answer"));
 }

@@ -148,7 +148,7 @@ fn two_demos_at_once_complete_and_clean_up() {
             }
         }
         let killed = &steps[4];
-        assert_ne!(killed["handler_node"], killed["node"], "the dead run no handlers: {killed}");
+        assert_ne!(killed["handler_node"], killed["node"], "a dead node cannot run a handler: {killed}");
         assert_eq!(killed["node"], steps[5]["node"], "the killed node came back");
         assert_eq!(steps[2]["node"], steps[3]["node"], "the stopped web server was started");
         assert_ne!(killed["node"], steps[2]["node"], "two sites were lost");
@@ -221,15 +221,15 @@ fn a_kept_demo_runs_until_a_signal() {
     let _turn = my_turn();
     let mut demo = Demo::start(&["--json", "--keep"]);
     demo.steps_until("client");
-    until("it says what to try", || demo.stderr().ends_with("--name web3\n\n"));
+    until("the hints are printed", || demo.stderr().ends_with("--name web3\n\n"));
     let text = demo.stderr();
     for try_this in
         ["dig @127.0.0.1 -p ", "members --socket ", "run --config ", "kill -9 ", "demo web --listen 127.0.0.11:"]
     {
         assert!(text.contains(try_this), "{try_this}: {text}");
     }
-    assert!(demo.child.try_wait().unwrap().is_none(), "it goes on");
-    until("all of it runs", || demo.processes().len() >= 7);
+    assert!(demo.child.try_wait().unwrap().is_none(), "the demo keeps running");
+    until("all processes run", || demo.processes().len() >= 7);
     demo.signal(Signal::INT);
     let (status, rest) = demo.end();
     assert_eq!((status.code(), rest.as_str()), (Some(0), ""), "{}", demo.stderr());

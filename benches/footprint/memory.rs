@@ -59,7 +59,7 @@ pub(crate) fn measure(picored: &Path, deliveries: usize) -> anyhow::Result<bool>
     row(&format!("right after a run, the largest of {SAMPLES}"), anonymous, resident);
     row("  wanted at most", ANONYMOUS_WANTED, RESIDENT_WANTED);
     row("once the handlers' code is unmapped", found.idle.anonymous, found.idle.resident);
-    println!("\nOf what the largest sample consists:\n");
+    println!("\nThe largest sample by mapping:\n");
     let mut parts: Vec<_> = largest.iter().filter(|(_, memory)| memory.resident >= LISTED).collect();
     parts.sort_by_key(|(_, memory)| std::cmp::Reverse(memory.resident));
     for (what, memory) in parts {
@@ -247,11 +247,11 @@ impl Dns {
         let mut command = Command::new(picored);
         command.args(["demo", "dns", "--listen", local, "--api", local, "--api-key", API_KEY, "--zone", ZONE]);
         let mut child = command.stdout(Stdio::piped()).spawn().with_context(|| format!("{command:?}"))?;
-        let mut lines = BufReader::new(child.stdout.take().context("a pipe was asked for")?).lines();
+        let mut lines = BufReader::new(child.stdout.take().context("the child has no pipe")?).lines();
         let mut dns = Self { child, api: String::new() };
         let said = lines.next().context("the DNS server ended")??;
         said.rsplit_once("http://")
-            .context("the DNS server did not tell its API's address")?
+            .context("the DNS server did not print its API's address")?
             .1
             .clone_into(&mut dns.api);
         // The server keeps printing the zone's contents, and would end if its output were closed.

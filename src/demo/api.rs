@@ -1,7 +1,7 @@
 //! The part of PowerDNS's HTTP API that a handler needs: reading one zone and changing its sets.
 //!
 //! `GET` and `PATCH` of `/api/v1/servers/localhost/zones/ZONE`, with the answers, codes and error texts of PowerDNS 4.6
-//! and later, so that what works here works there. A PATCH is made whole or not at all. It knows one zone and one key;
+//! and later, so that what works here works there. A PATCH is atomic. It knows one zone and one key;
 //! it never creates, deletes or signs a zone.
 
 use std::io;
@@ -21,13 +21,13 @@ use super::zone::{Edit, NewSet, Set, Zone, absolute};
 
 /// Where zones are.
 const ZONES: &str = "/api/v1/servers/localhost/zones/";
-/// The largest body taken, in bytes.
+/// The largest accepted body, in bytes.
 const BODY_LIMIT: usize = 64 * 1024;
 
 /// Serves `zone` to clients that send `key` as `X-API-Key`, until dropped.
 ///
 /// # Errors
-/// Never returns but with the fault of a listener that can take no more connections.
+/// If the listener fails.
 pub async fn serve(listener: TcpListener, zone: Arc<Zone>, key: &str) -> io::Result<()> {
     let key: Arc<str> = key.into();
     crate::net::http::serve(&listener, move |request| {
@@ -48,7 +48,7 @@ impl Refusal {
         Self { status, reason: reason.into() }
     }
 
-    /// What the request asks for makes no sense, as PowerDNS says it.
+    /// The status that PowerDNS uses for well-formed but invalid requests.
     fn senseless(reason: impl ToString) -> Self {
         Self::new(StatusCode::UNPROCESSABLE_ENTITY, reason.to_string())
     }
@@ -148,7 +148,7 @@ fn show(set: &Set) -> Vec<Value> {
     entries.map(|entry| json!({ "content": entry.address.to_string(), "disabled": entry.disabled })).collect()
 }
 
-/// A PATCH's body. What PowerDNS ignores is ignored here as well.
+/// A PATCH's body. Unknown fields are ignored, as in PowerDNS.
 #[derive(Deserialize)]
 struct Patch {
     rrsets: Vec<PatchSet>,
@@ -172,7 +172,7 @@ struct PatchRecord {
 }
 
 fn edits(body: &[u8]) -> Result<Vec<Edit>, Refusal> {
-    // Two steps, for two codes: what is no JSON at all, and JSON of another shape.
+    // Two steps, for two codes: 400 for invalid JSON, and 422 for JSON of the wrong shape.
     let value: Value = serde_json::from_slice(body)
         .map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, format!("the body is not JSON: {error}")))?;
     let patch: Patch = serde_json::from_value(value).map_err(Refusal::senseless)?;

@@ -22,7 +22,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 /// From the start of one request to the start of the next.
 const EVERY: Duration = Duration::from_millis(50);
-/// What a visitor waits for an answer from DNS, and then for the page.
+/// The timeout for the DNS answer, and again for the page.
 const PATIENCE: Duration = Duration::from_millis(500);
 /// The largest page read, in bytes.
 const PAGE_LIMIT: usize = 4096;
@@ -30,7 +30,7 @@ const PAGE_LIMIT: usize = 4096;
 /// What a visitor saw.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// How many requests ended, well or not.
+    /// How many requests finished, including failures.
     pub requests: u64,
     /// How many of them failed.
     pub failures: u64,
@@ -54,7 +54,7 @@ impl Tally {
         }
     }
 
-    /// The figures as of `at`; an outage that goes on then counts up to there.
+    /// The figures as of `at`; an ongoing outage counts until then.
     pub fn closed(mut self, at: Duration) -> Self {
         self.end_outage(at);
         self
@@ -84,7 +84,7 @@ pub struct Visit {
     pub port: u16,
 }
 
-/// Visits until dropped, telling `tally` after each request how things stand.
+/// Visits until dropped, and updates `tally` after each request.
 pub async fn visit_all_along(visit: Visit, tally: watch::Sender<Tally>) {
     let start = Instant::now();
     let mut ticks = interval(EVERY);
@@ -99,7 +99,7 @@ pub async fn visit_all_along(visit: Visit, tally: watch::Sender<Tally>) {
 /// One visit: the page's text.
 ///
 /// # Errors
-/// If DNS or the site does not answer in time, or not well.
+/// If DNS or the site does not answer in time, or answers with an error.
 pub async fn visit_once(visit: &Visit) -> anyhow::Result<String> {
     let addresses = timeout(PATIENCE, resolve(visit.dns, &visit.name)).await.context("DNS did not answer")??;
     ensure!(!addresses.is_empty(), "{} has no address", visit.name);
@@ -111,7 +111,7 @@ pub async fn visit_once(visit: &Visit) -> anyhow::Result<String> {
 /// Asks the server at `dns` for the IPv4 addresses of `name`, in the order of the answer.
 ///
 /// # Errors
-/// If the server says no, or something that is no answer to the question. It waits for ever: set a limit.
+/// If the server returns an error or answers another question. The caller sets the timeout.
 pub async fn resolve(dns: SocketAddr, name: &Name) -> anyhow::Result<Vec<IpAddr>> {
     let query = Query::query(name.clone(), RecordType::A);
     let mut question = Message::query();
@@ -142,7 +142,7 @@ async fn fetch(address: SocketAddr, name: &Name) -> anyhow::Result<String> {
         let body = Limited::new(response.into_body(), PAGE_LIMIT).collect().await.map_err(io::Error::other)?;
         Ok(String::from_utf8_lossy(&body.to_bytes()).into_owned())
     };
-    // The connection must be driven for the exchange to go on; it may well end first, with all bytes handed over.
+    // The connection must be driven for the exchange to proceed, and may finish first after delivering all bytes.
     tokio::select! {
         page = exchange => page,
         Err(error) = connection => Err(error.into()),
@@ -151,7 +151,7 @@ async fn fetch(address: SocketAddr, name: &Name) -> anyhow::Result<String> {
 
 fn random_u16() -> anyhow::Result<u16> {
     let mut bytes = [0; 2];
-    SystemRandom::new().fill(&mut bytes).map_err(|_| anyhow::anyhow!("the system gives no random bytes"))?;
+    SystemRandom::new().fill(&mut bytes).map_err(|_| anyhow::anyhow!("cannot get random bytes from the system"))?;
     Ok(u16::from_be_bytes(bytes))
 }
 
@@ -175,7 +175,7 @@ mod tests {
             // Slow is not down.
             (&[(50, true), (900, true)], 2, 0, 0),
             (&[(50, true), (100, false), (150, true)], 3, 1, 100),
-            // Two runs of failures: the longer counts, and success between them parts them.
+            // Two runs of failures: the longer counts, and a success separates them.
             (&[(50, true), (100, false), (150, true), (200, false), (250, false), (300, true)], 6, 3, 150),
             (&[(50, true), (100, false), (400, true), (450, false), (500, true)], 5, 2, 350),
             // Failing from the start: since the start.

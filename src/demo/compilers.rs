@@ -1,9 +1,9 @@
-//! The compilers of the demo's nodes: each node compiles its handler at the lowest priority, so on a busy machine this
-//! takes minutes. A step that needs the handler waits while they get on. Called by [`super::story`].
+//! Tracks the compilers of the demo's nodes. Each node compiles its handler at the lowest priority, so on a busy machine this
+//! takes minutes. A step that needs the handler waits while they make progress. Called by [`super::story`].
 
 use std::fs;
 
-/// What the compilers have done so far.
+/// The compilers' CPU time at the last poll.
 #[derive(Debug, Default)]
 pub struct Compilers {
     ticks: Option<u64>,
@@ -15,7 +15,7 @@ impl Compilers {
         self.ticks.is_some()
     }
 
-    /// Looks at them again. Whether they have used any processor time since the last look, or one has ended.
+    /// Returns whether the compilers have used CPU time since the last poll, or one has exited.
     pub fn look(&mut self) -> bool {
         let found = fs::read_dir("/proc").into_iter().flatten().flatten();
         let stats = found.filter_map(|entry| fs::read_to_string(entry.path().join("stat")).ok());
@@ -46,7 +46,7 @@ impl Process {
     }
 }
 
-/// The processor time of all compilers, in clock ticks. They are the only children of the nodes, which are children of
+/// The CPU time of all compilers, in clock ticks. They are the only children of the nodes, which are children of
 /// `demo`. None if no node compiles.
 fn ticks(processes: &[Process], demo: u32) -> Option<u64> {
     let is_node = |id| processes.iter().any(|process| process.id == id && process.parent == demo);

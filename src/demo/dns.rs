@@ -1,8 +1,8 @@
 //! An authoritative DNS server for one [`Zone`], over UDP and TCP on one address.
 //!
-//! It answers A, AAAA, SOA, NS and ANY, says NXDOMAIN or NODATA with the SOA, and refuses what is not its zone. Each
-//! answer has its records in the next order (round robin), as a site that spreads its load over them wants it. It
-//! never recurses, transfers or takes an update; changes come through [`super::api`].
+//! It answers A, AAAA, SOA, NS and ANY, returns NXDOMAIN or NODATA with the SOA, and refuses other zones. It rotates
+//! the records with each answer (round robin). It supports no recursion, zone transfers or dynamic updates;
+//! changes come through [`super::api`].
 
 use std::io;
 use std::net::SocketAddr;
@@ -28,13 +28,13 @@ const UDP_LIMIT_PLAIN: u16 = 512;
 const TCP_IDLE: Duration = Duration::from_secs(5);
 /// How many TCP connections are served at once; more wait.
 const TCP_CONNECTIONS: usize = 32;
-/// A DNS header's length; what is shorter cannot even be told off.
+/// A DNS header's length. Shorter packets get no error response.
 const HEADER: usize = 12;
 
 /// How a question came, which limits the answer's length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transport {
-    /// Answers longer than the asker takes are cut, with TC set.
+    /// Answers longer than the client accepts are truncated, with TC set.
     Udp,
     /// Answers may be 65535 bytes long.
     Tcp,
@@ -44,7 +44,7 @@ pub enum Transport {
 #[derive(Debug)]
 pub struct Responder {
     zone: Arc<Zone>,
-    /// How many answers were given: the next one's order of records.
+    /// The number of answers so far, which rotates the records.
     turn: AtomicUsize,
 }
 
@@ -54,10 +54,10 @@ impl Responder {
         Self { zone, turn: AtomicUsize::new(0) }
     }
 
-    /// The answer to `request`; `None` if it deserves none: it is no question, or too short to be anything.
+    /// The answer to `request`; `None` if it is a response or shorter than a header.
     pub fn answer(&self, request: &[u8], transport: Transport) -> Option<Vec<u8>> {
         let (id, flags) = (request.get(..2)?, *request.get(2)?);
-        // An answer to an answer would go on for ever.
+        // Answering a response could start an endless loop.
         if request.len() < HEADER || flags & 0x80 != 0 {
             return None;
         }
@@ -81,7 +81,7 @@ impl Responder {
         response.metadata = Metadata::response_from_request(&request.metadata);
         response.add_queries(request.queries.iter().cloned());
         if let Some(asked) = &request.edns {
-            // What is said back is how much this answer may hold, so that the limit above has one source.
+            // The advertised payload size is also this answer's limit, so the limit has one source.
             let mut edns = Edns::new();
             edns.set_max_payload(asked.max_payload().clamp(UDP_LIMIT_PLAIN, UDP_LIMIT)).set_version(0);
             response.set_edns(edns);
@@ -159,7 +159,7 @@ impl Server {
     /// Answers for `zone` until dropped.
     ///
     /// # Errors
-    /// Never returns but with the fault of a socket that can be read no more.
+    /// If a socket fails.
     pub async fn serve(self, zone: Arc<Zone>) -> io::Result<()> {
         let responder = Arc::new(Responder::new(zone));
         tokio::select! {
@@ -174,12 +174,12 @@ async fn serve_udp(socket: &UdpSocket, responder: &Responder) -> io::Result<()> 
     loop {
         let (length, from) = match socket.recv_from(&mut buffer).await {
             Ok(received) => received,
-            // An asker that went away before its answer came: its fault, told to this socket.
+            // The ICMP error of a client that has gone away is reported on this socket.
             Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => continue,
             Err(error) => return Err(error),
         };
         if let Some(answer) = responder.answer(&buffer[..length], Transport::Udp) {
-            // A datagram that cannot be sent is a datagram lost, which askers know how to live with.
+            // A failed send is like a lost datagram: the client retries.
             let _ = socket.send_to(&answer, from).await;
         }
     }
@@ -189,7 +189,7 @@ async fn serve_tcp(listener: &TcpListener, responder: &Arc<Responder>) -> io::Re
     each_connection(listener, TCP_CONNECTIONS, |stream| {
         let responder = Arc::clone(responder);
         async move {
-            // However it ends, it is this connection's end alone.
+            // An error affects only this connection.
             let _ = serve_connection(stream, &responder).await;
         }
     })

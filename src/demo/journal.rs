@@ -10,17 +10,17 @@ use serde_json::Value;
 
 /// How many last lines of a process are kept, to be shown if something goes wrong.
 const TAIL_LINES: usize = 20;
-/// How much later a node may log the start of a run: on a slow disk, writing its journal comes first.
+/// How much later a node may log the start of a run: on a slow disk, persisting the delivery comes first.
 const TOLD_LATE: Duration = Duration::from_secs(5);
 /// How many facts are kept. A whole demo has some dozens; this bounds one that is left running.
 const MAX_FACTS: usize = 4096;
 
-/// Something a node logged that the demo makes use of.
+/// The kinds of log line that the demo uses.
 #[derive(Clone, Debug, PartialEq)]
 pub enum What {
-    /// It is a member among others.
+    /// The node joined the cluster.
     Joined,
-    /// It noticed something.
+    /// The node raised an event.
     Event {
         /// The event's id, the same on every node.
         id: String,
@@ -36,7 +36,7 @@ pub enum What {
     Ended {
         /// The delivery, unique on the node while it lives.
         delivery: String,
-        /// Whether it changed the world outside.
+        /// Whether the handler reported a change.
         changed: bool,
         /// How long the handler ran.
         run: Duration,
@@ -50,7 +50,7 @@ pub struct Fact {
     pub node: String,
     /// The log line's own time.
     pub at: SystemTime,
-    /// What it says.
+    /// What the line reports.
     pub what: What,
 }
 
@@ -67,7 +67,7 @@ pub struct Run {
     pub run: Duration,
 }
 
-/// All that was said.
+/// The collected output of all processes.
 #[derive(Clone, Debug, Default)]
 pub struct Journal {
     tails: BTreeMap<String, VecDeque<String>>,
@@ -77,30 +77,30 @@ pub struct Journal {
 }
 
 impl Journal {
-    /// Notes that `process` was started.
+    /// Records that `process` was started.
     pub fn begin(&mut self, process: &str) {
         self.running.insert(process.into());
         self.tails.entry(process.into()).or_default();
     }
 
-    /// Notes that `process` is about to be ended, so that its end is no surprise.
+    /// Records that `process` is about to be killed, so that its exit is expected.
     pub fn expect_end(&mut self, process: &str) {
         self.running.remove(process);
     }
 
-    /// Notes that `process` ended.
+    /// Records that `process` ended.
     pub fn end(&mut self, process: &str) {
         if self.running.remove(process) {
             self.ended_by_itself = Some(process.into());
         }
     }
 
-    /// The last process that ended though nobody asked it to.
+    /// The last process that exited unexpectedly.
     pub fn ended_by_itself(&self) -> Option<&str> {
         self.ended_by_itself.as_deref()
     }
 
-    /// Takes a line of `process`. What is no line of a node's log is kept among its last lines, like any other.
+    /// Records a line of `process`. Every line goes into its tail, and known log lines are parsed too.
     pub fn line(&mut self, process: &str, line: &str) {
         if let Some((at, what)) = read(line) {
             if self.facts.len() == MAX_FACTS {
@@ -115,20 +115,19 @@ impl Journal {
         tail.push_back(line.into());
     }
 
-    /// The last lines of each process that said anything, by its name.
+    /// The last lines of each process that printed anything, by name.
     pub fn tails(&self) -> impl Iterator<Item = (&str, impl Iterator<Item = &str>)> {
         let tails = self.tails.iter().filter(|(_, lines)| !lines.is_empty());
         tails.map(|(process, lines)| (process.as_str(), lines.iter().map(String::as_str)))
     }
 
-    /// When `node` said for the first time since `since` that it has joined.
+    /// When `node` first logged a join after `since`.
     pub fn joined(&self, node: &str, since: SystemTime) -> Option<SystemTime> {
         let facts = self.facts.iter().filter(|fact| fact.node == node && fact.at >= since);
         facts.filter(|fact| fact.what == What::Joined).map(|fact| fact.at).min()
     }
 
-    /// The run that was under way at `moment` and that ended saying that it changed something; what was noticed before
-    /// `begin` is another story.
+    /// The run that was in progress at `moment` and reported a change. Events before `begin` are ignored.
     pub fn run_around(&self, begin: SystemTime, moment: SystemTime) -> Option<Run> {
         self.facts.iter().find_map(|end| {
             let What::Ended { delivery, changed: true, run } = &end.what else { return None };
@@ -158,7 +157,7 @@ impl Journal {
     }
 }
 
-/// Reads a line of a node's log; `None` if it says nothing that is used here.
+/// Parses a line of a node's log; `None` if the demo does not use it.
 fn read(line: &str) -> Option<(SystemTime, What)> {
     let line: Value = serde_json::from_str(line).ok()?;
     let text = |key: &str| line.get(key).and_then(Value::as_str);
@@ -262,7 +261,7 @@ mod tests {
         assert_eq!((told_late.node.as_str(), told_late.started), ("web1", at(2.25)));
         assert_eq!(journal.run_around(at(0.0), at(2.45)), None, "after the last run");
         let unchanged = self::journal(&[("web1", 2.1, STARTED), ("web1", 2.2, &ENDED.replace("true", "false"))]);
-        assert_eq!(unchanged.run_around(at(0.0), at(2.15)), None, "it says that it changed nothing");
+        assert_eq!(unchanged.run_around(at(0.0), at(2.15)), None, "the run reported no change");
     }
 
     #[test]

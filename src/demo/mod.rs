@@ -1,8 +1,8 @@
-//! `picored demo`: a website of three servers on this machine that survives the loss of two of them.
+//! `picored demo`: a website of three servers on this machine that survives a failed web server and a dead node.
 //!
-//! [`stage`] sets it up, [`story`] plays it, [`report`] shows it. Everything is on loopback addresses and in a folder
-//! for temporary files; nothing needs root, and nothing is left behind. `picored demo dns` and `picored demo web` run
-//! the DNS server and a web server alone, for one's own experiments.
+//! [`stage`] sets it up, [`story`] runs the steps, [`report`] prints them. Everything is on loopback addresses and in
+//! a temporary directory; nothing needs root, and nothing is left behind. `picored demo dns` and `picored demo web` run
+//! the DNS server and a web server alone, for experiments.
 
 pub mod api;
 pub mod client;
@@ -83,13 +83,13 @@ struct WebArgs {
 
 /// Runs the demo, or the part of it that was asked for.
 ///
-/// The exit code is a success only if every step came true; after a signal it is 128 and the signal's number. To be
-/// called on the main thread: the processes it starts die with the thread that started them.
+/// The exit code is a success only if every step passed; after a signal it is 128 plus the signal's number. Call this
+/// on the main thread, because child processes die with the thread that started them.
 ///
 /// # Errors
-/// If it cannot be set up. What goes wrong later is shown as a step that failed.
+/// If setup fails. Later errors are reported as a failed step.
 pub async fn run(args: DemoArgs) -> anyhow::Result<ExitCode> {
-    // From here on no signal ends the program by itself, so that it can always clean up.
+    // Signals are caught from here on, so that cleanup always runs.
     let mut interrupts = Interrupts::new()?;
     match args.piece {
         None => whole(args.json, args.keep, &mut interrupts).await,
@@ -126,7 +126,7 @@ async fn whole(json: bool, keep: bool, interrupts: &mut Interrupts) -> anyhow::R
     Ok(if result? { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Plays the story: whether every step came true. If not, shows what the processes said last.
+/// Runs the steps and returns whether all passed. If one failed, prints the last output of each process.
 async fn perform(stage: &mut Stage, timeline: &Timeline) -> anyhow::Result<bool> {
     timeline.say(&format!(
         "Three servers, 127.0.0.11 to 127.0.0.13, each with a website (port {}) and a picored node; DNS on {}.\n\
@@ -146,7 +146,7 @@ async fn perform(stage: &mut Stage, timeline: &Timeline) -> anyhow::Result<bool>
     Ok(came_true)
 }
 
-/// Says what to try, then tells of every change of the record; only an output that is closed ends it.
+/// Prints commands to try, then every change of the DNS record. Returns only if the output is closed.
 async fn keep_on(stage: &Stage, timeline: &Timeline) -> anyhow::Result<()> {
     timeline.aside(&what_to_try(stage))?;
     let begin = Instant::now();
@@ -244,7 +244,7 @@ async fn web_alone(args: WebArgs, interrupts: &mut Interrupts) -> anyhow::Result
     }
 }
 
-/// These servers are made to be looked at, not to stand in a network.
+/// The demo's servers are not hardened for use on a network.
 fn loopback_only(option: &str, address: SocketAddr) -> anyhow::Result<()> {
     ensure!(address.ip().is_loopback(), "{option} {address}: use a loopback address, such as 127.0.0.1");
     Ok(())
@@ -255,7 +255,7 @@ fn say(text: &str) -> anyhow::Result<()> {
     writeln!(out, "{text}").and_then(|()| out.flush()).context("the output is closed")
 }
 
-/// The signals that ask a program to end. While this lives they end nothing by themselves.
+/// Catches SIGINT, SIGTERM and SIGHUP.
 struct Interrupts {
     interrupt: Signal,
     terminate: Signal,
@@ -264,7 +264,7 @@ struct Interrupts {
 
 impl Interrupts {
     fn new() -> anyhow::Result<Self> {
-        let listen = |kind| signal(kind).context("signals cannot be listened for");
+        let listen = |kind| signal(kind).context("cannot install a signal handler");
         Ok(Self {
             interrupt: listen(SignalKind::interrupt())?,
             terminate: listen(SignalKind::terminate())?,
@@ -272,7 +272,7 @@ impl Interrupts {
         })
     }
 
-    /// Waits for the next one: the exit code of a program that it ends.
+    /// Waits for the next signal and returns its conventional exit code.
     async fn next(&mut self) -> ExitCode {
         let number = tokio::select! {
             _ = self.interrupt.recv() => SignalKind::interrupt(),

@@ -1,7 +1,7 @@
-//! One process of the demo: a node or a web server, both of this very binary.
+//! One process of the demo: a node or a web server, both run from this binary.
 //!
-//! No process outlives the demo: each is the head of a group that is killed as one, dies with its owner (also if that
-//! panics), and is killed by the kernel if the demo itself is killed. What it prints goes to the [`Journal`].
+//! No process outlives the demo: each leads a process group that is killed on drop, also during a panic, and the kernel
+//! kills it if the demo itself is killed. Its output goes to the [`Journal`].
 
 use std::ffi::OsStr;
 use std::process::Stdio;
@@ -17,9 +17,9 @@ use tokio::time::timeout;
 
 use super::journal::Journal;
 
-/// The longest line taken as one, in bytes.
+/// Longer lines are split.
 const LINE_LIMIT: u64 = 64 * 1024;
-/// How long the last lines of a killed process are waited for.
+/// How long to wait for a killed process's remaining output.
 const LAST_LINES: Duration = Duration::from_secs(2);
 
 /// A running process.
@@ -66,17 +66,17 @@ impl Process {
         self.pid
     }
 
-    /// Kills it and all that it started, at once, and waits until it is gone and its last lines are read.
+    /// Kills the process group, and waits until the process has exited and its output is read.
     pub async fn kill(mut self) {
         self.journal.send_modify(|journal| journal.expect_end(&self.name));
         self.kill_group();
-        // Nothing to be done about a process that cannot be waited for.
+        // A failed wait leaves nothing to clean up.
         let _ = self.child.wait().await;
         let _ = timeout(LAST_LINES, &mut self.output).await;
     }
 
     fn kill_group(&self) {
-        // Until the child has been waited for, its id cannot be another's.
+        // The id cannot be reused before the child is reaped.
         if self.child.id().is_some() {
             let _ = kill_process_group(self.pid, Signal::KILL);
         }
@@ -89,14 +89,14 @@ impl Drop for Process {
     }
 }
 
-/// Has the kernel kill the process once its parent is gone, however that went.
+/// Has the kernel kill the process when its parent exits for any reason.
 #[cfg(target_os = "linux")]
 #[allow(unsafe_code)]
 fn die_with_parent(command: &mut Command) {
     let parent = rustix::process::getpid();
     let tie = move || {
         rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
-        // The parent may have gone before the tie was made.
+        // The parent may have exited before the signal was set.
         match rustix::process::getppid() {
             Some(now) if now == parent => Ok(()),
             _ => Err(std::io::ErrorKind::BrokenPipe.into()),

@@ -1,7 +1,7 @@
 //! What the demo shows: each step with its measured times, as a line for people or an object for programs.
 //!
-//! On a terminal the step under way is shown with its running time, and is overwritten when it ends; elsewhere only
-//! what has ended is written. With `--json` nothing but the objects goes to the output.
+//! On a terminal the current step is shown with its running time, and is overwritten when it ends; elsewhere only
+//! finished steps are printed. With `--json` nothing but the objects goes to the output.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -14,29 +14,29 @@ use serde::{Serialize, Serializer};
 use super::client::Tally;
 use super::journal::Run;
 
-/// How a step went.
+/// The result of a step.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Step {
     /// The step's name.
     pub step: &'static str,
-    /// Whether what should happen did.
+    /// Whether the step passed.
     pub ok: bool,
-    /// The node that it happens to.
+    /// The node that the step acts on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<&'static str>,
-    /// From its beginning (a stop, a kill, a start) until the record was right.
+    /// From the action (such as a stop, a kill or a start) until its expected result.
     #[serde(serialize_with = "seconds")]
     pub seconds: Duration,
     /// Where that time went.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     pub split: Option<Split>,
-    /// What the record says then.
+    /// The record's addresses afterwards.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub addresses: Option<BTreeSet<IpAddr>>,
     /// What the visitor saw.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     pub visits: Option<Visits>,
-    /// Why it is not ok.
+    /// Why the step failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
@@ -44,7 +44,7 @@ pub struct Step {
 /// Where the time of a step went. Detect, deliver and record make up the whole.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Split {
-    /// From the beginning until a node said that it noticed.
+    /// From the beginning until a node logged the event.
     #[serde(serialize_with = "seconds")]
     pub detect_seconds: Duration,
     /// From there until a handler was started.
@@ -53,7 +53,7 @@ pub struct Split {
     /// From there until the record was changed.
     #[serde(serialize_with = "seconds")]
     pub record_seconds: Duration,
-    /// How long the handler ran in all, by the host's account.
+    /// How long the handler ran, as measured by the host.
     #[serde(serialize_with = "seconds")]
     pub handler_seconds: Duration,
     /// The node that ran it.
@@ -61,10 +61,10 @@ pub struct Split {
 }
 
 impl Split {
-    /// How the time from `begin` to `changed` was spent; `None` if no node logged what the run was about.
+    /// How the time from `begin` to `changed` was spent; `None` if no node logged the run's event.
     pub fn new(begin: SystemTime, run: &Run, changed: SystemTime) -> Option<Self> {
         let noticed = run.noticed?;
-        // All are readings of one machine's clock; if it was set back between two of them, none is shown below zero.
+        // All times come from one wall clock. If it was set back in between, the difference is clamped to zero.
         let between = |from: SystemTime, to: SystemTime| to.duration_since(from).unwrap_or_default();
         Some(Self {
             detect_seconds: between(begin, noticed),
@@ -131,7 +131,7 @@ impl Step {
             detail(format!("{requests} requests, {failures} failed"));
             if failures > 0 {
                 let outage = visits.longest_outage_seconds.as_secs_f64();
-                detail("They met a stopped server in the seconds before its address was gone from DNS.".into());
+                detail("They went to a stopped server before its address had left DNS.".into());
                 detail(format!("Longest time without a page: {outage:.3} s. Browsers would try the next address."));
             }
         }
@@ -171,20 +171,20 @@ impl Colours {
 #[derive(Debug)]
 pub struct Timeline {
     json: bool,
-    /// On a terminal: the step under way is shown.
+    /// On a terminal: the current step is shown.
     live: bool,
     colours: Colours,
 }
 
 impl Timeline {
-    /// A timeline on standard output, which is asked what it is.
+    /// A timeline on standard output, with live progress and colours if that is a terminal.
     pub fn new(json: bool) -> Self {
         let live = !json && io::stdout().is_terminal();
         let plain = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
         Self { json, live, colours: if live && !plain { Colours::On } else { Colours::Off } }
     }
 
-    /// Says something to people.
+    /// Prints a line, except with `--json`.
     ///
     /// # Errors
     /// If the output is closed.
@@ -192,7 +192,7 @@ impl Timeline {
         if self.json { Ok(()) } else { line(text) }
     }
 
-    /// Says something to people that is not part of the timeline: with `--json`, beside it.
+    /// Prints a line that is not part of the timeline; with `--json` it goes to standard error.
     ///
     /// # Errors
     /// If the output is closed.
@@ -200,7 +200,7 @@ impl Timeline {
         if self.json { writeln!(io::stderr().lock(), "{text}") } else { line(text) }
     }
 
-    /// Shows how long `title` has been under way.
+    /// Shows how long `title` has been running.
     ///
     /// # Errors
     /// If the output is closed.
@@ -214,7 +214,7 @@ impl Timeline {
         out.flush()
     }
 
-    /// Says why nothing happens, where the step under way is not shown.
+    /// Explains the delay when there is no live progress.
     ///
     /// # Errors
     /// If the output is closed.
@@ -222,7 +222,7 @@ impl Timeline {
         if self.live {
             return Ok(());
         }
-        self.say("The nodes are still compiling their handler. On a busy machine this takes a while.")
+        self.say("The nodes are still compiling a handler. On a busy machine this takes a while.")
     }
 
     /// Writes a step that ended.
@@ -237,10 +237,10 @@ impl Timeline {
         line(&format!("{clear}{}", step.text(title, self.colours)))
     }
 
-    /// Ends the line of a step that will not end.
+    /// Terminates the progress line of an interrupted step.
     pub fn broken_off(&self) {
         if self.live {
-            // On the way out: an output that is closed changes nothing.
+            // The demo is exiting, so a closed output does not matter.
             let _ = line("");
         }
     }
@@ -310,13 +310,13 @@ mod tests {
             visitor(visits.clone()),
             " ok      0.000 s  x\n\
              \x20                 168 requests, 38 failed\n\
-             \x20                 They met a stopped server in the seconds before its address was gone from DNS.\n\
+             \x20                 They went to a stopped server before its address had left DNS.\n\
              \x20                 Longest time without a page: 0.258 s. Browsers would try the next address."
         );
         let none_failed = visitor(Visits { failures: 0, longest_outage_seconds: Duration::ZERO, ..visits });
         assert!(none_failed.ends_with("\n                  168 requests, 0 failed"), "{none_failed}");
-        let failed = Step { error: Some("no word of it".into()), ..Step::default() }.text("x", Colours::Off);
-        assert_eq!(failed, "FAIL     0.000 s  x\n                  no word of it");
+        let failed = Step { error: Some("timed out".into()), ..Step::default() }.text("x", Colours::Off);
+        assert_eq!(failed, "FAIL     0.000 s  x\n                  timed out");
     }
 
     #[test]

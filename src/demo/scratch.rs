@@ -1,4 +1,4 @@
-//! The demo's own folder: made fresh, private, and gone at the end, also if the demo panics.
+//! The demo's private temporary directory, which is removed at the end, also after a panic.
 
 use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind, Write};
@@ -22,7 +22,7 @@ impl Scratch {
     /// Makes `picored-demo-ID` in the system's folder for temporary files, open to this user alone.
     ///
     /// # Errors
-    /// If it cannot be made, or lies so deep that a socket called `longest_socket` could not be opened in it.
+    /// If it cannot be made, or its path is too long for a socket called `longest_socket`.
     pub fn new(id: &str, longest_socket: &str) -> anyhow::Result<Self> {
         let path = std::env::temp_dir().join(format!("picored-demo-{id}"));
         ensure!(
@@ -59,6 +59,6 @@ impl Drop for Scratch {
 }
 
 fn complain(path: &Path, error: &io::Error) {
-    // Nobody may be listening any more, which is no reason to fail.
+    // Standard error may be closed already.
     let _ = writeln!(io::stderr(), "picored demo: {} is left behind: {error}", path.display());
 }

@@ -1,8 +1,8 @@
 //! Everything the demo sets up: a folder, a key, the DNS zone with its two servers, and three sites, each a node and a
 //! web server on a loopback address of its own.
 //!
-//! It starts, stops and kills what [`super::story`] asks for, and waits on the record and the journal. Ports are the
-//! system's choice, so that two demos do not meet.
+//! [`super::story`] starts and kills processes through it, and waits for the record and the journal. The kernel picks the
+//! ports, so that two demos can run at once.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -29,13 +29,13 @@ use crate::storage::state_dir;
 pub const ZONE: &str = "demo.example.";
 /// The site's name.
 pub const RECORD: &str = "www.demo.example.";
-/// The nodes' names; their folder's, socket's and config's names are made of them.
+/// The nodes' names, which also name their state directories, sockets and configs.
 const NAMES: [&str; 3] = ["web1", "web2", "web3"];
 /// The last part of the first node's address, 127.0.0.x; the others follow.
 const FIRST_HOST: u8 = 11;
-/// The file with what the API wants to see, which the nodes' configs name as a secret.
+/// The file with the API key, which the nodes' configs name as a secret.
 const API_KEY_FILE: &str = "api.key";
-/// How often a port that is free where it has to be is looked for. Ports are many and nearly all free.
+/// Attempts to find a port that is free on all required addresses and protocols.
 const PORT_TRIES: usize = 64;
 
 /// A node and its web server.
@@ -43,7 +43,7 @@ const PORT_TRIES: usize = 64;
 pub struct Site {
     /// The node's name.
     pub name: &'static str,
-    /// The loopback address it has for itself.
+    /// Its own loopback address.
     pub address: Ipv4Addr,
     /// Where its node gossips.
     gossip: SocketAddr,
@@ -55,7 +55,7 @@ pub struct Site {
     pub web: Option<Process>,
 }
 
-/// All that is set up. Dropping it ends and removes everything.
+/// The demo's servers and files. Dropping it stops and removes them.
 #[derive(Debug)]
 pub struct Stage {
     /// The sites.
@@ -80,7 +80,7 @@ impl Stage {
     pub async fn set_up() -> anyhow::Result<Self> {
         let scratch = Scratch::new(&random_hex::<6>()?, "web1.sock")?;
         let journal = watch::Sender::new(Journal::default());
-        // Held until the nodes have their ports: one of them could get the same.
+        // Held until the nodes have their ports: a node could get the same one.
         let web = free_web_port()?;
         let web_port = web[0].local_addr()?.port();
         let mut sites = Vec::new();
@@ -151,26 +151,26 @@ impl Stage {
         self.scratch.path().join(format!("{}.sock", self.sites[site].name))
     }
 
-    /// The zone's contents, and word of every change.
+    /// Subscribes to the zone's contents.
     pub fn contents(&self) -> watch::Receiver<Contents> {
         self.zone.subscribe()
     }
 
-    /// What the record says in `contents`.
+    /// The record's addresses in `contents`.
     pub fn addresses(&self, contents: &Contents) -> BTreeSet<IpAddr> {
         contents.addresses(&self.record)
     }
 
-    /// What was said so far, and word of more.
+    /// Subscribes to the processes' output.
     pub fn journal(&self) -> watch::Receiver<Journal> {
         self.journal.subscribe()
     }
 
-    /// Waits until the record says exactly `wanted`, because of something done at `begin`: when that was, and the run
-    /// that did it.
+    /// Waits until the record holds exactly `wanted` after an action at `begin`. Returns the time of the change and
+    /// the handler run that made it.
     ///
     /// # Errors
-    /// If a process ends by itself meanwhile. It sets no limit of time.
+    /// If a process exits unexpectedly. The caller sets the timeout.
     pub async fn record_becomes(
         &self,
         begin: SystemTime,
@@ -183,10 +183,10 @@ impl Stage {
         Ok((since, run?))
     }
 
-    /// Waits until every node said that it joined since `begin`: when the last one did.
+    /// Waits until every node has joined since `begin`, and returns the time of the last join.
     ///
     /// # Errors
-    /// If a process ends by itself meanwhile. It sets no limit of time.
+    /// If a process exits unexpectedly. The caller sets the timeout.
     pub async fn all_join(&self, begin: SystemTime) -> anyhow::Result<SystemTime> {
         let last = |journal: &Journal| {
             let joined: Option<Vec<_>> = self.sites.iter().map(|site| journal.joined(site.name, begin)).collect();
@@ -198,7 +198,7 @@ impl Stage {
     async fn journal_says<T>(&self, look: impl Fn(&Journal) -> Option<T>) -> anyhow::Result<T> {
         let mut journal = self.journal();
         let found = journal.wait_for(|journal| look(journal).is_some()).await?;
-        look(&found).context("the journal forgot what it said")
+        look(&found).context("the log entry disappeared")
     }
 
     async fn undisturbed<T>(&self, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
@@ -206,7 +206,7 @@ impl Stage {
         tokio::select! {
             biased;
             result = work => result,
-            process = disturbed => bail!("{} ended by itself", process?),
+            process = disturbed => bail!("{} exited unexpectedly", process?),
         }
     }
 
@@ -242,7 +242,7 @@ fn host(index: u8) -> Ipv4Addr {
     Ipv4Addr::new(127, 0, 0, FIRST_HOST + index)
 }
 
-/// Listeners on a port that is free at all three addresses: a site has one port, wherever its name leads.
+/// Listeners on a port that is free at all three addresses: clients use the same port for every address of a name.
 fn free_web_port() -> anyhow::Result<Vec<TcpListener>> {
     for _ in 0..PORT_TRIES {
         let first = TcpListener::bind((host(0), 0)).with_context(|| format!("{} cannot be used", host(0)))?;
@@ -269,7 +269,7 @@ fn free_gossip_address(address: Ipv4Addr) -> anyhow::Result<SocketAddr> {
 
 fn random_hex<const BYTES: usize>() -> anyhow::Result<String> {
     let mut bytes = [0; BYTES];
-    SystemRandom::new().fill(&mut bytes).map_err(|_| anyhow::anyhow!("the system gives no random bytes"))?;
+    SystemRandom::new().fill(&mut bytes).map_err(|_| anyhow::anyhow!("cannot get random bytes from the system"))?;
     Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
@@ -341,7 +341,7 @@ auth = {{ header = "X-API-Key", secret = "api" }}
     )
 }
 
-/// `text` as a TOML string. TOML's basic strings know all of JSON's escapes.
+/// `text` as a TOML string. TOML's basic strings support all of JSON's escapes.
 fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }

@@ -1,7 +1,7 @@
-//! The demo's plot: what happens to the three sites, in order, and what must come of it.
+//! The demo's steps, in order, each with its expected result.
 //!
-//! Every step waits for the record to say what it should, under a ceiling far above what it takes. Time in which the nodes
-//! compile their handler does not count. The first step that does not come true ends the story.
+//! Each step waits for its result under a generous timeout, which is extended while the nodes compile handlers. The first
+//! failed step ends the demo.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -18,16 +18,16 @@ use super::compilers::Compilers;
 use super::report::{Split, Step, Timeline};
 use super::stage::{RECORD, Stage};
 
-/// What a step may take. It takes seconds; a machine under great load takes longer.
+/// A step normally takes seconds, but much longer on an overloaded machine.
 const CEILING: Duration = Duration::from_secs(60);
 /// How often the running time of a step is shown.
 const SHOWN_EVERY: Duration = Duration::from_millis(100);
-/// How often the compilers are looked at.
+/// How often the compilers are polled.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// How long the nodes may compile before that is said. An idle machine needs a second or two.
+/// How long the nodes may compile before the demo mentions it. An idle machine needs a second or two.
 const USUAL_COMPILATION: Duration = Duration::from_secs(10);
 
-/// Plays the story to its end: whether every step came true.
+/// Runs all steps and returns whether they passed.
 ///
 /// # Errors
 /// If the output is closed.
@@ -41,11 +41,11 @@ pub async fn play(stage: &mut Stage, timeline: &Timeline) -> anyhow::Result<bool
     }
 }
 
-/// Why the story was broken off.
+/// Why the demo stopped early.
 enum Broken {
-    /// A step did not come true, which the timeline says.
+    /// A step failed, and the timeline has reported it.
     Step,
-    /// Nobody reads it any more.
+    /// The output was closed.
     Output(std::io::Error),
 }
 
@@ -82,8 +82,8 @@ async fn acts(
     )
     .await?;
 
-    // The node that wrote the record is the one to lose: another must take over. The web server stops elsewhere, and is
-    // back before that: of three no more than one is taken out within five minutes.
+    // Kill the node that wrote the record, so that another must take over. A different site's web server is stopped first,
+    // and must be back before the kill: the removal budget allows only one of three servers within five minutes.
     let lost = stage.sites.iter().position(|site| site.name == writer).unwrap_or_default();
     let stopped = (lost + 1) % stage.sites.len();
     let [lost_name, stopped_name] = [lost, stopped].map(|site| stage.sites[site].name);
@@ -138,7 +138,7 @@ async fn acts(
         // All is well again, so the visitor must be served again.
         let since = *tally.borrow();
         let served = |now: &Tally| now.requests - now.failures > since.requests - since.failures && !now.is_failing();
-        tally.subscribe().wait_for(served).await.context("the visitor went away")?;
+        tally.subscribe().wait_for(served).await.context("the visitor stopped")?;
         visitor.shutdown().await;
         let seconds = visits_begin.elapsed();
         let visits = Some(tally.borrow().closed(seconds).into());
@@ -147,7 +147,7 @@ async fn acts(
     .await
 }
 
-/// What came of something that was done to `node` at `begin`, once the record says `wanted`.
+/// Waits until the record holds `wanted`, and returns the timings of the action on `node` at `begin`.
 async fn record_after(
     stage: &Stage,
     begin: SystemTime,
@@ -164,7 +164,7 @@ async fn record_after(
     })
 }
 
-/// Does `work` under the ceiling, which moves while the nodes compile. Shows how it goes and writes how it went.
+/// Runs `work` under the timeout, which restarts while the nodes compile. Prints its progress and its result.
 async fn step(
     timeline: &Timeline,
     name: &'static str,
@@ -181,7 +181,7 @@ async fn step(
         tokio::select! {
             result = &mut work => break result,
             _ = ticks.tick() => {
-                let doing = if compilers.are_busy() { " (the nodes are compiling their handler)" } else { "" };
+                let doing = if compilers.are_busy() { " (the nodes are compiling a handler)" } else { "" };
                 timeline.pending(&format!("{title}{doing}"), begin.elapsed()).map_err(Broken::Output)?;
             }
             _ = looks.tick() => {
@@ -195,9 +195,9 @@ async fn step(
             }
             () = sleep_until(end) => {
                 let why = if compilers.are_busy() {
-                    "the nodes are still compiling their handler, and have had no processor time for that in the last"
+                    "the nodes are still compiling a handler, but the compilers got no CPU time for"
                 } else {
-                    "this did not happen within"
+                    "timed out after"
                 };
                 break Err(anyhow!("{why} {} s", CEILING.as_secs()));
             }

@@ -1,4 +1,4 @@
-//! A website as small as can be: `/` and `/health` answer with the node's name.
+//! A minimal website: `/` and `/health` answer with the node's name.
 //!
 //! The demo runs one beside each node, as a process of its own that can be killed like any other; `picored demo web`
 //! runs one by itself.
@@ -15,7 +15,7 @@ use tokio::net::TcpListener;
 /// Serves the site of the node `name` until dropped.
 ///
 /// # Errors
-/// Never returns but with the fault of a listener that can take no more connections.
+/// If the listener fails.
 pub async fn serve(listener: TcpListener, name: &str) -> io::Result<()> {
     let name: Arc<str> = name.into();
     crate::net::http::serve(&listener, move |request| {

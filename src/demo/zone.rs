@@ -13,7 +13,7 @@ use hickory_proto::rr::rdata::{NS, SOA};
 use hickory_proto::rr::{LowerName, Name, RData, Record, RecordType};
 use tokio::sync::watch;
 
-/// How long anybody may remember the zone's own SOA and NS, and that something is not there; in seconds.
+/// The TTL of the zone's SOA and NS records and of negative answers, in seconds.
 const ZONE_TTL: u32 = 60;
 /// How many sets the zone holds at most.
 const MAX_SETS: usize = 256;
@@ -25,7 +25,7 @@ const MAX_TTL: u32 = i32::MAX as u32;
 /// What is wrong with a name, a record or a set of edits. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ZoneError {
-    /// No name, one that is not written out to its final dot, or one with characters that a host's name has not.
+    /// The name is empty, lacks the final dot, or has characters that are invalid in a host name.
     #[error("DNS Name '{0}' is not canonical: letters, digits, '-' and '_', in full, with a dot at its end")]
     Name(String),
     /// A name that belongs to another zone.
@@ -83,14 +83,14 @@ pub enum ZoneError {
         content: String,
     },
     /// More sets or records than this server keeps.
-    #[error("too much: this server keeps {MAX_SETS} sets of {MAX_RECORDS} records each")]
+    #[error("zone is full: this server keeps {MAX_SETS} sets of {MAX_RECORDS} records each")]
     Full,
 }
 
 /// One record of a set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// What it says.
+    /// The address.
     pub address: IpAddr,
     /// Kept, but not served.
     pub disabled: bool,
@@ -105,7 +105,7 @@ pub struct Set {
     pub entries: Vec<Entry>,
 }
 
-/// A wish to change one set. Names and contents are as they came, to be checked by [`Zone::apply`].
+/// A requested change to one set. [`Zone::apply`] validates its names and contents.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Edit {
     /// Absolute, in the zone.
@@ -158,7 +158,7 @@ impl fmt::Display for Contents {
     }
 }
 
-/// What the zone has to say to a question.
+/// The result of a lookup.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Lookup {
     /// These records.
@@ -180,7 +180,7 @@ pub struct Zone {
 }
 
 impl Zone {
-    /// A zone named `origin` (absolute), served by `ns.ORIGIN` at `server`, and empty but for that.
+    /// A zone named `origin` (absolute), served by `ns.ORIGIN` at `server`, and otherwise empty.
     ///
     /// # Errors
     /// If `origin` is no absolute name of letters, digits, `-` and `_`, or leaves no room for a label before it.
@@ -203,15 +203,15 @@ impl Zone {
         &self.origin
     }
 
-    /// The contents now, and word of every change.
+    /// Subscribes to the contents.
     pub fn subscribe(&self) -> watch::Receiver<Contents> {
         self.contents.subscribe()
     }
 
-    /// Makes all of `edits`, or none of them. Edits that change nothing leave the serial as it is and wake nobody.
+    /// Applies `edits` atomically. Edits that change nothing keep the serial and notify no subscriber.
     ///
     /// # Errors
-    /// The first fault found; the zone is as it was.
+    /// The first invalid edit; the zone is unchanged.
     pub fn apply(&self, edits: &[Edit]) -> Result<(), ZoneError> {
         let mut result = Ok(());
         self.contents.send_if_modified(|contents| match self.edited(&contents.sets, edits) {
@@ -262,7 +262,7 @@ impl Zone {
         }
     }
 
-    /// What the zone has of `kind` at `name`; [`RecordType::ANY`] asks for all.
+    /// The records of type `kind` at `name`; [`RecordType::ANY`] asks for all.
     pub fn lookup(&self, name: &LowerName, kind: RecordType) -> Lookup {
         if !self.origin.zone_of(name) {
             return Lookup::Outside;
@@ -287,19 +287,19 @@ impl Zone {
         if there { Lookup::NoData } else { Lookup::NoName }
     }
 
-    /// The SOA, as an answer that finds nothing carries it.
+    /// The SOA record for negative answers.
     pub fn soa(&self) -> Record {
         self.soa_record(self.contents.borrow().serial)
     }
 
-    /// The records that are the zone's own, SOA and NS: nobody can change them.
+    /// The zone's SOA and NS records, which are read-only.
     pub fn own_records(&self) -> [Record; 2] {
         [self.soa(), self.ns_record()]
     }
 
     fn soa_record(&self, serial: u32) -> Record {
         let server = Name::from(&self.server);
-        // The mailbox of whoever answers for the zone: nobody reads it here.
+        // The administrator's mailbox is a placeholder.
         let soa = SOA::new(server.clone(), server, serial, 3600, 600, 86_400, ZONE_TTL);
         Record::from_rdata(Name::from(&self.origin), ZONE_TTL, RData::SOA(soa))
     }
@@ -309,7 +309,7 @@ impl Zone {
     }
 }
 
-/// Takes `text` as an absolute name of letters, digits, `-`, `_` and, as a whole label, `*`.
+/// Parses `text` as an absolute name of letters, digits, `-`, `_` and, as a whole label, `*`.
 ///
 /// # Errors
 /// Anything else.
@@ -381,7 +381,7 @@ mod tests {
             (edit("www.example.org.", "AAAA", &["10.0.0.1"]), "not an address"),
             (edit("www.example.org.", "A", &["10.0.0.256"]), "not an address"),
             (edit("www.example.org.", "A", &["10.0.0.1", "10.0.0.1"]), "Duplicate record"),
-            (edit("www.example.org.", "A", &many), "too much"),
+            (edit("www.example.org.", "A", &many), "zone is full"),
             (edit("good.example.org.", "AAAA", &["::1"]), "Duplicate RRset"),
         ] {
             let zone = zone();
