@@ -123,7 +123,7 @@ fn addresses(message: &Message) -> Vec<IpAddr> {
 }
 
 #[tokio::test]
-async fn dns_answers_with_the_authority_of_its_zone() {
+async fn dns_answers_authoritatively() {
     let fixture = Fixture::new().await;
     fixture.set("www.example.org.", "A", &["10.0.0.1"]);
     fixture.set("www.example.org.", "AAAA", &["2001:db8::1"]);
@@ -150,7 +150,7 @@ async fn dns_answers_with_the_authority_of_its_zone() {
 }
 
 #[tokio::test]
-async fn dns_says_what_it_does_not_have() {
+async fn dns_returns_nodata_nxdomain_or_refused() {
     let fixture = Fixture::new().await;
     fixture.set("www.example.org.", "A", &["10.0.0.1"]);
     for (name, kind, code) in [
@@ -176,7 +176,7 @@ async fn dns_says_what_it_does_not_have() {
 }
 
 #[tokio::test]
-async fn dns_gives_each_address_its_turn_at_the_front() {
+async fn dns_rotates_addresses() {
     let fixture = Fixture::new().await;
     let all = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
     fixture.set("www.example.org.", "A", &all);
@@ -190,7 +190,7 @@ async fn dns_gives_each_address_its_turn_at_the_front() {
 }
 
 #[tokio::test]
-async fn dns_cuts_what_is_too_long_for_udp_and_gives_it_whole_over_tcp() {
+async fn dns_truncates_long_udp_answers_but_not_tcp() {
     let fixture = Fixture::new().await;
     let many: Vec<String> = (0..50).map(|i| format!("10.0.0.{i}")).collect();
     fixture.set("many.example.org.", "A", &many.iter().map(String::as_str).collect::<Vec<_>>());
@@ -215,7 +215,7 @@ async fn dns_cuts_what_is_too_long_for_udp_and_gives_it_whole_over_tcp() {
 }
 
 #[tokio::test]
-async fn dns_tells_off_what_is_no_question_of_its_kind() {
+async fn dns_rejects_unsupported_queries() {
     let fixture = Fixture::new().await;
     let good = question("example.org.", RecordType::SOA);
 
@@ -245,7 +245,7 @@ async fn dns_tells_off_what_is_no_question_of_its_kind() {
 }
 
 #[tokio::test]
-async fn dns_lives_through_garbage() {
+async fn dns_survives_malformed_packets() {
     let fixture = Fixture::new().await;
     let good = question("example.org.", RecordType::SOA).to_vec().unwrap();
     for length in 0..good.len() {
@@ -312,7 +312,7 @@ async fn api_shows_the_zone_as_powerdns_does() {
 }
 
 #[tokio::test]
-async fn api_replaces_and_deletes_and_dns_says_so_at_once() {
+async fn api_changes_appear_in_dns_immediately() {
     let fixture = Fixture::new().await;
     let mut seen = fixture.zone.subscribe();
     let set = |changetype: &str, records: Value| {

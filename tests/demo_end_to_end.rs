@@ -19,13 +19,13 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 /// The longest wait in these tests. A demo takes less than half a minute.
-const CEILING: Duration = Duration::from_secs(420);
+const TIMEOUT: Duration = Duration::from_secs(420);
 const STEPS: [&str; 7] =
     ["nodes-joined", "three-addresses", "web-stopped", "web-back", "node-killed", "node-back", "client"];
 
-fn my_turn() -> MutexGuard<'static, ()> {
-    static TURN: Mutex<()> = Mutex::new(());
-    TURN.lock().unwrap_or_else(PoisonError::into_inner)
+fn serialize_demos() -> MutexGuard<'static, ()> {
+    static LOCK: Mutex<()> = Mutex::new(());
+    LOCK.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A running `picored demo`.
@@ -119,7 +119,7 @@ impl Drop for Demo {
 }
 
 fn until(what: &str, done: impl FnMut() -> bool) {
-    wait::until_done(CEILING, what, done);
+    wait::until_done(TIMEOUT, what, done);
 }
 
 fn seconds(step: &Value, key: &str) -> f64 {
@@ -128,7 +128,7 @@ fn seconds(step: &Value, key: &str) -> f64 {
 
 #[test]
 fn two_demos_at_once_complete_and_clean_up() {
-    let _turn = my_turn();
+    let _lock = serialize_demos();
     let mut demos = [Demo::start(&["--json"]), Demo::start(&["--json"])];
     for demo in &mut demos {
         let steps = demo.steps_until("client");
@@ -162,7 +162,7 @@ fn two_demos_at_once_complete_and_clean_up() {
 
 #[test]
 fn without_json_the_output_is_for_people() {
-    let _turn = my_turn();
+    let _lock = serialize_demos();
     let mut demo = Demo::start(&[]);
     let (status, text) = demo.end();
     assert!(status.success(), "{text}\n{}", demo.stderr());
@@ -174,7 +174,7 @@ fn without_json_the_output_is_for_people() {
 
 #[test]
 fn a_signal_ends_all_processes() {
-    let _turn = my_turn();
+    let _lock = serialize_demos();
     for (signal, code, after) in
         [(Signal::INT, 130, "three-addresses"), (Signal::TERM, 143, "nodes-joined"), (Signal::HUP, 129, "nodes-joined")]
     {
@@ -192,7 +192,7 @@ fn a_signal_ends_all_processes() {
 
 #[test]
 fn no_process_outlives_a_demo_that_is_killed() {
-    let _turn = my_turn();
+    let _lock = serialize_demos();
     let mut demo = Demo::start(&["--json"]);
     demo.steps_until("three-addresses");
     demo.signal(Signal::KILL);
@@ -203,7 +203,7 @@ fn no_process_outlives_a_demo_that_is_killed() {
 
 #[test]
 fn a_closed_output_ends_all_processes() {
-    let _turn = my_turn();
+    let _lock = serialize_demos();
     let mut demo = Demo::start(&["--json"]);
     demo.step();
     // The output is closed as by `| head -n 1`.
@@ -218,7 +218,7 @@ fn a_closed_output_ends_all_processes() {
 
 #[test]
 fn a_kept_demo_runs_until_a_signal() {
-    let _turn = my_turn();
+    let _lock = serialize_demos();
     let mut demo = Demo::start(&["--json", "--keep"]);
     demo.steps_until("client");
     until("the hints are printed", || demo.stderr().ends_with("--name web3\n\n"));

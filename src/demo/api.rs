@@ -22,7 +22,7 @@ use super::zone::{Edit, NewSet, Set, Zone, absolute};
 /// Where zones are.
 const ZONES: &str = "/api/v1/servers/localhost/zones/";
 /// The largest accepted body, in bytes.
-const BODY_LIMIT: usize = 64 * 1024;
+const MAX_BODY_BYTES: usize = 64 * 1024;
 
 /// Serves `zone` to clients that send `key` as `X-API-Key`, until dropped.
 ///
@@ -49,7 +49,7 @@ impl Refusal {
     }
 
     /// The status that PowerDNS uses for well-formed but invalid requests.
-    fn senseless(reason: impl ToString) -> Self {
+    fn unprocessable(reason: impl ToString) -> Self {
         Self::new(StatusCode::UNPROCESSABLE_ENTITY, reason.to_string())
     }
 
@@ -84,12 +84,12 @@ async fn respond(request: Request<Incoming>, zone: &Zone, key: &str) -> Result<R
     match *request.method() {
         Method::GET => Ok(answer(StatusCode::OK, &describe(zone, request.uri().query().unwrap_or_default())?)),
         Method::PATCH => {
-            let body = Limited::new(request.into_body(), BODY_LIMIT).collect().await.map_err(|error| {
+            let body = Limited::new(request.into_body(), MAX_BODY_BYTES).collect().await.map_err(|error| {
                 let too_large = error.downcast_ref::<http_body_util::LengthLimitError>().is_some();
                 let status = if too_large { StatusCode::PAYLOAD_TOO_LARGE } else { StatusCode::BAD_REQUEST };
                 Refusal::new(status, format!("the body could not be read: {error}"))
             })?;
-            zone.apply(&edits(&body.to_bytes())?).map_err(Refusal::senseless)?;
+            zone.apply(&edits(&body.to_bytes())?).map_err(Refusal::unprocessable)?;
             let mut response = Response::new(Full::default());
             *response.status_mut() = StatusCode::NO_CONTENT;
             Ok(response)
@@ -103,14 +103,14 @@ fn describe(zone: &Zone, query: &str) -> Result<Value, Refusal> {
     let (mut name, mut kind, mut with_sets) = (None, None, true);
     for (parameter, value) in form_urlencoded::parse(query.as_bytes()) {
         match &*parameter {
-            "rrset_name" => name = Some(absolute(&value).map_err(Refusal::senseless)?),
+            "rrset_name" => name = Some(absolute(&value).map_err(Refusal::unprocessable)?),
             "rrset_type" => kind = Some(value.to_ascii_uppercase()),
             "rrsets" => with_sets = value != "false",
             _ => {}
         }
     }
     if kind.is_some() && name.is_none() {
-        return Err(Refusal::senseless("rrset_type can only be used together with rrset_name"));
+        return Err(Refusal::unprocessable("rrset_type can only be used together with rrset_name"));
     }
     let contents = zone.subscribe().borrow().clone();
     let id = zone.origin().to_string();
@@ -175,7 +175,7 @@ fn edits(body: &[u8]) -> Result<Vec<Edit>, Refusal> {
     // Two steps, for two codes: 400 for invalid JSON, and 422 for JSON of the wrong shape.
     let value: Value = serde_json::from_slice(body)
         .map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, format!("the body is not JSON: {error}")))?;
-    let patch: Patch = serde_json::from_value(value).map_err(Refusal::senseless)?;
+    let patch: Patch = serde_json::from_value(value).map_err(Refusal::unprocessable)?;
     patch.rrsets.into_iter().map(edit).collect()
 }
 
@@ -185,19 +185,19 @@ fn edit(set: PatchSet) -> Result<Edit, Refusal> {
         "DELETE" => None,
         "REPLACE" => {
             let Some(records) = records else {
-                return Err(Refusal::senseless(format!("No change for RRset {name} IN {kind}: it has no records")));
+                return Err(Refusal::unprocessable(format!("No change for RRset {name} IN {kind}: it has no records")));
             };
             // An empty set is deleted, so it needs no TTL.
             let ttl = match ttl {
                 None if !records.is_empty() => {
-                    return Err(Refusal::senseless(format!("RRset {name} IN {kind}: Key 'ttl' not present")));
+                    return Err(Refusal::unprocessable(format!("RRset {name} IN {kind}: Key 'ttl' not present")));
                 }
                 ttl => ttl.unwrap_or_default(),
             };
             let records = records.into_iter().map(|record| (record.content, record.disabled)).collect();
             Some(NewSet { ttl, records })
         }
-        _ => return Err(Refusal::senseless(format!("Changetype not understood: {changetype}: REPLACE or DELETE"))),
+        _ => return Err(Refusal::unprocessable(format!("Changetype not understood: {changetype}: REPLACE or DELETE"))),
     };
     Ok(Edit { name, kind, set })
 }

@@ -23,9 +23,9 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 /// From the start of one request to the start of the next.
 const EVERY: Duration = Duration::from_millis(50);
 /// The timeout for the DNS answer, and again for the page.
-const PATIENCE: Duration = Duration::from_millis(500);
+const TIMEOUT: Duration = Duration::from_millis(500);
 /// The largest page read, in bytes.
-const PAGE_LIMIT: usize = 4096;
+const MAX_PAGE_BYTES: usize = 4096;
 
 /// What a visitor saw.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -85,7 +85,7 @@ pub struct Visit {
 }
 
 /// Visits until dropped, and updates `tally` after each request.
-pub async fn visit_all_along(visit: Visit, tally: watch::Sender<Tally>) {
+pub async fn visit_repeatedly(visit: Visit, tally: watch::Sender<Tally>) {
     let start = Instant::now();
     let mut ticks = interval(EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -101,11 +101,11 @@ pub async fn visit_all_along(visit: Visit, tally: watch::Sender<Tally>) {
 /// # Errors
 /// If DNS or the site does not answer in time, or answers with an error.
 pub async fn visit_once(visit: &Visit) -> anyhow::Result<String> {
-    let addresses = timeout(PATIENCE, resolve(visit.dns, &visit.name)).await.context("DNS did not answer")??;
+    let addresses = timeout(TIMEOUT, resolve(visit.dns, &visit.name)).await.context("DNS did not answer")??;
     ensure!(!addresses.is_empty(), "{} has no address", visit.name);
     let choice = usize::from(random_u16()?) % addresses.len();
     let address = SocketAddr::new(addresses[choice], visit.port);
-    timeout(PATIENCE, fetch(address, &visit.name)).await.with_context(|| format!("{address} did not answer"))?
+    timeout(TIMEOUT, fetch(address, &visit.name)).await.with_context(|| format!("{address} did not answer"))?
 }
 
 /// Asks the server at `dns` for the IPv4 addresses of `name`, in the order of the answer.
@@ -139,7 +139,7 @@ async fn fetch(address: SocketAddr, name: &Name) -> anyhow::Result<String> {
     let exchange = async {
         let response = sender.send_request(request).await?;
         ensure!(response.status().is_success(), "{address} answered {}", response.status());
-        let body = Limited::new(response.into_body(), PAGE_LIMIT).collect().await.map_err(io::Error::other)?;
+        let body = Limited::new(response.into_body(), MAX_PAGE_BYTES).collect().await.map_err(io::Error::other)?;
         Ok(String::from_utf8_lossy(&body.to_bytes()).into_owned())
     };
     // The connection must be driven for the exchange to proceed, and may finish first after delivering all bytes.
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outage_that_goes_on_counts_when_the_book_is_closed() {
+    fn an_ongoing_outage_counts_when_the_tally_is_closed() {
         let open = tally(&[(50, true), (100, false), (150, false)]);
         assert!(open.is_failing());
         assert_eq!(open.longest_outage, Duration::ZERO);

@@ -1,5 +1,5 @@
 //! Tracks the compilers of the demo's nodes. Each node compiles its handler at the lowest priority, so on a busy machine this
-//! takes minutes. A step that needs the handler waits while they make progress. Called by [`super::story`].
+//! takes minutes. A step that needs the handler waits while they make progress. Called by [`super::scenario`].
 
 use std::fs;
 
@@ -16,14 +16,14 @@ impl Compilers {
     }
 
     /// Returns whether the compilers have used CPU time since the last poll, or one has exited.
-    pub fn look(&mut self) -> bool {
+    pub fn poll(&mut self) -> bool {
         let found = fs::read_dir("/proc").into_iter().flatten().flatten();
         let stats = found.filter_map(|entry| fs::read_to_string(entry.path().join("stat")).ok());
         let processes: Vec<_> = stats.filter_map(|stat| Process::read(&stat)).collect();
-        self.take(ticks(&processes, std::process::id()))
+        self.record(ticks(&processes, std::process::id()))
     }
 
-    fn take(&mut self, ticks: Option<u64>) -> bool {
+    fn record(&mut self, ticks: Option<u64>) -> bool {
         std::mem::replace(&mut self.ticks, ticks) != ticks
     }
 }
@@ -75,10 +75,10 @@ mod tests {
     }
 
     #[test]
-    fn compilers_get_on_while_their_time_grows() {
+    fn growing_cpu_time_counts_as_progress() {
         let mut compilers = Compilers::default();
         let looks = [None, Some(0), Some(0), Some(5), Some(5), None, None];
-        assert_eq!(looks.map(|ticks| compilers.take(ticks)), [false, true, false, true, false, true, false]);
+        assert_eq!(looks.map(|ticks| compilers.record(ticks)), [false, true, false, true, false, true, false]);
         assert!(!compilers.are_busy());
     }
 

@@ -21,9 +21,9 @@ use crate::net::accept::each_connection;
 use crate::net::gossip::bind_both;
 
 /// The largest answer over UDP to a client that accepts large ones: it fits every network path without fragments.
-const UDP_LIMIT: u16 = 1232;
+const MAX_UDP_BYTES: u16 = 1232;
 /// The largest answer over UDP to any other client.
-const UDP_LIMIT_PLAIN: u16 = 512;
+const MAX_PLAIN_UDP_BYTES: u16 = 512;
 /// How long a TCP connection may be silent.
 const TCP_IDLE: Duration = Duration::from_secs(5);
 /// How many TCP connections are served at once; more wait.
@@ -70,7 +70,7 @@ impl Responder {
         };
         let limit = match transport {
             Transport::Tcp => usize::from(u16::MAX),
-            Transport::Udp => usize::from(response.edns.as_ref().map_or(UDP_LIMIT_PLAIN, Edns::max_payload)),
+            Transport::Udp => usize::from(response.edns.as_ref().map_or(MAX_PLAIN_UDP_BYTES, Edns::max_payload)),
         };
         let bytes = response.to_vec().ok()?;
         if bytes.len() <= limit { Some(bytes) } else { response.truncate().to_vec().ok() }
@@ -83,7 +83,7 @@ impl Responder {
         if let Some(asked) = &request.edns {
             // The advertised payload size is also this answer's limit, so the limit has one source.
             let mut edns = Edns::new();
-            edns.set_max_payload(asked.max_payload().clamp(UDP_LIMIT_PLAIN, UDP_LIMIT)).set_version(0);
+            edns.set_max_payload(asked.max_payload().clamp(MAX_PLAIN_UDP_BYTES, MAX_UDP_BYTES)).set_version(0);
             response.set_edns(edns);
             if asked.version() > 0 {
                 set_code(&mut response, ResponseCode::BADVERS);

@@ -1,6 +1,6 @@
 //! `picored demo`: a website of three servers on this machine that survives a failed web server and a dead node.
 //!
-//! [`stage`] sets it up, [`story`] runs the steps, [`report`] prints them. Everything is on loopback addresses and in
+//! [`testbed`] sets it up, [`scenario`] runs the steps, [`report`] prints them. Everything is on loopback addresses and in
 //! a temporary directory; nothing needs root, and nothing is left behind. `picored demo dns` and `picored demo web` run
 //! the DNS server and a web server alone, for experiments.
 
@@ -8,12 +8,12 @@ pub mod api;
 pub mod client;
 pub mod compilers;
 pub mod dns;
-pub mod journal;
+pub mod logs;
 pub mod process;
 pub mod report;
+pub mod scenario;
 pub mod scratch;
-pub mod stage;
-pub mod story;
+pub mod testbed;
 pub mod web;
 pub mod zone;
 
@@ -29,7 +29,7 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use report::Timeline;
-use stage::{RECORD, Stage};
+use testbed::{RECORD, Testbed};
 use zone::Zone;
 
 /// `picored demo`
@@ -43,12 +43,12 @@ pub struct DemoArgs {
     #[arg(long)]
     keep: bool,
     #[command(subcommand)]
-    piece: Option<Piece>,
+    part: Option<Part>,
 }
 
 /// A part of the demo that can run alone.
 #[derive(Clone, Debug, clap::Subcommand)]
-enum Piece {
+enum Part {
     /// Run only the DNS server, with an API like that of PowerDNS, until Ctrl-C
     Dns(DnsArgs),
     /// Run only a tiny web server, until Ctrl-C
@@ -91,90 +91,90 @@ struct WebArgs {
 pub async fn run(args: DemoArgs) -> anyhow::Result<ExitCode> {
     // Signals are caught from here on, so that cleanup always runs.
     let mut interrupts = Interrupts::new()?;
-    match args.piece {
-        None => whole(args.json, args.keep, &mut interrupts).await,
-        Some(Piece::Dns(args)) => dns_alone(args, &mut interrupts).await,
-        Some(Piece::Web(args)) => web_alone(args, &mut interrupts).await,
+    match args.part {
+        None => run_demo(args.json, args.keep, &mut interrupts).await,
+        Some(Part::Dns(args)) => dns_alone(args, &mut interrupts).await,
+        Some(Part::Web(args)) => web_alone(args, &mut interrupts).await,
     }
 }
 
-async fn whole(json: bool, keep: bool, interrupts: &mut Interrupts) -> anyhow::Result<ExitCode> {
+async fn run_demo(json: bool, keep: bool, interrupts: &mut Interrupts) -> anyhow::Result<ExitCode> {
     let timeline = Timeline::new(json);
-    let mut stage = tokio::select! {
-        stage = Stage::set_up() => stage?,
+    let mut testbed = tokio::select! {
+        testbed = Testbed::set_up() => testbed?,
         code = interrupts.next() => return Ok(code),
     };
     let result = tokio::select! {
-        result = perform(&mut stage, &timeline) => result,
+        result = run_scenario(&mut testbed, &timeline) => result,
         code = interrupts.next() => {
-            timeline.broken_off();
-            stage.tear_down().await;
+            timeline.interrupted();
+            testbed.tear_down().await;
             return Ok(code);
         }
     };
     let result = match result {
         Ok(true) if keep => {
             let kept = tokio::select! {
-                kept = keep_on(&stage, &timeline) => kept,
+                kept = keep_running(&testbed, &timeline) => kept,
                 _ = interrupts.next() => Ok(()),
             };
             kept.map(|()| true)
         }
         result => result,
     };
-    stage.tear_down().await;
+    testbed.tear_down().await;
     Ok(if result? { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Runs the steps and returns whether all passed. If one failed, prints the last output of each process.
-async fn perform(stage: &mut Stage, timeline: &Timeline) -> anyhow::Result<bool> {
-    timeline.say(&format!(
+async fn run_scenario(testbed: &mut Testbed, timeline: &Timeline) -> anyhow::Result<bool> {
+    timeline.print(&format!(
         "Three servers, 127.0.0.11 to 127.0.0.13, each with a website (port {}) and a picored node; DNS on {}.\n\
          Watch them in a browser: http://{}/\n",
-        stage.web_port, stage.dns, stage.sites[2].page
+        testbed.web_port, testbed.dns, testbed.sites[2].page
     ))?;
-    let came_true = story::play(stage, timeline).await?;
-    if !came_true {
+    let passed = scenario::run(testbed, timeline).await?;
+    if !passed {
         let mut out = io::stderr().lock();
-        for (process, lines) in stage.journal().borrow().tails() {
+        for (process, lines) in testbed.logs().borrow().tails() {
             writeln!(out, "\nThe last lines of {process}:")?;
             for line in lines {
                 writeln!(out, "  {line}")?;
             }
         }
     }
-    Ok(came_true)
+    Ok(passed)
 }
 
 /// Prints commands to try, then every change of the DNS record. Returns only if the output is closed.
-async fn keep_on(stage: &Stage, timeline: &Timeline) -> anyhow::Result<()> {
-    timeline.aside(&what_to_try(stage))?;
+async fn keep_running(testbed: &Testbed, timeline: &Timeline) -> anyhow::Result<()> {
+    timeline.aside(&what_to_try(testbed))?;
     let begin = Instant::now();
-    let (mut contents, mut journal) = (stage.contents(), stage.journal());
+    let (mut contents, mut logs) = (testbed.contents(), testbed.logs());
     contents.mark_unchanged();
     let mut ended = None;
     loop {
         let news = tokio::select! {
             changed = contents.changed() => {
                 changed?;
-                let addresses = stage.addresses(&contents.borrow_and_update());
+                let addresses = testbed.addresses(&contents.borrow_and_update());
                 let list: Vec<_> = addresses.iter().map(IpAddr::to_string).collect();
                 format!("{RECORD}: {}", list.join(" "))
             }
-            spoke = journal.wait_for(|journal| journal.ended_by_itself() != ended.as_deref()) => {
-                ended = spoke?.ended_by_itself().map(str::to_owned);
+            logged = logs.wait_for(|logs| logs.unexpected_exit() != ended.as_deref()) => {
+                ended = logged?.unexpected_exit().map(str::to_owned);
                 format!("{} ended", ended.as_deref().unwrap_or_default())
             }
         };
-        timeline.say(&format!("{:>8.1} s  {news}", begin.elapsed().as_secs_f64()))?;
+        timeline.print(&format!("{:>8.1} s  {news}", begin.elapsed().as_secs_f64()))?;
     }
 }
 
-fn what_to_try(stage: &Stage) -> String {
+fn what_to_try(testbed: &Testbed) -> String {
     let program = std::env::args_os().next().unwrap_or_else(|| "picored".into());
     let program = program.to_string_lossy();
-    let (dns, web_port) = (stage.dns, stage.web_port);
-    let socket = stage.socket_path(0);
+    let (dns, web_port) = (testbed.dns, testbed.web_port);
+    let socket = testbed.socket_path(0);
     let mut text = format!(
         "\nEverything keeps running until Ctrl-C. Try this in another terminal:\n\
          \n  see the site      {program} status --socket {}\
@@ -186,15 +186,15 @@ fn what_to_try(stage: &Stage) -> String {
         socket.display(),
         dns.ip(),
         dns.port(),
-        stage.sites[2].page,
+        testbed.sites[2].page,
         socket.display(),
-        stage.config_path(0).parent().unwrap_or(Path::new("/")).display()
+        testbed.config_path(0).parent().unwrap_or(Path::new("/")).display()
     );
-    for (index, site) in stage.sites.iter().enumerate() {
+    for (index, site) in testbed.sites.iter().enumerate() {
         let [node, web] = [&site.node, &site.web].map(|process| {
             process.as_ref().map_or_else(|| "-".into(), |process| process.pid().as_raw_pid().to_string())
         });
-        let (name, address, config) = (site.name, site.address, stage.config_path(index));
+        let (name, address, config) = (site.name, site.address, testbed.config_path(index));
         text += &format!(
             "\n\n  {name}\
              \n    kill the node   kill -9 {node}\
@@ -215,11 +215,11 @@ async fn dns_alone(args: DnsArgs, interrupts: &mut Interrupts) -> anyhow::Result
     let server = dns::Server::bind(listen).await.with_context(|| format!("--listen {listen}"))?;
     let listener = TcpListener::bind(api).await.with_context(|| format!("--api {api}"))?;
     let (dns, api, origin) = (server.address(), listener.local_addr()?, zone.origin());
-    say(&format!("DNS for {origin} on {dns}, its API on http://{api}"))?;
+    print_line(&format!("DNS for {origin} on {dns}, its API on http://{api}"))?;
     let mut contents = zone.subscribe();
-    let tell = async {
+    let print_changes = async {
         while contents.changed().await.is_ok() {
-            say(&contents.borrow_and_update().to_string())?;
+            print_line(&contents.borrow_and_update().to_string())?;
         }
         Ok(())
     };
@@ -228,7 +228,7 @@ async fn dns_alone(args: DnsArgs, interrupts: &mut Interrupts) -> anyhow::Result
         result = api::serve(listener, Arc::clone(&zone), &api_key) => {
             result.context("the API ended").map(|()| ExitCode::FAILURE)
         }
-        result = tell => result.map(|()| ExitCode::FAILURE),
+        result = print_changes => result.map(|()| ExitCode::FAILURE),
         _ = interrupts.next() => Ok(ExitCode::SUCCESS),
     }
 }
@@ -237,7 +237,7 @@ async fn web_alone(args: WebArgs, interrupts: &mut Interrupts) -> anyhow::Result
     let WebArgs { listen, name } = args;
     loopback_only("--listen", listen)?;
     let listener = TcpListener::bind(listen).await.with_context(|| format!("--listen {listen}"))?;
-    say(&format!("{name} on http://{}", listener.local_addr()?))?;
+    print_line(&format!("{name} on http://{}", listener.local_addr()?))?;
     tokio::select! {
         result = web::serve(listener, &name) => result.context("the web server ended").map(|()| ExitCode::FAILURE),
         _ = interrupts.next() => Ok(ExitCode::SUCCESS),
@@ -250,7 +250,7 @@ fn loopback_only(option: &str, address: SocketAddr) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn say(text: &str) -> anyhow::Result<()> {
+fn print_line(text: &str) -> anyhow::Result<()> {
     let mut out = io::stdout().lock();
     writeln!(out, "{text}").and_then(|()| out.flush()).context("the output is closed")
 }

@@ -1,7 +1,7 @@
 //! One process of the demo: a node or a web server, both run from this binary.
 //!
 //! No process outlives the demo: each leads a process group that is killed on drop, also during a panic, and the kernel
-//! kills it if the demo itself is killed. Its output goes to the [`Journal`].
+//! kills it if the demo itself is killed. Its output goes to the [`Logs`].
 
 use std::ffi::OsStr;
 use std::process::Stdio;
@@ -15,12 +15,12 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use super::journal::Journal;
+use super::logs::Logs;
 
 /// Longer lines are split.
-const LINE_LIMIT: u64 = 64 * 1024;
+const MAX_LINE_BYTES: u64 = 64 * 1024;
 /// How long to wait for a killed process's remaining output.
-const LAST_LINES: Duration = Duration::from_secs(2);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A running process.
 #[derive(Debug)]
@@ -29,18 +29,18 @@ pub struct Process {
     child: Child,
     pid: Pid,
     output: JoinHandle<()>,
-    journal: watch::Sender<Journal>,
+    logs: watch::Sender<Logs>,
 }
 
 impl Process {
-    /// Starts this binary with `arguments`, as `name` in the journal.
+    /// Starts this binary with `arguments`, as `name` in the logs.
     ///
     /// # Errors
     /// If it cannot be started.
     pub fn start<A: AsRef<OsStr>>(
         name: &str,
         arguments: impl IntoIterator<Item = A>,
-        journal: &watch::Sender<Journal>,
+        logs: &watch::Sender<Logs>,
     ) -> anyhow::Result<Self> {
         let program = std::env::current_exe().context("the path of this program is not known")?;
         let mut command = Command::new(&program);
@@ -52,13 +52,13 @@ impl Process {
         let mut child = command.spawn().with_context(|| format!("{} cannot be started", program.display()))?;
         let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed())).context("the new process has no id")?;
         let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
-        journal.send_modify(|journal| journal.begin(name));
-        let (writer, process) = (journal.clone(), name.to_owned());
+        logs.send_modify(|logs| logs.begin(name));
+        let (writer, process) = (logs.clone(), name.to_owned());
         let output = tokio::spawn(async move {
             tokio::join!(copy_lines(stdout, &process, &writer), copy_lines(stderr, &process, &writer));
-            writer.send_modify(|journal| journal.end(&process));
+            writer.send_modify(|logs| logs.end(&process));
         });
-        Ok(Self { name: name.into(), child, pid, output, journal: journal.clone() })
+        Ok(Self { name: name.into(), child, pid, output, logs: logs.clone() })
     }
 
     /// The process's id.
@@ -68,11 +68,11 @@ impl Process {
 
     /// Kills the process group, and waits until the process has exited and its output is read.
     pub async fn kill(mut self) {
-        self.journal.send_modify(|journal| journal.expect_end(&self.name));
+        self.logs.send_modify(|logs| logs.expect_end(&self.name));
         self.kill_group();
         // A failed wait leaves nothing to clean up.
         let _ = self.child.wait().await;
-        let _ = timeout(LAST_LINES, &mut self.output).await;
+        let _ = timeout(DRAIN_TIMEOUT, &mut self.output).await;
     }
 
     fn kill_group(&self) {
@@ -94,7 +94,7 @@ impl Drop for Process {
 #[allow(unsafe_code)]
 fn die_with_parent(command: &mut Command) {
     let parent = rustix::process::getpid();
-    let tie = move || {
+    let set_signal = move || {
         rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
         // The parent may have exited before the signal was set.
         match rustix::process::getppid() {
@@ -102,19 +102,19 @@ fn die_with_parent(command: &mut Command) {
             _ => Err(std::io::ErrorKind::BrokenPipe.into()),
         }
     };
-    // SAFETY: `tie` runs between fork and exec; it makes two system calls, takes no lock and allocates nothing.
-    unsafe { command.pre_exec(tie) };
+    // SAFETY: `set_signal` runs between fork and exec; it makes two system calls, takes no lock and allocates nothing.
+    unsafe { command.pre_exec(set_signal) };
 }
 
-async fn copy_lines(stream: Option<impl AsyncRead + Unpin>, process: &str, journal: &watch::Sender<Journal>) {
+async fn copy_lines(stream: Option<impl AsyncRead + Unpin>, process: &str, logs: &watch::Sender<Logs>) {
     let Some(stream) = stream else { return };
     let mut reader = BufReader::new(stream);
     let mut line = Vec::new();
     loop {
         line.clear();
-        match (&mut reader).take(LINE_LIMIT).read_until(b'\n', &mut line).await {
+        match (&mut reader).take(MAX_LINE_BYTES).read_until(b'\n', &mut line).await {
             Ok(0) | Err(_) => return,
-            Ok(_) => journal.send_modify(|journal| journal.line(process, String::from_utf8_lossy(&line).trim_end())),
+            Ok(_) => logs.send_modify(|logs| logs.line(process, String::from_utf8_lossy(&line).trim_end())),
         }
     }
 }

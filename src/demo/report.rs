@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 use serde::{Serialize, Serializer};
 
 use super::client::Tally;
-use super::journal::Run;
+use super::logs::Run;
 
 /// The result of a step.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -21,7 +21,7 @@ pub struct Step {
     pub step: &'static str,
     /// Whether the step passed.
     pub ok: bool,
-    /// The node that the step acts on.
+    /// The node that the step run_steps on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<&'static str>,
     /// From the action (such as a stop, a kill or a start) until its expected result.
@@ -188,7 +188,7 @@ impl Timeline {
     ///
     /// # Errors
     /// If the output is closed.
-    pub fn say(&self, text: &str) -> io::Result<()> {
+    pub fn print(&self, text: &str) -> io::Result<()> {
         if self.json { Ok(()) } else { line(text) }
     }
 
@@ -222,7 +222,7 @@ impl Timeline {
         if self.live {
             return Ok(());
         }
-        self.say("The nodes are still compiling a handler. On a busy machine this takes a while.")
+        self.print("The nodes are still compiling a handler. On a busy machine this takes a while.")
     }
 
     /// Writes a step that ended.
@@ -238,7 +238,7 @@ impl Timeline {
     }
 
     /// Terminates the progress line of an interrupted step.
-    pub fn broken_off(&self) {
+    pub fn interrupted(&self) {
         if self.live {
             // The demo is exiting, so a closed output does not matter.
             let _ = line("");
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_is_one_object() {
+    fn a_step_serializes_to_one_json_object() {
         assert_eq!(
             killed().json(),
             concat!(
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_is_a_few_lines_to_read() {
+    fn a_step_is_formatted_as_text() {
         let text = killed().text("web1 killed", Colours::Off);
         assert_eq!(
             text,
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn the_parts_make_up_the_whole_and_none_is_negative() {
+    fn split_times_add_up_and_are_never_negative() {
         let split = killed().split.unwrap();
         assert_eq!(split.detect_seconds + split.deliver_seconds + split.record_seconds, Duration::from_millis(5608));
         let run = Run { node: "web1".into(), noticed: Some(at(5)), started: at(4), run: Duration::ZERO };

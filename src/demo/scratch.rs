@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 
 /// The longest path of a Unix socket, in bytes; the shortest limit among today's systems.
-const SOCKET_PATH_LIMIT: usize = 103;
+const MAX_SOCKET_PATH_BYTES: usize = 103;
 
 /// A folder that is removed when it is dropped.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ impl Scratch {
     pub fn new(id: &str, longest_socket: &str) -> anyhow::Result<Self> {
         let path = std::env::temp_dir().join(format!("picored-demo-{id}"));
         ensure!(
-            path.join(longest_socket).as_os_str().len() <= SOCKET_PATH_LIMIT,
+            path.join(longest_socket).as_os_str().len() <= MAX_SOCKET_PATH_BYTES,
             "{} is too long a path for sockets: set TMPDIR to a shorter one",
             path.display()
         );
@@ -50,15 +50,15 @@ impl Drop for Scratch {
         for _ in 0..20 {
             match fs::remove_dir_all(&self.path) {
                 Err(error) if error.kind() == ErrorKind::DirectoryNotEmpty => thread::sleep(Duration::from_millis(20)),
-                Err(error) if error.kind() != ErrorKind::NotFound => return complain(&self.path, &error),
+                Err(error) if error.kind() != ErrorKind::NotFound => return report_leftover(&self.path, &error),
                 _ => return,
             }
         }
-        complain(&self.path, &ErrorKind::DirectoryNotEmpty.into());
+        report_leftover(&self.path, &ErrorKind::DirectoryNotEmpty.into());
     }
 }
 
-fn complain(path: &Path, error: &io::Error) {
+fn report_leftover(path: &Path, error: &io::Error) {
     // Standard error may be closed already.
     let _ = writeln!(io::stderr(), "picored demo: {} is left behind: {error}", path.display());
 }

@@ -424,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn lookups_tell_no_data_from_no_name_and_from_outside() {
+    fn lookups_distinguish_nodata_nxdomain_and_other_zones() {
         let zone = zone();
         zone.apply(&[edit("a.b.example.org.", "A", &["10.0.0.1"])]).unwrap();
         for (asked, kind, want) in [
@@ -443,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_zone_takes_no_more() {
+    fn a_full_zone_rejects_new_sets() {
         let zone = zone();
         let edits: Vec<_> = (0..MAX_SETS).map(|i| edit(&format!("n{i}.example.org."), "A", &["10.0.0.1"])).collect();
         assert_eq!(zone.apply(&edits), Err(ZoneError::Full), "ns is there already");

@@ -13,17 +13,17 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
-use super::client::{Tally, Visit, visit_all_along};
+use super::client::{Tally, Visit, visit_repeatedly};
 use super::compilers::Compilers;
 use super::report::{Split, Step, Timeline};
-use super::stage::{RECORD, Stage};
+use super::testbed::{RECORD, Testbed};
 
 /// A step normally takes seconds, but much longer on an overloaded machine.
-const CEILING: Duration = Duration::from_secs(60);
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 /// How often the running time of a step is shown.
-const SHOWN_EVERY: Duration = Duration::from_millis(100);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the compilers are polled.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the nodes may compile before the demo mentions it. An idle machine needs a second or two.
 const USUAL_COMPILATION: Duration = Duration::from_secs(10);
 
@@ -31,50 +31,50 @@ const USUAL_COMPILATION: Duration = Duration::from_secs(10);
 ///
 /// # Errors
 /// If the output is closed.
-pub async fn play(stage: &mut Stage, timeline: &Timeline) -> anyhow::Result<bool> {
+pub async fn run(testbed: &mut Testbed, timeline: &Timeline) -> anyhow::Result<bool> {
     let mut visitor = JoinSet::new();
     let tally = watch::Sender::new(Tally::default());
-    match acts(stage, timeline, &mut visitor, &tally).await {
+    match run_steps(testbed, timeline, &mut visitor, &tally).await {
         Ok(()) => Ok(true),
-        Err(Broken::Step) => Ok(false),
-        Err(Broken::Output(error)) => Err(error).context("the output is closed"),
+        Err(Abort::Step) => Ok(false),
+        Err(Abort::Output(error)) => Err(error).context("the output is closed"),
     }
 }
 
 /// Why the demo stopped early.
-enum Broken {
+enum Abort {
     /// A step failed, and the timeline has reported it.
     Step,
     /// The output was closed.
     Output(std::io::Error),
 }
 
-async fn acts(
-    stage: &mut Stage,
+async fn run_steps(
+    testbed: &mut Testbed,
     timeline: &Timeline,
     visitor: &mut JoinSet<()>,
     tally: &watch::Sender<Tally>,
-) -> Result<(), Broken> {
+) -> Result<(), Abort> {
     let begin = SystemTime::now();
     let title = "three servers started, their nodes joined";
     step(timeline, "nodes-joined", title, async {
-        for site in 0..stage.sites.len() {
-            stage.start_web(site)?;
-            stage.start_node(site)?;
+        for site in 0..testbed.sites.len() {
+            testbed.start_web(site)?;
+            testbed.start_node(site)?;
         }
-        let joined = stage.all_join(begin).await?;
+        let joined = testbed.wait_for_joins(begin).await?;
         Ok(Step { seconds: joined.duration_since(begin).unwrap_or_default(), ..Step::default() })
     })
     .await?;
 
-    let all: BTreeSet<IpAddr> = stage.sites.iter().map(|site| site.address.into()).collect();
+    let all: BTreeSet<IpAddr> = testbed.sites.iter().map(|site| site.address.into()).collect();
     let mut writer = String::new();
     step(
         timeline,
         "three-addresses",
         &format!("all three addresses are in DNS for {}", RECORD.trim_end_matches('.')),
         async {
-            let (changed, run) = stage.record_becomes(begin, &all).await?;
+            let (changed, run) = testbed.wait_for_record(begin, &all).await?;
             writer = run.node;
             let seconds = changed.duration_since(begin).unwrap_or_default();
             Ok(Step { seconds, addresses: Some(all.clone()), ..Step::default() })
@@ -84,52 +84,52 @@ async fn acts(
 
     // Kill the node that wrote the record, so that another must take over. A different site's web server is stopped first,
     // and must be back before the kill: the removal budget allows only one of three servers within five minutes.
-    let lost = stage.sites.iter().position(|site| site.name == writer).unwrap_or_default();
-    let stopped = (lost + 1) % stage.sites.len();
-    let [lost_name, stopped_name] = [lost, stopped].map(|site| stage.sites[site].name);
-    let [lost_address, stopped_address] = [lost, stopped].map(|site| IpAddr::from(stage.sites[site].address));
+    let lost = testbed.sites.iter().position(|site| site.name == writer).unwrap_or_default();
+    let stopped = (lost + 1) % testbed.sites.len();
+    let [lost_name, stopped_name] = [lost, stopped].map(|site| testbed.sites[site].name);
+    let [lost_address, stopped_address] = [lost, stopped].map(|site| IpAddr::from(testbed.sites[site].address));
     let without = |gone: IpAddr| all.iter().copied().filter(|address| *address != gone).collect();
 
     let name = RECORD.parse::<Name>().expect("the record's name is a name");
-    let visit = Visit { dns: stage.dns, name, port: stage.web_port };
+    let visit = Visit { dns: testbed.dns, name, port: testbed.web_port };
     let visits_begin = Instant::now();
-    visitor.spawn(visit_all_along(visit, tally.clone()));
+    visitor.spawn(visit_repeatedly(visit, tally.clone()));
 
     let title = format!("{stopped_name}: website stopped, its address left DNS");
     step(timeline, "web-stopped", &title, async {
         let begin = SystemTime::now();
-        if let Some(web) = stage.sites[stopped].web.take() {
+        if let Some(web) = testbed.sites[stopped].web.take() {
             web.kill().await;
         }
-        record_after(stage, begin, stopped_name, without(stopped_address)).await
+        record_after(testbed, begin, stopped_name, without(stopped_address)).await
     })
     .await?;
 
     let title = format!("{stopped_name}: website started, its address is back");
     step(timeline, "web-back", &title, async {
         let begin = SystemTime::now();
-        stage.start_web(stopped)?;
-        record_after(stage, begin, stopped_name, all.clone()).await
+        testbed.start_web(stopped)?;
+        record_after(testbed, begin, stopped_name, all.clone()).await
     })
     .await?;
 
     let title = format!("{lost_name}: server killed, its address left DNS");
     step(timeline, "node-killed", &title, async {
         let begin = SystemTime::now();
-        let site = &mut stage.sites[lost];
+        let site = &mut testbed.sites[lost];
         for process in [site.node.take(), site.web.take()].into_iter().flatten() {
             process.kill().await;
         }
-        record_after(stage, begin, lost_name, without(lost_address)).await
+        record_after(testbed, begin, lost_name, without(lost_address)).await
     })
     .await?;
 
     let title = format!("{lost_name}: server started, its address is back");
     step(timeline, "node-back", &title, async {
         let begin = SystemTime::now();
-        stage.start_web(lost)?;
-        stage.start_node(lost)?;
-        record_after(stage, begin, lost_name, all.clone()).await
+        testbed.start_web(lost)?;
+        testbed.start_node(lost)?;
+        record_after(testbed, begin, lost_name, all.clone()).await
     })
     .await?;
 
@@ -149,12 +149,12 @@ async fn acts(
 
 /// Waits until the record holds `wanted`, and returns the timings of the action on `node` at `begin`.
 async fn record_after(
-    stage: &Stage,
+    testbed: &Testbed,
     begin: SystemTime,
     node: &'static str,
     wanted: BTreeSet<IpAddr>,
 ) -> anyhow::Result<Step> {
-    let (changed, run) = stage.record_becomes(begin, &wanted).await?;
+    let (changed, run) = testbed.wait_for_record(begin, &wanted).await?;
     Ok(Step {
         node: Some(node),
         seconds: changed.duration_since(begin).unwrap_or_default(),
@@ -170,27 +170,27 @@ async fn step(
     name: &'static str,
     title: &str,
     work: impl Future<Output = anyhow::Result<Step>>,
-) -> Result<(), Broken> {
+) -> Result<(), Abort> {
     let begin = Instant::now();
     tokio::pin!(work);
-    let [mut ticks, mut looks] = [SHOWN_EVERY, LOOK_EVERY].map(interval);
+    let [mut ticks, mut looks] = [PROGRESS_INTERVAL, POLL_INTERVAL].map(interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     looks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-    let (mut compilers, mut end, mut is_said) = (Compilers::default(), begin + CEILING, false);
+    let (mut compilers, mut end, mut is_reported) = (Compilers::default(), begin + STEP_TIMEOUT, false);
     let result = loop {
         tokio::select! {
             result = &mut work => break result,
             _ = ticks.tick() => {
                 let doing = if compilers.are_busy() { " (the nodes are compiling a handler)" } else { "" };
-                timeline.pending(&format!("{title}{doing}"), begin.elapsed()).map_err(Broken::Output)?;
+                timeline.pending(&format!("{title}{doing}"), begin.elapsed()).map_err(Abort::Output)?;
             }
             _ = looks.tick() => {
-                if compilers.look() {
-                    end = Instant::now() + CEILING;
+                if compilers.poll() {
+                    end = Instant::now() + STEP_TIMEOUT;
                 }
-                if compilers.are_busy() && !is_said && begin.elapsed() > USUAL_COMPILATION {
-                    is_said = true;
-                    timeline.busy().map_err(Broken::Output)?;
+                if compilers.are_busy() && !is_reported && begin.elapsed() > USUAL_COMPILATION {
+                    is_reported = true;
+                    timeline.busy().map_err(Abort::Output)?;
                 }
             }
             () = sleep_until(end) => {
@@ -199,7 +199,7 @@ async fn step(
                 } else {
                     "timed out after"
                 };
-                break Err(anyhow!("{why} {} s", CEILING.as_secs()));
+                break Err(anyhow!("{why} {} s", STEP_TIMEOUT.as_secs()));
             }
         }
     };
@@ -207,9 +207,9 @@ async fn step(
         Ok(step) => (Step { step: name, ok: true, ..step }, Ok(())),
         Err(error) => {
             let error = Some(format!("{error:#}"));
-            (Step { step: name, ok: false, seconds: begin.elapsed(), error, ..Step::default() }, Err(Broken::Step))
+            (Step { step: name, ok: false, seconds: begin.elapsed(), error, ..Step::default() }, Err(Abort::Step))
         }
     };
-    timeline.ended(title, &step).map_err(Broken::Output)?;
+    timeline.ended(title, &step).map_err(Abort::Output)?;
     outcome
 }

@@ -1,7 +1,7 @@
 //! The output of the demo's processes: the last lines of each, and the facts in the nodes' JSON log lines.
 //!
 //! They tell the demo when a node noticed something and which handler run changed the DNS record, to the microsecond. The
-//! journal is in a watch channel: [`super::process`] writes it, [`super::stage`] and [`super::story`] wait for it.
+//! logs are in a watch channel: [`super::process`] writes them, [`super::testbed`] and [`super::scenario`] wait on them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, SystemTime};
@@ -11,13 +11,13 @@ use serde_json::Value;
 /// How many last lines of a process are kept, to be shown if something goes wrong.
 const TAIL_LINES: usize = 20;
 /// How much later a node may log the start of a run: on a slow disk, persisting the delivery comes first.
-const TOLD_LATE: Duration = Duration::from_secs(5);
+const MAX_LOG_DELAY: Duration = Duration::from_secs(5);
 /// How many facts are kept. A whole demo has some dozens; this bounds one that is left running.
 const MAX_FACTS: usize = 4096;
 
 /// The kinds of log line that the demo uses.
 #[derive(Clone, Debug, PartialEq)]
-pub enum What {
+pub enum FactKind {
     /// The node joined the cluster.
     Joined,
     /// The node raised an event.
@@ -51,7 +51,7 @@ pub struct Fact {
     /// The log line's own time.
     pub at: SystemTime,
     /// What the line reports.
-    pub what: What,
+    pub kind: FactKind,
 }
 
 /// The run of a handler that made a change.
@@ -69,14 +69,14 @@ pub struct Run {
 
 /// The collected output of all processes.
 #[derive(Clone, Debug, Default)]
-pub struct Journal {
+pub struct Logs {
     tails: BTreeMap<String, VecDeque<String>>,
     facts: VecDeque<Fact>,
     running: BTreeSet<String>,
-    ended_by_itself: Option<String>,
+    unexpected_exit: Option<String>,
 }
 
-impl Journal {
+impl Logs {
     /// Records that `process` was started.
     pub fn begin(&mut self, process: &str) {
         self.running.insert(process.into());
@@ -91,22 +91,22 @@ impl Journal {
     /// Records that `process` ended.
     pub fn end(&mut self, process: &str) {
         if self.running.remove(process) {
-            self.ended_by_itself = Some(process.into());
+            self.unexpected_exit = Some(process.into());
         }
     }
 
     /// The last process that exited unexpectedly.
-    pub fn ended_by_itself(&self) -> Option<&str> {
-        self.ended_by_itself.as_deref()
+    pub fn unexpected_exit(&self) -> Option<&str> {
+        self.unexpected_exit.as_deref()
     }
 
     /// Records a line of `process`. Every line goes into its tail, and known log lines are parsed too.
     pub fn line(&mut self, process: &str, line: &str) {
-        if let Some((at, what)) = read(line) {
+        if let Some((at, kind)) = read(line) {
             if self.facts.len() == MAX_FACTS {
                 self.facts.pop_front();
             }
-            self.facts.push_back(Fact { node: process.into(), at, what });
+            self.facts.push_back(Fact { node: process.into(), at, kind });
         }
         let tail = self.tails.entry(process.into()).or_default();
         if tail.len() == TAIL_LINES {
@@ -124,25 +124,25 @@ impl Journal {
     /// When `node` first logged a join after `since`.
     pub fn joined(&self, node: &str, since: SystemTime) -> Option<SystemTime> {
         let facts = self.facts.iter().filter(|fact| fact.node == node && fact.at >= since);
-        facts.filter(|fact| fact.what == What::Joined).map(|fact| fact.at).min()
+        facts.filter(|fact| fact.kind == FactKind::Joined).map(|fact| fact.at).min()
     }
 
     /// The run that was in progress at `moment` and reported a change. Events before `begin` are ignored.
     pub fn run_around(&self, begin: SystemTime, moment: SystemTime) -> Option<Run> {
         self.facts.iter().find_map(|end| {
-            let What::Ended { delivery, changed: true, run } = &end.what else { return None };
+            let FactKind::Ended { delivery, changed: true, run } = &end.kind else { return None };
             if end.at < moment {
                 return None;
             }
             // A retry has the same name, and a restarted node counts from the start again: take the last start.
-            let starts = self.facts.iter().filter_map(|fact| match &fact.what {
-                What::Started { delivery: started, event_id } => {
+            let starts = self.facts.iter().filter_map(|fact| match &fact.kind {
+                FactKind::Started { delivery: started, event_id } => {
                     (fact.node == end.node && started == delivery).then_some((fact.at, event_id))
                 }
                 _ => None,
             });
             let (started, event_id) = starts.filter(|(at, _)| *at <= end.at).max_by_key(|(at, _)| *at)?;
-            (started <= moment + TOLD_LATE).then(|| Run {
+            (started <= moment + MAX_LOG_DELAY).then(|| Run {
                 node: end.node.clone(),
                 noticed: self.first_notice(event_id, begin),
                 started: started.min(moment),
@@ -152,30 +152,30 @@ impl Journal {
     }
 
     fn first_notice(&self, event_id: &str, since: SystemTime) -> Option<SystemTime> {
-        let facts = self.facts.iter().filter(|fact| matches!(&fact.what, What::Event { id } if id == event_id));
+        let facts = self.facts.iter().filter(|fact| matches!(&fact.kind, FactKind::Event { id } if id == event_id));
         facts.map(|fact| fact.at).filter(|at| *at >= since).min()
     }
 }
 
 /// Parses a line of a node's log; `None` if the demo does not use it.
-fn read(line: &str) -> Option<(SystemTime, What)> {
+fn read(line: &str) -> Option<(SystemTime, FactKind)> {
     let line: Value = serde_json::from_str(line).ok()?;
     let text = |key: &str| line.get(key).and_then(Value::as_str);
     let owned = |key: &str| text(key).map(str::to_owned);
-    let what = match (text("target")?, text("message")?) {
-        ("picored::node", "joined") => What::Joined,
-        ("picored::event", _) => What::Event { id: owned("id")? },
+    let kind = match (text("target")?, text("message")?) {
+        ("picored::node", "joined") => FactKind::Joined,
+        ("picored::event", _) => FactKind::Event { id: owned("id")? },
         ("picored::delivery", "started") => {
-            What::Started { delivery: owned("delivery")?, event_id: owned("event_id")? }
+            FactKind::Started { delivery: owned("delivery")?, event_id: owned("event_id")? }
         }
-        ("picored::delivery", "ended") => What::Ended {
+        ("picored::delivery", "ended") => FactKind::Ended {
             delivery: owned("delivery")?,
             changed: line.get("changed").and_then(Value::as_bool).unwrap_or(false),
             run: Duration::try_from_secs_f64(line.get("run_ms").and_then(Value::as_f64)? / 1000.0).ok()?,
         },
         _ => return None,
     };
-    Some((timestamp(text("timestamp")?)?, what))
+    Some((timestamp(text("timestamp")?)?, kind))
 }
 
 /// Reads RFC 3339 in UTC, with `Z`, from 1970 on.
@@ -205,12 +205,12 @@ mod tests {
         timestamp("2026-03-01T12:00:00Z").unwrap() + Duration::from_secs_f64(seconds)
     }
 
-    fn journal(lines: &[(&str, f64, &str)]) -> Journal {
-        let mut journal = Journal::default();
+    fn logs(lines: &[(&str, f64, &str)]) -> Logs {
+        let mut logs = Logs::default();
         for (node, seconds, rest) in lines {
-            journal.line(node, &format!(r#"{{"timestamp":"2026-03-01T12:00:{seconds:09.6}Z",{rest}}}"#));
+            logs.line(node, &format!(r#"{{"timestamp":"2026-03-01T12:00:{seconds:09.6}Z",{rest}}}"#));
         }
-        journal
+        logs
     }
 
     const NOTICED: &str = r#""target":"picored::event","message":"app-down","id":"e1","app":"www","member":"web2""#;
@@ -245,7 +245,7 @@ mod tests {
 
     #[test]
     fn the_run_that_made_a_change_is_found_with_its_event() {
-        let journal = journal(&[
+        let logs = logs(&[
             ("web3", 2.5, NOTICED),
             ("web1", 2.0, NOTICED),
             ("web1", 2.1, STARTED),
@@ -256,56 +256,56 @@ mod tests {
         ]);
         let run =
             Run { node: "web1".into(), noticed: Some(at(2.0)), started: at(2.3), run: Duration::from_secs_f64(0.0032) };
-        assert_eq!(journal.run_around(at(0.0), at(2.35)), Some(run));
-        let told_late = journal.run_around(at(0.0), at(2.25)).unwrap();
-        assert_eq!((told_late.node.as_str(), told_late.started), ("web1", at(2.25)));
-        assert_eq!(journal.run_around(at(0.0), at(2.45)), None, "after the last run");
-        let unchanged = self::journal(&[("web1", 2.1, STARTED), ("web1", 2.2, &ENDED.replace("true", "false"))]);
+        assert_eq!(logs.run_around(at(0.0), at(2.35)), Some(run));
+        let logged_late = logs.run_around(at(0.0), at(2.25)).unwrap();
+        assert_eq!((logged_late.node.as_str(), logged_late.started), ("web1", at(2.25)));
+        assert_eq!(logs.run_around(at(0.0), at(2.45)), None, "after the last run");
+        let unchanged = self::logs(&[("web1", 2.1, STARTED), ("web1", 2.2, &ENDED.replace("true", "false"))]);
         assert_eq!(unchanged.run_around(at(0.0), at(2.15)), None, "the run reported no change");
     }
 
     #[test]
-    fn a_run_without_a_notice_is_found_all_the_same() {
-        let run = journal(&[("web1", 1.0, STARTED), ("web1", 1.2, ENDED)]).run_around(at(0.0), at(1.1)).unwrap();
+    fn a_run_is_found_without_its_event() {
+        let run = logs(&[("web1", 1.0, STARTED), ("web1", 1.2, ENDED)]).run_around(at(0.0), at(1.1)).unwrap();
         assert_eq!(run.noticed, None);
-        let journal = journal(&[("web1", 1.0, NOTICED), ("web1", 1.0, STARTED), ("web1", 1.2, ENDED)]);
-        assert_eq!(journal.run_around(at(1.05), at(1.1)).unwrap().noticed, None, "noticed before");
+        let logs = logs(&[("web1", 1.0, NOTICED), ("web1", 1.0, STARTED), ("web1", 1.2, ENDED)]);
+        assert_eq!(logs.run_around(at(1.05), at(1.1)).unwrap().noticed, None, "noticed before");
     }
 
     #[test]
-    fn only_this_life_of_a_node_counts_as_joined() {
+    fn earlier_joins_are_ignored() {
         let joined = r#""target":"picored::node","message":"joined","members":3"#;
-        let journal = journal(&[("web1", 1.0, joined), ("web1", 5.0, joined)]);
-        assert_eq!(journal.joined("web1", at(0.0)), Some(at(1.0)));
-        assert_eq!(journal.joined("web1", at(2.0)), Some(at(5.0)));
-        assert_eq!(journal.joined("web1", at(6.0)), None);
-        assert_eq!(journal.joined("web2", at(0.0)), None);
+        let logs = logs(&[("web1", 1.0, joined), ("web1", 5.0, joined)]);
+        assert_eq!(logs.joined("web1", at(0.0)), Some(at(1.0)));
+        assert_eq!(logs.joined("web1", at(2.0)), Some(at(5.0)));
+        assert_eq!(logs.joined("web1", at(6.0)), None);
+        assert_eq!(logs.joined("web2", at(0.0)), None);
     }
 
     #[test]
-    fn other_lines_are_kept_as_text_and_not_without_end() {
-        let mut journal = Journal::default();
+    fn unknown_lines_go_into_a_bounded_tail() {
+        let mut logs = Logs::default();
         for line in ["", "panicked", "{}", "[1]", r#"{"timestamp":1,"target":2,"message":3}"#] {
-            journal.line("web1", line);
+            logs.line("web1", line);
         }
-        assert!(journal.facts.is_empty());
+        assert!(logs.facts.is_empty());
         for number in 0..100 {
-            journal.line("web1", &number.to_string());
+            logs.line("web1", &number.to_string());
         }
-        let (process, lines) = journal.tails().next().unwrap();
+        let (process, lines) = logs.tails().next().unwrap();
         assert_eq!(process, "web1");
         assert_eq!(lines.collect::<Vec<_>>().first(), Some(&"80"));
     }
 
     #[test]
-    fn only_an_end_that_nobody_asked_for_is_a_surprise() {
-        let mut journal = Journal::default();
-        journal.begin("web1");
-        journal.begin("web2");
-        journal.expect_end("web1");
-        journal.end("web1");
-        assert_eq!(journal.ended_by_itself(), None);
-        journal.end("web2");
-        assert_eq!(journal.ended_by_itself(), Some("web2"));
+    fn only_unexpected_exits_are_reported() {
+        let mut logs = Logs::default();
+        logs.begin("web1");
+        logs.begin("web2");
+        logs.expect_end("web1");
+        logs.end("web1");
+        assert_eq!(logs.unexpected_exit(), None);
+        logs.end("web2");
+        assert_eq!(logs.unexpected_exit(), Some("web2"));
     }
 }

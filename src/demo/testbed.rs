@@ -1,7 +1,7 @@
 //! Everything the demo sets up: a folder, a key, the DNS zone with its two servers, and three sites, each a node and a
 //! web server on a loopback address of its own.
 //!
-//! [`super::story`] starts and kills processes through it, and waits for the record and the journal. The kernel picks the
+//! [`super::scenario`] starts and kills processes through it, and waits for the record and the logs. The kernel picks the
 //! ports, so that two demos can run at once.
 
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::journal::{Journal, Run};
+use super::logs::{Logs, Run};
 use super::process::Process;
 use super::scratch::Scratch;
 use super::zone::{Contents, Zone, absolute};
@@ -36,7 +36,7 @@ const FIRST_HOST: u8 = 11;
 /// The file with the API key, which the nodes' configs name as a secret.
 const API_KEY_FILE: &str = "api.key";
 /// Attempts to find a port that is free on all required addresses and protocols.
-const PORT_TRIES: usize = 64;
+const MAX_PORT_TRIES: usize = 64;
 
 /// A node and its web server.
 #[derive(Debug)]
@@ -57,7 +57,7 @@ pub struct Site {
 
 /// The demo's servers and files. Dropping it stops and removes them.
 #[derive(Debug)]
-pub struct Stage {
+pub struct Testbed {
     /// The sites.
     pub sites: [Site; 3],
     /// The port that all three web servers have.
@@ -66,20 +66,20 @@ pub struct Stage {
     pub dns: SocketAddr,
     record: LowerName,
     zone: Arc<Zone>,
-    journal: watch::Sender<Journal>,
+    logs: watch::Sender<Logs>,
     _servers: JoinSet<()>,
     // The last field, so that it is dropped when no process writes to it any more.
     scratch: Scratch,
 }
 
-impl Stage {
+impl Testbed {
     /// Sets everything up; starts no process yet.
     ///
     /// # Errors
     /// If a folder, file or socket cannot be made.
     pub async fn set_up() -> anyhow::Result<Self> {
         let scratch = Scratch::new(&random_hex::<6>()?, "web1.sock")?;
-        let journal = watch::Sender::new(Journal::default());
+        let logs = watch::Sender::new(Logs::default());
         // Held until the nodes have their ports: a node could get the same one.
         let web = free_web_port()?;
         let web_port = web[0].local_addr()?.port();
@@ -110,10 +110,10 @@ impl Stage {
 
         let mut servers = JoinSet::new();
         let (for_dns, for_api) = (Arc::clone(&zone), Arc::clone(&zone));
-        spawn_server(&mut servers, "dns", &journal, async move { dns_server.serve(for_dns).await });
-        spawn_server(&mut servers, "api", &journal, async move { api::serve(api_listener, for_api, &api_key).await });
+        spawn_server(&mut servers, "dns", &logs, async move { dns_server.serve(for_dns).await });
+        spawn_server(&mut servers, "api", &logs, async move { api::serve(api_listener, for_api, &api_key).await });
         let record = absolute(RECORD)?;
-        Ok(Self { sites, web_port, dns, record, zone, journal, _servers: servers, scratch })
+        Ok(Self { sites, web_port, dns, record, zone, logs, _servers: servers, scratch })
     }
 
     /// Starts the node of `site`.
@@ -124,7 +124,7 @@ impl Stage {
         let config = self.config_path(site);
         let arguments = ["run", "--log-format", "json", "--config"].map(Into::into).into_iter();
         let site = &mut self.sites[site];
-        site.node = Some(Process::start(site.name, arguments.chain([config.into_os_string()]), &self.journal)?);
+        site.node = Some(Process::start(site.name, arguments.chain([config.into_os_string()]), &self.logs)?);
         Ok(())
     }
 
@@ -136,8 +136,7 @@ impl Stage {
         let listen = SocketAddr::from((self.sites[site].address, self.web_port)).to_string();
         let site = &mut self.sites[site];
         let name = format!("{} web server", site.name);
-        site.web =
-            Some(Process::start(&name, ["demo", "web", "--listen", &listen, "--name", site.name], &self.journal)?);
+        site.web = Some(Process::start(&name, ["demo", "web", "--listen", &listen, "--name", site.name], &self.logs)?);
         Ok(())
     }
 
@@ -162,8 +161,8 @@ impl Stage {
     }
 
     /// Subscribes to the processes' output.
-    pub fn journal(&self) -> watch::Receiver<Journal> {
-        self.journal.subscribe()
+    pub fn logs(&self) -> watch::Receiver<Logs> {
+        self.logs.subscribe()
     }
 
     /// Waits until the record holds exactly `wanted` after an action at `begin`. Returns the time of the change and
@@ -171,15 +170,15 @@ impl Stage {
     ///
     /// # Errors
     /// If a process exits unexpectedly. The caller sets the timeout.
-    pub async fn record_becomes(
+    pub async fn wait_for_record(
         &self,
         begin: SystemTime,
         wanted: &BTreeSet<IpAddr>,
     ) -> anyhow::Result<(SystemTime, Run)> {
         let mut contents = self.contents();
         let right = contents.wait_for(|contents| self.addresses(contents) == *wanted);
-        let since = self.undisturbed(async { Ok(right.await?.since) }).await?;
-        let run = self.undisturbed(self.journal_says(|journal| journal.run_around(begin, since))).await;
+        let since = self.fail_on_exit(async { Ok(right.await?.since) }).await?;
+        let run = self.fail_on_exit(self.wait_for_log(|logs| logs.run_around(begin, since))).await;
         Ok((since, run?))
     }
 
@@ -187,26 +186,26 @@ impl Stage {
     ///
     /// # Errors
     /// If a process exits unexpectedly. The caller sets the timeout.
-    pub async fn all_join(&self, begin: SystemTime) -> anyhow::Result<SystemTime> {
-        let last = |journal: &Journal| {
-            let joined: Option<Vec<_>> = self.sites.iter().map(|site| journal.joined(site.name, begin)).collect();
+    pub async fn wait_for_joins(&self, begin: SystemTime) -> anyhow::Result<SystemTime> {
+        let last = |logs: &Logs| {
+            let joined: Option<Vec<_>> = self.sites.iter().map(|site| logs.joined(site.name, begin)).collect();
             joined?.into_iter().max()
         };
-        self.undisturbed(self.journal_says(last)).await
+        self.fail_on_exit(self.wait_for_log(last)).await
     }
 
-    async fn journal_says<T>(&self, look: impl Fn(&Journal) -> Option<T>) -> anyhow::Result<T> {
-        let mut journal = self.journal();
-        let found = journal.wait_for(|journal| look(journal).is_some()).await?;
+    async fn wait_for_log<T>(&self, look: impl Fn(&Logs) -> Option<T>) -> anyhow::Result<T> {
+        let mut logs = self.logs();
+        let found = logs.wait_for(|logs| look(logs).is_some()).await?;
         look(&found).context("the log entry disappeared")
     }
 
-    async fn undisturbed<T>(&self, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
-        let disturbed = self.journal_says(|journal| journal.ended_by_itself().map(str::to_owned));
+    async fn fail_on_exit<T>(&self, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+        let exited = self.wait_for_log(|logs| logs.unexpected_exit().map(str::to_owned));
         tokio::select! {
             biased;
             result = work => result,
-            process = disturbed => bail!("{} exited unexpectedly", process?),
+            process = exited => bail!("{} exited unexpectedly", process?),
         }
     }
 
@@ -223,16 +222,16 @@ impl Stage {
 fn spawn_server(
     servers: &mut JoinSet<()>,
     name: &'static str,
-    journal: &watch::Sender<Journal>,
+    logs: &watch::Sender<Logs>,
     work: impl Future<Output = std::io::Result<()>> + Send + 'static,
 ) {
-    journal.send_modify(|journal| journal.begin(name));
-    let journal = journal.clone();
+    logs.send_modify(|logs| logs.begin(name));
+    let logs = logs.clone();
     servers.spawn(async move {
         let result = work.await;
-        journal.send_modify(|journal| {
-            journal.line(name, &format!("{result:?}"));
-            journal.end(name);
+        logs.send_modify(|logs| {
+            logs.line(name, &format!("{result:?}"));
+            logs.end(name);
         });
     });
 }
@@ -244,7 +243,7 @@ fn host(index: u8) -> Ipv4Addr {
 
 /// Listeners on a port that is free at all three addresses: clients use the same port for every address of a name.
 fn free_web_port() -> anyhow::Result<Vec<TcpListener>> {
-    for _ in 0..PORT_TRIES {
+    for _ in 0..MAX_PORT_TRIES {
         let first = TcpListener::bind((host(0), 0)).with_context(|| format!("{} cannot be used", host(0)))?;
         let port = first.local_addr()?.port();
         let others = (1..).zip(&NAMES[1..]).map(|(index, _)| TcpListener::bind((host(index), port)));
@@ -257,7 +256,7 @@ fn free_web_port() -> anyhow::Result<Vec<TcpListener>> {
 
 /// A port of `address` that is free for UDP and TCP.
 fn free_gossip_address(address: Ipv4Addr) -> anyhow::Result<SocketAddr> {
-    for _ in 0..PORT_TRIES {
+    for _ in 0..MAX_PORT_TRIES {
         let udp = UdpSocket::bind((address, 0)).with_context(|| format!("{address} cannot be used"))?;
         let bound = udp.local_addr()?;
         if TcpListener::bind(bound).is_ok() {
