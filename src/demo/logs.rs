@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, SystemTime};
 
+use picored_core::time::Wall;
 use serde_json::Value;
 
 /// How many last lines of a process are kept, to be shown if something goes wrong.
@@ -178,23 +179,12 @@ fn read(line: &str) -> Option<(SystemTime, FactKind)> {
     Some((timestamp(text("timestamp")?)?, kind))
 }
 
-/// Reads RFC 3339 in UTC, with `Z`, from 1970 on.
+/// Parses a log line's timestamp, which has three more digits than the milliseconds of [`Wall`].
 fn timestamp(text: &str) -> Option<SystemTime> {
-    let (date, time) = text.strip_suffix('Z')?.split_once('T')?;
-    let mut date = date.splitn(3, '-').map(|part| part.parse::<u64>().ok());
-    let (year, month, day) = (date.next()??, date.next()??, date.next()??);
-    let mut time = time.splitn(3, ':');
-    let (hour, minute) = (time.next()?.parse::<u64>().ok()?, time.next()?.parse::<u64>().ok()?);
-    let seconds = Duration::try_from_secs_f64(time.next()?.parse().ok()?).ok()?;
-    let in_range = (1970..=9999).contains(&year) && (1..=12).contains(&month) && (1..=31).contains(&day);
-    if !in_range || hour > 23 || minute > 59 || seconds.as_secs() > 60 {
-        return None;
-    }
-    // Days of a calendar whose years begin in March, so that the leap day comes last, in eras of 400 years.
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let (era, of_era) = (year / 400, year % 400);
-    let days = era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + (153 * month + 2) / 5 + day - 1 - 719_468;
-    Some(SystemTime::UNIX_EPOCH + Duration::from_secs(days * 86_400 + hour * 3600 + minute * 60) + seconds)
+    let text = text.strip_suffix('Z')?;
+    let (wall, micros) = text.split_at_checked(text.len().checked_sub(3)?)?;
+    let Wall(millis) = Wall::from_rfc3339(&format!("{wall}Z"))?;
+    Some(SystemTime::UNIX_EPOCH + Duration::from_millis(millis) + Duration::from_micros(micros.parse().ok()?))
 }
 
 #[cfg(test)]
@@ -202,7 +192,7 @@ mod tests {
     use super::*;
 
     fn at(seconds: f64) -> SystemTime {
-        timestamp("2026-03-01T12:00:00Z").unwrap() + Duration::from_secs_f64(seconds)
+        timestamp("2026-03-01T12:00:00.000000Z").unwrap() + Duration::from_secs_f64(seconds)
     }
 
     fn logs(lines: &[(&str, f64, &str)]) -> Logs {
@@ -219,10 +209,12 @@ mod tests {
         r#""target":"picored::delivery","message":"ended","delivery":"dns/7","changed":true,"run_ms":3.2"#;
 
     #[test]
-    fn timestamps_are_read_as_the_core_writes_them() {
-        use picored_core::types::time::Wall;
+    fn timestamps_are_parsed_to_the_microsecond() {
         for ms in [0, 951_782_400_000, 951_868_799_999, 1_700_000_000_123, 4_102_444_799_999] {
-            let read = timestamp(&Wall(ms).rfc3339()).unwrap().duration_since(SystemTime::UNIX_EPOCH).unwrap();
+            let read = timestamp(&Wall(ms).rfc3339().replace('Z', "000Z"))
+                .unwrap()
+                .duration_since(SystemTime::UNIX_EPOCH)
+                .unwrap();
             assert_eq!(read.as_micros(), u128::from(ms) * 1000, "{}", Wall(ms).rfc3339());
         }
         let micro = timestamp("1970-01-01T00:00:01.000001Z").unwrap();
@@ -233,11 +225,11 @@ mod tests {
             "2026-03-01",
             "2026-03-01T12:00:00",
             "2026-03-01T12:00:00+01:00",
-            "2026-13-01T12:00:00Z",
-            "2026-03-01T24:00:00Z",
-            "2026-03-01T12:00:-1Z",
-            "2026-03-01T12:00:NaNZ",
-            "0000-03-01T12:00:00Z",
+            "2026-13-01T12:00:00.000000Z",
+            "2026-03-01T24:00:00.000000Z",
+            "2026-03-01T12:00:-1.000000Z",
+            "2026-03-01T12:00:00.000NaNZ",
+            "0000-03-01T12:00:00.000000Z",
         ] {
             assert_eq!(timestamp(bad), None, "{bad:?}");
         }
