@@ -20,8 +20,17 @@ use tempfile::TempDir;
 
 /// The longest wait in these tests. A demo takes less than half a minute.
 const TIMEOUT: Duration = Duration::from_secs(420);
-const STEPS: [&str; 7] =
-    ["nodes-joined", "three-addresses", "web-stopped", "web-back", "node-killed", "node-back", "client"];
+const STEPS: [&str; 9] = [
+    "nodes-joined",
+    "three-addresses",
+    "web-stopped",
+    "web-back",
+    "node-killed",
+    "node-back",
+    "handler-replaced",
+    "request-denied",
+    "client",
+];
 
 fn serialize_demos() -> MutexGuard<'static, ()> {
     static LOCK: Mutex<()> = Mutex::new(());
@@ -126,6 +135,22 @@ fn seconds(step: &Value, key: &str) -> f64 {
     step[key].as_f64().unwrap_or_else(|| panic!("no {key} in {step}"))
 }
 
+fn assert_handler_was_replaced(step: &Value) {
+    assert_eq!(step["pids_before"].as_array().unwrap().len(), 3, "{step}");
+    assert_eq!(step["pids_before"], step["pids_after"], "{step}");
+    let before: Value = serde_json::from_str(step["message_before"].as_str().unwrap()).unwrap();
+    assert_eq!(before["kind"], "app-up", "webhook posts the event as JSON: {step}");
+    let after = step["message_after"].as_str().unwrap();
+    assert!(after.starts_with("www is up") && after.contains("127.0.0.11 (web1)"), "notify posts a sentence: {step}");
+}
+
+fn assert_request_was_denied(step: &Value) {
+    let url = step["url"].as_str().unwrap();
+    assert!(url.starts_with("http://127.0.0.14:"), "{step}");
+    assert!(step["denial"].as_str().unwrap().contains(&format!("denied: no grant allows POST {url}")), "{step}");
+    assert_eq!(step["connections"], 0, "{step}");
+}
+
 #[test]
 fn two_demos_at_once_complete_and_clean_up() {
     let _lock = serialize_demos();
@@ -152,7 +177,9 @@ fn two_demos_at_once_complete_and_clean_up() {
         assert_eq!(killed["node"], steps[5]["node"], "the killed node came back");
         assert_eq!(steps[2]["node"], steps[3]["node"], "the stopped web server was started");
         assert_ne!(killed["node"], steps[2]["node"], "two sites were lost");
-        let client = &steps[6];
+        assert_handler_was_replaced(&steps[6]);
+        assert_request_was_denied(&steps[7]);
+        let client = &steps[8];
         let [requests, failures] = ["requests", "failures"].map(|key| client[key].as_u64().unwrap());
         assert!(requests > failures, "{client}");
         assert_eq!(seconds(client, "longest_outage_seconds") > 0.0, failures > 0, "{client}");
@@ -168,6 +195,7 @@ fn without_json_the_output_is_for_people() {
     assert!(status.success(), "{text}\n{}", demo.stderr());
     assert_eq!(text.matches(" ok ").count(), STEPS.len(), "{text}");
     assert_eq!(text.matches("noticed after ").count(), 4, "{text}");
+    assert!(text.contains("the new component sent: www is up") && text.contains("saw 0 connections"), "{text}");
     assert!(text.contains(" requests, ") && !text.contains('\x1b') && !text.contains('\r'), "{text}");
     demo.assert_nothing_is_left();
 }
@@ -220,7 +248,12 @@ fn a_closed_output_ends_all_processes() {
 fn a_kept_demo_runs_until_a_signal() {
     let _lock = serialize_demos();
     let mut demo = Demo::start(&["--json", "--keep"]);
-    demo.steps_until("client");
+    demo.steps_until("node-back");
+    let processes = demo.processes();
+    let steps = demo.steps_until("client");
+    for pid in steps[0]["pids_after"].as_array().unwrap().iter().map(Value::to_string) {
+        assert!(processes.contains(&pid) && demo.processes().contains(&pid), "node {pid} was restarted");
+    }
     until("the hints are printed", || demo.stderr().ends_with("--name web3\n\n"));
     let text = demo.stderr();
     for try_this in
@@ -228,6 +261,14 @@ fn a_kept_demo_runs_until_a_signal() {
     {
         assert!(text.contains(try_this), "{try_this}: {text}");
     }
+    let socket = text.split("status --socket ").nth(1).unwrap().lines().next().unwrap();
+    let ask = |arguments: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_picored"));
+        let output = command.args(arguments).args(["--json", "--socket", socket]).output().unwrap();
+        serde_json::from_slice::<Value>(&output.stdout).unwrap()
+    };
+    assert_eq!(ask(&["handler", "list"]).as_array().unwrap().len(), 1, "only the DNS handler remains");
+    assert!(!ask(&["deliveries", "--dead"]).to_string().contains("alert"), "the denied run left a dead letter");
     assert!(demo.child.try_wait().unwrap().is_none(), "the demo keeps running");
     until("all processes run", || demo.processes().len() >= 7);
     demo.signal(Signal::INT);

@@ -36,6 +36,12 @@ pub struct Step {
     /// What the visitor saw.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     pub visits: Option<Visits>,
+    /// The evidence that a handler was replaced.
+    #[serde(flatten, skip_serializing_if = "Option::is_none")]
+    pub replacement: Option<Replacement>,
+    /// The evidence that a request was refused.
+    #[serde(flatten, skip_serializing_if = "Option::is_none")]
+    pub denial: Option<Denial>,
     /// Why the step failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
@@ -95,6 +101,30 @@ impl From<Tally> for Visits {
     }
 }
 
+/// The nodes' process ids and the handler's message, before and after its component was replaced.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Replacement {
+    /// The process ids that the nodes reported before.
+    pub pids_before: [u32; 3],
+    /// The process ids that they reported afterwards.
+    pub pids_after: [u32; 3],
+    /// The body that the old component posted.
+    pub message_before: String,
+    /// The body that the new component posted.
+    pub message_after: String,
+}
+
+/// A handler's request that no grant allows.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Denial {
+    /// The requested URL.
+    pub url: String,
+    /// The outcome of the run.
+    pub denial: String,
+    /// The number of connections that reached the server at `url`.
+    pub connections: usize,
+}
+
 /// Seconds with microseconds, which is as exact as the logs are.
 fn seconds<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_f64((duration.as_secs_f64() * 1e6).round() / 1e6)
@@ -134,6 +164,16 @@ impl Step {
                 detail("They went to a stopped server before its address had left DNS.".into());
                 detail(format!("Longest time without a page: {outage:.3} s. Browsers would try the next address."));
             }
+        }
+        if let Some(Replacement { pids_before, pids_after, message_before, message_after }) = &self.replacement {
+            detail(format!("the old component sent: {message_before:.60}..."));
+            detail(format!("the new component sent: {message_after:.60}..."));
+            detail(format!("process ids before: {pids_before:?}, after: {pids_after:?}"));
+        }
+        if let Some(Denial { denial, connections, .. }) = &self.denial {
+            // The rest of the outcome explains how to add the grant.
+            detail(denial.split(';').next().unwrap_or_default().into());
+            detail(format!("the server there saw {connections} connections"));
         }
         if let Some(error) = &self.error {
             detail(error.clone());

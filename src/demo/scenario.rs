@@ -16,6 +16,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 use super::client::{Tally, Visit, visit_repeatedly};
 use super::compilers::Compilers;
 use super::report::{Split, Step, Timeline};
+use super::sandbox::Alert;
 use super::testbed::{RECORD, Testbed};
 
 /// A step normally takes seconds, but much longer on an overloaded machine.
@@ -130,6 +131,20 @@ async fn run_steps(
         testbed.start_web(lost)?;
         testbed.start_node(lost)?;
         record_after(testbed, begin, lost_name, all.clone()).await
+    })
+    .await?;
+
+    let mut alert = None;
+    step(timeline, "handler-replaced", "a handler was replaced while the nodes kept running", async {
+        alert.insert(Alert::install(testbed).await?).replace().await
+    })
+    .await?;
+
+    step(timeline, "request-denied", "its request to a host outside its grant was refused", async {
+        let alert = alert.context("the handler is not installed")?;
+        let step = alert.request_without_grant().await?;
+        alert.remove().await?;
+        Ok(step)
     })
     .await?;
 

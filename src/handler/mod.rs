@@ -28,6 +28,7 @@ pub use self::egress::secrets::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError,
 pub use self::load::compile::CompileError;
 pub use self::load::description::{Description, Usual, Want};
 pub use self::load::inspect::{Anatomy, anatomy};
+pub(crate) use self::load::source::builtin;
 pub use self::runtime::limits::{HttpLimits, Limits, MAX_COMPONENT_BYTES};
 pub use self::runtime::loaded::Loaded;
 pub use self::testing::case::Difference;

@@ -82,7 +82,8 @@ impl Wasm {
     }
 }
 
-fn builtin(name: &str) -> Result<&'static [u8], LoadError> {
+/// The bytes of a built-in handler.
+pub(crate) fn builtin(name: &str) -> Result<&'static [u8], LoadError> {
     BUILTIN.iter().find(|(known, _)| *known == name).map(|(_, bytes)| *bytes).ok_or_else(|| LoadError::UnknownBuiltin {
         name: name.to_owned(),
         known: BUILTIN.iter().map(|(known, _)| *known).collect::<Vec<_>>().join(", "),
