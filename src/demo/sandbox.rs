@@ -10,9 +10,9 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use picored_core::event::EventKind;
-use picored_core::name::HandlerName;
-use picored_core::status::HandlerStatus;
+use picored_core::types::event::EventKind;
+use picored_core::types::name::HandlerName;
+use picored_core::types::status::HandlerStatus;
 
 use super::receiver::{Receiver, Tripwire};
 use super::report::{Denial, Replacement, Step};
