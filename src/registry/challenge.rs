@@ -1,4 +1,5 @@
-//! What a registry asks for with a 401: a name and password, or a token from a server that it names.
+//! Parses the `WWW-Authenticate` challenge of a 401 response: Basic authentication, or a bearer token from a token
+//! server.
 
 use hyper::header::{HeaderMap, WWW_AUTHENTICATE};
 use serde::Deserialize;
@@ -7,13 +8,13 @@ use url::Url;
 /// How the registry wants the client to log in.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Challenge {
-    /// With every question.
+    /// Send the user name and password with every request.
     Basic,
-    /// To a token server, once.
+    /// Log in once at a token server.
     Bearer(Bearer),
 }
 
-/// Which token is asked for.
+/// The parameters of a bearer challenge.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Bearer {
     realm: String,
@@ -22,7 +23,7 @@ pub(super) struct Bearer {
 }
 
 impl Challenge {
-    /// The first way that is known here.
+    /// Returns the first supported challenge.
     pub(super) fn of(headers: &HeaderMap) -> Option<Self> {
         headers.get_all(WWW_AUTHENTICATE).iter().filter_map(|header| header.to_str().ok()).find_map(Self::parse)
     }
@@ -40,7 +41,7 @@ impl Challenge {
     }
 }
 
-/// The value in `name="value"`. Those that matter here have no quotes in them.
+/// Extracts the value from `name="value"`. The parameters used here never contain quotes.
 fn parameter(text: &str, name: &str) -> Option<String> {
     let mut rest = text;
     while let Some((key, value)) = rest.split_once("=\"") {
@@ -54,7 +55,7 @@ fn parameter(text: &str, name: &str) -> Option<String> {
 }
 
 impl Bearer {
-    /// Where the token is. `scope` is what is asked for if the registry did not say.
+    /// Returns the URL to request a token from. `scope` is used if the challenge has none.
     pub(super) fn token_url(&self, scope: &str) -> Option<Url> {
         let mut url = Url::parse(&self.realm).ok()?;
         url.query_pairs_mut()
@@ -63,7 +64,7 @@ impl Bearer {
         Some(url)
     }
 
-    /// What the token server is sent for an identity token, which is worth a token for `scope`.
+    /// Returns the URL and form body that exchange an identity token for an access token for `scope`.
     pub(super) fn form(&self, scope: &str, identity: &str) -> Option<(Url, String)> {
         let mut form = url::form_urlencoded::Serializer::new(String::new());
         form.append_pair("grant_type", "refresh_token").append_pair("client_id", "picored");
@@ -73,15 +74,15 @@ impl Bearer {
     }
 }
 
-/// The token in what a token server says.
+/// Extracts the token from a token server's response.
 pub(super) fn token(answer: &[u8]) -> Option<String> {
     #[derive(Deserialize)]
-    struct Said {
+    struct TokenResponse {
         token: Option<String>,
         access_token: Option<String>,
     }
-    let said: Said = serde_json::from_slice(answer).ok()?;
-    said.token.or(said.access_token)
+    let response: TokenResponse = serde_json::from_slice(answer).ok()?;
+    response.token.or(response.access_token)
 }
 
 #[cfg(test)]
@@ -89,10 +90,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn challenges_are_understood() {
+    fn challenges_and_token_responses_are_parsed() {
         let text =
             r#"Bearer realm="https://auth.example/token",service="registry.example",scope="repository:a/b:pull,push""#;
-        let Some(Challenge::Bearer(bearer)) = Challenge::parse(text) else { panic!("it asks for a token") };
+        let Some(Challenge::Bearer(bearer)) = Challenge::parse(text) else { panic!("expected a bearer challenge") };
         let url = "https://auth.example/token?service=registry.example&scope=repository%3Aa%2Fb%3Apull%2Cpush";
         assert_eq!(bearer.token_url("other").unwrap().as_str(), url);
         let (url, form) = bearer.form("other", "a&b").unwrap();
@@ -100,7 +101,7 @@ mod tests {
         let rest = "service=registry.example&scope=repository%3Aa%2Fb%3Apull%2Cpush&refresh_token=a%26b";
         assert_eq!(form, format!("grant_type=refresh_token&client_id=picored&{rest}"));
         let Some(Challenge::Bearer(bearer)) = Challenge::parse("bearer realm=\"https://auth.example/?x=1\"") else {
-            panic!("it asks for a token");
+            panic!("expected a bearer challenge");
         };
         assert_eq!(bearer.token_url("own").unwrap().as_str(), "https://auth.example/?x=1&scope=own");
         assert_eq!(Challenge::parse("Basic realm=\"x\""), Some(Challenge::Basic));

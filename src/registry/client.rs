@@ -1,8 +1,7 @@
-//! The reading half of the OCI distribution protocol: manifests and blobs of one repository, over HTTP/1.
+//! The pull side of the OCI distribution protocol: manifests and blobs of one repository, over HTTP/1.
 //!
-//! Who we are is told to the registry itself and to the token server that it names, and to nobody else. Sent elsewhere,
-//! for the bytes, we go without credentials, and only where the config allows it. All that is read has a limit and is
-//! hashed while it comes.
+//! Credentials are sent only to the registry and the token server it names. Redirects to other origins are followed
+//! without credentials, and only if the config allows them. Every body has a size limit and is hashed as it arrives.
 
 use std::io::Write;
 
@@ -20,29 +19,29 @@ use super::RegistryError;
 use super::challenge::Challenge;
 use super::credentials::{self, Found};
 use super::manifest::{Descriptor, Index, MANIFEST, Manifest};
-use super::transport::{self, Answer, SILENCE, origin, trusting};
+use super::transport::{self, IDLE_TIMEOUT, Reply, origin, tls_for};
 use crate::net::tls::Tls;
 
-/// So often we are sent on for one question.
-const REDIRECTS: usize = 3;
-/// Room for a manifest, a signature, or what a token server says.
-const TEXT_LIMIT: u64 = 1 << 20;
-/// How many pages, and how many bytes in all, a list of referrers may have.
-const PAGES: usize = 1000;
-const LIST_LIMIT: u64 = 16 << 20;
+/// Maximum number of redirects per request.
+const MAX_REDIRECTS: usize = 3;
+/// Maximum size of a manifest, a signature or a token response.
+const MAX_TEXT_BYTES: u64 = 1 << 20;
+/// Maximum number of pages, and total size in bytes, of a referrers list.
+const MAX_PAGES: usize = 1000;
+const MAX_LIST_BYTES: u64 = 16 << 20;
 
-/// A repository of a registry, and what we have become to it.
+/// A client for one repository, with its authentication state.
 pub(super) struct Client<'r> {
     rules: &'r Registry,
-    /// As messages call it: `ghcr.io/acme/dns`.
+    /// The repository's name in messages: `ghcr.io/acme/dns`.
     place: String,
     /// `https://HOST/v2/REPOSITORY`
     base: Url,
     tls: Tls,
     reference: &'r Reference,
-    /// What the registry accepted, once it has asked for something.
+    /// The `Authorization` header, set once the registry has sent a challenge.
     authorization: Option<HeaderValue>,
-    /// What we could have said, for the advice where it was not enough.
+    /// The result of the credential lookup, used for advice when access is denied.
     found: Found,
 }
 
@@ -50,9 +49,9 @@ impl<'r> Client<'r> {
     pub(super) fn new(reference: &'r Reference, rules: &'r Registry) -> Result<Self, RegistryError> {
         let (registry, repository) = (reference.registry(), reference.repository());
         let place = format!("{registry}/{repository}");
-        let tls = trusting(rules)?;
+        let tls = tls_for(rules)?;
         let scheme = if rules.plain_http { Scheme::Http } else { Scheme::Https };
-        // Docker's own registry answers at another name than it has.
+        // Docker Hub serves its API under a different host name.
         let host = if registry == "docker.io" { "registry-1.docker.io" } else { registry };
         let base = format!("{scheme}://{host}/v2/{repository}").parse();
         let base = base.map_err(|error: url::ParseError| RegistryError::Unreachable {
@@ -62,7 +61,7 @@ impl<'r> Client<'r> {
         Ok(Self { rules, place, base, tls, reference, authorization: None, found: Found::default() })
     }
 
-    /// The manifest of this tag or `sha256:` digest, and its own digest, which has to be the `pinned` one.
+    /// Fetches a manifest by tag or `sha256:` digest and returns it with its digest, which must match `pinned`.
     pub(super) async fn manifest(
         &mut self,
         name: &str,
@@ -71,7 +70,7 @@ impl<'r> Client<'r> {
         let answer = self.get(self.url(&format!("manifests/{name}")), name).await?;
         let kind = answer.response.headers().get(hyper::header::CONTENT_TYPE).cloned();
         let mut text = Vec::new();
-        let (_, digest) = self.read("the manifest", answer, TEXT_LIMIT, &mut text).await?;
+        let (_, digest) = self.read("the manifest", answer, MAX_TEXT_BYTES, &mut text).await?;
         if let Some(&pinned) = pinned.filter(|pinned| **pinned != digest) {
             return Err(match name.starts_with("sha256:") {
                 true => RegistryError::Digest { what: "the manifest", wanted: pinned, found: digest },
@@ -87,9 +86,9 @@ impl<'r> Client<'r> {
         Ok((digest, manifest.map_err(|error| no_component(format!("its manifest cannot be read: {error}")))?))
     }
 
-    /// What says that it refers to this manifest: the registry's own list, or where it keeps none, that under a tag.
+    /// Lists the referrers of a manifest, using the referrers API or, if the registry lacks it, the fallback tag.
     pub(super) async fn referrers(&mut self, manifest: &Digest) -> Result<Vec<Descriptor>, RegistryError> {
-        // A registry without such a list may say so in any way, and send us to a page for people.
+        // A registry without the referrers API may return any status, or redirect to a web page.
         match self.list(&format!("referrers/sha256:{manifest}")).await {
             Ok(list) if !list.is_empty() => return Ok(list),
             Err(
@@ -103,12 +102,12 @@ impl<'r> Client<'r> {
         }
     }
 
-    /// Those in a list that may be signatures, from its first page to the last. The likely ones come first.
+    /// Reads all pages of a list and returns the entries that may be signatures, most likely first.
     async fn list(&mut self, path: &str) -> Result<Vec<Descriptor>, RegistryError> {
         const WHAT: &str = "the list of signatures";
-        let (mut url, mut found, mut left) = (self.url(path), Vec::new(), LIST_LIMIT);
-        for page in 1..=PAGES {
-            // What breaks off says nothing of what would have followed.
+        let (mut url, mut found, mut left) = (self.url(path), Vec::new(), MAX_LIST_BYTES);
+        for page in 1..=MAX_PAGES {
+            // A failure after the first page means the list is incomplete, not that it is absent.
             let broken = |error: RegistryError, place: &str| match (page, error) {
                 (1, error) => error,
                 (_, error @ (RegistryError::Unreachable { .. } | RegistryError::Busy { .. })) => error,
@@ -120,7 +119,7 @@ impl<'r> Client<'r> {
             let answer = self.get(url.clone(), path).await.map_err(|error| broken(error, &self.place))?;
             let next = self.next_page(&url, answer.response.headers())?;
             let mut text = Vec::new();
-            let read = self.read(WHAT, answer, left.min(TEXT_LIMIT), &mut text).await;
+            let read = self.read(WHAT, answer, left.min(MAX_TEXT_BYTES), &mut text).await;
             left -= read.map_err(|error| broken(error, &self.place))?.0;
             let index = serde_json::from_slice(&text).map(|Index { manifests }| manifests);
             let index = index.map_err(|error| self.protocol(&error.to_string()));
@@ -132,11 +131,11 @@ impl<'r> Client<'r> {
             };
             url = next;
         }
-        let why = format!("{WHAT} has more than {PAGES} pages");
+        let why = format!("{WHAT} has more than {MAX_PAGES} pages");
         Err(RegistryError::Broken { place: self.place.clone(), why })
     }
 
-    /// Where the next page of a list is, if there is one: `Link: </v2/...>; rel="next"`.
+    /// Returns the URL of the next page, if any: `Link: </v2/...>; rel="next"`.
     fn next_page(&self, from: &Url, headers: &HeaderMap) -> Result<Option<Url>, RegistryError> {
         let links = headers.get_all(LINK).iter().filter_map(|link| link.to_str().ok());
         let next = links.flat_map(|links| links.split('<').skip(1)).find_map(|link| {
@@ -164,17 +163,17 @@ impl<'r> Client<'r> {
         RegistryError::Denied { place, status: status.as_u16(), help }
     }
 
-    /// What the descriptor names, if it is not too large for a text.
+    /// Downloads a small blob (at most `MAX_TEXT_BYTES`) into memory.
     pub(super) async fn text(&mut self, what: &'static str, wanted: &Descriptor) -> Result<Vec<u8>, RegistryError> {
-        if wanted.size > TEXT_LIMIT {
-            return Err(RegistryError::TooLong { what, limit: TEXT_LIMIT });
+        if wanted.size > MAX_TEXT_BYTES {
+            return Err(RegistryError::TooLong { what, limit: MAX_TEXT_BYTES });
         }
         let mut text = Vec::new();
         self.blob(what, wanted, &mut text).await?;
         Ok(text)
     }
 
-    /// Writes what the descriptor names to `into`. It is what it was said to be only if there is no error.
+    /// Streams a blob to `into`. The written bytes are verified only if this returns `Ok`.
     pub(super) async fn blob(
         &mut self,
         what: &'static str,
@@ -193,43 +192,43 @@ impl<'r> Client<'r> {
         Ok(())
     }
 
-    /// The answer to a question that was answered well.
-    async fn get(&mut self, mut url: Url, what: &str) -> Result<Answer, RegistryError> {
-        let (mut redirects, mut introduced) = (0, false);
+    /// Sends a GET request, handling authentication and redirects, and returns the response if its status is 200.
+    async fn get(&mut self, mut url: Url, what: &str) -> Result<Reply, RegistryError> {
+        let (mut redirects, mut authenticated) = (0, false);
         loop {
             let is_own = url.origin() == self.base.origin();
             let authorization = self.authorization.as_ref().filter(|_| is_own);
-            let answer = transport::ask(&self.tls, &url, authorization, None).await?;
+            let answer = transport::send(&self.tls, &url, authorization, None).await?;
             let (status, headers) = (answer.response.status(), answer.response.headers());
             let place = url.host_str().filter(|_| !is_own).unwrap_or(&self.place).to_owned();
             match status {
                 StatusCode::OK => return Ok(answer),
-                // Also where something was accepted before: tokens run out.
-                StatusCode::UNAUTHORIZED if is_own && !introduced => {
-                    introduced = true;
-                    self.authorization = Some(self.introduce(headers).await?);
+                // Authenticate again even after an earlier success, because tokens expire.
+                StatusCode::UNAUTHORIZED if is_own && !authenticated => {
+                    authenticated = true;
+                    self.authorization = Some(self.authenticate(headers).await?);
                 }
                 StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => return Err(self.denied(place, status)),
                 StatusCode::NOT_FOUND => return Err(RegistryError::Missing { what: what.to_owned(), place }),
                 StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
                     return Err(busy(place, status, headers));
                 }
-                status if status.is_redirection() && redirects < REDIRECTS => {
+                status if status.is_redirection() && redirects < MAX_REDIRECTS => {
                     redirects += 1;
-                    url = self.sent_on(&url, headers)?;
+                    url = self.redirect_target(&url, headers)?;
                 }
                 _ => return Err(RegistryError::Status { place, status: status.as_u16() }),
             }
         }
     }
 
-    /// Where a redirect leads, if we may go there.
-    fn sent_on(&self, from: &Url, headers: &HeaderMap) -> Result<Url, RegistryError> {
+    /// Returns the target of a redirect if the config allows following it.
+    fn redirect_target(&self, from: &Url, headers: &HeaderMap) -> Result<Url, RegistryError> {
         let location = headers.get(LOCATION).and_then(|location| location.to_str().ok());
         let url = location.and_then(|location| from.join(location).ok());
         let target = url.as_ref().and_then(|url| origin(url).ok());
         let (Some(url), Some(target)) = (url, target) else {
-            let why = "it sends us on without saying where, or to no web address".into();
+            let why = "it redirects without a location, or to no web address".into();
             return Err(RegistryError::Protocol { place: self.place.clone(), why });
         };
         if url.origin() == self.base.origin() || self.rules.redirects.iter().any(|allowed| allowed.matches(&target)) {
@@ -239,22 +238,24 @@ impl<'r> Client<'r> {
         let help = match target.scheme() {
             Scheme::Http => "it is not encrypted".to_owned(),
             Scheme::Https => format!(
-                "if that is where it keeps its bytes, add to the [[registry]] for {}: redirects = [\"{origin}\"]",
+                "if the registry stores its blobs there, add to the [[registry]] for {}: redirects = [\"{origin}\"]",
                 self.place
             ),
         };
         Err(RegistryError::Redirect { place: self.place.clone(), origin, help })
     }
 
-    /// Does what the registry asks for before it answers: names us, or has a token server do so.
-    async fn introduce(&mut self, headers: &HeaderMap) -> Result<HeaderValue, RegistryError> {
+    /// Answers the registry's challenge with Basic credentials or with a bearer token from its token server.
+    async fn authenticate(&mut self, headers: &HeaderMap) -> Result<HeaderValue, RegistryError> {
         let challenge = Challenge::of(headers);
         self.found = credentials::find(self.reference.registry(), self.reference.repository()).await;
-        let value = |text: String| HeaderValue::try_from(text).map_err(|_| self.protocol("its token cannot be sent"));
+        let value = |text: String| {
+            HeaderValue::try_from(text).map_err(|_| self.protocol("its token is not a valid header value"))
+        };
         let login = &self.found.login;
         let basic = login.basic.as_ref().map(|auth| value(format!("Basic {auth}"))).transpose()?;
         let bearer = match challenge {
-            None => return Err(self.protocol("it asks for a login in a way that picored does not know")),
+            None => return Err(self.protocol("it requires an unsupported authentication scheme")),
             Some(Challenge::Basic) => {
                 return basic.ok_or_else(|| self.denied(self.place.clone(), StatusCode::UNAUTHORIZED));
             }
@@ -263,11 +264,11 @@ impl<'r> Client<'r> {
         let scope = format!("repository:{}:pull", self.base.path().trim_start_matches("/v2/"));
         let url = bearer.token_url(&scope).ok_or_else(|| self.protocol("it names no token server"))?;
         if url.scheme() != "https" && url.origin() != self.base.origin() {
-            return Err(self.protocol("its token server is not encrypted"));
+            return Err(self.protocol("its token server does not use HTTPS"));
         }
         let answer = match login.identity.as_ref().and_then(|identity| bearer.form(&scope, identity)) {
-            Some((url, form)) => transport::ask(&self.tls, &url, None, Some(form)).await?,
-            None => transport::ask(&self.tls, &url, basic.as_ref(), None).await?,
+            Some((url, form)) => transport::send(&self.tls, &url, None, Some(form)).await?,
+            None => transport::send(&self.tls, &url, basic.as_ref(), None).await?,
         };
         let (status, headers) = (answer.response.status(), answer.response.headers());
         let place = url.host_str().unwrap_or_default().to_owned();
@@ -281,24 +282,25 @@ impl<'r> Client<'r> {
             return Err(RegistryError::Status { place, status: status.as_u16() });
         }
         let mut text = Vec::new();
-        self.read("the token", answer, TEXT_LIMIT, &mut text).await?;
-        let token = super::challenge::token(&text).ok_or_else(|| self.protocol("its token server gives no token"))?;
+        self.read("the token", answer, MAX_TEXT_BYTES, &mut text).await?;
+        let token =
+            super::challenge::token(&text).ok_or_else(|| self.protocol("its token server returned no token"))?;
         value(format!("Bearer {token}"))
     }
 
-    /// Writes the body, of at most `limit` bytes, to `into`: how long it was, and its digest.
+    /// Streams a body of at most `limit` bytes to `into` and returns its length and digest.
     async fn read(
         &self,
         what: &'static str,
-        answer: Answer,
+        answer: Reply,
         limit: u64,
         into: &mut dyn Write,
     ) -> Result<(u64, Digest), RegistryError> {
         let broken = |why: String| RegistryError::Broken { place: self.place.clone(), why };
         let (mut body, mut size, mut context) = (answer.response.into_body(), 0, Context::new(&SHA256));
         loop {
-            let frame = timeout(SILENCE, body.frame()).await;
-            let frame = frame.map_err(|_| broken(format!("{what} stops coming after {size} bytes")))?;
+            let frame = timeout(IDLE_TIMEOUT, body.frame()).await;
+            let frame = frame.map_err(|_| broken(format!("{what} stalled after {size} bytes")))?;
             let Some(frame) = frame else { break };
             let frame = frame.map_err(|_| broken(format!("{what} breaks off after {size} bytes")))?;
             let Some(bytes) = frame.data_ref() else { continue };

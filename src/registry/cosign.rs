@@ -1,7 +1,7 @@
-//! What cosign signs, in the two forms that it has: "simple signing" under a tag of its own, and since its version 3 a
-//! bundle that refers to the artifact. Both are texts that name the digest of a manifest.
+//! Parses cosign's two signature formats: "simple signing" under a separate tag and, since cosign 3, a bundle that
+//! refers to the artifact. In both, the signed payload names the digest of a manifest.
 //!
-//! Nothing is verified here, and what a text says counts only once its signature was: `signature` sees to both.
+//! This module verifies nothing. `signature` checks the signature first and only then trusts the payload.
 
 use std::collections::BTreeMap;
 
@@ -10,17 +10,17 @@ use base64::prelude::BASE64_STANDARD;
 use picored_core::types::digest::Digest;
 use serde::Deserialize;
 
-/// What a simple payload says that it is.
+/// The `type` of a simple signing payload.
 const SIMPLE: &str = "cosign container image signature";
-/// What a bundle's statement says that it is; there are others, such as of how something was built.
+/// The predicate type of a signature. Bundles can hold other statements too, such as build provenance.
 const STATEMENT: &str = "https://sigstore.dev/cosign/sign/v1";
 
-/// A text and its signatures.
+/// A payload and its signatures.
 pub(super) struct Signed {
     payload: Vec<u8>,
-    /// Of what the signatures are, if not of the bare text.
+    /// The signed bytes, if they differ from the payload.
     message: Option<Vec<u8>>,
-    /// Any of which will do.
+    /// One valid signature is enough.
     pub(super) signatures: Vec<Vec<u8>>,
 }
 
@@ -79,11 +79,11 @@ impl Signed {
         Ok(Self { payload, message: None, signatures: vec![decoded(signature)?] })
     }
 
-    /// What is in a bundle.
+    /// Parses a Sigstore bundle.
     pub(super) fn bundle(text: &[u8]) -> Result<Self, String> {
         let Bundle { dsse_envelope: envelope } = serde_json::from_slice(text).map_err(|error| error.to_string())?;
         let (kind, payload) = (envelope.payload_type, decoded(&envelope.payload)?);
-        // DSSE's "pre-authentication encoding": the type is signed as well, and neither can run into the other.
+        // DSSE's pre-authentication encoding: it covers the type too, and length prefixes keep the fields apart.
         let head = format!("DSSEv1 {} {kind} {} ", kind.len(), payload.len());
         let message = Some([head.as_bytes(), &payload].concat());
         let signatures =
@@ -91,24 +91,24 @@ impl Signed {
         Ok(Self { payload, message, signatures })
     }
 
-    /// What the signatures are of.
+    /// Returns the bytes that were signed.
     pub(super) fn message(&self) -> &[u8] {
         self.message.as_ref().unwrap_or(&self.payload)
     }
 
-    /// Whether the text says that this manifest is signed, or what it says instead.
+    /// Checks that the payload names this manifest. The error describes what was signed instead.
     pub(super) fn names(&self, manifest: &Digest) -> Result<(), String> {
-        let unreadable = |error: serde_json::Error| format!("a text that cannot be read ({error})");
+        let unreadable = |error: serde_json::Error| format!("an unreadable payload ({error})");
         let named = if self.message.is_some() {
             let Statement { predicate_type, subject } = serde_json::from_slice(&self.payload).map_err(unreadable)?;
             if predicate_type != STATEMENT {
-                return Err(format!("a statement of the kind {predicate_type}"));
+                return Err(format!("a statement of type {predicate_type}"));
             }
             subject.into_iter().filter_map(|mut subject| subject.digest.remove("sha256")).collect()
         } else {
             let Payload { critical } = serde_json::from_slice(&self.payload).map_err(unreadable)?;
             if critical.kind != SIMPLE {
-                return Err(format!("a text of the kind {}", critical.kind));
+                return Err(format!("a payload of type {}", critical.kind));
             }
             vec![critical.image.digest.trim_start_matches("sha256:").to_owned()]
         };

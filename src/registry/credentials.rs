@@ -1,6 +1,6 @@
-//! Who we are to a registry: what an environment variable says, or what `podman login` or `docker login` wrote down.
+//! Finds registry credentials in an environment variable or in the files written by `podman login` and `docker login`.
 //!
-//! They are looked up for the registry of the reference alone, so another one is never told of them.
+//! Credentials are looked up only for the registry in the reference, so they never leak to another registry.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -18,19 +18,19 @@ use tokio::time::timeout;
 
 /// `host=user:password`.
 const VARIABLE: &str = "PICORED_REGISTRY_AUTH";
-/// Room for a file of logins.
-const LIMIT: u64 = 1 << 20;
-/// How long a credential helper may take: it may ask a server.
-const HELPER_TIME: Duration = Duration::from_secs(30);
-/// The user's name of an identity token.
+/// Maximum size of a credentials file.
+const MAX_FILE_BYTES: u64 = 1 << 20;
+/// Timeout for a credential helper, which may have to contact a server.
+const HELPER_TIMEOUT: Duration = Duration::from_secs(30);
+/// The user name that marks the secret as an identity token.
 const TOKEN_USER: &str = "<token>";
 
-/// What a registry, or its token server, is shown.
+/// Credentials for a registry or its token server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Login {
-    /// `user:password` in base64, as `Basic` has it.
+    /// `user:password` in base64, as used by Basic authentication.
     pub(super) basic: Option<String>,
-    /// What `identitytoken` holds: a token server gives a token for it.
+    /// The `identitytoken`, which a token server exchanges for an access token.
     pub(super) identity: Option<String>,
 }
 
@@ -47,28 +47,28 @@ impl Login {
     }
 }
 
-/// The login for a repository, if there is one, and what was in the way of others.
+/// The result of a lookup: the login, if any, and the problems with sources that could not be used.
 #[derive(Debug, Default)]
 pub(super) struct Found {
     pub(super) login: Login,
-    /// The file or the variable that has it.
+    /// The file or environment variable that the login came from.
     source: Option<String>,
     problems: Vec<String>,
 }
 
 impl Found {
-    /// What to do where this was not enough for `registry`: goes on after what the registry said.
+    /// Returns advice to append to the error message when `registry` denies access.
     pub(super) fn advice(&self, registry: &str) -> String {
         let refused = self.source.iter().map(|source| format!("; it refused the login from {source}"));
-        let told: String = refused.chain(self.problems.iter().map(|problem| format!("; {problem}"))).collect();
+        let details: String = refused.chain(self.problems.iter().map(|problem| format!("; {problem}"))).collect();
         format!(
-            "{told}: log in as this user with `podman login {registry}` or `docker login {registry}`, or set \
+            "{details}: log in as this user with `podman login {registry}` or `docker login {registry}`, or set \
              {VARIABLE}={registry}=USER:PASSWORD"
         )
     }
 }
 
-/// A file of logins, as podman and docker write it.
+/// A credentials file in the format of podman and docker.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Logins {
@@ -89,22 +89,26 @@ struct Entry {
     identity: String,
 }
 
-/// Where a file has the login.
+/// Where a credentials file says the login is stored.
 #[derive(Debug, PartialEq, Eq)]
 enum Place {
     Here(Login),
-    /// The program `docker-credential-NAME` has it under this key.
+    /// In the helper `docker-credential-NAME`, under this key.
     Helper(String, String),
 }
 
 /// Looks for the login for `repository` of `registry`.
 pub(super) async fn find(registry: &str, repository: &str) -> Found {
     let mut found = Found::default();
-    match std::env::var(VARIABLE).ok().filter(|value| !value.is_empty()).map(|value| of_variable(&value, registry)) {
+    match std::env::var(VARIABLE)
+        .ok()
+        .filter(|value| !value.is_empty())
+        .map(|value| login_from_variable(&value, registry))
+    {
         Some(Some(login)) => return Found { login, source: Some(VARIABLE.into()), ..found },
         Some(None) => found
             .problems
-            .push(format!("{VARIABLE} has no login for {registry}: it is written {VARIABLE}={registry}=USER:PASSWORD")),
+            .push(format!("{VARIABLE} has no login for {registry}: the format is {VARIABLE}={registry}=USER:PASSWORD")),
         None => {}
     }
     for path in files() {
@@ -120,12 +124,12 @@ pub(super) async fn find(registry: &str, repository: &str) -> Found {
             Ok(None) => continue,
             Ok(Some(Place::Here(login))) => Ok(login),
             Ok(Some(Place::Helper(name, key))) => {
-                let asked = ask_helper(&name, &key).await;
+                let asked = run_helper(&name, &key).await;
                 asked.map_err(|why| {
                     format!("{} names the credential helper docker-credential-{name}, which {why}", path.display())
                 })
             }
-            Err(error) => Err(format!("{} cannot be understood: {error}", path.display())),
+            Err(error) => Err(format!("{} cannot be parsed: {error}", path.display())),
         };
         match login {
             Ok(login) if !login.is_empty() => {
@@ -138,15 +142,15 @@ pub(super) async fn find(registry: &str, repository: &str) -> Found {
     found
 }
 
-/// The login in `HOST=USER:PASSWORD`, if that is this registry. A login without a host is for none: each registry that
-/// is asked could read it.
-fn of_variable(value: &str, registry: &str) -> Option<Login> {
+/// Parses `HOST=USER:PASSWORD` and returns the login if the host is this registry. A login without a host is ignored,
+/// because it would be sent to every registry.
+fn login_from_variable(value: &str, registry: &str) -> Option<Login> {
     let (named, login) = value.split_once('=')?;
-    let host = plain(named).split('/').next();
+    let host = normalize_key(named).split('/').next();
     (host == Some(registry)).then(|| Login { basic: Some(BASE64_STANDARD.encode(login)), identity: None })
 }
 
-/// Where docker keeps its logins, then podman.
+/// Returns the credentials files in search order: `REGISTRY_AUTH_FILE`, docker's, then podman's.
 fn files() -> Vec<PathBuf> {
     let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let home = variable("HOME");
@@ -166,24 +170,24 @@ fn files() -> Vec<PathBuf> {
 
 fn read(path: &Path) -> io::Result<String> {
     let mut text = String::new();
-    File::open(path)?.take(LIMIT).read_to_string(&mut text)?;
+    File::open(path)?.take(MAX_FILE_BYTES).read_to_string(&mut text)?;
     Ok(text)
 }
 
-/// Where the login is according to a file: the entry for the longest part of the repository's name counts.
+/// Looks up the login in a credentials file. The entry with the longest matching prefix of the repository wins.
 fn place(text: &str, registry: &str, repository: &str) -> Result<Option<Place>, serde_json::Error> {
     let file: Logins = serde_json::from_str(text)?;
     let whole = format!("{registry}/{repository}");
-    let fits = |name: &str| {
-        let rest = whole.strip_prefix(plain(name));
+    let applies = |name: &str| {
+        let rest = whole.strip_prefix(normalize_key(name));
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     };
-    let helpers = file.helpers.iter().filter(|(name, _)| fits(name));
-    if let Some((name, helper)) = helpers.max_by_key(|(name, _)| plain(name).len()) {
+    let helpers = file.helpers.iter().filter(|(name, _)| applies(name));
+    if let Some((name, helper)) = helpers.max_by_key(|(name, _)| normalize_key(name).len()) {
         return Ok(Some(Place::Helper(helper.clone(), name.clone())));
     }
-    let mut entries: Vec<_> = file.auths.iter().filter(|(name, _)| fits(name)).collect();
-    entries.sort_by_key(|(name, _)| std::cmp::Reverse(plain(name).len()));
+    let mut entries: Vec<_> = file.auths.iter().filter(|(name, _)| applies(name)).collect();
+    entries.sort_by_key(|(name, _)| std::cmp::Reverse(normalize_key(name).len()));
     let here = entries.iter().map(|(_, entry)| entry.login()).find(|login| !login.is_empty());
     if let Some(login) = here {
         return Ok(Some(Place::Here(login)));
@@ -210,9 +214,9 @@ impl Entry {
     }
 }
 
-/// The registry, and perhaps a part of it, that an entry is for: `ghcr.io`, `https://ghcr.io`, `quay.io/acme`,
-/// `https://index.docker.io/v1/`.
-fn plain(name: &str) -> &str {
+/// Normalizes an entry's key to a registry with an optional namespace. Example keys: `ghcr.io`, `https://ghcr.io`,
+/// `quay.io/acme`, `https://index.docker.io/v1/`.
+fn normalize_key(name: &str) -> &str {
     let plain = match name.split_once("://") {
         Some((_, rest)) => rest.split('/').next().unwrap_or_default(),
         None => name.trim_end_matches('/'),
@@ -223,8 +227,8 @@ fn plain(name: &str) -> &str {
     }
 }
 
-/// What the program `docker-credential-NAME` has for `key`. An error is a text that goes on after the program's name.
-async fn ask_helper(name: &str, key: &str) -> Result<Login, String> {
+/// Runs `docker-credential-NAME` to get the login for `key`. An error is phrased to follow the program's name.
+async fn run_helper(name: &str, key: &str) -> Result<Login, String> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Answer {
@@ -241,23 +245,23 @@ async fn ask_helper(name: &str, key: &str) -> Result<Login, String> {
         _ => format!("cannot be started: {error}"),
     })?;
     if let Some(mut input) = child.stdin.take() {
-        // A helper that does not read it says what is wrong.
+        // Ignore write errors: a helper that does not read its input reports the problem itself.
         let _ = input.write_all(key.as_bytes()).await;
     }
-    let output = timeout(HELPER_TIME, child.wait_with_output()).await;
-    let output = output.map_err(|_| format!("did not answer within {HELPER_TIME:?}"))?;
-    let output = output.map_err(|error| format!("cannot be heard: {error}"))?;
+    let output = timeout(HELPER_TIMEOUT, child.wait_with_output()).await;
+    let output = output.map_err(|_| format!("did not answer within {HELPER_TIMEOUT:?}"))?;
+    let output = output.map_err(|error| format!("produced no readable output: {error}"))?;
     if !output.status.success() {
-        let said = String::from_utf8_lossy(&output.stdout);
-        // That is how a helper says that it has none.
-        if said.contains("credentials not found") {
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        // Helpers print this when they have no login for the key.
+        if stdout.contains("credentials not found") {
             return Ok(Login::default());
         }
-        let said: String = said.trim().chars().take(200).collect();
-        return Err(format!("failed: {}", crate::telemetry::log::printable(&said)));
+        let stdout: String = stdout.trim().chars().take(200).collect();
+        return Err(format!("failed: {}", crate::telemetry::log::printable(&stdout)));
     }
     let answer = serde_json::from_slice(&output.stdout);
-    let Answer { username, secret } = answer.map_err(|_| "does not answer as a credential helper does".to_owned())?;
+    let Answer { username, secret } = answer.map_err(|_| "returned an invalid response".to_owned())?;
     Ok(Login::of(&username, &secret))
 }
 
@@ -308,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn the_variable_is_for_the_registry_that_it_names() {
+    fn variable_applies_only_to_the_named_registry() {
         for (value, registry, login) in [
             ("ghcr.io=me:secret", "ghcr.io", Some("me:secret")),
             ("localhost:5000=me:sec=ret", "localhost:5000", Some("me:sec=ret")),
@@ -323,7 +327,7 @@ mod tests {
             ("me:sec=ret", "evil.example", None),
         ] {
             let expected = login.map(|login| basic(&BASE64_STANDARD.encode(login)));
-            assert_eq!(of_variable(value, registry), expected, "{value}");
+            assert_eq!(login_from_variable(value, registry), expected, "{value}");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! What an artifact consists of, in the words of the OCI image manifest: which of its layers is the component, and
-//! which are signatures. Other registries' or tools' additions are passed over.
+//! Parses OCI image manifests to find the component layer and the signature layers. Unknown fields added by registries
+//! or tools are ignored.
 
 use std::collections::BTreeMap;
 
@@ -8,26 +8,26 @@ use serde::Deserialize;
 
 use crate::telemetry::log::printable;
 
-/// The one kind of manifest that holds a component.
+/// The only manifest media type that can hold a component.
 pub(super) const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 /// A list of manifests.
 pub(super) const INDEX: &str = "application/vnd.oci.image.index.v1+json";
-/// What `wkg oci push` writes as the config's type.
+/// The config media type written by `wkg oci push`.
 const WASM_CONFIG: &str = "application/vnd.wasm.config.v0+json";
-/// What `oras push` writes where it is given no config.
+/// The config media type written by `oras push` when it is given no config.
 const EMPTY_CONFIG: &str = "application/vnd.oci.empty.v1+json";
 const WASM: &str = "application/wasm";
-/// What cosign signs, and where the signature of it stands.
+/// The media type of cosign's payload, and the annotation that holds its signature.
 const SIMPLE_SIGNING: &str = "application/vnd.dev.cosign.simplesigning.v1+json";
 const COSIGN_SIGNATURE: &str = "dev.cosignproject.cosign/signature";
-/// The same and more, since cosign's version 3.
+/// The media type of a Sigstore bundle, which holds payload and signature since cosign 3.
 const BUNDLE: &str = "application/vnd.dev.sigstore.bundle.v0.3+json";
 
-/// What a bundle states, as its descriptor says; and that which `cosign sign` writes.
+/// The annotation with a bundle's predicate type, and the value that `cosign sign` writes.
 const PREDICATE: &str = "dev.sigstore.bundle.predicateType";
 const COSIGN_SIGN: &str = "https://sigstore.dev/cosign/sign/v1";
 
-/// An image manifest, as far as it matters here.
+/// The fields of an image manifest that picored uses.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Manifest {
@@ -35,22 +35,22 @@ pub(super) struct Manifest {
     layers: Vec<Descriptor>,
 }
 
-/// An index, as far as it matters here.
+/// The fields of an image index that picored uses.
 #[derive(Debug, Deserialize)]
 pub(super) struct Index {
     pub(super) manifests: Vec<Descriptor>,
 }
 
-/// A blob or a manifest, by what it is and what it hashes to.
+/// Identifies a blob or a manifest by media type and digest.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Descriptor {
     media_type: String,
-    /// `sha256:` and the digits.
+    /// `sha256:` followed by hex digits.
     pub(super) digest: String,
     /// In bytes.
     pub(super) size: u64,
-    /// In a list: what the artifact says that it is.
+    /// The artifact's declared type; only set in an index.
     #[serde(default)]
     artifact_type: String,
     #[serde(default)]
@@ -58,35 +58,35 @@ pub(super) struct Descriptor {
 }
 
 impl Descriptor {
-    /// Its SHA-256, which alone is taken.
+    /// Parses the digest. Only SHA-256 is supported.
     pub(super) fn sha256(&self) -> Result<Digest, String> {
         let digest = self.digest.strip_prefix("sha256:").and_then(|digits| digits.parse().ok());
-        digest.ok_or_else(|| format!("a part has the digest {}, and only sha256 is taken", short(&self.digest)))
+        digest.ok_or_else(|| format!("a blob has the digest {}, but only sha256 is supported", sanitize(&self.digest)))
     }
 
-    /// What it says that it is, for people.
+    /// The media type, sanitized for messages.
     fn kind(&self) -> String {
-        short(&self.media_type)
+        sanitize(&self.media_type)
     }
 
-    /// Whether it is a bundle, according to the list that it is in.
+    /// Whether the index declares this entry to be a bundle.
     pub(super) fn is_bundle(&self) -> bool {
         self.artifact_type == BUNDLE
     }
 
-    /// Whether it may be a signature by cosign, and no other statement.
+    /// Whether this may be a cosign signature rather than another kind of statement.
     pub(super) fn may_be_signature(&self) -> bool {
         self.annotations.get(PREDICATE).is_none_or(|kind| kind == COSIGN_SIGN)
     }
 }
 
-/// A stranger's word, so short that it is no message of its own, and on one line.
-fn short(word: &str) -> String {
+/// Truncates untrusted text and keeps it on one line, so that it cannot pass for a message of its own.
+fn sanitize(word: &str) -> String {
     printable(&word.chars().take(100).collect::<String>()).into_owned()
 }
 
 impl Manifest {
-    /// The layer that is the component, or why there is none.
+    /// Returns the component layer, or the reason why there is none.
     pub(super) fn component(&self) -> Result<&Descriptor, String> {
         if ![WASM_CONFIG, EMPTY_CONFIG].contains(&self.config.media_type.as_str()) {
             return Err(format!("its config is {}, that of a component is {WASM_CONFIG}", self.config.kind()));
@@ -98,7 +98,7 @@ impl Manifest {
         }
     }
 
-    /// Its layer, if it has one and no other.
+    /// Returns the layer if there is exactly one.
     pub(super) fn only_layer(&self) -> Option<&Descriptor> {
         match &self.layers[..] {
             [layer] => Some(layer),
@@ -106,12 +106,12 @@ impl Manifest {
         }
     }
 
-    /// A bundle with a signature, or with another statement.
+    /// Returns the bundle layer, which may hold a signature or another statement.
     pub(super) fn bundle(&self) -> Option<&Descriptor> {
         self.only_layer().filter(|layer| layer.media_type == BUNDLE)
     }
 
-    /// What was signed, and the signature in base64.
+    /// Returns each signed payload with its signature in base64.
     pub(super) fn cosign_signatures(&self) -> impl Iterator<Item = (&Descriptor, &str)> {
         let signed = self.layers.iter().filter(|layer| layer.media_type == SIMPLE_SIGNING);
         signed.filter_map(|layer| Some((layer, layer.annotations.get(COSIGN_SIGNATURE)?.as_str())))
@@ -142,6 +142,6 @@ mod tests {
             let why = manifest(config, layers).component().unwrap_err();
             assert!(why.contains(part), "{why}");
         }
-        assert!(manifest(WASM_CONFIG, &[WASM]).component().unwrap().sha256().is_err(), "two digits are no digest");
+        assert!(manifest(WASM_CONFIG, &[WASM]).component().unwrap().sha256().is_err(), "the digest is too short");
     }
 }

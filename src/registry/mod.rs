@@ -1,8 +1,8 @@
-//! Components from registries, as the ecosystem keeps them there: OCI artifacts with one layer of WebAssembly, and
-//! their signatures beside them.
+//! Fetches components from OCI registries, where they are stored as artifacts with a single WebAssembly layer, and
+//! verifies the signatures stored alongside them.
 //!
-//! Whatever is wrong with what a registry says ends the fetching with the reason; nothing is tried twice. The command
-//! line calls it, and nobody else: the daemon speaks to no registry.
+//! Any invalid response aborts the fetch with an error; nothing is retried. Only the CLI uses this module: the daemon
+//! never contacts a registry.
 
 mod challenge;
 mod client;
@@ -26,34 +26,37 @@ use self::cosign::Signed;
 use self::manifest::Manifest;
 pub(crate) use self::signature::{Keys, SignatureError};
 
-/// From the first question to the last byte.
+/// Deadline for the whole fetch, from the first request to the last byte.
 const TIMEOUT: Duration = Duration::from_secs(600);
 /// At most this many signatures of one artifact are checked.
-const SIGNATURES: usize = 32;
+const MAX_SIGNATURES: usize = 32;
 
-/// Whose signature there is, or why none counts.
+/// The signer's name, or the reason why no signature is valid.
 type Verdict = Result<String, SignatureError>;
 
-/// Why there is no component.
+/// Why a fetch failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RegistryError {
     #[error("{place} cannot be asked: {why}")]
     Unreachable { place: String, why: String },
-    #[error("{place} has not sent everything: {why}")]
+    #[error("incomplete response from {place}: {why}")]
     Broken { place: String, why: String },
-    #[error("{place} has not sent everything within {:?}: try again when it, or the way to it, is faster", TIMEOUT)]
+    #[error(
+        "the download from {place} timed out after {:?}: try again when the registry or the network is faster",
+        TIMEOUT
+    )]
     Slow { place: String },
     #[error("there is no {what} at {place}: check the reference, and that this login may read it")]
     Missing { what: String, place: String },
     #[error("{place} does not let us read this ({status}){help}")]
     Denied { place: String, status: u16, help: String },
-    #[error("{place} takes no more questions now ({status}): try again {when}")]
+    #[error("{place} is busy ({status}): try again {when}")]
     Busy { place: String, status: u16, when: String },
     #[error("{place} answers with status {status} where 200 was expected")]
     Status { place: String, status: u16 },
     #[error("{place} sends us to {origin}, which was not followed; {help}")]
     Redirect { place: String, origin: String, help: String },
-    #[error("{place} does not speak as a registry does: {why}")]
+    #[error("invalid registry response from {place}: {why}")]
     Protocol { place: String, why: String },
     #[error(
         "the tag {tag} was moved: it names sha256:{now}, and the reference is pinned to sha256:{pinned}. If the new one is \
@@ -66,7 +69,7 @@ pub(crate) enum RegistryError {
     Truncated { what: &'static str, wanted: u64, found: u64 },
     #[error("{what} does not end where it should, after {limit} bytes: the rest was not read")]
     TooLong { what: &'static str, limit: u64 },
-    #[error("{reference} is not taken: {why}")]
+    #[error("cannot use {reference}: {why}")]
     NoComponent { reference: String, why: String },
     #[error("{reference} is refused: {error}")]
     Signature { reference: String, error: SignatureError },
@@ -74,27 +77,27 @@ pub(crate) enum RegistryError {
     CaFile { path: PathBuf, why: String },
     #[error(transparent)]
     Keys(#[from] SignatureError),
-    #[error("cannot keep what was fetched among the temporary files: {0}; TMPDIR names another folder for them")]
+    #[error("cannot write the download to a temporary file: {0}; set TMPDIR to use another directory")]
     Keep(#[from] io::Error),
 }
 
-/// A component that has been fetched, and is what it was said to be.
+/// A component that was downloaded and matches its digest.
 #[derive(Debug)]
 pub(crate) struct Fetched {
-    /// The reference, pinned to what it named.
+    /// The reference, pinned to the digest it resolved to.
     pub(crate) reference: Reference,
-    /// Whose signature was demanded and found.
+    /// The verified signer, if a signature was required.
     pub(crate) signer: Option<String>,
 }
 
-/// Whether the files that this section names can be used.
+/// Checks that the CA file and the keys named in this `[[registry]]` section are usable.
 pub(crate) fn look(rules: &Registry) -> Result<(), RegistryError> {
-    transport::trusting(rules)?;
+    transport::tls_for(rules)?;
     rules.require.as_ref().map_or(Ok(()), |signers| Ok(Keys::read(signers).map(drop)?))
 }
 
-/// Fetches the component, of at most `largest` bytes, to a new file at `path`. After an error that file is worth
-/// nothing.
+/// Downloads the component, of at most `largest` bytes, to a new file at `path`. After an error, the file must not be
+/// used.
 pub(crate) async fn fetch(
     reference: &Reference,
     rules: &Registry,
@@ -137,8 +140,9 @@ async fn fetch_all(
     Ok(Fetched { reference: pinned, signer })
 }
 
-/// The artifact of this tag or digest, stored beside another one, if it is there and is one.
-async fn beside(client: &mut Client<'_>, name: &str) -> Result<Option<Manifest>, RegistryError> {
+/// Fetches the manifest of a related artifact by tag or digest. Returns `None` if it is missing or is not a valid image
+/// manifest.
+async fn related_manifest(client: &mut Client<'_>, name: &str) -> Result<Option<Manifest>, RegistryError> {
     let pinned = name.strip_prefix("sha256:").and_then(|digits| digits.parse().ok());
     match client.manifest(name, pinned.as_ref()).await {
         Ok((_, manifest)) => Ok(Some(manifest)),
@@ -147,26 +151,26 @@ async fn beside(client: &mut Client<'_>, name: &str) -> Result<Option<Manifest>,
     }
 }
 
-/// Looks where `cosign sign --key` puts the signatures of a manifest: under a tag, or since its version 3 in what
-/// refers to the manifest. One that counts is enough; where none does, the last one's fault is told.
+/// Verifies the signatures that `cosign sign --key` stores for a manifest: under a tag or, since cosign 3, as referrers
+/// of the manifest. One valid signature is enough; if none is valid, the last error is reported.
 async fn cosign(client: &mut Client<'_>, signed: &Digest, keys: &Keys) -> Result<Verdict, RegistryError> {
     let tag = format!("sha256-{signed}.sig");
     let mut verdict = Err(SignatureError::Unsigned { place: format!("under the tag {tag}, and no bundle for it") });
-    if let Some(manifest) = beside(client, &tag).await? {
-        for (payload, signature) in manifest.cosign_signatures().take(SIGNATURES) {
+    if let Some(manifest) = related_manifest(client, &tag).await? {
+        for (payload, signature) in manifest.cosign_signatures().take(MAX_SIGNATURES) {
             let payload = client.text("a signature", payload).await;
-            verdict = judge(payload.map(|payload| Signed::simple(payload, signature)), signed, keys);
+            verdict = verify_cosign(payload.map(|payload| Signed::simple(payload, signature)), signed, keys);
             if verdict.is_ok() {
                 return Ok(verdict);
             }
         }
     }
     let referrers = client.referrers(signed).await?;
-    for referrer in referrers.iter().take(SIGNATURES) {
-        let manifest = beside(client, &referrer.digest).await?;
+    for referrer in referrers.iter().take(MAX_SIGNATURES) {
+        let manifest = related_manifest(client, &referrer.digest).await?;
         let Some(bundle) = manifest.as_ref().and_then(Manifest::bundle) else { continue };
         let bundle = client.text("a signature", bundle).await;
-        verdict = judge(bundle.map(|bundle| Signed::bundle(&bundle)), signed, keys);
+        verdict = verify_cosign(bundle.map(|bundle| Signed::bundle(&bundle)), signed, keys);
         if verdict.is_ok() {
             return Ok(verdict);
         }
@@ -174,13 +178,13 @@ async fn cosign(client: &mut Client<'_>, signed: &Digest, keys: &Keys) -> Result
     Ok(verdict)
 }
 
-/// One that cannot be had says nothing of the others.
-fn judge(found: Result<Result<Signed, String>, RegistryError>, signed: &Digest, keys: &Keys) -> Verdict {
+/// Verifies one cosign signature. A failed download only invalidates this signature, so the others are still tried.
+fn verify_cosign(found: Result<Result<Signed, String>, RegistryError>, signed: &Digest, keys: &Keys) -> Verdict {
     let found = found.map_err(|error| error.to_string()).flatten();
     found.map_err(SignatureError::Unreadable).and_then(|found| keys.cosign(&found, signed))
 }
 
-/// Looks where the signature of the component's own bytes is to be put.
+/// Verifies the minisign signature of the component's bytes, which is stored under a tag derived from their digest.
 async fn minisign(
     client: &mut Client<'_>,
     digest: Digest,
@@ -188,11 +192,11 @@ async fn minisign(
     keys: &Keys,
 ) -> Result<Verdict, RegistryError> {
     let tag = format!("sha256-{digest}.minisig");
-    let Some(manifest) = beside(client, &tag).await? else {
+    let Some(manifest) = related_manifest(client, &tag).await? else {
         return Ok(Err(SignatureError::Unsigned { place: format!("under the tag {tag}") }));
     };
     let Some(layer) = manifest.only_layer() else {
-        return Ok(Err(SignatureError::Unreadable("what is stored there is no minisign signature".into())));
+        return Ok(Err(SignatureError::Unreadable("the artifact is not a minisign signature".into())));
     };
     let signature = client.text("the signature", layer).await?;
     Ok(keys.minisign(component, &String::from_utf8_lossy(&signature)))

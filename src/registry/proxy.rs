@@ -1,4 +1,4 @@
-//! The proxy that `HTTPS_PROXY` and `NO_PROXY` name, read as curl reads them: the lower-case name counts first.
+//! Selects a proxy from `HTTPS_PROXY` and `NO_PROXY`. As in curl, the lower-case variables take precedence.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -9,7 +9,7 @@ use percent_encoding::percent_decode_str;
 use picored_core::permissions::policy::{Cidr, Host, Scheme, Target};
 use url::Url;
 
-/// An HTTP proxy, and how to log in to it.
+/// An HTTP proxy and its credentials.
 #[derive(Debug)]
 pub(super) struct Proxy {
     target: Target,
@@ -31,27 +31,27 @@ impl Proxy {
     }
 }
 
-/// Without the password.
+/// Omits the credentials.
 impl fmt::Display for Proxy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.host(), self.port())
     }
 }
 
-/// What a request to `target` goes through. Plain HTTP goes directly: it is for registries on this machine.
+/// Returns the proxy for `target`, if any. Plain HTTP is never proxied, because it is meant for local registries.
 pub(super) fn of(target: &Target) -> Result<Option<Proxy>, String> {
     let variable = |name: &str| {
         let found = std::env::var(name.to_lowercase()).or_else(|_| std::env::var(name));
         found.ok().filter(|value| !value.trim().is_empty())
     };
     let Some(proxy) = variable("HTTPS_PROXY").filter(|_| target.scheme() == Scheme::Https) else { return Ok(None) };
-    if variable("NO_PROXY").is_some_and(|exceptions| excepted(&exceptions, target)) {
+    if variable("NO_PROXY").is_some_and(|exceptions| bypasses_proxy(&exceptions, target)) {
         return Ok(None);
     }
     read(proxy.trim()).map(Some)
 }
 
-/// Errors do not repeat the text, as it may have a password in it.
+/// Parses a proxy URL. Errors never quote it, because it may contain a password.
 fn read(text: &str) -> Result<Proxy, String> {
     let wrong = |why: &str| {
         format!(
@@ -62,7 +62,7 @@ fn read(text: &str) -> Result<Proxy, String> {
     let text = if text.contains("://") { text.to_owned() } else { format!("http://{text}") };
     let url = Url::parse(&text).map_err(|error| wrong(&error.to_string()))?;
     if url.scheme() != "http" {
-        return Err(wrong(&format!("it names a proxy of the kind {}", url.scheme())));
+        return Err(wrong(&format!("{} proxies are not supported", url.scheme())));
     }
     let target = Target::canonical(&url.origin().ascii_serialization()).map_err(|refusal| wrong(&refusal.reason))?;
     let decoded = |text: &str| percent_decode_str(text).collect::<Vec<u8>>();
@@ -73,14 +73,14 @@ fn read(text: &str) -> Result<Proxy, String> {
     Ok(Proxy { target, login })
 }
 
-/// Whether `NO_PROXY` has this server: its name or a domain above it, its address or a range, each with or without the
-/// port; or `*`.
-fn excepted(exceptions: &str, target: &Target) -> bool {
+/// Whether `NO_PROXY` matches this server: by name, parent domain, address or CIDR range, each with an optional port,
+/// or by `*`.
+fn bypasses_proxy(exceptions: &str, target: &Target) -> bool {
     let host = target.host().to_string();
-    let fits = |exception: &str| {
+    let matches_target = |exception: &str| {
         let exception = exception.to_ascii_lowercase();
         let port = format!(":{}", target.port());
-        // The end of a bare IPv6 address is no port.
+        // The last group of an IPv6 address without brackets is not a port.
         let name = exception.strip_suffix(&port).filter(|_| exception.parse::<IpAddr>().is_err()).unwrap_or(&exception);
         let address = name.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>().ok();
         match target.host() {
@@ -94,7 +94,11 @@ fn excepted(exceptions: &str, target: &Target) -> bool {
             }
         }
     };
-    exceptions.split([',', ' ']).map(str::trim).filter(|one| !one.is_empty()).any(|one| one == "*" || fits(one))
+    exceptions
+        .split([',', ' '])
+        .map(str::trim)
+        .filter(|one| !one.is_empty())
+        .any(|one| one == "*" || matches_target(one))
 }
 
 #[cfg(test)]
@@ -121,8 +125,8 @@ mod tests {
     }
 
     #[test]
-    fn exceptions_are_names_domains_and_addresses() {
-        let excepted = |list: &str, url: &str| excepted(list, &Target::canonical(url).unwrap());
+    fn no_proxy_matches_names_domains_and_addresses() {
+        let bypasses_proxy = |list: &str, url: &str| bypasses_proxy(list, &Target::canonical(url).unwrap());
         for (list, url) in [
             ("*", "https://ghcr.io"),
             ("a.example, GHCR.io", "https://ghcr.io"),
@@ -136,7 +140,7 @@ mod tests {
             ("::1", "https://[::1]:5000"),
             ("[::1]:5000", "https://[::1]:5000"),
         ] {
-            assert!(excepted(list, url), "{list} {url}");
+            assert!(bypasses_proxy(list, url), "{list} {url}");
         }
         for (list, url) in [
             ("", "https://ghcr.io"),
@@ -146,7 +150,7 @@ mod tests {
             ("127.0.0.1:5001", "https://127.0.0.1:5000"),
             ("10.0.0.0/8", "https://11.1.2.3"),
         ] {
-            assert!(!excepted(list, url), "{list} {url}");
+            assert!(!bypasses_proxy(list, url), "{list} {url}");
         }
     }
 }

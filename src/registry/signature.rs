@@ -1,7 +1,7 @@
-//! Whose word there is for a component: minisign's signatures of its bytes, and cosign's of its manifest.
+//! Verifies a component's signatures: minisign signs its bytes, cosign signs its manifest.
 //!
-//! Verified with public keys from files, and with nothing else: no server is asked. Which signatures are demanded
-//! stands in the config's `[[registry]]`.
+//! Verification is offline and uses only public keys from files. The config's `[[registry]]` section says which
+//! signatures are required.
 
 use std::fs::File;
 use std::io::Read;
@@ -18,14 +18,14 @@ use rustls::pki_types::pem::PemObject;
 
 use super::cosign::Signed;
 
-/// Room for the file of a key.
-const KEY_LIMIT: u64 = 16 << 10;
-/// What stands before the key itself in a `PUBLIC KEY` of these kinds.
-const P256: &[u8] =
+/// Maximum size of a key file.
+const MAX_KEY_BYTES: u64 = 16 << 10;
+/// The DER prefixes that precede the raw key in a `PUBLIC KEY` for P-256 and for Ed25519.
+const P256_PREFIX: &[u8] =
     b"\x30\x59\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07\x03\x42\x00";
-const EDWARDS: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";
+const ED25519_PREFIX: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";
 
-/// Why a component has nobody's word, or why nobody's can be told.
+/// Why a signature is missing, invalid or cannot be checked.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum SignatureError {
     #[error("cannot use the key {path}: {why}")]
@@ -42,14 +42,14 @@ pub(crate) enum SignatureError {
     Wrong { signer: String },
 }
 
-/// The public keys that are asked for.
+/// The trusted public keys.
 pub(crate) struct Keys {
     scheme: SignatureScheme,
     keys: Vec<Key>,
 }
 
 struct Key {
-    /// `minisign key E7620F1842B4E81F`, as minisign itself names it; `cosign key` and the beginning of its SHA-256.
+    /// `minisign key E7620F1842B4E81F`, with minisign's key ID, or `cosign key` and a prefix of the key's SHA-256.
     name: String,
     public: Public,
 }
@@ -60,7 +60,7 @@ enum Public {
 }
 
 impl Keys {
-    /// Reads them.
+    /// Reads the key files.
     pub(crate) fn read(signers: &Signers) -> Result<Self, SignatureError> {
         let read = |path: &std::path::PathBuf| {
             let key = text(path).and_then(|text| match signers.scheme {
@@ -76,7 +76,7 @@ impl Keys {
         self.scheme
     }
 
-    /// Who signed `component`: `signature` is the text of a `.minisig` file.
+    /// Verifies `component` and returns the signer's name. `signature` is the content of a `.minisig` file.
     pub(crate) fn minisign(&self, component: &[u8], signature: &str) -> Result<String, SignatureError> {
         let signature = Signature::decode(signature).map_err(|error| SignatureError::Unreadable(error.to_string()))?;
         for Key { name, public } in &self.keys {
@@ -94,7 +94,7 @@ impl Keys {
         Err(self.foreign())
     }
 
-    /// Who signed this, which has to say that it speaks of `manifest`.
+    /// Verifies a cosign signature, whose payload must name `manifest`, and returns the signer's name.
     pub(super) fn cosign(&self, signed: &Signed, manifest: &Digest) -> Result<String, SignatureError> {
         let is_by = |key: &&Key| match &key.public {
             Public::Cosign(key) => signed.signatures.iter().any(|one| key.verify(signed.message(), one).is_ok()),
@@ -113,29 +113,29 @@ impl Keys {
 
 fn text(path: &Path) -> Result<String, String> {
     let mut text = String::new();
-    let read = File::open(path).and_then(|file| file.take(KEY_LIMIT).read_to_string(&mut text));
+    let read = File::open(path).and_then(|file| file.take(MAX_KEY_BYTES).read_to_string(&mut text));
     read.map(|_| text).map_err(|error| error.to_string())
 }
 
-/// A `.pub` file of minisign, or its last line alone.
+/// Parses a minisign `.pub` file, or just its last line.
 fn minisign_key(text: &str) -> Result<Key, String> {
     let wrong =
         |_| "it is not a public key of minisign, whose file has a comment and one line that begins with RW".to_owned();
     let line = text.lines().map(str::trim).rfind(|line| !line.is_empty()).unwrap_or_default();
     let key = PublicKey::from_base64(line).map_err(wrong)?;
-    // Two letters, then the number, its last byte first.
+    // Two bytes for the algorithm, then the key ID in little-endian order.
     let bytes = BASE64_STANDARD.decode(line).unwrap_or_default();
     let number: String = bytes.iter().skip(2).take(8).rev().map(|byte| format!("{byte:02X}")).collect();
     Ok(Key { name: format!("minisign key {number}"), public: Public::Minisign(key) })
 }
 
-/// A `cosign.pub`: a public key in PEM, on the curve P-256 or of Ed25519.
+/// Parses a `cosign.pub`: a P-256 or Ed25519 public key in PEM.
 fn cosign_key(text: &str) -> Result<Key, String> {
     let wrong = "it is not a public key on P-256 or of Ed25519 from BEGIN PUBLIC KEY to END, as `cosign generate-key-pair` \
                  writes it";
     let info = SubjectPublicKeyInfoDer::from_pem_slice(text.as_bytes()).map_err(|_| wrong)?;
     let kinds: [(&[u8], &'static dyn VerificationAlgorithm); 2] =
-        [(P256, &ECDSA_P256_SHA256_ASN1), (EDWARDS, &ED25519)];
+        [(P256_PREFIX, &ECDSA_P256_SHA256_ASN1), (ED25519_PREFIX, &ED25519)];
     let key = kinds.into_iter().find_map(|(front, kind)| Some((kind, info.strip_prefix(front)?.to_vec())));
     let (kind, key) = key.ok_or(wrong)?;
     let number = ring::digest::digest(&ring::digest::SHA256, &info);

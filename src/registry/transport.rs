@@ -1,5 +1,5 @@
-//! One request to a registry, or to a server that it names, on a connection of its own: directly, or through the proxy
-//! that the environment names.
+//! Sends one request per connection to a registry or a server it refers to, either directly or through the proxy set in
+//! the environment.
 
 use std::fs;
 use std::net::IpAddr;
@@ -26,37 +26,37 @@ use super::proxy;
 use crate::net::dial;
 use crate::net::tls::{self, Tls};
 
-/// From the connection to the head of an answer, and between two pieces of a body.
-pub(super) const SILENCE: Duration = Duration::from_secs(30);
-/// Room for the head of an answer; addresses of object stores are long.
-const HEAD_LIMIT: usize = 64 << 10;
+/// Timeout from connecting until the response head arrives, and between two chunks of a body.
+pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum size of a response head. It is generous because redirects to object stores have long URLs.
+const MAX_HEAD_BYTES: usize = 64 << 10;
 
-/// An answer, whose connection lives as long as this.
-pub(super) struct Answer {
+/// A response together with its connection, which closes when this value is dropped.
+pub(super) struct Reply {
     pub(super) response: Response<Incoming>,
     _connection: JoinSet<()>,
 }
 
-/// Trust in whoever may vouch for the registry.
-pub(super) fn trusting(rules: &Registry) -> Result<Tls, RegistryError> {
+/// Builds the TLS client for a registry, using its `ca_file` if one is configured.
+pub(super) fn tls_for(rules: &Registry) -> Result<Tls, RegistryError> {
     let Some(path) = &rules.ca_file else { return Ok(Tls::default()) };
     let unusable = |why| RegistryError::CaFile { path: path.clone(), why };
     let pem = fs::read(path).map_err(|error| unusable(format!("cannot be read: {error}")))?;
     tls::trusting(&pem).map(Tls::of).map_err(unusable)
 }
 
-/// Whom a URL leads to. Its path is left as it is written: object stores sign it.
+/// Returns the origin of a URL. The path is not canonicalized, because object stores sign it.
 pub(super) fn origin(url: &Url) -> Result<Target, Refusal> {
     Target::canonical(&url.origin().ascii_serialization())
 }
 
 /// Sends one request: a GET, or the POST of a `form`.
-pub(super) async fn ask(
+pub(super) async fn send(
     tls: &Tls,
     url: &Url,
     authorization: Option<&HeaderValue>,
     form: Option<String>,
-) -> Result<Answer, RegistryError> {
+) -> Result<Reply, RegistryError> {
     let unreachable =
         |why: String| RegistryError::Unreachable { place: url.host_str().unwrap_or_default().to_owned(), why };
     let target = origin(url).map_err(|refusal| unreachable(refusal.reason))?;
@@ -87,11 +87,12 @@ pub(super) async fn ask(
             }
         }
     };
-    let answer = timeout(SILENCE, answer).await.unwrap_or_else(|_| Err(format!("no answer within {SILENCE:?}")));
+    let answer =
+        timeout(IDLE_TIMEOUT, answer).await.unwrap_or_else(|_| Err(format!("no answer within {IDLE_TIMEOUT:?}")));
     answer.map_err(unreachable)
 }
 
-/// A connection to the server itself, or a tunnel to it.
+/// Connects to the server, directly or through a proxy tunnel.
 async fn connection(target: &Target) -> Result<TcpStream, String> {
     let Some(proxy) = proxy::of(target)? else { return connect(target.host(), target.port()).await };
     let broken = |why: String| format!("the proxy {proxy} {why}");
@@ -110,17 +111,17 @@ async fn connect(host: &Host, port: u16) -> Result<TcpStream, String> {
             found.map(|address| address.ip()).collect()
         }
     };
-    dial::connect(&addresses, port, SILENCE).await
+    dial::connect(&addresses, port, IDLE_TIMEOUT).await
 }
 
-async fn exchange<S>(stream: S, request: Request<Full<Bytes>>) -> Result<Answer, hyper::Error>
+async fn exchange<S>(stream: S, request: Request<Full<Bytes>>) -> Result<Reply, hyper::Error>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let (mut sender, connection) =
-        http1::Builder::new().max_buf_size(HEAD_LIMIT).handshake(TokioIo::new(stream)).await?;
+        http1::Builder::new().max_buf_size(MAX_HEAD_BYTES).handshake(TokioIo::new(stream)).await?;
     let mut driver = JoinSet::new();
-    // How it went shows in the answer.
+    // Connection errors surface through the response.
     driver.spawn(async { drop(connection.await) });
-    Ok(Answer { response: sender.send_request(request).await?, _connection: driver })
+    Ok(Reply { response: sender.send_request(request).await?, _connection: driver })
 }
