@@ -1,10 +1,11 @@
-//! Machine code on disk: one file for each component and engine setting, authenticated with the node's key.
+//! The on-disk cache of compiled code: one file per component and engine configuration, authenticated with the node's
+//! key.
 //!
-//! The code stands first, so that it can be mapped as it is; a trailer of fixed size follows. An entry is read whole
-//! and its MAC checked when it is first opened; after that the daemon maps the same open file, and checks again only if
-//! the file's metadata changed. This guards against rot, cut files and files from elsewhere, not against somebody who
-//! can write as the daemon's user. Entries are written beside and renamed. Code that the disk does not take stays in
-//! memory: a full disk stops no handler.
+//! The code comes first so that it can be mapped directly, followed by a fixed-size trailer. When an entry is first
+//! opened, it is read in full and its MAC is verified. After that the daemon maps the same open file and verifies it
+//! again only if its metadata changed. This protects against corruption, truncation and files copied from elsewhere,
+//! but not against an attacker who can write as the daemon's user. Entries are written to a temporary file and renamed.
+//! If the write fails, the code stays in memory, so a full disk never stops a handler.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Seek};
@@ -25,21 +26,21 @@ const MAGIC: &[u8; 16] = b"picored code 1\n\0";
 const MAC_BYTES: usize = 32;
 /// Magic, component, settings, length of the code, MAC.
 const TRAILER_BYTES: usize = MAGIC.len() + 32 + 32 + 8 + MAC_BYTES;
-/// The number of entries that stay, the newest ones. They include older versions of handlers.
+/// The maximum number of entries; the newest are kept. Older versions of handlers count too.
 const MAX_ENTRIES: usize = 64;
-/// The bytes that these entries may take. CPython takes 31 MB.
+/// The maximum total size of the entries. CPython takes 31 MB.
 const MAX_BYTES: u64 = 1 << 30;
 
-/// The daemon's own directory of code.
+/// The daemon's private cache directory.
 pub(crate) struct Cache {
     directory: PathBuf,
     key: hmac::Key,
     settings: [u8; 32],
 }
 
-/// Why a file is no entry.
+/// Why a file is not a valid cache entry.
 #[derive(Debug, thiserror::Error)]
-enum Unfit {
+enum InvalidEntry {
     #[error(transparent)]
     Io(#[from] io::Error),
     #[error("it is cut short")]
@@ -53,18 +54,18 @@ enum Unfit {
 }
 
 impl Cache {
-    /// Opens the directory, and makes it if it is not there. It is made the daemon's alone (0700). Without one, code is
-    /// kept in memory alone.
+    /// Opens the directory, creating it if necessary, and restricts it to the daemon's user (0700). If the directory is
+    /// unusable, code is kept only in memory.
     pub(crate) fn open(directory: &Path, node_key: &[u8; 32], settings: [u8; 32]) -> Self {
-        let made = DirBuilder::new().recursive(true).mode(0o700).create(directory);
-        let closed = made.and_then(|()| {
-            // A disk that can only be read takes no change, not even one to what is there.
+        let created = DirBuilder::new().recursive(true).mode(0o700).create(directory);
+        let restricted = created.and_then(|()| {
+            // On a read-only file system, chmod fails even if the mode would not change.
             match fs::metadata(directory)?.permissions().mode() & 0o7777 {
                 0o700 => Ok(()),
                 _ => fs::set_permissions(directory, Permissions::from_mode(0o700)),
             }
         });
-        if let Err(error) = closed {
+        if let Err(error) = restricted {
             let (directory, text) = (directory.display(), "handlers are compiled again at each start");
             tracing::warn!(target: "picored::handler::cache", %directory, %error, text, "the cache of compiled handlers cannot be used");
         }
@@ -72,23 +73,23 @@ impl Cache {
         Self { directory: directory.to_owned(), key, settings }
     }
 
-    /// The entry of `component`, if there is a good one. A bad one is removed. Reads all of it.
+    /// Returns the entry for `component` after reading and verifying all of it. An invalid entry is removed.
     pub(crate) fn find(&self, component: &[u8; 32]) -> Option<Entry> {
         let path = self.path(component);
-        // To open a pipe must not wait for its other end.
+        // Without O_NONBLOCK, opening a FIFO would block until it has a writer.
         let flags = libc::O_NOFOLLOW | libc::O_NONBLOCK;
         let file = match OpenOptions::new().read(true).custom_flags(flags).open(&path) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
             Err(error) => {
-                self.discard(&path, &Unfit::Io(error));
+                self.discard(&path, &InvalidEntry::Io(error));
                 return None;
             }
         };
         match self.verify(&file, component) {
             Ok(stamp) => Some(Entry { file, component: *component, stamp }),
-            Err(unfit) => {
-                self.discard(&path, &unfit);
+            Err(invalid) => {
+                self.discard(&path, &invalid);
                 None
             }
         }
@@ -99,19 +100,20 @@ impl Cache {
         self.discard(&self.path(component), &why);
     }
 
-    /// Memory to be filled with code and then [kept](Self::keep).
+    /// Creates an in-memory file to fill with code and then pass to [`keep`](Self::keep).
     pub(crate) fn draft() -> io::Result<File> {
         Ok(memfd_create("picored code", MemfdFlags::CLOEXEC)?.into())
     }
 
-    /// Authenticates the code, and makes it the component's entry. Reads all of it, and waits for the disk.
+    /// Appends the MAC to the code and stores it as the component's entry. Reads all of the code and blocks on disk
+    /// I/O.
     pub(crate) fn keep(&self, component: &[u8; 32], code: File) -> io::Result<Entry> {
         let length = code.metadata()?.len();
         let mut trailer = self.trailer(component, length);
-        let sealed = self.sealed(&code, length, &trailer)?;
-        trailer.extend(hmac::sign(&self.key, &sealed).as_ref());
+        let mac_input = self.mac_input(&code, length, &trailer)?;
+        trailer.extend(hmac::sign(&self.key, &mac_input).as_ref());
         code.write_all_at(&trailer, length)?;
-        self.tidy();
+        self.evict();
         let file = self.write(component, &code).unwrap_or_else(|error| {
             let directory = self.directory.display();
             tracing::warn!(target: "picored::handler::cache", %directory, %error, "a handler's code cannot be kept: it stays in memory, and is compiled again at the next start");
@@ -121,7 +123,7 @@ impl Cache {
         Ok(Entry { file, component: *component, stamp })
     }
 
-    /// Has a copy of this on the disk.
+    /// Writes a copy of `code` to disk atomically and opens it.
     fn write(&self, component: &[u8; 32], mut code: &File) -> io::Result<File> {
         static DRAFTS: AtomicU64 = AtomicU64::new(0);
         let number = DRAFTS.fetch_add(1, Ordering::Relaxed);
@@ -150,8 +152,9 @@ impl Cache {
         }
     }
 
-    /// Removes the oldest entries beyond [`MAX_ENTRIES`] and [`MAX_BYTES`], and drafts that a killed daemon left.
-    fn tidy(&self) {
+    /// Removes the oldest entries beyond [`MAX_ENTRIES`] and [`MAX_BYTES`], and temporary files left by a killed
+    /// daemon.
+    fn evict(&self) {
         let Ok(listing) = fs::read_dir(&self.directory) else { return };
         let mut entries = Vec::new();
         for item in listing.flatten() {
@@ -178,8 +181,8 @@ impl Cache {
         [&MAGIC[..], component, &self.settings, &length.to_le_bytes()].concat()
     }
 
-    /// What the MAC is over: the code's digest and the trailer.
-    fn sealed(&self, file: &File, length: u64, trailer: &[u8]) -> io::Result<Vec<u8>> {
+    /// Returns the input of the MAC: the code's digest followed by the trailer.
+    fn mac_input(&self, file: &File, length: u64, trailer: &[u8]) -> io::Result<Vec<u8>> {
         let mut context = digest::Context::new(&digest::SHA256);
         let mut chunk = vec![0; 64 << 10];
         let mut at = 0;
@@ -192,31 +195,31 @@ impl Cache {
         Ok([context.finish().as_ref(), trailer].concat())
     }
 
-    fn verify(&self, file: &File, component: &[u8; 32]) -> Result<Stamp, Unfit> {
+    fn verify(&self, file: &File, component: &[u8; 32]) -> Result<Stamp, InvalidEntry> {
         let found = file.metadata()?;
         if !found.is_file() {
-            return Err(Unfit::Foreign);
+            return Err(InvalidEntry::Foreign);
         }
         let stamp = Stamp::of(&found);
-        let length = found.size().checked_sub(TRAILER_BYTES as u64).ok_or(Unfit::Short)?;
+        let length = found.size().checked_sub(TRAILER_BYTES as u64).ok_or(InvalidEntry::Short)?;
         let mut found = [0; TRAILER_BYTES];
         file.read_exact_at(&mut found, length)?;
         let (found, mac) = found.split_at(TRAILER_BYTES - MAC_BYTES);
         if !found.starts_with(MAGIC) {
-            return Err(if file_is_code(file) { Unfit::Short } else { Unfit::Foreign });
+            return Err(if file_is_code(file) { InvalidEntry::Short } else { InvalidEntry::Foreign });
         }
         let trailer = self.trailer(component, length);
         if found != trailer {
-            return Err(Unfit::Other);
+            return Err(InvalidEntry::Other);
         }
-        let sealed = self.sealed(file, length, &trailer)?;
-        hmac::verify(&self.key, &sealed, mac).map_err(|_| Unfit::Mac)?;
-        // What was read is what the stamp names, or it changed meanwhile.
-        if Stamp::of(&file.metadata()?) == stamp { Ok(stamp) } else { Err(Unfit::Mac) }
+        let mac_input = self.mac_input(file, length, &trailer)?;
+        hmac::verify(&self.key, &mac_input, mac).map_err(|_| InvalidEntry::Mac)?;
+        // Reject the file if it changed while it was being read.
+        if Stamp::of(&file.metadata()?) == stamp { Ok(stamp) } else { Err(InvalidEntry::Mac) }
     }
 }
 
-/// Whether it begins like an entry does: code is in ELF.
+/// Whether the file starts like an entry, that is, with the ELF magic.
 fn file_is_code(file: &File) -> bool {
     let mut head = [0; 4];
     file.read_exact_at(&mut head, 0).is_ok() && head == *b"\x7fELF"
@@ -230,15 +233,15 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    /// Maps the code. If the file changed since it was checked it is checked again.
+    /// Maps the code, verifying the file again if it changed since the last verification.
     pub(crate) fn map(&mut self, cache: &Cache, engine: &Engine) -> Result<Component, String> {
         if Stamp::of(&self.file.metadata().map_err(|error| error.to_string())?) != self.stamp {
-            self.stamp = cache.verify(&self.file, &self.component).map_err(|unfit| unfit.to_string())?;
+            self.stamp = cache.verify(&self.file, &self.component).map_err(|invalid| invalid.to_string())?;
         }
-        // The open file, whatever its name stands for by now. wasmtime has no way to hand it over as such.
+        // Map the file that is open, even if its path now names another. wasmtime has no way to take it directly.
         let path = format!("/proc/self/fd/{}", self.file.as_raw_fd());
-        // SAFETY: the file's MAC, made with the node's key, says that this node's compiler wrote it for an engine of
-        // these settings; it lies in a directory that only the daemon's user can write, and the daemon only renames and
+        // SAFETY: the file's MAC, made with the node's key, proves that this node's compiler wrote it for an engine
+        // with these settings. Only the daemon's user can write to the directory, and the daemon only renames and
         // removes whole entries there.
         #[allow(unsafe_code)]
         unsafe { Component::deserialize_file(engine, path) }.map_err(|error| format!("{error:#}"))

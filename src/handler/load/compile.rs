@@ -1,8 +1,9 @@
-//! Compilation in a process of its own: `picored compile-component` reads a component on stdin and writes machine code
-//! to stdout.
+//! Compiles components in a separate process: `picored compile-component` reads a component on stdin and writes machine
+//! code to stdout.
 //!
-//! Cranelift never runs in the daemon: it takes hundreds of megabytes for large guests, and a component may be built to
-//! take more. [`child_main`] confines itself before it reads a byte; `compile` is the daemon's side.
+//! Cranelift never runs in the daemon, because it needs hundreds of megabytes for large guests and a malicious
+//! component can make it use more. [`child_main`] restricts itself before it reads any input; `compile` is the daemon's
+//! side.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -25,12 +26,12 @@ use crate::handler::runtime::text::clean;
 use crate::sys::children;
 use crate::sys::oom;
 
-/// Where wasmtime keeps what it has to read before it can run the code.
+/// The section with the metadata that wasmtime must read before it can run the code.
 const INFO: &str = ".wasmtime.info";
 /// How much of the compiler's stderr is read, in bytes.
-const MESSAGE_BYTES: usize = 4 << 10;
+const MAX_MESSAGE_BYTES: usize = 4 << 10;
 
-/// Why a component has no code.
+/// Why compilation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CompileError {
     /// The program did not start.
@@ -38,38 +39,38 @@ pub enum CompileError {
     Start {
         /// The program.
         program: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: std::io::Error,
     },
-    /// Could not be read to the end, or talk to the compiler failed.
+    /// Reading the component or communicating with the compiler failed.
     #[error("while compiling: {0}")]
     Io(#[from] std::io::Error),
-    /// The file is not what it was when it was hashed.
+    /// The file changed after it was hashed.
     #[error("the component changed after it was first read; load it again")]
     Changed,
-    /// The compiler says why.
+    /// The compiler rejected the component with this message.
     #[error("the compiler refused it: {0}")]
     Refused(String),
-    /// Past its limit of memory, or killed because the machine or the service has no more.
+    /// The compiler exceeded its memory limit, or was killed because the machine or the service ran out of memory.
     #[error(
         "out of memory: compiling this takes more than {} MB; a compiler may use {} MB, if the machine and the \
          service's MemoryMax= have them free",
         peak_bytes.div_ceil(1 << 20), compiler::MEMORY_BYTES >> 20
     )]
     Memory {
-        /// What it held when it ended.
+        /// The compiler's peak memory use.
         peak_bytes: u64,
     },
-    /// Past its limit of CPU time.
+    /// The compiler exceeded its CPU time limit.
     #[error("the compiler used more than {} s of CPU time", compiler::CPU_SECONDS)]
     Cpu,
-    /// Past its limit of output.
+    /// The compiler exceeded its output limit.
     #[error("the compiler wrote more than {} MiB", compiler::OUTPUT_BYTES >> 20)]
     Output,
-    /// Past its limit of time.
+    /// The compiler exceeded its wall-clock limit.
     #[error("the compiler took longer than {} s", compiler::WALL.as_secs())]
     Wall,
-    /// Ended by a signal from elsewhere.
+    /// The compiler was killed by an external signal.
     #[error("the compiler was ended by signal {0}")]
     Killed(i32),
 }
@@ -96,10 +97,11 @@ pub(crate) async fn compile(program: &Path, component: &Wasm, output: File) -> R
         done = tokio::time::timeout(compiler::WALL, work) => done.map_err(|_| CompileError::Wall)??,
         never = oom::watch(pid, &peak_bytes) => match never {},
     };
-    verdict(status, &message, peak_bytes.load(Ordering::Relaxed))
+    classify_exit(status, &message, peak_bytes.load(Ordering::Relaxed))
 }
 
-/// Hands the component over. A compiler that ends early is not an error here: its status says why.
+/// Writes the component to the compiler's stdin. An early exit is not an error here, because the exit status explains
+/// it.
 async fn feed(component: &Wasm, stdin: Option<ChildStdin>) -> Result<(), CompileError> {
     let mut stdin = stdin.expect("stdin is piped");
     let mut reader = component.reader()?;
@@ -118,19 +120,19 @@ async fn feed(component: &Wasm, stdin: Option<ChildStdin>) -> Result<(), Compile
 
 async fn message(stderr: Option<ChildStderr>) -> Result<String, CompileError> {
     let mut bytes = Vec::new();
-    stderr.expect("stderr is piped").take(MESSAGE_BYTES as u64).read_to_end(&mut bytes).await?;
-    // It may repeat names out of the component.
-    Ok(clean(&String::from_utf8_lossy(&bytes).trim().replace('\n', "; "), MESSAGE_BYTES))
+    stderr.expect("stderr is piped").take(MAX_MESSAGE_BYTES as u64).read_to_end(&mut bytes).await?;
+    // The message may quote untrusted names from the component.
+    Ok(clean(&String::from_utf8_lossy(&bytes).trim().replace('\n', "; "), MAX_MESSAGE_BYTES))
 }
 
-fn verdict(status: ExitStatus, message: &str, peak_bytes: u64) -> Result<(), CompileError> {
-    // What the allocator and wasmtime say when memory is refused.
+fn classify_exit(status: ExitStatus, message: &str, peak_bytes: u64) -> Result<(), CompileError> {
+    // The messages of the allocator and of wasmtime when an allocation fails.
     let out_of_memory =
         ["memory allocation of", "annot allocate memory", "out of memory"].iter().any(|words| message.contains(words));
     match status.signal().and_then(Signal::from_named_raw) {
         None if status.success() => Ok(()),
         _ if out_of_memory => Err(CompileError::Memory { peak_bytes }),
-        // Nobody else ends a compiler so: the daemon's own limits have been seen to before.
+        // Assume the OOM killer: the daemon's own limits were handled before this point.
         Some(Signal::KILL) => Err(CompileError::Memory { peak_bytes }),
         Some(Signal::XCPU) => Err(CompileError::Cpu),
         Some(Signal::XFSZ) => Err(CompileError::Output),
@@ -142,7 +144,7 @@ fn verdict(status: ExitStatus, message: &str, peak_bytes: u64) -> Result<(), Com
 
 /// The compiler: `picored compile-component`. Errors go to stderr as one line.
 pub fn child_main() -> ExitCode {
-    match confine().map_err(|error| format!("cannot limit itself: {error}")).and_then(|()| precompile()) {
+    match confine().map_err(|error| format!("cannot set resource limits: {error}")).and_then(|()| precompile()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(message) => {
             eprintln!("{}", message.replace('\n', "; "));
@@ -151,12 +153,12 @@ pub fn child_main() -> ExitCode {
     }
 }
 
-/// Gives up what a compiler does not need. Limits that are lower already stay.
+/// Drops privileges and sets resource limits. Existing lower limits are kept.
 fn confine() -> rustix::io::Result<()> {
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
     rustix::thread::set_no_new_privs(true)?;
-    // The daemon answers first. As a service it has its share of the processor for itself and this one, whatever else
-    // runs.
+    // The daemon takes priority. As a service, it shares one CPU allocation with the compiler, whatever else runs on
+    // the machine.
     rustix::process::nice(19)?;
     for (resource, limit) in [
         (Resource::As, compiler::MEMORY_BYTES),
@@ -164,7 +166,7 @@ fn confine() -> rustix::io::Result<()> {
         (Resource::Fsize, compiler::OUTPUT_BYTES),
         (Resource::Core, 0),
     ] {
-        // A second of grace for CPU time: at the hard limit the signal would be one that tells nothing.
+        // Allow one more second of CPU time: the hard limit sends SIGKILL, which would hide the cause.
         let hard = if resource == Resource::Cpu { limit + 1 } else { limit };
         let maximum = getrlimit(resource).maximum.map_or(hard, |present| present.min(hard));
         setrlimit(resource, Rlimit { current: Some(limit.min(maximum)), maximum: Some(maximum) })?;
@@ -185,13 +187,13 @@ fn precompile() -> Result<(), String> {
     size_check::check(&component)?;
     let code = engine::engine().and_then(|engine| engine.precompile_component(&component));
     let code = code.map_err(|error| proposals::explain(&component).unwrap_or_else(|| format!("{error:#}")))?;
-    // Few bytes of a component can say much: instances that export each other's instances.
+    // A small component can produce huge metadata, for example with instances that export each other's instances.
     let info = object::File::parse(&*code).ok().and_then(|file| Some(file.section_by_name(INFO)?.size()));
     match info {
         Some(size) if size <= compiler::INFO_BYTES => {}
         Some(size) => {
             let limit = compiler::INFO_BYTES;
-            return Err(format!("what its code says of itself takes {size} bytes; the limit is {limit}"));
+            return Err(format!("the metadata of its compiled code takes {size} bytes; the limit is {limit}"));
         }
         None => return Err(format!("its code has no section {INFO}")),
     }
@@ -207,16 +209,17 @@ mod tests {
     }
 
     #[test]
-    fn a_compiler_that_failed_is_named_by_what_it_ran_into() {
+    fn exit_status_is_mapped_to_the_cause_of_failure() {
         let exit = |code: i32| ExitStatus::from_raw(code << 8);
-        assert!(verdict(exit(0), "", 0).is_ok());
-        let refused = verdict(exit(1), "bad magic number", 0).unwrap_err();
+        assert!(classify_exit(exit(0), "", 0).is_ok());
+        let refused = classify_exit(exit(1), "bad magic number", 0).unwrap_err();
         assert_eq!(refused.to_string(), "the compiler refused it: bad magic number");
-        assert!(verdict(exit(3), "", 0).unwrap_err().to_string().contains("exit status: 3"));
-        let memory = verdict(ended_by(Signal::ABORT), "memory allocation of 7 bytes failed", 300 << 20).unwrap_err();
+        assert!(classify_exit(exit(3), "", 0).unwrap_err().to_string().contains("exit status: 3"));
+        let memory =
+            classify_exit(ended_by(Signal::ABORT), "memory allocation of 7 bytes failed", 300 << 20).unwrap_err();
         assert!(memory.to_string().starts_with("out of memory: compiling this takes more than 300 MB; "), "{memory}");
-        assert!(matches!(verdict(ended_by(Signal::XCPU), "", 0), Err(CompileError::Cpu)));
-        assert!(matches!(verdict(ended_by(Signal::XFSZ), "", 0), Err(CompileError::Output)));
-        assert!(matches!(verdict(ended_by(Signal::KILL), "", 0), Err(CompileError::Memory { .. })));
+        assert!(matches!(classify_exit(ended_by(Signal::XCPU), "", 0), Err(CompileError::Cpu)));
+        assert!(matches!(classify_exit(ended_by(Signal::XFSZ), "", 0), Err(CompileError::Output)));
+        assert!(matches!(classify_exit(ended_by(Signal::KILL), "", 0), Err(CompileError::Memory { .. })));
     }
 }

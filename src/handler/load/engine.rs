@@ -1,7 +1,7 @@
-//! The one engine: its settings, the name of those settings, and the clock that makes guests yield.
+//! The wasmtime engine: its settings, their digest, and the ticker that makes guests yield.
 //!
-//! The daemon and the compiler's process both build their engine with [`engine`]; every setting that shapes code stands
-//! there, so that they cannot disagree. Nothing here runs a guest.
+//! The daemon and the compiler process both build their engine with [`engine`]. Every setting that affects code
+//! generation is there, so the two cannot disagree. Nothing here runs a guest.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -15,15 +15,15 @@ use wasmtime::{Config, Engine};
 
 use crate::handler::load::proposals;
 
-/// A guest that computes gives way to the daemon's other work this often.
+/// How often a CPU-bound guest yields to the daemon's other work.
 const TICK: Duration = Duration::from_millis(2);
 
-/// The stack of a run: the guest's part, and beyond it room for the host functions that it calls. It is mapped for each
-/// run, so that only the pages that a guest touches take memory.
+/// The stack size of a run: the guest's stack plus room for the host functions it calls. The stack is mapped for each
+/// run, so only the pages that a guest touches use memory.
 const RUN_STACK_BYTES: usize = GUEST_STACK_BYTES + (128 << 10);
 const GUEST_STACK_BYTES: usize = 512 << 10;
 
-/// The engine of the daemon and of the compiler.
+/// Builds the engine for the daemon and for the compiler.
 pub(crate) fn engine() -> wasmtime::Result<Engine> {
     let mut config = Config::new();
     config
@@ -32,7 +32,7 @@ pub(crate) fn engine() -> wasmtime::Result<Engine> {
         .epoch_interruption(true)
         .async_stack_size(RUN_STACK_BYTES)
         .max_wasm_stack(GUEST_STACK_BYTES)
-        // Nobody reads them, and they are a fifth of the mapped code.
+        // These are unused and would make up a fifth of the mapped code.
         .debug_symbols(false)
         .generate_address_map(false)
         .native_unwind_info(false)
@@ -40,8 +40,8 @@ pub(crate) fn engine() -> wasmtime::Result<Engine> {
     Engine::new(&config)
 }
 
-/// Names the engine's settings, wasmtime's version and the processor's features: code compiled under one name must not
-/// be loaded under another.
+/// Hashes the engine's settings, the wasmtime version and the CPU features. Code compiled under one digest must not be
+/// loaded under another.
 pub(crate) fn settings_digest(engine: &Engine) -> [u8; 32] {
     struct Digester(digest::Context);
     impl Hasher for Digester {
@@ -61,7 +61,7 @@ pub(crate) fn as_array(digest: digest::Digest) -> [u8; 32] {
     digest.as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
-/// Advances the engine's epoch while a guest runs; its thread is parked while none does.
+/// Advances the engine's epoch while any guest runs. Its thread is parked otherwise.
 pub(crate) struct Ticker {
     shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,
@@ -108,7 +108,7 @@ impl Drop for Ticker {
         self.shared.stop.store(true, Ordering::Release);
         if let Some(thread) = self.thread.take() {
             thread.thread().unpark();
-            // It ends by itself, within a tick, and holds nothing that matters: nobody waits for it.
+            // No need to join the thread: it exits within one tick and holds no important resources.
             drop(thread);
         }
     }
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn other_settings_have_another_name() {
+    fn different_settings_have_different_digests() {
         let mut config = Config::new();
         config.epoch_interruption(false);
         let other = Engine::new(&config).unwrap();

@@ -1,7 +1,7 @@
-//! What can be told of a component without giving it anything: what it is made of, and what it says of itself.
+//! Inspects a component without granting it anything: its structure and its self-description.
 //!
-//! The bytes are read as they are, and nothing in them is believed; `describe` runs as the daemon would run it, from a
-//! compiler's process with its limits, with nothing granted. Called by `picored handler inspect`.
+//! The bytes are parsed as untrusted input. `describe` runs as it would in the daemon: compiled in a separate process
+//! with the usual limits, and with no permissions. Used by `picored handler inspect`.
 
 use std::io::Read;
 
@@ -14,30 +14,30 @@ use crate::handler::runtime::limits::MAX_COMPONENT_BYTES;
 use crate::handler::runtime::text::clean;
 use crate::handler::{Description, Host, LoadError};
 
-/// At most this many names of a kind are shown.
-const NAMES: usize = 256;
-/// A name is cut to about this many bytes.
-const NAME: usize = 256;
+/// The maximum number of imports, exports or producers shown.
+const MAX_NAMES: usize = 256;
+/// Names are truncated to about this many bytes.
+const MAX_NAME_BYTES: usize = 256;
 
-/// What a file says by its bytes alone.
+/// The facts that can be read from a component without running it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Anatomy {
     /// Its size in bytes.
     pub size: usize,
     /// Its SHA-256.
     pub digest: [u8; 32],
-    /// The names of what it imports, in order.
+    /// The names of its imports, in order.
     pub imports: Vec<String>,
-    /// The names of what it exports, in order.
+    /// The names of its exports, in order.
     pub exports: Vec<String>,
-    /// Who says to have made it, of all its parts: field, name and version.
+    /// The declared producers of the component and everything nested in it: field, name and version.
     pub producers: Vec<[String; 3]>,
 }
 
-/// Takes the component apart. What is malformed ends the list; whether it is whole is for the compiler to say.
+/// Parses the component's structure. Parsing stops at the first malformed section; validation is left to the compiler.
 ///
 /// # Errors
-/// If it cannot be read, is too large, or is no component by its first bytes.
+/// If the file is unreadable or too large, or does not start with a component header.
 pub fn anatomy(source: &Source) -> Result<Anatomy, LoadError> {
     let wasm = Wasm::look(source)?;
     let read_error = |error| LoadError::Read { source_text: source.to_string(), error };
@@ -53,12 +53,14 @@ pub fn anatomy(source: &Source) -> Result<Anatomy, LoadError> {
             Payload::Version { encoding: Encoding::Component | Encoding::Module, .. } => depth += 1,
             Payload::End(_) => depth = depth.saturating_sub(1),
             Payload::ComponentImportSection(section) if depth == 1 => {
-                let names = section.into_iter().map_while(Result::ok).map(|import| clean(import.name.name, NAME));
-                anatomy.imports.extend(names.take(NAMES - anatomy.imports.len()));
+                let names =
+                    section.into_iter().map_while(Result::ok).map(|import| clean(import.name.name, MAX_NAME_BYTES));
+                anatomy.imports.extend(names.take(MAX_NAMES - anatomy.imports.len()));
             }
             Payload::ComponentExportSection(section) if depth == 1 => {
-                let names = section.into_iter().map_while(Result::ok).map(|export| clean(export.name.name, NAME));
-                anatomy.exports.extend(names.take(NAMES - anatomy.exports.len()));
+                let names =
+                    section.into_iter().map_while(Result::ok).map(|export| clean(export.name.name, MAX_NAME_BYTES));
+                anatomy.exports.extend(names.take(MAX_NAMES - anatomy.exports.len()));
             }
             Payload::CustomSection(section) => producers(&section, &mut anatomy.producers),
             _ => {}
@@ -67,14 +69,14 @@ pub fn anatomy(source: &Source) -> Result<Anatomy, LoadError> {
     Ok(anatomy)
 }
 
-/// Adds what a section names, each once.
+/// Adds the entries of a `producers` section, skipping duplicates.
 fn producers(section: &CustomSectionReader<'_>, found: &mut Vec<[String; 3]>) {
     let KnownCustom::Producers(fields) = section.as_known() else { return };
     let fields: ProducersSectionReader<'_> = fields;
     for field in fields.into_iter().map_while(Result::ok) {
         for value in field.values.into_iter().map_while(Result::ok) {
-            let producer = [field.name, value.name, value.version].map(|text| clean(text, NAME));
-            if found.len() < NAMES && !found.contains(&producer) {
+            let producer = [field.name, value.name, value.version].map(|text| clean(text, MAX_NAME_BYTES));
+            if found.len() < MAX_NAMES && !found.contains(&producer) {
                 found.push(producer);
             }
         }
@@ -82,10 +84,10 @@ fn producers(section: &CustomSectionReader<'_>, found: &mut Vec<[String; 3]>) {
 }
 
 impl Host {
-    /// What the handler's component says of itself, as the daemon would hear it.
+    /// Loads the handler as the daemon would and returns its self-description.
     ///
     /// # Errors
-    /// Why the daemon would not load it.
+    /// If the daemon would refuse to load it.
     pub async fn describe(&self, handler: &Handler) -> Result<Description, LoadError> {
         Ok(self.load(handler).await?.description().clone())
     }

@@ -1,14 +1,14 @@
-//! The WebAssembly proposals that guests may use, and what to change in the build of a component that uses another.
+//! The WebAssembly proposals that guests may use, and build advice for components that use others.
 //!
-//! The engine takes [`SERVED`] and nothing else, whatever wasmtime's defaults are. The compiler's process calls
-//! [`explain`] for a component that it refused.
+//! The engine enables exactly [`SERVED`], regardless of wasmtime's defaults. The compiler process calls [`explain`]
+//! when it rejects a component.
 
 use wasmparser::{Validator, WasmFeatures};
 
-/// All that a guest may use: WebAssembly 3.0 without what needs a garbage collector or threads, and components.
+/// The supported features: WebAssembly 3.0 without garbage collection and threads, plus the component model.
 ///
-/// The engine is built without a collector. Function types that can have subtypes are part of its proposal, so they are
-/// refused as well.
+/// The engine is built without a garbage collector. Function types that allow subtyping belong to the GC proposal, so
+/// they are rejected too.
 pub(crate) const SERVED: WasmFeatures = WasmFeatures::WASM2
     .difference(WasmFeatures::GC_TYPES)
     .union(WasmFeatures::EXTENDED_CONST)
@@ -19,7 +19,7 @@ pub(crate) const SERVED: WasmFeatures = WasmFeatures::WASM2
     .union(WasmFeatures::TAIL_CALL)
     .union(WasmFeatures::COMPONENT_MODEL);
 
-/// What toolchains are known to use: the features, their name, and how to build without them.
+/// Unsupported features that toolchains are known to use: the flags, a name, and how to build without them.
 const KNOWN: [(WasmFeatures, &str, &str); 4] = [
     (
         WasmFeatures::CM_ASYNC
@@ -51,8 +51,8 @@ const KNOWN: [(WasmFeatures, &str, &str); 4] = [
     ),
 ];
 
-/// Says which proposals that are not served `component` needs, and how to build without them. `None` if the reason why
-/// it was refused is another one.
+/// Explains which unsupported proposals `component` needs and how to build without them. Returns `None` if it was
+/// rejected for another reason.
 pub(crate) fn explain(component: &[u8]) -> Option<String> {
     let is_valid = |features| Validator::new_with_features(features).validate_all(component).is_ok();
     let all = WasmFeatures::all();
@@ -83,43 +83,43 @@ mod tests {
 
     const COMPONENT: &[u8] = b"\0asm\x0d\0\x01\0";
 
-    /// A component that holds a core module of these sections.
-    fn holding(sections: &[u8]) -> Vec<u8> {
+    /// Builds a component that contains a core module with these sections.
+    fn with_module(sections: &[u8]) -> Vec<u8> {
         let module = [b"\0asm\x01\0\0\0", sections].concat();
         [COMPONENT, &[1, module.len() as u8], &module].concat()
     }
 
     #[test]
-    fn a_refused_component_is_told_what_to_change() {
+    fn unsupported_proposal_is_reported_with_build_advice() {
         for (component, name, remedy) in [
             ([COMPONENT, &[8, 2, 1, 0x1f]].concat(), "the async ABI", "wasm32-wasip2"),
-            (holding(&[1, 4, 1, 0x60, 0, 0, 13, 3, 1, 0, 0]), "exceptions", "panic = \"abort\""),
-            (holding(&[1, 6, 1, 0x50, 0, 0x60, 0, 0]), "extensible types", "--disable-gc"),
-            (holding(&[1, 3, 1, 0x5f, 0]), "garbage-collected", "--disable-gc"),
-            (holding(&[1, 5, 1, 0x60, 1, 0x6f, 0]), "garbage-collected", "--disable-gc"),
-            (holding(&[5, 4, 1, 3, 1, 1]), "threads", "-pthread"),
-            (holding(&[5, 4, 1, 8, 1, 0]), "the proposal custom-page-sizes", "--features=-custom-page-sizes"),
+            (with_module(&[1, 4, 1, 0x60, 0, 0, 13, 3, 1, 0, 0]), "exceptions", "panic = \"abort\""),
+            (with_module(&[1, 6, 1, 0x50, 0, 0x60, 0, 0]), "extensible types", "--disable-gc"),
+            (with_module(&[1, 3, 1, 0x5f, 0]), "garbage-collected", "--disable-gc"),
+            (with_module(&[1, 5, 1, 0x60, 1, 0x6f, 0]), "garbage-collected", "--disable-gc"),
+            (with_module(&[5, 4, 1, 3, 1, 1]), "threads", "-pthread"),
+            (with_module(&[5, 4, 1, 8, 1, 0]), "the proposal custom-page-sizes", "--features=-custom-page-sizes"),
         ] {
-            let said = explain(&component).unwrap();
-            assert!(said.starts_with("it uses ") && said.contains(name) && said.contains(remedy), "{said}");
-            assert_eq!(said.matches("it uses").count(), 1, "{said}");
+            let advice = explain(&component).unwrap();
+            assert!(advice.starts_with("it uses ") && advice.contains(name) && advice.contains(remedy), "{advice}");
+            assert_eq!(advice.matches("it uses").count(), 1, "{advice}");
         }
-        let two = holding(&[1, 4, 1, 0x60, 0, 0, 5, 4, 1, 3, 1, 1, 13, 3, 1, 0, 0]);
-        let said = explain(&two).unwrap();
-        assert!(said.contains("exceptions") && said.contains("threads"), "{said}");
+        let two = with_module(&[1, 4, 1, 0x60, 0, 0, 5, 4, 1, 3, 1, 1, 13, 3, 1, 0, 0]);
+        let advice = explain(&two).unwrap();
+        assert!(advice.contains("exceptions") && advice.contains("threads"), "{advice}");
         assert_eq!(explain(b"nothing of the kind"), None);
     }
 
     #[test]
-    fn what_needs_no_collector_is_served() {
-        for served in [
-            holding(&[5, 3, 1, 4, 1]),       // A memory of 64 bits.
-            holding(&[5, 5, 2, 0, 1, 0, 1]), // Two memories.
-            holding(&[1, 4, 1, 0x60, 0, 0, 3, 2, 1, 0, 10, 6, 1, 4, 0, 0x12, 0, 0x0b]), // A tail call.
-            holding(&[1, 9, 2, 0x60, 0, 0, 0x60, 1, 0x63, 0, 0]), // A typed reference to a function.
+    fn proposals_without_gc_are_supported() {
+        for supported in [
+            with_module(&[5, 3, 1, 4, 1]),       // A 64-bit memory.
+            with_module(&[5, 5, 2, 0, 1, 0, 1]), // Two memories.
+            with_module(&[1, 4, 1, 0x60, 0, 0, 3, 2, 1, 0, 10, 6, 1, 4, 0, 0x12, 0, 0x0b]), // A tail call.
+            with_module(&[1, 9, 2, 0x60, 0, 0, 0x60, 1, 0x63, 0, 0]), // A typed reference to a function.
         ] {
-            Validator::new_with_features(SERVED).validate_all(&served).unwrap();
-            assert_eq!(explain(&served), None);
+            Validator::new_with_features(SERVED).validate_all(&supported).unwrap();
+            assert_eq!(explain(&supported), None);
         }
     }
 }

@@ -1,9 +1,8 @@
-//! What a component takes of the host to be instantiated at all, told from its bytes alone.
+//! Estimates from a component's bytes how much host memory instantiating it takes.
 //!
-//! The limits of a run count a guest's memories, tables and core instances, but not what these instances are made of:
-//! a module may have a million globals, and a component may hold components that hold components, so that a small file
-//! becomes gigabytes of the host's memory before the guest has done anything. Called by the compiler's process, which
-//! then validates; what is malformed passes here.
+//! The limits of a run count a guest's memories, tables and core instances, but not the contents of those instances. A
+//! module may have a million globals and components may be deeply nested, so a small file could use gigabytes of host
+//! memory before the guest runs. The compiler process calls this before validation, so malformed input passes here.
 
 use wasmparser::{
     ComponentAlias, ComponentExternalKind, ComponentInstance, ComponentOuterAliasKind, ComponentTypeRef, ElementItems,
@@ -12,28 +11,28 @@ use wasmparser::{
 
 use crate::handler::runtime::limits::compiler::{COMPONENT_PARTS, INSTANCE_BYTES, TYPE_BYTES};
 
-// What an instance holds of each, in bytes, on a machine of 64 bits.
+// Bytes per item in an instance, on a 64-bit host.
 const IMPORT: u64 = 32;
 const GLOBAL: u64 = 16;
 const TAG: u64 = 16;
-/// A function that can be pointed to has a record; nearly all exports are functions.
+/// Each function that can be referenced has a record, and nearly all exports are functions.
 const EXPORT: u64 = 32;
-/// The pointer, and the record of the function that is pointed to.
+/// The pointer plus the record of the referenced function.
 const ELEMENT: u64 = 8 + EXPORT;
 
-/// One component on the way down to the one that is read.
+/// One level in the stack of nested components being parsed.
 #[derive(Default)]
 struct Scope {
-    /// Its parts, with those of the components that it instantiates.
+    /// The number of its parts, including those of the components it instantiates.
     parts: u64,
-    /// The parts of each component that it can name; `None` for one that somebody else hands it.
+    /// The number of parts of each component in its index space; `None` for a component supplied from outside.
     components: Vec<Option<u64>>,
 }
 
-/// Whether instances of `component` keep within what [`compiler`](crate::handler::runtime::limits::compiler) says of them.
+/// Checks that instances of `component` stay within the [`compiler`](crate::handler::runtime::limits::compiler) limits.
 ///
 /// # Errors
-/// A line that says what is too much.
+/// A one-line message that names the exceeded limit.
 pub(crate) fn check(component: &[u8]) -> Result<(), String> {
     let mut scopes: Vec<Scope> = Vec::new();
     let mut encoding = vec![];

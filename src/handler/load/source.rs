@@ -1,6 +1,7 @@
-//! Where a component's bytes come from, and the first look at them.
+//! Locates a component's bytes, checks their header and hashes them.
 //!
-//! Bytes are streamed, never kept: the daemon needs their digest, and the compiler's process the rest.
+//! The bytes are streamed and never kept in memory: the daemon needs only their digest, and the compiler process reads
+//! the content.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -13,7 +14,7 @@ use crate::handler::LoadError;
 use crate::handler::load::engine::as_array;
 use crate::handler::runtime::limits::MAX_COMPONENT_BYTES;
 
-/// The handlers inside the binary. `builtin` is a link to where they are built: Cargo packs nothing from there, as it is
+/// The built-in handlers. `builtin` is a symlink to their build directory, because Cargo does not package files from
 /// another workspace.
 const BUILTIN: &[(&str, &[u8])] = &[
     ("dns-cloudflare", include_bytes!("../builtin/dns-cloudflare.wasm")),
@@ -25,34 +26,34 @@ const BUILTIN: &[(&str, &[u8])] = &[
     ("webhook", include_bytes!("../builtin/webhook.wasm")),
 ];
 
-/// What the first eight bytes of WebAssembly say: the magic, then version and layer.
+/// The eight-byte WebAssembly header: the magic number, then version and layer.
 const MAGIC: &[u8] = b"\0asm";
 const MODULE: &[u8] = &[1, 0, 0, 0];
 const COMPONENT: &[u8] = &[0x0d, 0, 1, 0];
 
-/// A component's bytes, by where they are and what they hash to.
+/// A component's location and digest.
 #[derive(Clone, Debug)]
 pub(crate) struct Wasm {
-    place: Place,
+    location: Location,
     /// SHA-256.
     pub(crate) digest: [u8; 32],
 }
 
 #[derive(Clone, Debug)]
-enum Place {
-    Inside(&'static [u8]),
+enum Location {
+    Builtin(&'static [u8]),
     File(PathBuf),
 }
 
 impl Wasm {
-    /// Finds the component, sees that it is one by its first bytes, and hashes it. Reads the whole file.
+    /// Locates the component, checks its header and hashes it. Reads the whole file.
     pub(crate) fn look(source: &Source) -> Result<Self, LoadError> {
-        let place = match source {
-            Source::Builtin(name) => Place::Inside(builtin(name)?),
-            Source::File(path) => Place::File(path.clone()),
+        let location = match source {
+            Source::Builtin(name) => Location::Builtin(builtin(name)?),
+            Source::File(path) => Location::File(path.clone()),
             Source::Oci(_) => return Err(LoadError::NotHere),
         };
-        let mut wasm = Self { place, digest: [0; 32] };
+        let mut wasm = Self { location, digest: [0; 32] };
         let read_error = |error| LoadError::Read { source_text: source.to_string(), error };
         let mut reader = wasm.reader().map_err(read_error)?;
         let mut head = Vec::new();
@@ -66,12 +67,12 @@ impl Wasm {
         Ok(wasm)
     }
 
-    /// The bytes, hashed while they are read.
+    /// Returns a reader that hashes the bytes as they are read.
     pub(crate) fn reader(&self) -> io::Result<Reader> {
-        let bytes: Box<dyn Read + Send> = match &self.place {
-            Place::Inside(bytes) => Box::new(*bytes),
-            Place::File(path) => {
-                // Before it is opened: opening a pipe would wait for a writer.
+        let bytes: Box<dyn Read + Send> = match &self.location {
+            Location::Builtin(bytes) => Box::new(*bytes),
+            Location::File(path) => {
+                // Check before opening, because opening a FIFO would block until it has a writer.
                 if !std::fs::metadata(path)?.is_file() {
                     return Err(io::Error::new(io::ErrorKind::InvalidInput, "not a regular file"));
                 }
@@ -94,20 +95,20 @@ fn check_head(head: &[u8]) -> Result<(), &'static str> {
     match head.strip_prefix(MAGIC) {
         Some(COMPONENT) => Ok(()),
         Some(MODULE) => Err("it is a core module; wrap it with `wasm-tools component new`"),
-        Some(_) => Err("it is WebAssembly of a version that is not known here"),
+        Some(_) => Err("it uses an unsupported WebAssembly version"),
         None if head.is_empty() => Err("it is empty"),
         None => Err("it is not WebAssembly"),
     }
 }
 
-/// Reads and hashes.
+/// A reader that hashes everything it reads.
 pub(crate) struct Reader {
     bytes: Box<dyn Read + Send>,
     context: digest::Context,
 }
 
 impl Reader {
-    /// The digest of what was read so far.
+    /// The digest of the bytes read so far.
     pub(crate) fn digest(self) -> [u8; 32] {
         as_array(self.context.finish())
     }
@@ -126,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_first_look_tells_what_it_is() {
+    fn header_check_accepts_only_components() {
         assert_eq!(check_head(b"\0asm\x0d\0\x01\0"), Ok(()));
         assert!(check_head(b"\0asm\x01\0\0\0").unwrap_err().contains("core module"));
         assert!(check_head(b"\0asm\x63\0\0\0").unwrap_err().contains("version"));

@@ -1,6 +1,7 @@
-//! A guest's stdout and stderr: the last part is kept, for the reason of a trap; all of it counts as log text.
+//! Captures a guest's stdout and stderr. The tail is kept to explain a trap, and all output counts against the log
+//! budget.
 //!
-//! Nothing of it is written anywhere by itself; there is no stdin.
+//! The output is not forwarded anywhere automatically. Guests have no stdin.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,12 +15,12 @@ use wasmtime_wasi::p2::{OutputStream, Pollable, StreamError, StreamResult};
 use crate::handler::egress::secrets::Secrets;
 use crate::handler::runtime::store::Overrun;
 
-/// How much of the end is kept, in bytes. A Python traceback or a panic's message fits.
+/// The size of the retained tail in bytes: enough for a Python traceback or a panic message.
 const TAIL: usize = 2 << 10;
-/// The most that a guest may write at once.
+/// The maximum size of a single write.
 const CHUNK: usize = 8 << 10;
 
-/// What a run may still write, as log lines or to stdout and stderr.
+/// A run's output budget, shared by log lines, stdout and stderr.
 #[derive(Debug)]
 pub(crate) struct Budget {
     limit: usize,
@@ -37,12 +38,12 @@ impl Budget {
     }
 }
 
-/// The end of a stream.
+/// The tail of a stream.
 #[derive(Debug, Default)]
 struct Kept {
     end: VecDeque<u8>,
-    /// There was more before it.
-    is_cut: bool,
+    /// Whether earlier output was discarded.
+    is_truncated: bool,
 }
 
 /// One of the two streams.
@@ -57,12 +58,12 @@ impl Tail {
         Self { kept: Arc::default(), budget }
     }
 
-    /// The end of what was written, without any of `secrets`.
+    /// Returns the tail with `secrets` redacted.
     pub(crate) fn text(&self, secrets: &Secrets) -> String {
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_cut = kept.is_cut;
+        let is_truncated = kept.is_truncated;
         let end = kept.end.make_contiguous();
-        let clean = if is_cut { Some(secrets.scrub_end(end)) } else { secrets.scrub_bytes(end) };
+        let clean = if is_truncated { Some(secrets.scrub_end(end)) } else { secrets.scrub_bytes(end) };
         String::from_utf8_lossy(clean.as_deref().unwrap_or(end)).into_owned()
     }
 }
@@ -94,7 +95,7 @@ impl OutputStream for Tail {
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         let fresh = &bytes[bytes.len().saturating_sub(TAIL)..];
         let surplus = (kept.end.len() + fresh.len()).saturating_sub(TAIL);
-        kept.is_cut |= surplus > 0 || fresh.len() < bytes.len();
+        kept.is_truncated |= surplus > 0 || fresh.len() < bytes.len();
         kept.end.drain(..surplus);
         kept.end.extend(fresh);
         Ok(())
@@ -114,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_is_kept_and_all_is_counted() {
+    fn tail_is_kept_and_all_output_counts_against_the_budget() {
         let mut tail = Tail::new(Budget::new(10_000));
         tail.write(Bytes::from_static(b"begin")).unwrap();
         tail.write(Bytes::from(vec![b'x'; TAIL - 3])).unwrap();

@@ -1,6 +1,6 @@
-//! Text from a guest, made fit for a log line, a table cell or a terminal: one line, bounded, no control characters.
+//! Sanitizes guest text for a log line, a table cell or a terminal: one line, bounded length, no control characters.
 
-/// What `picored` shows of a reason or an outcome, in bytes.
+/// How many bytes of a reason or an outcome `picored` shows.
 pub(crate) const SHORT: usize = 1 << 10;
 
 /// `text` on one line, with control and direction-changing characters escaped, and cut to about `limit` bytes.
@@ -48,13 +48,13 @@ mod tests {
     }
 
     #[test]
-    fn nothing_leaves_the_line() {
+    fn control_characters_are_escaped() {
         assert_eq!(clean("a\nb\tc\u{1b}[31m\r\u{202e}\n", 100), "a\\nb c\\u{1b}[31m\\u{d}\\u{202e}");
         assert_eq!(clean("naïve “text”", 100), "naïve “text”");
     }
 
     #[test]
-    fn a_long_text_is_cut_between_characters() {
+    fn long_text_is_truncated_at_a_character_boundary() {
         assert_eq!(clean("éééé", 3), "éé…");
         assert!(clean(&"\u{1}".repeat(10_000), 50).len() < 70);
     }

@@ -1,7 +1,7 @@
-//! Puts a secret into the one request that a grant with `auth` allowed, after everything else about it is decided.
+//! Injects a secret into a request that a grant with `auth` allowed, after the rest of the request is final.
 //!
-//! What the guest set in the same place goes. Nothing here is reached by a guest: there is no call that signs for it.
-//! Called by the gate alone.
+//! Any value that the guest set in the same place is replaced. Only the HTTP client calls this module; guests have no
+//! call that signs data for them.
 
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ pub(crate) fn attach(
     let value = value(secrets, &auth.secret)?;
     let secret = value.bytes();
     if auth.scheme.discloses() {
-        ask_for_plain_answer(message.headers_mut());
+        request_plain_response(message.headers_mut());
     }
     match &auth.scheme {
         AuthScheme::Path => {
@@ -60,17 +60,17 @@ pub(crate) fn attach(
     }
 }
 
-/// The user and the password that a proxy asks for, in base64.
+/// Returns the user name and password for a proxy, in base64.
 pub(crate) fn login(secrets: &Secrets, login: &Login) -> Result<Zeroizing<String>, HttpError> {
     Ok(pair(&login.user, value(secrets, &login.secret)?.bytes()))
 }
 
-/// Adds the [`login`] to `message`, which the proxy reads itself.
+/// Adds the [`login`] to a request that the proxy itself reads.
 pub(crate) fn attach_login(login: &str, message: &mut Request<Full<Bytes>>) -> Result<(), HttpError> {
     let value = HeaderValue::try_from(format!("Basic {login}"));
     let mut value = value.map_err(|_| Kind::Invalid.because("the proxy's login cannot be in a header"))?;
     value.set_sensitive(true);
-    ask_for_plain_answer(message.headers_mut());
+    request_plain_response(message.headers_mut());
     message.headers_mut().insert(PROXY_AUTHORIZATION, value);
     Ok(())
 }
@@ -85,8 +85,8 @@ fn pair(user: &str, password: &[u8]) -> Zeroizing<String> {
     Zeroizing::new(STANDARD.encode(&*pair))
 }
 
-/// An answer that is compressed, or comes in pieces, could show the secret in a form that nobody looks for.
-fn ask_for_plain_answer(headers: &mut HeaderMap) {
+/// A compressed or partial response could contain the secret in a form that redaction does not detect.
+fn request_plain_response(headers: &mut HeaderMap) {
     headers.remove(ACCEPT_ENCODING);
     headers.remove(RANGE);
 }
@@ -95,7 +95,7 @@ pub(super) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Sets the scheme's header in place of all that the guest set and some server could take for it.
+/// Sets the scheme's header, removing every guest header that a server might treat as the same one.
 fn set(headers: &mut HeaderMap, scheme: &AuthScheme, value: &[u8]) -> Result<(), HttpError> {
     let header = scheme.header().unwrap_or_default();
     let wrong = || Kind::Invalid.because(format!("the secret cannot be in the header {header:?}"));

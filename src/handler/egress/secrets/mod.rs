@@ -1,8 +1,8 @@
-//! The daemon's secrets: read where `[secrets]` says, read again when a file changes, wiped when they go.
+//! The daemon's secrets: read from the sources in `[secrets]`, reloaded when a file changes, and zeroed on drop.
 //!
-//! A value is asked for by the one that puts it into a request (`auth`) and by nobody else; all others only have it
-//! taken out of what they show (`scrub`). Nothing here logs or returns a value, and none has a `Debug` that shows it.
-//! A file that cannot be used for a moment changes nothing: the value that was good stays.
+//! Only `auth` reads a value, to inject it into a request. All other code can only redact values from its output
+//! (`scrub`). Nothing here logs or returns a value, and no `Debug` output shows one. If a file is temporarily unusable,
+//! the last good value stays in use.
 
 pub(crate) mod auth;
 mod redact;
@@ -31,21 +31,21 @@ use self::value::Value;
 use crate::handler::capabilities::http::blocking;
 use crate::sys::file_stamp::Stamp;
 
-/// Between two log lines about a secret that cannot be read again.
-const COMPLAINT_EVERY: Duration = Duration::from_secs(60);
-/// How many values of a secret are scrubbed: the present one, and those that it had before.
-const REMEMBERED: usize = 3;
-/// What is longer takes the daemon's thread for too long to be looked through there.
-const SHORT_BODY: usize = 64 << 10;
+/// The minimum interval between warnings about a secret that cannot be reloaded.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+/// How many values of a secret are redacted: the current one and its predecessors.
+const MAX_REDACTED_VALUES: usize = 3;
+/// Larger bodies are scanned on a blocking thread, because they would stall the daemon's thread.
+const MAX_INLINE_SCAN_BYTES: usize = 64 << 10;
 
 /// The secrets that a config's handlers use.
 pub struct Secrets {
     entries: BTreeMap<SecretName, Mutex<Entry>>,
-    /// One long body is looked through at a time.
-    turn: Arc<Semaphore>,
+    /// Allows only one large body to be scanned at a time.
+    scan_permit: Arc<Semaphore>,
 }
 
-/// Values to be taken out of a text.
+/// A set of values to redact.
 #[derive(Clone, Default)]
 pub(crate) struct Known(Vec<Arc<Needles>>);
 
@@ -53,15 +53,15 @@ pub(crate) struct Known(Vec<Arc<Needles>>);
 struct Entry {
     place: Place,
     value: Arc<Value>,
-    /// The file that `value` was read from, if it was one and is older than the reading by so much that a change would
-    /// show.
+    /// The stamp of the file that `value` came from. `None` if there is no file, or if it was modified so shortly
+    /// before the read that another change might not alter the stamp.
     stamp: Option<Stamp>,
-    /// What is scrubbed: of the present value first.
+    /// The patterns to redact, those of the current value first.
     needles: Vec<Arc<Needles>>,
-    complained: Option<Instant>,
+    last_warning: Option<Instant>,
 }
 
-/// Where a secret is, with the environment looked up.
+/// A secret's source, with systemd credentials resolved to paths.
 #[derive(Clone)]
 enum Place {
     File(PathBuf),
@@ -81,13 +81,13 @@ impl Secrets {
     }
 
     fn of(entries: BTreeMap<SecretName, Mutex<Entry>>) -> Arc<Self> {
-        Arc::new(Self { entries, turn: Arc::new(Semaphore::new(1)) })
+        Arc::new(Self { entries, scan_permit: Arc::new(Semaphore::new(1)) })
     }
 
     /// Reads each secret of `sources` that one of `handlers` uses.
     ///
     /// # Errors
-    /// Every secret that cannot be used, each with its remedy; never empty.
+    /// A non-empty list of all unusable secrets, each with advice.
     pub fn read(
         sources: &BTreeMap<SecretName, SecretSource>,
         handlers: &[Handler],
@@ -96,7 +96,7 @@ impl Secrets {
             handlers.iter().flat_map(|handler| &handler.http).flat_map(Grant::secrets).collect();
         let (mut entries, mut errors) = (BTreeMap::new(), Vec::new());
         for name in used {
-            // The config names no secret that it does not have.
+            // Config validation ensures that every secret in use is defined.
             let Some(source) = sources.get(name) else { continue };
             match Entry::read(name, source) {
                 Ok(entry) => drop(entries.insert(name.clone(), Mutex::new(entry))),
@@ -106,7 +106,7 @@ impl Secrets {
         if errors.is_empty() { Ok(Self::of(entries)) } else { Err(errors) }
     }
 
-    /// Those whose file every user of this machine may read, each as a line for the operator.
+    /// Returns a warning for each secret whose file is world-readable.
     pub fn warnings(&self) -> Vec<String> {
         let warning = |(name, entry): (&SecretName, &Mutex<Entry>)| {
             let Place::File(path) = &lock(entry).place else { return None };
@@ -119,55 +119,55 @@ impl Secrets {
         self.entries.iter().filter_map(warning).collect()
     }
 
-    /// The secret's value now. Looks whether its file has changed, which costs one system call.
+    /// Returns the secret's current value. Checks whether its file changed, which costs one system call.
     fn value(&self, name: &SecretName) -> Option<Arc<Value>> {
         let mut entry = lock(self.entries.get(name)?);
         entry.refresh(name);
         Some(entry.value.clone())
     }
 
-    /// `text` without any secret in any form that is looked for. For people: a guest that saw it would learn which of
-    /// the words that it tries are secrets.
+    /// Redacts all secrets from `text`, in every supported encoding. Only for output to operators: a guest that saw the
+    /// result could test guesses against the secrets.
     pub(crate) fn scrub<'t>(&self, text: &'t str) -> Cow<'t, str> {
         self.known(|_| true).scrub(text)
     }
 
-    /// `bytes` without any secret, if there is one in them.
+    /// Redacts all secrets from `bytes`. Returns `None` if there are none.
     pub(crate) fn scrub_bytes(&self, bytes: &[u8]) -> Option<Vec<u8>> {
         self.known(|_| true).scrub_bytes(bytes)
     }
 
-    /// `bytes`, the end of a longer text, without any secret, nor the end of one whose beginning was cut off.
+    /// Redacts the tail of a longer text, including the remainder of a secret whose start was truncated.
     pub(crate) fn scrub_end(&self, bytes: &[u8]) -> Vec<u8> {
         let Known(needles) = self.known(|_| true);
         let rest = &bytes[redact::cut_at_start(bytes, &needles)..];
         redact::without(rest, &needles).unwrap_or_else(|| rest.to_vec())
     }
 
-    /// Those that these grants send to a server: in its answers they can come back.
+    /// Returns the secrets that `grants` send to `target`, which its responses could echo.
     pub(crate) fn sent_to(&self, target: &Target, grants: &[Grant]) -> Known {
         let sent = grants.iter().filter(|grant| grant.origin.matches(target));
         let sent: BTreeSet<_> = sent.flat_map(Grant::secrets).collect();
         self.known(|name| sent.contains(name))
     }
 
-    /// As [`Known::scrub_bytes`], without taking the daemon's thread for long.
+    /// Like [`Known::scrub_bytes`], but does not block the daemon's thread on a large body.
     pub(crate) async fn scrub_body(&self, known: &Known, body: &Bytes) -> io::Result<Option<Vec<u8>>> {
-        if known.0.is_empty() || body.len() <= SHORT_BODY {
+        if known.0.is_empty() || body.len() <= MAX_INLINE_SCAN_BYTES {
             return Ok(known.scrub_bytes(body));
         }
         let (known, body) = (known.clone(), body.clone());
-        blocking(&self.turn, move || Ok(known.scrub_bytes(&body))).await
+        blocking(&self.scan_permit, move || Ok(known.scrub_bytes(&body))).await
     }
 
-    fn known(&self, is_one: impl Fn(&SecretName) -> bool) -> Known {
-        let entries = self.entries.iter().filter(|(name, _)| is_one(name));
+    fn known(&self, include: impl Fn(&SecretName) -> bool) -> Known {
+        let entries = self.entries.iter().filter(|(name, _)| include(name));
         Known(entries.flat_map(|(_, entry)| lock(entry).needles.clone()).collect())
     }
 }
 
 impl Known {
-    /// `text` without any of them in any form that is looked for.
+    /// Redacts these values from `text`, in every supported encoding.
     pub(crate) fn scrub<'t>(&self, text: &'t str) -> Cow<'t, str> {
         match self.scrub_bytes(text.as_bytes()) {
             None => Cow::Borrowed(text),
@@ -175,7 +175,7 @@ impl Known {
         }
     }
 
-    /// `bytes` without them, if there is one in it.
+    /// Redacts these values from `bytes`. Returns `None` if there are none.
     pub(crate) fn scrub_bytes(&self, bytes: &[u8]) -> Option<Vec<u8>> {
         if self.0.is_empty() || bytes.len() < MIN_SECRET_BYTES {
             return None;
@@ -200,10 +200,10 @@ impl Entry {
             Place::Env(variable) => (value::from_environment(name, variable)?, None),
         };
         let needles = vec![Arc::new(Needles::new(value.bytes()))];
-        Ok(Self { place, value: Arc::new(value), stamp, needles, complained: None })
+        Ok(Self { place, value: Arc::new(value), stamp, needles, last_warning: None })
     }
 
-    /// Takes the new value if the file has changed and is good.
+    /// Reloads the value if the file has changed and is valid.
     fn refresh(&mut self, name: &SecretName) {
         let Place::File(path) = &self.place else { return };
         if self.stamp.is_some() && self.stamp == Stamp::at(path) {
@@ -212,16 +212,16 @@ impl Entry {
         match value::from_file(name, path) {
             Ok((value, stamp)) => {
                 self.stamp = stamp;
-                self.complained = None;
+                self.last_warning = None;
                 if value.bytes() != self.value.bytes() {
                     self.needles.insert(0, Arc::new(Needles::new(value.bytes())));
-                    self.needles.truncate(REMEMBERED);
+                    self.needles.truncate(MAX_REDACTED_VALUES);
                     self.value = Arc::new(value);
                     tracing::info!(target: "picored::handler::secrets", secret = %name, "a secret was read again: its file has changed");
                 }
             }
-            Err(reason) if self.complained.is_none_or(|at| at.elapsed() >= COMPLAINT_EVERY) => {
-                self.complained = Some(Instant::now());
+            Err(reason) if self.last_warning.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) => {
+                self.last_warning = Some(Instant::now());
                 tracing::warn!(target: "picored::handler::secrets", secret = %name, %reason, "a secret cannot be read again: the value it had stays in use");
             }
             Err(_) => {}
@@ -229,7 +229,7 @@ impl Entry {
     }
 }
 
-/// Where systemd put the credential.
+/// Returns the path of a systemd credential.
 fn credential_path(name: &SecretName, credential: &str) -> Result<PathBuf, SecretError> {
     match std::env::var_os("CREDENTIALS_DIRECTORY") {
         Some(directory) if !directory.is_empty() => Ok(Path::new(&directory).join(credential)),
@@ -242,7 +242,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_long_body_is_looked_through_beside_the_thread_in_its_turn() {
+    async fn only_large_bodies_wait_for_the_scan_permit() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "correct-horse").unwrap();
         let name = SecretName::new("key").unwrap();
@@ -251,12 +251,12 @@ mod tests {
         let body = |before: usize| Bytes::from("x".repeat(before) + "correct-horse");
         let clean = |before: usize| Some(("x".repeat(before) + "[secret]").into_bytes());
 
-        let turn = secrets.turn.clone().acquire_owned().await.unwrap();
+        let scan_permit = secrets.scan_permit.clone().acquire_owned().await.unwrap();
         let known = secrets.known(|_| true);
         assert_eq!(secrets.scrub_body(&known, &body(1)).await.unwrap(), clean(1));
-        let long = body(SHORT_BODY);
+        let long = body(MAX_INLINE_SCAN_BYTES);
         assert!(tokio::time::timeout(Duration::from_millis(20), secrets.scrub_body(&known, &long)).await.is_err());
-        drop(turn);
-        assert_eq!(secrets.scrub_body(&known, &long).await.unwrap(), clean(SHORT_BODY));
+        drop(scan_permit);
+        assert_eq!(secrets.scrub_body(&known, &long).await.unwrap(), clean(MAX_INLINE_SCAN_BYTES));
     }
 }

@@ -1,9 +1,9 @@
-//! Takes secrets out of text: as they are, percent-encoded in whole or in part, escaped as JSON does, in hexadecimal,
-//! and in base64 wherever in the encoded bytes they begin; in any case of letters.
+//! Redacts secrets from text. Finds them verbatim, fully or partly percent-encoded, JSON-escaped, in hexadecimal, and
+//! in base64 at any alignment, ignoring case.
 //!
-//! What encodes in another way is not found, nor is a part of a secret. Each byte of a text is read a few times only,
-//! whatever it is: no server shall hold up the daemon by what it answers. Called for all that a server said before a
-//! guest sees it, and for all that a guest said before anybody does.
+//! Other encodings and partial secrets are not detected. Each input byte is read only a few times, whatever the input,
+//! so a server cannot stall the daemon with a crafted response. Applied to every response before a guest sees it, and
+//! to all guest output before it is shown.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -12,22 +12,22 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use zeroize::Zeroizing;
 
-/// Stands where a secret was.
+/// The replacement for a secret.
 const MARK: &[u8] = b"[secret]";
-/// A piece of a secret that is shorter than this is not looked for at a cut.
-const LEAST_PIECE: usize = 4;
-/// So many bytes of a needle are looked for before the rest of it: as many as fit in a number. No form of a secret has
-/// less.
+/// The shortest remainder of a truncated secret that is detected.
+const MIN_FRAGMENT_BYTES: usize = 4;
+/// The length of the needle prefix that is matched first: as many bytes as fit in a `u64`. No encoding of a secret is
+/// shorter.
 const HEAD: usize = 8;
 const _: () = assert!(HEAD <= super::MIN_SECRET_BYTES);
 
-/// What one value looks like.
+/// The search patterns for one value, one per encoding.
 pub(super) struct Needles(Vec<Needle>);
 
 struct Needle {
-    /// As [`folded`] has them.
+    /// Normalized with [`folded`].
     bytes: Zeroizing<Vec<u8>>,
-    /// Whether the character before and the one after it have bits of the secret too, as in base64.
+    /// Whether the preceding and the following character also carry bits of the secret, as in base64.
     shares: (bool, bool),
 }
 
@@ -41,7 +41,7 @@ impl Needles {
     }
 }
 
-/// The characters of base64 that a secret alone decides when `before` bytes stand before it.
+/// Returns the base64 characters that depend only on the secret when `before` bytes precede it.
 fn in_base64(secret: &[u8], before: usize) -> Needle {
     let mut whole = Zeroizing::new(vec![0; before]);
     whole.extend_from_slice(secret);
@@ -61,7 +61,7 @@ impl Needle {
         self.bytes[..HEAD].iter().fold(0, |head, byte| shifted(head, *byte))
     }
 
-    /// The place with the characters beside it that have bits of the secret.
+    /// Extends a match to the adjacent characters that carry bits of the secret.
     fn widened(&self, text: &[u8], place: Range<usize>) -> Range<usize> {
         let is_digit =
             |byte: Option<&u8>| byte.is_some_and(|byte| byte.is_ascii_alphanumeric() || b"+/-_".contains(byte));
@@ -71,10 +71,10 @@ impl Needle {
     }
 }
 
-/// `text` with a mark in place of each secret; `None` if it has none.
+/// Replaces each secret in `text` with the marker. Returns `None` if there are none.
 pub(super) fn without(text: &[u8], needles: &[Arc<Needles>]) -> Option<Vec<u8>> {
     let mut places = find(text, needles, decoded);
-    // A `%` or `\` of the secret itself may stand as it is or encoded: each reading is tried for the whole.
+    // A `%` or `\` in the secret may appear literally or encoded, so search the whole text both ways.
     if text.iter().any(|byte| matches!(byte, b'%' | b'\\')) {
         places.extend(find(text, needles, plain));
         places.sort_unstable_by_key(|place| place.start);
@@ -84,7 +84,7 @@ pub(super) fn without(text: &[u8], needles: &[Arc<Needles>]) -> Option<Vec<u8>> 
     }
     let (mut clean, mut kept) = (Vec::new(), 0);
     for Range { start, end } in places {
-        // Both readings may have found it.
+        // Both searches may have found the same match.
         if start >= kept {
             clean.extend_from_slice(&text[kept..start]);
             clean.extend_from_slice(MARK);
@@ -95,31 +95,31 @@ pub(super) fn without(text: &[u8], needles: &[Arc<Needles>]) -> Option<Vec<u8>> 
     Some(clean)
 }
 
-/// So many bytes at the start of `text` are the end of a secret whose beginning was cut off.
+/// Returns how many bytes at the start of `text` are the remainder of a truncated secret.
 pub(super) fn cut_at_start(text: &[u8], needles: &[Arc<Needles>]) -> usize {
     let ends = [decoded, plain].map(|read: Read| {
         let (bytes, places): (Vec<u8>, Vec<Range<usize>>) = units(text, read).unzip();
         let borders = borders(&bytes);
         let needles = needles.iter().flat_map(|needles| &needles.0);
-        // So much of the text's beginning is a needle's end, but never all of the needle.
+        // The longest prefix of the text that is a proper suffix of each needle.
         let matched = needles.map(|needle| {
             needle.bytes[1..].iter().fold(0, |matched, byte| matched_after(&bytes, &borders, matched, *byte))
         });
-        matched.max().filter(|matched| *matched >= LEAST_PIECE).map(|matched| places[matched - 1].end)
+        matched.max().filter(|matched| *matched >= MIN_FRAGMENT_BYTES).map(|matched| places[matched - 1].end)
     });
     ends.into_iter().flatten().max().unwrap_or(0)
 }
 
-/// A needle, and how much of it a text ends with that is being read.
+/// The search state for one needle.
 struct Search<'n> {
     needle: &'n Needle,
-    /// See [`borders`]. There are none before its head was seen, which most texts do not have.
+    /// See [`borders`]. Computed only once the needle's head is seen, which most texts do not contain.
     borders: Vec<usize>,
-    /// If it is less than the head, only the head is looked for.
+    /// The number of bytes matched so far. Below `HEAD`, only the head is searched for.
     matched: usize,
 }
 
-/// Where any of the needles is in `text` if it is read so: in order, and those that overlap as one.
+/// Finds all needles in `text` as decoded by `read`. Returns the matches in order, with overlapping ones merged.
 fn find(text: &[u8], needles: &[Arc<Needles>], read: Read) -> Vec<Range<usize>> {
     let needles = needles.iter().flat_map(|needles| &needles.0);
     let mut searches: Vec<Search<'_>> =
@@ -127,7 +127,7 @@ fn find(text: &[u8], needles: &[Arc<Needles>], read: Read) -> Vec<Range<usize>> 
     searches.sort_unstable_by_key(|search| search.needle.head());
     let heads = Zeroizing::new(searches.iter().map(|search| search.needle.head()).collect::<Vec<u64>>());
     let longest = searches.iter().map(|search| search.needle.bytes.len()).max().unwrap_or(0);
-    // Where the last bytes begin in the text: each start is at the place of its length.
+    // A ring buffer with the text offsets of the most recent decoded bytes.
     let mut starts = vec![0; longest.next_power_of_two()];
     let last_place = starts.len() - 1;
     let (mut found, mut begun): (Vec<Range<usize>>, Vec<usize>) = (Vec::new(), Vec::new());
@@ -169,7 +169,7 @@ fn shifted(last_bytes: u64, byte: u8) -> u64 {
     (last_bytes << 8) | u64::from(byte)
 }
 
-/// So much of `pattern` a text ends with after `byte`, if it was `matched` before (Knuth, Morris and Pratt, 1977).
+/// One Knuth-Morris-Pratt step: returns the matched length of `pattern` after `byte`, given `matched` before it.
 fn matched_after(pattern: &[u8], borders: &[usize], mut matched: usize, byte: u8) -> usize {
     while pattern.get(matched) != Some(&byte) {
         if matched == 0 {
@@ -180,7 +180,8 @@ fn matched_after(pattern: &[u8], borders: &[usize], mut matched: usize, byte: u8
     matched + 1
 }
 
-/// For each beginning of `pattern`, how long the longest shorter one is that it ends with.
+/// The KMP failure function: for each prefix of `pattern`, the length of its longest proper prefix that is also a
+/// suffix.
 fn borders(pattern: &[u8]) -> Vec<usize> {
     let (mut borders, mut matched) = (vec![0], 0);
     for byte in pattern.iter().skip(1) {
@@ -190,10 +191,10 @@ fn borders(pattern: &[u8]) -> Vec<usize> {
     borders
 }
 
-/// Reads the next byte, if there is one: what it is, and how much of the text it takes.
+/// Decodes the next byte, if any, and returns it with the number of input bytes consumed.
 type Read = fn(&[u8]) -> Option<(u8, usize)>;
 
-/// The bytes of a text as they are compared, and where each of them is.
+/// Yields the decoded and normalized bytes of a text, each with its range in the input.
 fn units(text: &[u8], read: Read) -> impl Iterator<Item = (u8, Range<usize>)> {
     let mut end = 0;
     let units = std::iter::from_fn(move || {
@@ -201,7 +202,7 @@ fn units(text: &[u8], read: Read) -> impl Iterator<Item = (u8, Range<usize>)> {
         end += length;
         Some((folded(byte), end - length..end))
     });
-    // Base64 may be broken into lines, and no secret has more than one.
+    // Skip line breaks: base64 may be wrapped, and secrets are always a single line.
     units.filter(|(byte, _)| !matches!(byte, b'\r' | b'\n'))
 }
 
@@ -223,8 +224,8 @@ fn decoded(text: &[u8]) -> Option<(u8, usize)> {
     found.or_else(|| plain(text))
 }
 
-/// The same for all bytes that may stand for each other: the cases of a letter, the alphabets of base64, and the two
-/// ways in which forms have a space.
+/// Maps equivalent bytes to one value: upper and lower case, the two base64 alphabets, and the two ways that form
+/// encoding writes a space.
 fn folded(byte: u8) -> u8 {
     match byte {
         b'-' | b' ' => b'+',
@@ -248,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn every_form_is_found() {
+    fn every_encoding_is_found() {
         let all_percent: String = SECRET.bytes().map(|byte| format!("%{byte:02X}")).collect();
         let json = serde_json::to_string(SECRET).unwrap();
         let forms = [
@@ -270,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn base64_is_found_wherever_it_begins() {
+    fn base64_is_found_at_any_alignment() {
         for before in ["", "a", "ab", "user:", "abcd"] {
             for after in ["", "z", "zy", "zyx"] {
                 let text = format!("{before}{SECRET}{after}");
@@ -293,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_stay_as_they_are() {
+    fn text_without_secrets_is_unchanged() {
         for text in ["", "s3cr3t", "%", "%2", "\\", "\\u00", "100%\\\"", "s3cr3t/K+y~ 100%\\", "é%zz\\x", "+++++"] {
             assert_eq!(scrubbed(text), text);
         }
@@ -302,8 +303,8 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_repeats_the_beginning_of_a_secret_costs_little() {
-        // Compared again at each place this would take minutes.
+    fn repeated_prefix_of_a_secret_is_scanned_in_linear_time() {
+        // A naive search would take minutes.
         let secret = "a".repeat(4095) + "b";
         let needles = [Arc::new(Needles::new(secret.as_bytes()))];
         let text = "a".repeat(1 << 20);
@@ -313,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_that_overlap_go_together() {
+    fn overlapping_secrets_are_redacted_as_one() {
         let needles = ["abcdabcdabcd", "dabcdxyz"].map(|secret| Arc::new(Needles::new(secret.as_bytes())));
         let clean = |text: &str| String::from_utf8(without(text.as_bytes(), &needles).unwrap()).unwrap();
         assert_eq!(clean("-abcdabcdabcdabcdxyz-dabcdxyz"), "-[secret]-[secret]");
@@ -321,11 +322,11 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_secret_is_found_at_the_start() {
+    fn truncated_secret_is_found_at_the_start() {
         let needles = [Arc::new(Needles::new(b"correct-horse"))];
         assert_eq!(cut_at_start(b"t-horse and more", &needles), 7);
         assert_eq!(cut_at_start(b"%2Dhorse and more", &needles), 8);
-        assert_eq!(cut_at_start(b"rse and more", &needles), 0, "too little to tell");
+        assert_eq!(cut_at_start(b"rse and more", &needles), 0, "the fragment is too short");
         assert_eq!(cut_at_start(b"horses", &needles), 5);
         assert_eq!(cut_at_start(b"", &needles), 0);
     }

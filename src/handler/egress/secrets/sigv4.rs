@@ -1,7 +1,8 @@
-//! AWS Signature Version 4: the value of `Authorization` for one request, from the very message that will be sent.
+//! AWS Signature Version 4: computes the `Authorization` header from the exact request that will be sent.
 //!
-//! Signed are method, path, query, body and time, the host, and the headers that AWS wants signed where they are there.
-//! Reads no clock and sends nothing; the secret goes into the signature and nowhere else. Called by `auth` alone.
+//! The signature covers the method, path, query, body, time and host, and any headers present that AWS requires to be
+//! signed. This module reads no clock and sends nothing, and uses the secret only for the signature. Only `auth` calls
+//! it.
 
 use std::collections::BTreeMap;
 
@@ -18,14 +19,14 @@ use super::auth::hex;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const DATE: HeaderName = HeaderName::from_static("x-amz-date");
-/// Every header of AWS's own is signed.
-const OWN_HEADERS: &str = "x-amz-";
+/// All headers with this prefix are signed.
+const AWS_HEADER_PREFIX: &str = "x-amz-";
 
 /// All but unreserved characters.
 const IN_QUERY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 const IN_PATH: &AsciiSet = &IN_QUERY.remove(b'/');
 
-/// The key that signs, the service, and the time.
+/// The access key, region, service and time of a signature.
 pub(super) struct Scope<'a> {
     pub(super) access_key_id: &'a str,
     pub(super) region: &'a str,
@@ -33,7 +34,7 @@ pub(super) struct Scope<'a> {
     pub(super) time: Wall,
 }
 
-/// Sets the time of `message`, which goes out with `body`, and signs both.
+/// Sets the date header of `message` and signs it together with `body`.
 pub(super) fn sign(scope: &Scope<'_>, secret: &[u8], message: &mut Request<Full<Bytes>>, body: &[u8]) -> String {
     let time = basic_format(scope.time);
     if let Ok(value) = HeaderValue::from_str(&time) {
@@ -61,9 +62,9 @@ fn basic_format(time: Wall) -> String {
     format!("{}Z", seconds.replace(['-', ':'], ""))
 }
 
-/// The request as both sides write it down to sign it, and the names of the headers in it.
+/// Returns the canonical request and the list of signed headers.
 fn canonical(message: &Request<Full<Bytes>>, body: &[u8], is_s3: bool) -> (String, String) {
-    // The path is encoded as it is sent, and for all services but one then once more.
+    // The path is already percent-encoded. All services except S3 expect it to be encoded a second time.
     let path = message.uri().path();
     let path = if is_s3 { path.to_owned() } else { utf8_percent_encode(path, IN_PATH).to_string() };
     let plain = |text: &str| {
@@ -78,7 +79,7 @@ fn canonical(message: &Request<Full<Bytes>>, body: &[u8], is_s3: bool) -> (Strin
 
     let mut headers = BTreeMap::new();
     for (name, value) in message.headers() {
-        if name == HOST || name == CONTENT_TYPE || name.as_str().starts_with(OWN_HEADERS) {
+        if name == HOST || name == CONTENT_TYPE || name.as_str().starts_with(AWS_HEADER_PREFIX) {
             let text = String::from_utf8_lossy(value.as_bytes());
             let words: Vec<&str> = text.split(' ').filter(|word| !word.is_empty()).collect();
             headers.entry(name.as_str()).or_insert_with(Vec::new).push(words.join(" "));
@@ -100,7 +101,7 @@ mod tests {
 
     use super::*;
 
-    /// Signs as the suite does; what comes out without what all have in common.
+    /// Signs with the suite's parameters and returns the header without the prefix common to all cases.
     fn signed(method: &str, path: &str, headers: &[(&'static str, &str)], body: &'static str) -> String {
         let mut message = Request::new(Full::new(Bytes::from_static(body.as_bytes())));
         *message.method_mut() = method.parse().unwrap();
@@ -117,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_are_signed_as_the_suite_has_it() {
+    fn signatures_match_the_aws_test_suite() {
         let vanilla = "5fa00fa31553b73ebf1942676e86291e8372ff2a2260956d9b8aae1d763fbf31";
         for (name, path, expected) in [
             ("get-vanilla", "/", vanilla),
@@ -156,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_that_the_guest_sets_is_replaced_and_its_other_headers_are_left_out() {
+    fn guest_date_is_replaced_and_non_aws_headers_are_not_signed() {
         let expected = signed("GET", "/", &[], "");
         assert_eq!(signed("GET", "/", &[("x-amz-date", "20000101T000000Z"), ("x-other", "1")], ""), expected);
         assert!(signed("GET", "/", &[("x-amz-meta", "1")], "").starts_with("host;x-amz-date;x-amz-meta, "));

@@ -1,7 +1,7 @@
-//! One secret's value: how it is read and what it has to be like.
+//! Reads and validates the value of one secret.
 //!
-//! White space around it is no part of it, so that a file may end in a line end. It is wiped when it is dropped. Errors
-//! name the secret and the place, never what is there.
+//! Surrounding whitespace is trimmed, so a file may end with a newline. The value is zeroed on drop. Errors name the
+//! secret and its source, but never its content.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -14,37 +14,37 @@ use zeroize::Zeroizing;
 
 use crate::sys::file_stamp::Stamp;
 
-/// The shortest secret that is taken, in bytes. What is shorter can be guessed, and to take it out of every text would
-/// leave holes in texts that never had it.
+/// The minimum length of a secret in bytes. A shorter one could be guessed, and redacting it would damage unrelated
+/// text.
 pub const MIN_SECRET_BYTES: usize = 8;
-/// The longest secret that is taken, in bytes: it has to fit a header.
+/// The maximum length of a secret in bytes, since it must fit in a header.
 pub const MAX_SECRET_BYTES: usize = 4096;
 
-/// A file that changed less than this before it was read may change again without its times showing it.
-const SETTLED: Duration = Duration::from_secs(2);
+/// A file modified less than this long before it was read could change again without a change in its timestamps.
+const MIN_STAMP_AGE: Duration = Duration::from_secs(2);
 
 /// Why a secret cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
-    /// The system refused.
+    /// The file could not be read.
     #[error("cannot read the secret {name} from {}: {error}{}", .path.display(), remedy(.error))]
     Read {
         /// The secret.
         name: SecretName,
         /// Its file.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         error: io::Error,
     },
-    /// A directory, a device, a pipe.
+    /// The path is not a regular file, but for example a directory, device or FIFO.
     #[error("the secret {name} is not in a regular file: {}", .path.display())]
     NotAFile {
         /// The secret.
         name: SecretName,
-        /// What is there.
+        /// The configured path.
         path: PathBuf,
     },
-    /// The daemon was started without it.
+    /// The environment variable is not set.
     #[error("the secret {name} is not in the environment: set {variable} where picored is started")]
     NoVariable {
         /// The secret.
@@ -52,7 +52,7 @@ pub enum SecretError {
         /// The variable.
         variable: String,
     },
-    /// Nobody passed credentials.
+    /// systemd passed no credentials.
     #[error(
         "the secret {name} is a credential, but there is no CREDENTIALS_DIRECTORY: start picored by systemd with \
          LoadCredential={credential}:/path in its unit"
@@ -63,7 +63,7 @@ pub enum SecretError {
         /// The credential.
         credential: String,
     },
-    /// No value that can be sent and found again.
+    /// The value cannot be both sent and reliably redacted.
     #[error(
         "the secret {name} in {place} cannot be used, {reason}: it must be one line of {MIN_SECRET_BYTES} to \
          {MAX_SECRET_BYTES} bytes of text"
@@ -71,7 +71,7 @@ pub enum SecretError {
     Content {
         /// The secret.
         name: SecretName,
-        /// Where it is.
+        /// The file or variable it came from.
         place: String,
         /// What is wrong, without the value.
         reason: String,
@@ -108,21 +108,21 @@ impl Value {
     }
 }
 
-/// The value in a file, and the file's stamp if it can be relied on.
+/// Reads the value from a file. Also returns the file's stamp if it is reliable.
 pub(super) fn from_file(name: &SecretName, path: &Path) -> Result<(Value, Option<Stamp>), SecretError> {
     let read = |error| SecretError::Read { name: name.clone(), path: path.to_owned(), error };
-    // Looked at before it is opened: to open a pipe would wait for its other end.
+    // Check before opening, because opening a FIFO would block until it has a writer.
     if !fs::metadata(path).map_err(read)?.is_file() {
         return Err(SecretError::NotAFile { name: name.clone(), path: path.to_owned() });
     }
     let file = File::open(path).map_err(read)?;
     let found = file.metadata().map_err(read)?;
-    // Large enough from the start: one that grows leaves copies behind.
+    // Allocate the full size up front, because reallocation would leave copies of the secret in memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(2 * MAX_SECRET_BYTES));
     file.take(2 * MAX_SECRET_BYTES as u64 - 1).read_to_end(&mut bytes).map_err(read)?;
     let value = Value::new(name, path.display().to_string(), &bytes)?;
     let age = found.modified().ok().and_then(|modified| SystemTime::now().duration_since(modified).ok());
-    Ok((value, age.filter(|age| *age > SETTLED).map(|_| Stamp::of(&found))))
+    Ok((value, age.filter(|age| *age > MIN_STAMP_AGE).map(|_| Stamp::of(&found))))
 }
 
 /// The value of an environment variable.
@@ -133,7 +133,7 @@ pub(super) fn from_environment(name: &SecretName, variable: &str) -> Result<Valu
     Value::new(name, format!("the environment variable {variable}"), &Zeroizing::new(found.into_vec()))
 }
 
-/// The permission bits of the file, if every user of the machine may read or write it.
+/// Returns the file's permission bits if it is world-readable or world-writable.
 pub(super) fn open_to_others(path: &Path) -> Option<u32> {
     let mode = fs::metadata(path).ok()?.permissions().mode() & 0o7777;
     (mode & 0o006 != 0).then_some(mode)

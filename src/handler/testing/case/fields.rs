@@ -1,7 +1,7 @@
-//! The fields of the answers in a file of cases, and the same cases with one of them renamed.
+//! Mutation testing for case files: renames each field of the mocked responses and reruns the cases.
 //!
-//! A provider that renames a field, or a handler that misspells one, has to be noticed: if every case still passes with
-//! the field under another name, either no case shows what it is good for, or nobody reads it and the file says so.
+//! The cases should catch a provider that renames a field or a handler that misspells one. If every case still passes
+//! after a rename, then either a case is missing or the field is unused and the file must list it as `unread`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use super::Difference;
 use crate::handler::Loaded;
 
 impl Loaded {
-    /// Renames each field of the answers, one after the other, and tells of which no case takes notice, but for those
-    /// that the file calls `unread`; and which of those it need not.
+    /// Renames each response field in turn. Reports the fields that no case depends on, unless the file lists them as
+    /// `unread`, and any unnecessary entries in `unread`.
     pub async fn test_fields(self: &Arc<Self>, file: &Cases) -> Vec<Difference> {
-        // One that fails anyway shows nothing.
+        // A case that already fails cannot detect a rename.
         let mut cases = Vec::new();
         for case in &file.cases {
             if self.test(case).await.is_empty() {
@@ -25,7 +25,7 @@ impl Loaded {
         }
         let (mut found, mut unread) = (Vec::new(), BTreeSet::new());
         for field in fields(&file.cases) {
-            if self.takes_notice(&cases, &field).await {
+            if self.detects_rename(&cases, &field).await {
                 continue;
             }
             if !file.unread.contains(&field.path) {
@@ -40,7 +40,7 @@ impl Loaded {
         found
     }
 
-    async fn takes_notice(self: &Arc<Self>, cases: &[&Case], field: &Field) -> bool {
+    async fn detects_rename(self: &Arc<Self>, cases: &[&Case], field: &Field) -> bool {
         for case in cases.iter().filter_map(|case| renamed(case, field)) {
             if !self.test(&case).await.is_empty() {
                 return true;
@@ -50,12 +50,12 @@ impl Loaded {
     }
 }
 
-/// A field of the answers to one kind of request.
+/// A field in the responses to one kind of request.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Field {
     /// Method and path.
     request: String,
-    /// Names from the outermost to its own, with dots between them. Lists are passed through.
+    /// The dot-separated names from the root to the field. Arrays add no segment.
     path: String,
 }
 
@@ -63,7 +63,7 @@ fn request(exchange: &Exchange) -> String {
     format!("{} {}", exchange.method, exchange.target.path())
 }
 
-/// Every field of every answer that has any.
+/// Collects the fields of all responses.
 fn fields(cases: &[Case]) -> BTreeSet<Field> {
     let mut found = BTreeSet::new();
     for exchange in cases.iter().flat_map(|case| &case.http) {
@@ -76,7 +76,7 @@ fn fields(cases: &[Case]) -> BTreeSet<Field> {
     found
 }
 
-/// The case with the field under another name in all of its answers, if one has it.
+/// Returns the case with the field renamed in all its responses, or `None` if no response has it.
 fn renamed(case: &Case, field: &Field) -> Option<Case> {
     let mut case = case.clone();
     let mut is_there = false;
@@ -95,8 +95,8 @@ fn renamed(case: &Case, field: &Field) -> Option<Case> {
     is_there.then_some(case)
 }
 
-/// Shows the path of each field of a body that is JSON or says that it is XML to `renames`, and renames those for which
-/// it says so.
+/// Calls `renames` with the path of each field in a JSON body or a body with an XML declaration, and renames the field
+/// if it returns true.
 fn visit_body(body: &str, renames: &mut impl FnMut(&str) -> bool) -> Option<String> {
     if body.starts_with("<?xml") {
         return visit_elements(body, renames);
@@ -106,7 +106,7 @@ fn visit_body(body: &str, renames: &mut impl FnMut(&str) -> bool) -> Option<Stri
     Some(value.to_string())
 }
 
-/// Elements are the fields of XML; what has a sign of the syntax in a text or an attribute is not taken.
+/// Treats XML elements as fields. Markup characters in text or attribute values are not supported.
 fn visit_elements(text: &str, renames: &mut impl FnMut(&str) -> bool) -> Option<String> {
     let (mut changed, mut open): (String, Vec<(&str, bool)>) = (String::new(), Vec::new());
     let mut parts = text.split('<');
@@ -132,7 +132,7 @@ fn visit_elements(text: &str, renames: &mut impl FnMut(&str) -> bool) -> Option<
     open.is_empty().then_some(changed)
 }
 
-/// Shows the path of each field inside of `value` to `renames`, and renames those for which it says so.
+/// Calls `renames` with the path of each field in `value`, and renames the field if it returns true.
 fn visit(value: &mut Value, path: &str, renames: &mut impl FnMut(&str) -> bool) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(|item| visit(item, path, renames)),
@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_field_is_renamed_wherever_it_stands() {
+    fn json_field_is_renamed_in_every_occurrence() {
         let text = "[[case]]\nname = \"x\"\nexpect = { done = \"changed\" }\nhttp = [\n\
                     { request = \"GET http://a/\", body = '{\"a\": [{\"b\": 1}, {\"b\": {\"b\": 2}}], \"b\": 3}' },\n\
                     { request = \"GET http://a/\", body = 'b' },\n{ request = \"GET http://a/\", error = \"tls\" }]";
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn so_is_an_element_of_xml() {
+    fn xml_element_is_renamed_in_every_occurrence() {
         let text = "<?xml version=\"1.0\"?>\n<a x=\"1\"><b>1</b><c/><b><c>2</c></b></a>";
         let rename = |field: &str| {
             let mut paths = Vec::new();
