@@ -210,7 +210,7 @@ pub enum Seed {
 /// The timings of the gossip: a faster profile notices failures earlier, but tolerates less silence.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Profile {
-    /// One site: a probe every second, a failure known in about 5.5 s, up to 3.5 s of silence tolerated.
+    /// One site: a probe every second, failures detected within seconds, up to 3.5 s of silence tolerated.
     #[default]
     Lan,
     /// Between sites: a probe every 5 s, a failure known in about 40 s, up to 30 s of silence tolerated.
