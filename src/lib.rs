@@ -1,4 +1,4 @@
-//! picored: keeps a site's DNS in line with the servers that are up.
+//! picored keeps a site reachable when servers fail: DNS failover with sandboxed WebAssembly handlers.
 //!
 //! The shell around [`picored_core`], which decides: sockets, probes, the Wasm host, files, the CLI. ARCHITECTURE.md is
 //! the map.

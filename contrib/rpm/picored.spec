@@ -2,12 +2,13 @@
 Name: picored
 Version: %{number}
 Release: 1
-Summary: Keeps round-robin DNS pointing only at healthy servers
+Summary: Keeps a site reachable when servers fail
 License: MIT OR Apache-2.0
 Requires(post): /usr/sbin/useradd systemd
 Requires(preun): systemd
 
 %description
+DNS failover with sandboxed WebAssembly handlers.
 A small daemon on each server of a website. The daemons watch each other and
 the website, and take the address of a dead server out of the DNS record.
 

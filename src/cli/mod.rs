@@ -41,7 +41,7 @@ use crate::telemetry::log::{Format, is_journal, printable, with_level};
 /// takes two at most, so the daemon's own work always finds one. Threads exist only while they are needed.
 const BLOCKING_THREADS: usize = 16 + 2 * (picored_core::config::MAX_HANDLERS + picored_core::config::MAX_APPS);
 
-/// Keep round-robin DNS pointing only at healthy servers
+/// Keeps a site reachable when servers fail: DNS failover with sandboxed WebAssembly handlers
 #[derive(Parser)]
 #[command(name = "picored", version = VERSION, max_term_width = 100, after_help = AFTER_HELP)]
 struct Cli {
