@@ -28,7 +28,7 @@ fn children() -> MutexGuard<'static, Children> {
     CHILDREN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The right to reap a child. Drop it once the child is reaped, or will not be reaped.
+/// The exclusive right to reap a child. Drop it once the child is reaped, or will never be.
 #[derive(Debug)]
 pub(crate) struct Own {
     id: Option<u32>,
@@ -82,8 +82,8 @@ pub(crate) async fn reap_orphans() -> io::Result<()> {
     }
 }
 
-/// Reaps ended children until none is left, or until the next one belongs to other code. When that one is reaped, this
-/// function is called again.
+/// Reaps exited children until none is left or the next one belongs to other code. This function is called again once
+/// that child is reaped.
 fn reap_ended() {
     let children = children();
     if children.starting > 0 {
@@ -101,7 +101,7 @@ fn reap_ended() {
     }
 }
 
-/// A child that has ended and was not reaped. This call does not reap it.
+/// Returns a child that has exited, without reaping it.
 #[allow(unsafe_code)]
 fn ended() -> Option<Pid> {
     // SAFETY: zeros are a valid `siginfo_t`, which only has integers and pointers.

@@ -4,8 +4,8 @@ use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-/// A file's place and size, and the times of its last write and last change. Only the kernel sets the change time, so
-/// it reveals a write even if the write time was set back.
+/// A file's identity, size, mtime and ctime. Only the kernel sets the ctime, so it reveals a write even if the mtime
+/// was set back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stamp {
     device: u64,

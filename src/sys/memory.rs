@@ -1,5 +1,4 @@
-//! Memory of this process: what the kernel counts, and how to keep it low. Nothing is decided here: the handler host
-//! says when to give memory back.
+//! Measures this process's memory use and keeps it low. The handler host decides when to release memory.
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 use std::os::unix::process::CommandExt;
@@ -33,9 +32,9 @@ static UNCHANGING: OnceLock<Vec<(usize, usize)>> = OnceLock::new();
 #[cfg(target_os = "linux")]
 static STACK_END: OnceLock<usize> = OnceLock::new();
 
-/// Restarts this program without the allocator's cache for each thread, in the same process and with the same arguments.
-/// Cached blocks are spread over the heap, and a page that holds one cannot be given back: that costs an eighth of a
-/// node's memory. The allocator reads the setting only when a program starts. Call this before anything else.
+/// Re-executes this program with the same arguments and the allocator's per-thread cache disabled. Cached blocks are
+/// scattered over the heap and pin their pages, which costs an eighth of a node's memory. The allocator reads the
+/// setting only at startup. Call this before anything else.
 pub fn restart_without_caches() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     {
@@ -43,8 +42,8 @@ pub fn restart_without_caches() {
         // SAFETY: this reads a number that the kernel passed to the process.
         #[allow(unsafe_code)]
         let has_more_rights = unsafe { libc::getauxval(libc::AT_SECURE) } != 0;
-        // The C library removes the variable from a program that has more rights than its caller. Such a program would
-        // restart forever.
+        // The C library removes the variable for a program that is more privileged than its caller, so such a program
+        // would re-execute forever.
         if has_more_rights || std::env::var_os(VARIABLE).is_some() {
             return;
         }
@@ -52,7 +51,7 @@ pub fn restart_without_caches() {
         if let (Some(name), Ok(program)) = (arguments.next(), std::env::current_exe()) {
             let mut restarted = Command::new(program);
             restarted.arg0(name).args(arguments).env(VARIABLE, "glibc.malloc.tcache_count=0");
-            // This returns only if the restart fails. The program then runs on with a little more memory.
+            // This returns only on failure. The program then continues with slightly higher memory use.
             let _ = restarted.exec();
             // SAFETY: a failed `exec` resets SIGPIPE; this ignores it again, as the standard library does at the start.
             #[allow(unsafe_code)]
@@ -63,7 +62,7 @@ pub fn restart_without_caches() {
     }
 }
 
-/// Prepares the process for a long life in little memory. Call this once, while there is only one thread.
+/// Configures the process for low long-term memory use. Call this once, while there is only one thread.
 ///
 /// - The allocator uses one heap for all threads. By default each thread gets its own, and threads that live for a
 ///   moment leave theirs behind.
@@ -72,7 +71,7 @@ pub fn restart_without_caches() {
 /// - [`release`] learns which mappings it may drop, while no other thread can change them.
 pub fn prepare() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    // SAFETY: this sets numbers of the allocator, and no other thread reads them yet.
+    // SAFETY: this sets allocator parameters, and no other thread reads them yet.
     #[allow(unsafe_code)]
     unsafe {
         libc::mallopt(libc::M_ARENA_MAX, 1);
@@ -116,23 +115,22 @@ fn cut((start, length): (usize, usize)) {
 /// Keeps this process's memory, and the secrets in it, out of core dumps. The process's own user and root can still read
 /// the memory of the live process.
 pub fn forbid_core_dumps() {
-    // Not 0: where dumps are piped to a program, the kernel ignores every limit except 1, which stops both kinds.
+    // Not 0: when dumps are piped to a program, the kernel ignores every limit except 1, which disables both kinds.
     let most = getrlimit(Resource::Core).maximum.map_or(1, |most| most.min(1));
     if let Err(error) = setrlimit(Resource::Core, Rlimit { current: Some(most), maximum: Some(most) }) {
         tracing::warn!(target: "picored::memory", %error, "cannot turn off core dumps: a dump would contain the cluster's key and all secrets");
     }
 }
 
-/// Gives back what a burst of work leaves behind: mapped parts of the program, free pages of the allocator, and stack
-/// pages that only deeper calls used. The kernel maps parts of the program again from the page cache when they are
-/// needed.
+/// Releases the memory left over from a burst of work: mapped parts of the program, free heap pages, and stack pages
+/// that only deeper calls used. The kernel maps the program's pages again from the page cache on demand.
 pub fn release() {
     #[cfg(target_os = "linux")]
     UNCHANGING.get().into_iter().flatten().copied().for_each(unmap);
     trim();
 }
 
-/// Gives back free pages of the allocator, and stack pages that only deeper calls used.
+/// Releases free heap pages, and stack pages that only deeper calls used.
 fn trim() {
     #[cfg(target_os = "linux")]
     drop_unused_stack();
@@ -144,7 +142,7 @@ fn trim() {
     }
 }
 
-/// Above these sizes memory is given back even during a burst, in bytes: resident memory, and its anonymous part.
+/// The thresholds in bytes above which memory is released even during a burst: resident, and anonymous.
 const HIGH: (u64, u64) = (8 << 20, 3 << 19);
 /// Shortest time between two such releases, in milliseconds. After each, the next run maps again what it needs, which
 /// takes some tenths of a millisecond.
@@ -168,7 +166,7 @@ pub fn release_if_high() {
     give_back();
 }
 
-/// Resident memory and its anonymous part, in bytes. Cheap to read, and wrong by up to some hundred kilobytes.
+/// Resident memory and its anonymous part, in bytes. Cheap to read, but may be off by a few hundred kilobytes.
 fn estimate() -> Option<(u64, u64)> {
     let text = std::fs::read_to_string("/proc/self/statm").ok()?;
     let mut fields = text.split_ascii_whitespace().skip(1).map(str::parse::<u64>);
@@ -265,7 +263,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kernel_text_is_read() {
+    fn memory_figures_are_parsed() {
         let text = "00400000-7fff rollup\nRss:                1820 kB\nPss:  77 kB\nAnonymous:             112 kB\n\
                     LazyFree: 0 kB\nAnonHugePages:         5 kB\n";
         let expected = Memory { resident_bytes: Some(1820 * 1024), anonymous_bytes: Some(112 * 1024) };
@@ -292,7 +290,7 @@ mod tests {
 
     #[cfg(target_os = "linux")]
     #[test]
-    fn this_program_is_released_and_runs_on() {
+    fn program_keeps_running_after_release() {
         let smaps = std::fs::read_to_string("/proc/self/smaps").unwrap();
         let (code, constant) = (release as fn() as usize, "a constant".as_ptr().addr());
         for address in [code, constant] {
@@ -344,7 +342,7 @@ mod tests {
 
     #[cfg(target_os = "linux")]
     #[test]
-    fn the_stack_ends_where_the_kernel_says() {
+    fn stack_end_is_parsed_from_smaps() {
         let smaps = "7ffd00000000-7ffd00002000 rw-p 00000000 00:00 0    [stack]\nRss: 8 kB\n";
         assert_eq!(stack_end(smaps), Some(0x7ffd_0000_2000));
         assert_eq!(stack_end("7ffd00000000-7ffd00002000 r-xp 00000000 00:00 0    [vdso]\n"), None);
@@ -352,7 +350,7 @@ mod tests {
 
     #[cfg(target_os = "linux")]
     #[test]
-    fn the_cheap_count_is_near_the_exact_one() {
+    fn estimate_is_close_to_the_exact_figure() {
         let ((resident, anonymous), exact) = (estimate().unwrap(), current());
         for (cheap, exact) in [(resident, exact.resident_bytes), (anonymous, exact.anonymous_bytes)] {
             assert!(cheap.abs_diff(exact.unwrap()) < 64 << 20, "{cheap} and {exact:?}");

@@ -1,23 +1,23 @@
-//! What happens when memory runs out: the kernel ends a compiler or a check, never the daemon. Called by those that
-//! start such processes.
+//! Makes the kernel's OOM killer choose a compiler or a check rather than the daemon. Called by the code that starts
+//! those processes.
 
 use std::convert::Infallible;
 use std::fs;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The kernel picks the process with the highest score; this is the highest there is.
+/// The maximum score adjustment. The kernel kills the process with the highest score.
 const FIRST: &str = "1000";
-/// How often a process is looked at. Compiling takes seconds.
+/// How often a process's memory use is sampled. Compilation takes seconds.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// Makes a child of this process the first that the kernel ends when memory runs out, with all that it starts from now
-/// on. Every process may offer itself and its children; where the system refuses, the kernel chooses by size.
+/// Makes a child, and all processes it starts from now on, the OOM killer's first choice. This needs no privileges. If
+/// the system refuses anyway, the kernel chooses by size.
 pub(crate) fn offer(pid: u32) {
     let _ = fs::write(format!("/proc/{pid}/oom_score_adj"), FIRST);
 }
 
-/// Keeps in `peak` the most memory that a process has held so far, in bytes. It never ends by itself.
+/// Keeps `peak` updated with a process's peak memory use in bytes. Never returns.
 pub(crate) async fn watch(pid: u32, peak: &AtomicU64) -> Infallible {
     loop {
         let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();

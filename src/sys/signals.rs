@@ -15,9 +15,9 @@ pub struct Signals {
 /// The meaning of a signal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Asked {
-    /// Leave the cluster and end.
+    /// Leave the cluster and exit.
     Stop,
-    /// End at once but stay a member, as for a restart.
+    /// Exit immediately but remain a member, as for a restart.
     End,
     /// Reload the config.
     Reload,
@@ -33,7 +33,7 @@ impl Signals {
         })
     }
 
-    /// The next signal. Several of one kind at the same time may count as one.
+    /// Waits for the next signal. Simultaneous signals of one kind may be coalesced.
     pub(crate) async fn next(&mut self) -> Asked {
         tokio::select! {
             _ = self.terminate.recv() => Asked::Stop,

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-/// The maximum size of a file, in bytes. All CA certificates of the web take a fifth of it.
+/// The maximum size of a file, in bytes. A bundle of all public CA certificates takes a fifth of it.
 const LIMIT: u64 = 1 << 20;
 
 /// Reads the whole file. A file above the limit is an error.

@@ -1,9 +1,8 @@
-//! Reports to the service manager, by systemd's notification protocol (`man sd_notify`), which other managers speak
-//! too.
+//! Notifies the service manager using systemd's protocol (`man sd_notify`), which other managers also support.
 //!
-//! A report is a datagram of `NAME=value` lines to the socket that the environment names. Without such a socket nothing
-//! is sent. Only the driver's loop feeds the watchdog, so a daemon whose loop hangs is restarted. Nothing here waits or
-//! returns an error.
+//! A notification is a datagram of `NAME=value` lines sent to `NOTIFY_SOCKET`. If that is unset, nothing is sent. Only
+//! the driver's loop feeds the watchdog, so a daemon whose loop hangs is restarted. Nothing here blocks or returns an
+//! error.
 
 use std::ffi::{OsStr, OsString};
 use std::os::linux::net::SocketAddrExt;
@@ -38,17 +37,17 @@ impl Service {
         Self { socket, watchdog: watchdog.map(Duration::from_micros) }
     }
 
-    /// The daemon listens.
+    /// Reports that the daemon is listening.
     pub fn ready(&self) {
         self.say("READY=1");
     }
 
-    /// The daemon is stopping.
+    /// Reports that the daemon is stopping.
     pub fn stopping(&self) {
         self.say("STOPPING=1");
     }
 
-    /// The loop is running.
+    /// Feeds the watchdog.
     pub fn alive(&self) {
         self.say("WATCHDOG=1");
     }

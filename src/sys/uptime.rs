@@ -1,4 +1,4 @@
-//! The clock that goes on while the machine is suspended. A lease of the leader, and the deadline of a run, count on it.
+//! A clock that keeps running while the machine is suspended. The leader's lease and run deadlines depend on it.
 
 use std::time::Duration;
 
