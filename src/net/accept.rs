@@ -19,7 +19,7 @@ const COMPLAIN_EVERY: Duration = Duration::from_secs(60);
 
 /// Serves each connection with `serve` until dropped, at most `room` at once. More connections wait.
 ///
-/// If the listener's address is unknown. Otherwise it never returns.
+/// Returns an error if the listener's address is unknown, and otherwise never returns.
 pub(crate) async fn each_connection<F, S>(listener: &TcpListener, room: usize, serve: F) -> io::Result<()>
 where
     F: Fn(TcpStream) -> S,

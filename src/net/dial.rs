@@ -1,7 +1,7 @@
-//! TCP connections to servers: the addresses of a name are tried as RFC 8305 says, and a tunnel leads through an HTTP
-//! proxy.
+//! Opens outgoing TCP connections: tries a name's addresses with Happy Eyeballs (RFC 8305), and tunnels through HTTP
+//! proxies.
 //!
-//! Called by the handlers' gate and by the command line's client for registries. Neither resolves names here.
+//! Used by the handlers' HTTP client and by the CLI's registry client. Both resolve names themselves.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -11,13 +11,13 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-/// How long one address is tried alone before the next one is tried beside it (RFC 8305).
+/// The delay before the next address is tried in parallel (RFC 8305).
 const HEAD_START: Duration = Duration::from_millis(250);
-/// Room for a proxy's answer to `CONNECT`.
+/// The maximum size of a proxy's response to `CONNECT`.
 const HEAD_LIMIT: usize = 8 << 10;
 
-/// Connects to the first of these addresses that accepts. An attempt goes on while the next address is tried, for at
-/// most `limit`. An error says why each address failed.
+/// Connects to the first address that accepts. Attempts overlap, and each lasts at most `limit`. The error gives the
+/// reason for each address.
 pub(crate) async fn connect(addresses: &[IpAddr], port: u16, limit: Duration) -> Result<TcpStream, String> {
     let (mut attempts, mut failures) = (JoinSet::new(), Vec::new());
     let mut waiting = alternating(addresses).into_iter();
@@ -37,7 +37,7 @@ pub(crate) async fn connect(addresses: &[IpAddr], port: u16, limit: Duration) ->
         };
         match ended {
             Some(Ok(Ok(stream))) => {
-                // Small requests should not wait for more to come; a socket without this option works too.
+                // Send small requests without delay. The socket still works if this fails.
                 _ = stream.set_nodelay(true);
                 return Ok(stream);
             }
@@ -50,7 +50,8 @@ pub(crate) async fn connect(addresses: &[IpAddr], port: u16, limit: Duration) ->
     Err(failures.join("; "))
 }
 
-/// Both families in turn, beginning with that of the first address; each in the resolver's order.
+/// Interleaves the address families, starting with that of the first address and keeping the resolver's order within
+/// each.
 fn alternating(addresses: &[IpAddr]) -> Vec<IpAddr> {
     let (first, second): (Vec<IpAddr>, Vec<IpAddr>) =
         addresses.iter().partition(|address| address.is_ipv4() == addresses[0].is_ipv4());
@@ -58,8 +59,8 @@ fn alternating(addresses: &[IpAddr]) -> Vec<IpAddr> {
     pairs.flatten().copied().collect()
 }
 
-/// Has the proxy at the other end of `stream` connect it to `server`, a host and a port. `login` is `user:password` in
-/// base64. Afterwards the stream leads to the server. An error is a text that goes on after the proxy's name.
+/// Asks the proxy on `stream` for a tunnel to `server` (`host:port`). `login` is `user:password` in base64. On success
+/// the stream is connected to the server. An error is phrased to follow the proxy's name.
 pub(crate) async fn tunnel<S>(stream: &mut S, server: &str, login: Option<&str>) -> Result<(), String>
 where
     S: AsyncRead + AsyncWrite + Unpin,
@@ -70,7 +71,7 @@ where
     stream.write_all(request.as_bytes()).await.map_err(broken)?;
     stream.flush().await.map_err(broken)?;
     let mut head = Vec::new();
-    // Byte by byte: whatever follows the head comes from the server.
+    // Read one byte at a time, because anything after the head comes from the server.
     while !head.ends_with(b"\r\n\r\n") {
         if head.len() == HEAD_LIMIT {
             return Err("does not answer as an HTTP proxy does".into());
@@ -95,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_of_both_families_take_turns() {
+    fn address_families_are_interleaved() {
         for (found, expected) in [
             ("::1 ::2 ::3 0.0.0.1", "::1 0.0.0.1 ::2 ::3"),
             ("0.0.0.1 ::1 ::2 0.0.0.2", "0.0.0.1 ::1 0.0.0.2 ::2"),
@@ -110,8 +111,8 @@ mod tests {
 
     #[cfg(target_os = "linux")]
     #[tokio::test]
-    async fn an_address_that_does_not_answer_holds_up_no_other() {
-        // A queue for one, which in the kernel's way of counting holds two, and nobody takes from it.
+    async fn unresponsive_address_does_not_block_the_others() {
+        // Fill a backlog of one, which holds two connections on Linux, and never accept.
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind(([127, 0, 0, 2], 0).into()).unwrap();
         let full = socket.listen(1).unwrap();
@@ -126,7 +127,7 @@ mod tests {
         assert_eq!(stream.peer_addr().unwrap(), open);
     }
 
-    /// What a tunnel through a proxy with this answer comes to, and what the proxy was asked.
+    /// Returns the result of tunneling through a proxy that sends `answer`, and the request that the proxy received.
     async fn through(answer: &[u8], login: Option<&str>) -> (Result<(), String>, String) {
         let (mut near, mut far) = tokio::io::duplex(64 << 10);
         far.write_all(answer).await.unwrap();
@@ -143,7 +144,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_proxy_opens_the_tunnel_or_says_why_not() {
+    async fn tunnel_opens_or_reports_the_proxy_error() {
         let (outcome, asked) =
             through(b"HTTP/1.1 200 Connection established\r\nVia: x\r\n\r\nhello", Some("YTpi")).await;
         assert_eq!(outcome, Ok(()));

@@ -1,7 +1,7 @@
 //! The HTTP servers on TCP, for the demo and the metrics, and the read limit of HTTP clients.
 //!
-//! Each connection serves one request and is then closed, like PowerDNS's own web server. So no client is surprised by
-//! an open connection that ends. Connections are limited in number and time, and end when the server is dropped.
+//! Each connection serves one request and is then closed, as with PowerDNS's own web server, so no client sees an idle
+//! connection close unexpectedly. Connections are limited in number and duration, and close when the server is dropped.
 
 use std::convert::Infallible;
 use std::io;
@@ -35,9 +35,9 @@ const CONNECTION_TIME: Duration = Duration::from_secs(10);
 /// A connection with a read limit.
 pub(crate) type Metered = Join<MeteredHalf, OwnedWriteHalf>;
 
-/// Limits the bytes that are read from this connection, and from all others that share `left`. The limit is below TLS
-/// and HTTP, because a server can send session tickets and interim responses for ever. Each of them costs the daemon's
-/// only thread some time.
+/// Limits the bytes read from this connection and all others that share `left`. The limit applies below TLS and HTTP,
+/// because a server can send session tickets and interim responses forever, and each one takes time on the daemon's
+/// only thread.
 pub(crate) fn metered(stream: TcpStream, left: Arc<AtomicUsize>) -> Metered {
     let (reader, writer) = stream.into_split();
     tokio::io::join(MeteredHalf { reader, left }, writer)
@@ -62,7 +62,7 @@ impl AsyncRead for MeteredHalf {
 /// Listens at an address that the config names in `key`.
 ///
 /// # Errors
-/// If the system refuses; the error names the key.
+/// If binding fails. The error names the key.
 pub(crate) async fn listen(key: &str, address: SocketAddr) -> anyhow::Result<TcpListener> {
     TcpListener::bind(address).await.map_err(|error| {
         let remedy = match error.kind() {
@@ -77,7 +77,7 @@ pub(crate) async fn listen(key: &str, address: SocketAddr) -> anyhow::Result<Tcp
 
 /// Answers each request with `respond` until dropped.
 ///
-/// If the listener's address is unknown. Otherwise it never returns.
+/// Returns an error if the listener's address is unknown, and otherwise never returns.
 pub(crate) async fn serve<F, R>(listener: &TcpListener, respond: F) -> io::Result<()>
 where
     F: Fn(Request<Incoming>) -> R + Clone + Send + 'static,

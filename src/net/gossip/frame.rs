@@ -1,7 +1,7 @@
-//! Frames on a TCP connection: the length in four bytes, most significant first, then the content.
+//! Framing for TCP connections: a four-byte big-endian length, then the content.
 //!
-//! The reader sets the greatest length, and no memory is reserved beyond it. The content is a sealed envelope, which
-//! the node opens. Used by the connections.
+//! The caller sets the maximum length, and no more than that is allocated. The content is a sealed envelope, which the
+//! node opens. Used by `stream`.
 
 use std::io;
 
@@ -25,14 +25,14 @@ pub(super) enum Broken {
     Failed,
 }
 
-/// What was read from a connection and not returned yet: never more than one frame.
+/// Buffers the bytes read but not yet returned, which never exceed one frame.
 #[derive(Debug, Default)]
 pub(super) struct Reader {
     buffer: Vec<u8>,
 }
 
 impl Reader {
-    /// The next frame, of at most `at_most` bytes; `None` at the end. Nothing is lost if this is dropped meanwhile.
+    /// Reads the next frame, of at most `at_most` bytes, or `None` at the end of the stream. Cancel-safe.
     pub(super) async fn next(
         &mut self,
         from: &mut (impl AsyncRead + Unpin),
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_length_passes_whole_and_a_longer_one_does_not() {
+    async fn frames_up_to_the_limit_are_read_and_longer_ones_rejected() {
         for length in 0..MAX_BYTES + 3 {
             let frame = vec![7; length];
             let (frames, end) = read(&[encode(&frame), encode(b"next")].concat(), 1 + length % 5).await;
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_frame_that_is_cut_anywhere_is_none() {
+    async fn truncated_frame_is_rejected() {
         let bytes = encode(b"whole");
         for cut in 0..bytes.len() {
             let (frames, end) = read(&bytes[..cut], 3).await;
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_frame_claims_is_not_set_aside() {
+    async fn claimed_length_is_not_preallocated() {
         for claim in [MAX_BYTES as u32 + 1, 1 << 16, 1 << 31, u32::MAX] {
             let mut reader = Reader::default();
             let bytes = [&claim.to_be_bytes()[..], &[0; 100]].concat();
@@ -135,12 +135,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn random_bytes_end_in_one_way_or_another() {
+    async fn reading_random_bytes_terminates() {
         let mut rng = StdRng::seed_from_u64(1);
         for _ in 0..2000 {
             let mut bytes = vec![0; rng.random_range(0..600)];
             rng.fill_bytes(&mut bytes);
-            // Half of them begin as a frame that may be.
+            // Give half of the inputs a plausible length prefix.
             if bytes.len() > 3 && rng.random() {
                 bytes[..2].fill(0);
                 bytes[2] &= 1;

@@ -1,4 +1,4 @@
-//! The gossip port: UDP and TCP, IPv4 and IPv6. It moves bytes and does not look into them.
+//! The gossip port: UDP and TCP, IPv4 and IPv6. It transports bytes without interpreting them.
 //!
 //! Datagrams go through [`Socket`], frames through [`Streams`]. A socket bound to an IPv6 address sees IPv4 peers as
 //! mapped addresses. They are converted here and nowhere else. Used by the driver.
@@ -17,7 +17,7 @@ use tokio::net::{TcpListener, TcpSocket, UdpSocket};
 
 pub use self::stream::Streams;
 
-/// Nearly all ports are free, so a few tries find one that is free for both.
+/// Nearly all ports are free, so a few attempts find one that is free for both UDP and TCP.
 const TRIES: usize = 16;
 /// How many connections may wait to be accepted, as with tokio's own listeners.
 const BACKLOG: u32 = 1024;
@@ -28,7 +28,7 @@ const BACKLOG: u32 = 1024;
 pub struct BindError {
     /// `UDP` or `TCP`.
     pub transport: &'static str,
-    /// Why.
+    /// The underlying error.
     pub error: io::Error,
 }
 
@@ -95,7 +95,7 @@ impl Socket {
         Ok(Self { udp, is_v6 })
     }
 
-    /// Where it is bound.
+    /// The bound address.
     pub fn local_address(&self) -> io::Result<SocketAddr> {
         self.udp.local_addr()
     }
@@ -114,8 +114,8 @@ impl Socket {
         self.udp.readable().await
     }
 
-    /// The next datagram, if there is one: its sender and its bytes. One that is too long is cut to one byte more than
-    /// allowed, so that its length gets it refused.
+    /// Returns the next datagram and its sender, if there is one. An oversized datagram is truncated to one byte over
+    /// the limit, so that it is still rejected for its length.
     pub fn take(&self) -> io::Result<(SocketAddr, Vec<u8>)> {
         let mut buffer = [0; MAX_DATAGRAM + 1];
         let (len, from) = self.udp.try_recv_from(&mut buffer)?;
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_v6_socket_talks_to_both_families_under_their_own_names() {
+    async fn v6_socket_reports_unmapped_addresses_for_both_families() {
         let both = bind("[::]:0").await;
         let port = both.local_address().unwrap().port();
         for ip in ["127.0.0.1", "::1"] {
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_too_long_stays_too_long() {
+    async fn oversized_datagram_still_exceeds_the_limit() {
         let socket = bind("127.0.0.1:0").await;
         let address = socket.local_address().unwrap();
         let (_, data) = pass(&socket, address, &socket, &[7; 9000]).await;

@@ -1,9 +1,9 @@
 //! The TCP connections of the gossip port: accepted ones, and those that the node opens. They carry frames in order.
 //! What the frames mean is for the node to decide.
 //!
-//! A stranger costs little. The number of connections is limited, in all and for each address. Each has a time limit
-//! for its first frame and one for its whole life. The next frame is read only when the node asks for it. Without
-//! connections there is one task, which waits. Used by the driver.
+//! An unauthenticated peer can use few resources. Connections are limited in total and per address, and each has a
+//! timeout for its first frame and for its whole lifetime. The next frame is read only when the node asks for it. With
+//! no connections, only one idle task remains. Used by the driver.
 
 use std::collections::HashMap;
 use std::io;
@@ -33,16 +33,16 @@ const FROM_ONE_ADDRESS: usize = 64;
 const FIRST_FRAME: Duration = Duration::from_secs(3);
 /// Time limit for opening a connection.
 const CONNECT: Duration = Duration::from_secs(3);
-/// The longest life of a connection.
+/// The maximum lifetime of a connection.
 const MAX_DURATION: Duration = Duration::from_secs(10);
 /// How long a peer may take to receive the last frames.
 const LINGER: Duration = Duration::from_secs(1);
-/// How many orders may wait for one connection. If a peer receives nothing, its connection is closed.
+/// How many commands may be queued for one connection. If the peer stops reading, its connection is closed.
 const ORDERS: usize = 64;
 /// How many events of all connections may wait for the driver.
 const EVENTS: usize = 16;
 
-/// An order for a connection. The connection ends when there are no more.
+/// A command for a connection. The connection closes when its command channel does.
 #[derive(Debug)]
 enum Order {
     Send(Vec<u8>),
@@ -80,7 +80,7 @@ impl Streams {
     /// Starts accepting connections.
     ///
     /// # Errors
-    /// If the listener cannot say where it is.
+    /// If the listener's address is unknown.
     pub fn new(listener: TcpListener) -> io::Result<Self> {
         let (sender, events) = mpsc::channel(EVENTS);
         let local = listener.local_addr()?;
@@ -167,7 +167,7 @@ impl Streams {
 
 async fn connect(local: SocketAddr, to: SocketAddr) -> io::Result<TcpStream> {
     let socket = if to.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-    // As its datagrams do, a node's connections come from its own address.
+    // Connect from the node's own address, which its datagrams also come from.
     if !local.ip().is_unspecified() && local.is_ipv4() == to.is_ipv4() {
         socket.bind(SocketAddr::new(local.ip(), 0))?;
     }
@@ -178,7 +178,7 @@ async fn connect(local: SocketAddr, to: SocketAddr) -> io::Result<TcpStream> {
 #[derive(Clone, Debug, Default)]
 struct Guests(Arc<Mutex<HashMap<IpAddr, usize>>>);
 
-/// One of them, until it is dropped.
+/// One counted connection, released on drop.
 struct Seat {
     guests: Guests,
     address: IpAddr,
@@ -246,12 +246,12 @@ async fn receive(
     let data = match timeout(FIRST_FRAME, reader.next(&mut stream, MAX_DATAGRAM)).await {
         Ok(Ok(Some(data))) => data,
         Ok(Err(Broken::Length)) => return Some(Refusal::Length),
-        // Somebody only looked whether the port is open, as `picored init` does.
+        // The peer only tested whether the port is open, as `picored init` does.
         Ok(Ok(None)) => return None,
         Ok(Err(Broken::Failed)) | Err(_) => return Some(Refusal::Silent),
     };
     let (orders, wanted) = mpsc::channel(ORDERS);
-    // The driver is there as long as this task is.
+    // The driver outlives this task.
     let _ = events.send(Event::Begun(connection, orders)).await;
     let _ = events.send(Event::Input(Input::Frame { connection, from: peer, data })).await;
     let talk = Talk { connection, peer, events: events.clone(), at_most: None };
@@ -265,12 +265,12 @@ struct Talk {
     connection: Connection,
     peer: SocketAddr,
     events: mpsc::Sender<Event>,
-    /// The greatest length of the next frame, if one is to be read.
+    /// The maximum length of the next frame, if one is to be read.
     at_most: Option<usize>,
 }
 
 impl Talk {
-    /// Carries out orders until there are no more. Returns why the connection was closed early, if it was.
+    /// Executes commands until the channel closes. Returns why the connection was closed early, if it was.
     async fn run(
         mut self,
         mut stream: TcpStream,
@@ -314,7 +314,7 @@ impl Talk {
             }
         }
         if has_sent && to.shutdown().await.is_ok() {
-            // Closing with something unread would take back what the peer has not read yet.
+            // Closing with unread data would send a reset, which discards data that the peer has not read yet.
             let mut rest = [0; 512];
             let drained = async { while matches!(from.read(&mut rest).await, Ok(length) if length > 0) {} };
             let _ = timeout(LINGER, drained).await;

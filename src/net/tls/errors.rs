@@ -1,4 +1,4 @@
-//! What went wrong with TLS, in words: what is wrong, and what to do about it.
+//! Turns TLS errors into messages that say what is wrong and how to fix it.
 
 use std::io;
 
@@ -9,7 +9,7 @@ use rustls::{AlertDescription, CertificateError, Error};
 /// At most this many names of a certificate are shown.
 const NAMES: usize = 8;
 
-/// Why there is no TLS with the server of that name.
+/// Explains a failed handshake with the server `name`.
 pub(super) fn of_handshake(error: &io::Error, name: &str) -> String {
     match inner(error) {
         Some(error) => words(error, name),
@@ -18,7 +18,7 @@ pub(super) fn of_handshake(error: &io::Error, name: &str) -> String {
     }
 }
 
-/// What TLS says of an error on an open connection, if it is an error of TLS.
+/// Explains an error on an open connection, if it is a TLS error.
 pub(crate) fn of_connection(error: &io::Error) -> Option<String> {
     inner(error).map(|error| words(error, "that was asked for"))
 }
@@ -52,7 +52,7 @@ fn words(error: &Error, name: &str) -> String {
     }
 }
 
-/// Continues "the server's certificate".
+/// Explains a certificate error, phrased to follow "the server's certificate".
 fn certificate(wrong: &CertificateError, name: &str) -> String {
     match wrong {
         CertificateError::ExpiredContext { not_after, .. } => {
@@ -80,7 +80,7 @@ fn certificate(wrong: &CertificateError, name: &str) -> String {
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
             "is not for servers: its extended key usage lacks serverAuth".into()
         }
-        // webpki's own word, which has no type here.
+        // This webpki error has no variant in rustls.
         CertificateError::Other(other) if other.to_string() == "CaUsedAsEndEntity" => {
             "is an authority's (CA:TRUE), as self-signed ones usually are: to trust it, set `ca_file`, in the section \
              that has this URL, to a PEM file with this very certificate"
@@ -97,7 +97,7 @@ fn day(time: UnixTime) -> String {
     text
 }
 
-/// The names that a certificate has, which come as `DnsName("www.example.org")` and `IpAddress(192.0.2.1)`.
+/// Formats a certificate's names, which arrive as `DnsName("www.example.org")` and `IpAddress(192.0.2.1)`.
 fn names(presented: &[String]) -> String {
     let bare = |name: &String| {
         let inside = name.split_once('(').map_or(name.as_str(), |(_, inside)| inside.trim_end_matches(')'));
@@ -111,8 +111,8 @@ fn names(presented: &[String]) -> String {
     names.join(", ")
 }
 
-/// The name that Rust gives to an error, `NoCipherSuitesInCommon`, as people write it: "no cipher suites in common".
-/// What the error carries beside its name is left out.
+/// Turns a variant name such as `NoCipherSuitesInCommon` into "no cipher suites in common". The variant's fields are
+/// omitted.
 fn plain(error: &(impl std::fmt::Debug + ?Sized)) -> String {
     let debug = format!("{error:?}");
     let name = debug.split(|c: char| !c.is_ascii_alphanumeric()).next().unwrap_or_default();
@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_are_told_in_words() {
+    fn errors_have_readable_messages() {
         let cases = [
             (Error::AlertReceived(AlertDescription::InternalError), "the server ended TLS: internal error"),
             (Error::AlertReceived(AlertDescription::CertificateRequired), "the server wants a certificate"),
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_a_certificate_are_told_bare() {
+    fn certificate_names_are_shown_without_their_type() {
         let one = |text: &str| vec![text.to_owned()];
         assert_eq!(names(&one("DnsName(\"*.example.org\")")), "*.example.org");
         assert_eq!(names(&one("IpAddress(192.0.2.1)")), "192.0.2.1");

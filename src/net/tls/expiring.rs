@@ -1,7 +1,7 @@
-//! Server certificates that end soon, so that an operator learns of it before clients refuse them.
+//! Tracks server certificates that expire soon, so that an operator finds out before clients reject them.
 //!
-//! The checks and the handlers' gate note the certificates that they meet, and the status lists them. Only a date is
-//! read, which takes microseconds and changes no verdict.
+//! The checks and the handlers' HTTP client record the certificates they see, and the status lists them. Only the
+//! expiry date is read, which takes microseconds and affects no check result.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -15,9 +15,9 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, Error, RootCertStore};
 use tokio_rustls::client::TlsStream;
 
-/// How long before its end a certificate is reported.
+/// How long before its expiry a certificate is reported.
 const SOON: Duration = Duration::from_secs(14 * 24 * 3600);
-/// The number of certificates that are kept: a handler may choose among many hosts.
+/// The maximum number of certificates tracked, since a handler may contact many hosts.
 const KEPT: usize = 100;
 
 /// The part of the config that needs a certificate, by name.
@@ -27,15 +27,15 @@ pub(crate) enum Section {
     Handler(String),
 }
 
-/// The end of each certificate that ends soon, by its user and its host.
+/// The expiry of each tracked certificate, by config section and host.
 type Ends = BTreeMap<(Section, String), Wall>;
 
-/// The certificates that end soon.
+/// The certificates that expire soon.
 #[derive(Debug, Default)]
 pub(crate) struct Expiring(Mutex<Ends>);
 
 impl Expiring {
-    /// Keeps when the certificate of `host` ends, which `section` has just met. `None` if that is not soon.
+    /// Records the expiry of the certificate that `section` just saw at `host`. `end` is `None` if it is not soon.
     pub(crate) fn note(&self, section: Section, host: String, end: Option<Wall>) {
         let (mut kept, key) = (self.kept(), (section, host));
         match end {
@@ -45,7 +45,8 @@ impl Expiring {
         }
     }
 
-    /// Those that have not ended yet: after its end, a certificate makes the check or the run fail, and that says why.
+    /// Lists the certificates that have not expired yet. An expired one fails the check or the run, which reports the
+    /// reason.
     pub(crate) fn list(&self, now: Wall) -> Vec<CertificateStatus> {
         let kept = self.kept();
         let valid = kept.iter().filter(|(_, until)| **until > now);
@@ -64,17 +65,17 @@ impl Expiring {
     }
 }
 
-/// When the certificate of the server behind `stream` ends, if that is soon.
+/// Returns the expiry of the server's certificate, if it is soon.
 pub(crate) fn end_if_soon<S>(stream: &TlsStream<S>, now: Wall) -> Option<Wall> {
     let (_, session) = stream.get_ref();
     end_before(session.peer_certificates()?.first()?, now.after(SOON))
 }
 
-/// When `certificate` ends, if that is before `time`.
+/// Returns the expiry of `certificate`, if it is before `time`.
 fn end_before(certificate: &CertificateDer<'_>, time: Wall) -> Option<Wall> {
     let certificate = ParsedCertificate::try_from(certificate).ok()?;
     let time = UnixTime::since_unix_epoch(Duration::from_millis(time.0));
-    // Without roots this cannot succeed. The date is looked at first, and decides which error it is.
+    // Verification always fails without roots, but the date is checked first and determines the error.
     match verify_server_cert_signed_by_trust_anchor(&certificate, &RootCertStore::empty(), &[], time, &[]) {
         Err(Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. })) => {
             Some(Wall(not_after.as_secs().saturating_mul(1000)))
@@ -94,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_is_known_from_two_weeks_before() {
+    fn expiry_is_reported_two_weeks_ahead() {
         // Valid until 2021-01-01.
         let certificate = CertificateDer::from_pem_slice(include_bytes!("../../../tests/tls/expired.pem")).unwrap();
         let end = wall("2021-01-01T00:00:00.000Z");
@@ -105,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_is_listed_until_it_is_renewed_or_ends() {
+    fn certificate_is_listed_until_renewal_or_expiry() {
         let (expiring, end) = (Expiring::default(), wall("2026-02-09T00:00:00.000Z"));
         let count = |now: Wall| expiring.list(now).len();
         let note = |section, host: &str, end| expiring.note(section, host.to_owned(), end);

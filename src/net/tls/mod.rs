@@ -1,8 +1,8 @@
-//! TLS as a client: whose certificates count, and the handshake. `words` says what went wrong with it, `pinned` looks
-//! at certificates for a `ca_file`, `expiring` keeps those that end soon.
+//! The TLS client: trust configuration and the handshake. `errors` explains failures, `pinned` verifies certificates
+//! against a `ca_file`, and `expiring` tracks certificates that expire soon.
 //!
-//! The platform's roots are read at the first https request that needs them, and again at each reload; a daemon that
-//! speaks plain HTTP never reads them. Called by the gate of the handlers and by the checks.
+//! The platform's roots are loaded at the first HTTPS request that needs them and again at each reload, so a daemon
+//! that uses only plain HTTP never loads them. Used by the handlers' HTTP client and by the checks.
 
 mod errors;
 mod expiring;
@@ -30,7 +30,7 @@ pub(crate) use self::expiring::{Section, end_if_soon};
 use self::pinned::Pinned;
 use crate::sys::small_file;
 
-/// What TLS can be spoken on.
+/// A transport that TLS can run on.
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Stream for S {}
@@ -40,12 +40,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream for S {}
 pub struct Tls {
     config: OnceCell<Arc<ClientConfig>>,
     files: BTreeMap<PathBuf, Arc<ClientConfig>>,
-    /// The certificates that end soon, of servers that the handlers and the checks met.
+    /// Certificates that expire soon, as seen by handlers and checks.
     pub(crate) expiring: Expiring,
 }
 
 impl Tls {
-    /// That trust, in place of the platform's.
+    /// Uses `config` instead of the platform's roots.
     pub(crate) fn of(config: Arc<ClientConfig>) -> Self {
         Self { config: OnceCell::new_with(Some(config)), ..Self::default() }
     }
@@ -53,7 +53,7 @@ impl Tls {
     /// Reads each `ca_file` of these handlers.
     ///
     /// # Errors
-    /// One for each file that cannot be used.
+    /// One error for each unusable file.
     pub fn for_handlers(handlers: &[Handler]) -> Result<Self, Vec<String>> {
         let (mut files, mut errors) = (BTreeMap::new(), Vec::new());
         for handler in handlers {
@@ -73,19 +73,19 @@ impl Tls {
         if errors.is_empty() { Ok(Self { files, ..Self::default() }) } else { Err(errors) }
     }
 
-    /// Reads the platform's roots again, if `before` has needed them. Where they cannot be read now, those of `before`
-    /// go on to count: a package that is being upgraded takes no application down.
+    /// Reloads the platform's roots if `before` had loaded them. If they cannot be read now, the old ones stay in use,
+    /// so that a package upgrade in progress does not take an application down.
     pub(crate) async fn take_over(&self, before: &Self) {
         let Some(old) = before.config.get() else { return };
         if let Err(error) = self.platform().await {
             tracing::warn!(target: "picored::tls", %error, "the root certificates that were read before stay in use");
-            // Only an https request that came first can have set it, and that has read them.
+            // If it is already set, an earlier HTTPS request has loaded the roots.
             let _ = self.config.set(old.clone());
         }
     }
 
-    /// Speaks TLS on `stream` with the server of that name or address. The certificates in `ca_file` vouch for it, or
-    /// the platform's roots if there is none. An error is a text for people.
+    /// Performs the handshake with `host` on `stream`, verifying against `ca_file` or, if there is none, the platform's
+    /// roots. An error is a message for the operator.
     pub(crate) async fn handshake_by<S: Stream>(
         &self,
         ca_file: Option<&Path>,
@@ -97,12 +97,12 @@ impl Tls {
         handshake(config.clone(), server_name(host)?, stream).await
     }
 
-    /// Speaks TLS on `stream` with the server of that name or address. An error is a text for people.
+    /// Performs the handshake with `host` on `stream`. An error is a message for the operator.
     pub(crate) async fn handshake<S: Stream>(&self, host: &Host, stream: S) -> Result<TlsStream<S>, String> {
         handshake(self.platform().await?, server_name(host)?, stream).await
     }
 
-    /// Trust in the platform's roots.
+    /// Returns the config that trusts the platform's roots.
     pub(crate) async fn platform(&self) -> Result<Arc<ClientConfig>, String> {
         self.config.get_or_try_init(platform).await.cloned()
     }
@@ -118,7 +118,7 @@ fn server_name(host: &Host) -> Result<ServerName<'static>, String> {
     }
 }
 
-/// Speaks TLS on `stream` with the server of that name or address. An error is a text for people.
+/// Performs the handshake with `host` on `stream`. An error is a message for the operator.
 pub(crate) async fn handshake<S: Stream>(
     config: Arc<ClientConfig>,
     name: ServerName<'static>,
@@ -128,8 +128,8 @@ pub(crate) async fn handshake<S: Stream>(
     TlsConnector::from(config).connect(name, stream).await.map_err(|error| errors::of_handshake(&error, &wanted))
 }
 
-/// Trust in the certificates of this PEM text and no other: in what they vouch for, and in a server that shows one of
-/// them as its own. An error is a text that goes on after the text's name.
+/// Returns a config that trusts only the certificates in `pem`, either as CAs or as the server's own certificate. An
+/// error is phrased to follow the file's name.
 pub(crate) fn trusting(pem: &[u8]) -> Result<Arc<ClientConfig>, String> {
     let (mut roots, mut certificates) = (RootCertStore::empty(), Vec::new());
     for (number, certificate) in (1..).zip(CertificateDer::pem_slice_iter(pem)) {
@@ -146,13 +146,13 @@ pub(crate) fn trusting(pem: &[u8]) -> Result<Arc<ClientConfig>, String> {
     Ok(Arc::new(builder()?.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth()))
 }
 
-/// Trust in whoever answers: its certificate is not looked at.
+/// Returns a config that skips certificate verification.
 pub(crate) fn trusting_anyone() -> Result<Arc<ClientConfig>, String> {
     let config = builder()?.dangerous().with_custom_certificate_verifier(Arc::new(Anyone)).with_no_client_auth();
     Ok(Arc::new(config))
 }
 
-/// The same trust without resumed sessions: each handshake looks at the certificate again.
+/// Copies `config` with session resumption disabled, so that every handshake verifies the certificate.
 pub(crate) fn without_resumption(config: &ClientConfig) -> Arc<ClientConfig> {
     let mut config = config.clone();
     config.resumption = Resumption::disabled();
@@ -182,7 +182,7 @@ fn builder() -> Result<rustls::ConfigBuilder<ClientConfig, rustls::WantsVerifier
         .map_err(|error| error.to_string())
 }
 
-/// Takes every certificate. What it says of signatures would be worth nothing, as anybody may have made the key.
+/// Accepts every certificate. Verifying signatures would prove nothing, because anyone could have made the key.
 #[derive(Debug)]
 struct Anyone;
 
@@ -232,12 +232,12 @@ mod tests {
 
     use super::*;
 
-    // A root that only the tests know, and a certificate of it for `localhost`, valid until 2100.
+    // A test root CA, and a certificate it issued for `localhost`, valid until 2100.
     const ROOT: &[u8] = include_bytes!("../../../tests/tls/ca.pem");
     const CERTIFICATE: &[u8] = include_bytes!("../../../tests/tls/cert.pem");
     const KEY: &[u8] = include_bytes!("../../../tests/tls/key.pem");
 
-    /// A TLS server of that certificate, which says hello to one client.
+    /// Starts a TLS server with that certificate, which greets one client.
     async fn serve() -> std::net::SocketAddr {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let server = ServerConfig::builder_with_provider(provider)
@@ -261,7 +261,7 @@ mod tests {
         address
     }
 
-    /// Connects to that server by `name`, and reads what it says.
+    /// Connects to that server as `name` and reads its greeting.
     async fn read_from(name: &str, roots: RootCertStore) -> Result<String, String> {
         let address = serve().await;
         let tls = Tls::of(with_roots(roots).unwrap());
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_server_that_a_root_vouches_for_is_spoken_to() {
+    async fn certificate_from_a_trusted_root_is_accepted() {
         assert_eq!(read_from("localhost", roots()).await.unwrap(), "hello");
     }
 
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn roots_that_were_needed_are_there_after_a_reload() {
+    async fn loaded_roots_survive_a_reload() {
         let before = Tls::of(with_roots(roots()).unwrap());
         let (needed, unneeded) = (Tls::default(), Tls::default());
         needed.take_over(&before).await;

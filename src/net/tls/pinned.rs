@@ -1,8 +1,8 @@
-//! Trust in the certificates of one file: in whatever they vouch for, and in each of them itself.
+//! A verifier that trusts the certificates in one file, both as CAs and as server certificates.
 //!
-//! The usual self-signed certificate (`openssl req -x509`) says that it is an authority's, and a server shows it as its
-//! own, which webpki refuses. A server that shows exactly a certificate of the file is the one that the operator means:
-//! its dates and its names still have to be right.
+//! A typical self-signed certificate (`openssl req -x509`) is marked as a CA, and webpki rejects it as a server
+//! certificate. A server that presents exactly a certificate from the file is the one the operator means, so it is
+//! accepted if the dates and names are valid.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, Sign
 #[derive(Debug)]
 pub(super) struct Pinned {
     usual: Arc<WebPkiServerVerifier>,
-    /// The SHA-256 of each certificate in the file: the certificates of the whole web are held once as it is.
+    /// The SHA-256 of each certificate in the file. Digests avoid a second copy of what may be a full CA bundle.
     listed: BTreeSet<Vec<u8>>,
 }
 
@@ -37,7 +37,7 @@ fn fingerprint(certificate: &CertificateDer<'_>) -> Vec<u8> {
     digest(&SHA256, certificate).as_ref().to_vec()
 }
 
-/// Whether webpki got no further than the certificate's form and dates, which it looks at before all else.
+/// Whether webpki failed on the certificate's encoding or dates, which it checks first.
 fn is_out_of_date(error: &Error) -> bool {
     use CertificateError::{BadEncoding, Expired, ExpiredContext, NotValidYet, NotValidYetContext};
     let Error::InvalidCertificate(wrong) = error else { return false };
