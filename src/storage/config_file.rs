@@ -1,5 +1,5 @@
-//! Reads a config file or a file of cases, for the verbs that take one and for a daemon that reloads. The core judges the
-//! text. Relative paths are relative to the current directory.
+//! Reads a config file or a case file, for CLI commands and for a reload. The core validates the text. Relative paths
+//! are resolved against the current directory.
 
 use std::fs::File;
 use std::io::Read;
@@ -9,7 +9,7 @@ use anyhow::{Context, bail};
 use picored_core::config::case::Cases;
 use picored_core::config::{Config, ConfigErrors, MAX_TEXT_LEN};
 
-/// The config's path where `--config` names no other. `picored init` writes it there.
+/// The default for `--config`, and where `picored init` writes the config.
 pub(crate) const USUAL: &str = "/etc/picored.toml";
 
 /// The config at the usual path, if there is one.
@@ -18,12 +18,12 @@ pub(crate) fn usual() -> anyhow::Result<Option<Config>> {
     if path.exists() { read(path).map(Some) } else { Ok(None) }
 }
 
-/// The checked config, or everything that is wrong with it.
+/// Returns the validated config, or all of its errors.
 pub(crate) fn read(path: &Path) -> anyhow::Result<Config> {
     parsed("config", path, Config::parse)
 }
 
-/// The checked cases, or everything that is wrong with them.
+/// Returns the validated cases, or all of their errors.
 pub(crate) fn read_cases(path: &Path) -> anyhow::Result<Cases> {
     parsed("case file", path, Cases::parse)
 }

@@ -1,8 +1,8 @@
-//! The journal's file: a first line that says its version, then records, each a group of changes under one checksum.
+//! The journal's file format: a version line followed by records, each a group of changes under one checksum.
 //!
-//! Records are appended and synced. When most of the file is outdated, a new file is written beside it and renamed. A
-//! record counts whole or not at all. After a damaged record, reading continues at the next mark. The functions wait
-//! for the disk, so they are only called on a thread that may block.
+//! Records are appended and synced. When most of the file is obsolete, it is compacted into a new file and renamed.
+//! Each record is atomic. After a damaged record, reading resumes at the next mark. These functions block on disk I/O,
+//! so they are called only on blocking threads.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -31,8 +31,7 @@ const SMALL: u64 = 256 << 10;
 /// The size of a record when the file is rewritten. Small records limit the loss if one is damaged.
 const GROUP: usize = 4096;
 const NONE: u32 = u32::MAX;
-/// The maximum number of bytes that are read at false starts of records. The data of a handler may look like many of
-/// them.
+/// The maximum number of bytes read at false record starts. A handler's data may contain many of them.
 const SEARCH: u64 = 16 << 20;
 
 /// The key that authenticates records.
@@ -69,7 +68,7 @@ pub(super) struct Log {
     file: Option<File>,
     /// The length of the part that is valid and synced.
     length: u64,
-    /// The length from which the file is rewritten.
+    /// The length at which the file is compacted.
     rewrite_at: u64,
     /// Whether the last error leaves the file's content uncertain, so that it must be rewritten.
     is_suspect: bool,
@@ -135,7 +134,7 @@ impl Log {
         );
     }
 
-    /// Writes these changes, and returns when they are on disk. After an error, all earlier values are still there.
+    /// Writes these changes and returns when they are on disk. After an error, all earlier values remain intact.
     pub(super) fn write(&mut self, changes: &Changes) -> io::Result<()> {
         let written = match &self.file {
             Some(file) if !self.is_suspect && self.length < self.rewrite_at => {
@@ -245,7 +244,7 @@ fn apply(values: &mut Values, changes: impl IntoIterator<Item = (String, Option<
     }
 }
 
-/// The next place at which a record may start.
+/// Finds the next offset at which a record may start.
 fn find_mark(file: &File, from: u64, end: u64) -> io::Result<Option<u64>> {
     let (mut window, mut at) = ([0; 4096], from);
     while at + HEAD as u64 <= end {

@@ -1,9 +1,9 @@
-//! The journal: small values by key that survive a restart.
+//! The journal: a small key-value store that survives restarts.
 //!
-//! A write returns a receipt at once. A thread of the journal waits for the disk, and combines the writes that come in
-//! meanwhile into one sync. A value is never half written. A full, slow or broken disk is logged and delays no caller:
-//! values that could not be written are written with the next ones. The daemon reads the journal once at its start. The
-//! driver writes deliveries, and the handler host writes the data of handlers. They define the keys and values.
+//! A write returns a receipt immediately. A background thread does the I/O and batches the writes that arrive meanwhile
+//! into one sync. Values are written atomically. A full, slow or broken disk is logged and delays no caller: failed
+//! writes are retried with the next batch. The daemon reads the journal once at startup. The driver writes deliveries
+//! and the handler host writes handler data; each defines its own keys and values.
 
 mod file;
 
@@ -40,7 +40,7 @@ pub enum JournalError {
         /// The newest version that this picored knows.
         known: u32,
     },
-    /// The system refused.
+    /// An I/O error.
     #[error("cannot use {}: {error}", .path.display())]
     Io {
         /// The file.
@@ -133,7 +133,7 @@ impl Shared {
                     }
                 }
                 Err(error) => {
-                    // They are written with the next changes. There is at most one change for each key.
+                    // Retry them with the next batch, keeping at most one change per key.
                     for (key, value) in changes {
                         queue.changes.entry(key).or_insert(value);
                     }

@@ -1,4 +1,4 @@
-//! Accepted values survive any end of the process, and damaged data is never used.
+//! Tests that accepted values survive any crash, and that damaged data is never used.
 
 use std::fs;
 use std::path::PathBuf;

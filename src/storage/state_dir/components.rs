@@ -1,8 +1,8 @@
 //! `picored.lock` and the components that it names: what each handler may run, and copies of these components.
 //!
-//! The lock is one file of JSON for all handlers, for people and programs to read. It is replaced whole, after the
-//! components that it names are on the disk, so after a crash the old or the new version is in force. Only the driver
-//! writes it, from its one thread. What may be pinned is not decided here.
+//! The lock file is one JSON file for all handlers, meant for people and programs to read. It is replaced atomically
+//! after the components it names are on disk, so after a crash either the old or the new version applies. Only the
+//! driver writes it, from a single thread. This module does not decide what may be pinned.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -20,15 +20,15 @@ use ring::digest::{Context, SHA256};
 
 /// The lock's name.
 pub(super) const LOCK: &str = "picored.lock";
-/// The largest lock. A handler usually takes some hundred bytes.
+/// The maximum size of the lock file. A handler usually takes a few hundred bytes.
 const LOCK_LIMIT: usize = 8 << 20;
-/// Where the copies are, a folder for each handler.
+/// The directory of the copies, with a subdirectory per handler.
 const FOLDER: &str = "handlers";
 
 /// The entries, by the handlers' names.
 type Lock = BTreeMap<String, Locked>;
 
-/// What one handler may run.
+/// One handler's lock entry and component copies.
 #[derive(Clone, Debug)]
 pub struct Components {
     state_dir: PathBuf,
@@ -36,7 +36,7 @@ pub struct Components {
 }
 
 impl Components {
-    /// Those of `handler` in this state directory. Makes and reads nothing.
+    /// Returns a handle for `handler` in this state directory, without any I/O.
     pub fn new(state_dir: PathBuf, handler: HandlerName) -> Self {
         Self { state_dir, handler }
     }
@@ -45,7 +45,7 @@ impl Components {
         self.state_dir.join(FOLDER).join(self.handler.as_str())
     }
 
-    /// Where the copy of this component is, if it is kept.
+    /// The path of this component's copy, whether or not it exists.
     pub fn path(&self, component: &Digest) -> PathBuf {
         self.folder().join(format!("{component}.wasm"))
     }
@@ -53,15 +53,15 @@ impl Components {
     /// The handler's entry in the lock.
     ///
     /// # Errors
-    /// If there is a lock that cannot be read, or is none.
+    /// If the lock file exists but is unreadable or invalid.
     pub fn locked(&self) -> io::Result<Option<Locked>> {
         Ok(read(&self.state_dir)?.remove(self.handler.as_str()))
     }
 
-    /// Writes the handler's entry, all or nothing. It is on the disk when this returns. An empty entry is removed.
+    /// Writes the handler's entry atomically and durably. An empty entry is removed.
     ///
     /// # Errors
-    /// If there is no copy of the pinned component, or the system refuses; then the old entry stays.
+    /// If the pinned component has no copy, or on an I/O error. The old entry then remains.
     pub fn lock(&self, mut locked: Locked) -> io::Result<()> {
         // Without its copy a component can be neither approved nor rolled back to.
         for place in [&mut locked.before, &mut locked.held] {
@@ -71,7 +71,8 @@ impl Components {
             return Err(io::Error::new(io::ErrorKind::NotFound, format!("the copy of {} is gone", pin.sha256.short())));
         }
         if let Some(pin) = &locked.pinned {
-            // The newest copy is what runs: see `newest`. On a read-only disk it stays as it was.
+            // Touch the copy, because `newest` takes the newest one to be the running one. This has no effect on a
+            // read-only disk.
             let _ = File::open(self.path(&pin.sha256)).and_then(|copy| copy.set_modified(SystemTime::now()));
         }
         let mut lock = read(&self.state_dir)?;
@@ -95,13 +96,13 @@ impl Components {
 
     /// Removes the copies that the lock does not name.
     pub fn tidy(&self) {
-        // If the lock cannot be read, nobody knows what it names.
+        // If the lock is unreadable, there is no way to know which copies it names.
         if let Ok(locked) = self.locked() {
             tidy(&self.folder(), locked.as_ref());
         }
     }
 
-    /// The copy that was pinned last, judged without the lock.
+    /// Determines the most recently pinned copy without using the lock.
     pub fn newest(&self) -> Option<Digest> {
         let copies = fs::read_dir(self.folder()).ok()?.flatten().filter_map(|entry| {
             let digest = entry.file_name().to_str()?.strip_suffix(".wasm")?.parse::<Digest>().ok()?;
@@ -118,14 +119,14 @@ impl Components {
         let draft = folder.join(format!("draft-{}", DRAFTS.fetch_add(1, Ordering::Relaxed)));
         let kept = copy(from, &draft, at_most).and_then(|digest| {
             fs::rename(&draft, self.path(&digest))?;
-            // The folder may be new as well.
+            // The directory may be new as well.
             for folder in [&folder, &self.state_dir.join(FOLDER)] {
                 File::open(folder)?.sync_all()?;
             }
             Ok(digest)
         });
         if kept.is_err() {
-            // What is left is removed by the next start.
+            // If this fails, the next start removes the file.
             let _ = fs::remove_file(&draft);
         }
         kept
@@ -150,11 +151,11 @@ fn copy(from: &Path, to: &Path, at_most: u64) -> io::Result<Digest> {
     Ok(Digest::new(context.finish().as_ref().try_into().expect("SHA-256 has 32 bytes")))
 }
 
-/// Removes from the lock all handlers but these, and all copies that the lock then does not name.
+/// Removes all other handlers from the lock, and then all copies that it no longer names.
 pub(super) fn retain(state_dir: &Path, handlers: &[Handler]) -> io::Result<()> {
     let mut lock = match read(state_dir) {
         Ok(lock) => lock,
-        // The copies stay: one of them is what ran.
+        // Keep the copies, because one of them is the version that was running.
         Err(error) => return replace_damaged(state_dir, handlers, error),
     };
     let count = lock.len();
@@ -165,19 +166,19 @@ pub(super) fn retain(state_dir: &Path, handlers: &[Handler]) -> io::Result<()> {
     let Ok(folders) = fs::read_dir(state_dir.join(FOLDER)) else { return Ok(()) };
     for folder in folders.flatten() {
         tidy(&folder.path(), folder.file_name().to_str().and_then(|name| lock.get(name)));
-        // Only an empty one goes.
+        // This removes the directory only if it is empty.
         let _ = fs::remove_dir(folder.path());
     }
     Ok(())
 }
 
-/// Puts aside a lock that cannot be read. Under the new one picored's own handlers run, and every other component waits
-/// for an operator.
+/// Moves an unreadable lock aside and writes a new one, under which built-in handlers run and every other component
+/// waits for an operator's approval.
 fn replace_damaged(state_dir: &Path, handlers: &[Handler], damage: io::Error) -> io::Result<()> {
     let Ok(copy) = super::damage::put_aside(&state_dir.join(LOCK)) else { return Err(damage) };
     let lost = |handler: &Handler| (handler.name.to_string(), Locked { is_lost: true, ..Locked::new(handler) });
     let lock: Lock = handlers.iter().filter(|handler| needs_pin(handler)).map(lost).collect();
-    // Without a new one the next start would pin whatever it finds.
+    // Without a new lock, the next start would pin whatever it finds.
     write(state_dir, &lock).inspect_err(|_| _ = fs::rename(&copy, state_dir.join(LOCK)))?;
     let waiting: Vec<_> = lock.keys().map(String::as_str).collect();
     tracing::error!(
@@ -239,7 +240,7 @@ mod tests {
         Components::new(dir.to_owned(), handler.name.clone())
     }
 
-    /// Keeps a component with this text, and gives what the lock would say of it.
+    /// Stores a component with this content and returns its pin.
     fn keep(components: &Components, text: &str) -> Pin {
         let from = components.state_dir.join("sent");
         fs::write(&from, text).unwrap();
@@ -254,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lock_names_what_each_handler_may_run_and_no_more_is_kept() {
+    fn only_components_named_in_the_lock_are_kept() {
         let dir = tempfile::tempdir().unwrap();
         let handlers = handlers(&["a", "b"]);
         let [a, b] = [&handlers[0], &handlers[1]].map(|handler| components(dir.path(), handler));
@@ -271,7 +272,7 @@ mod tests {
         assert_eq!(a.locked().unwrap(), Some(locked.clone()));
         assert_eq!(kept(dir.path()), 3, "two that a names and one of b");
 
-        // For people too.
+        // The file is also human-readable.
         let text = fs::read_to_string(dir.path().join(LOCK)).unwrap();
         assert!(text.starts_with("{\n  \"a\": {\n    \"source\": \"file:/a.wasm\",\n"), "{text}");
 
@@ -283,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_named_of_which_there_is_no_copy() {
+    fn lock_never_names_a_component_without_a_copy() {
         let dir = tempfile::tempdir().unwrap();
         let handler = &handlers(&["a"])[0];
         let a = components(dir.path(), handler);
@@ -313,7 +314,7 @@ mod tests {
             assert!(a.lock(locked.clone()).is_err());
             a.tidy();
             assert_eq!((fs::read_to_string(&path).unwrap().as_str(), kept(dir.path())), (damage, 2));
-            // The next start goes on, and what it would run has to be approved.
+            // The next start succeeds, but the component needs approval.
             retain(dir.path(), &handlers).unwrap();
             assert_eq!(fs::read_to_string(dir.path().join("picored.lock.damaged")).unwrap(), damage);
             assert_eq!(a.locked().unwrap(), Some(Locked { is_lost: true, ..Locked::new(&handlers[0]) }));

@@ -1,4 +1,4 @@
-//! Damaged files of the state directory: they are put aside, and the log says what is lost.
+//! Handles damaged files in the state directory: moves them aside and logs what was lost.
 //!
 //! The daemon starts without them. An operator finds the old content beside the new file, as `NAME.damaged`.
 
@@ -7,7 +7,7 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-/// All files that a daemon keeps, and what is lost with each.
+/// All of the daemon's state files, each with the consequence of losing it.
 pub(super) const FILES: [(&str, &str); 10] = [
     (
         "generation",
@@ -54,7 +54,7 @@ pub(super) fn put_aside(path: &Path) -> io::Result<PathBuf> {
     aside.push(".damaged");
     let aside = PathBuf::from(aside);
     fs::rename(path, &aside).or_else(|error| {
-        // A rename cannot replace a file by a folder, a folder by a file, or a folder that is not empty.
+        // A rename cannot replace a file with a directory, a directory with a file, or a non-empty directory.
         if fs::symlink_metadata(&aside).is_err() {
             return Err(error);
         }
@@ -64,7 +64,7 @@ pub(super) fn put_aside(path: &Path) -> io::Result<PathBuf> {
     Ok(aside)
 }
 
-/// Removes a file, or a folder with all that is in it.
+/// Removes a file, or a directory recursively.
 pub(super) fn remove(path: &Path) -> io::Result<()> {
     match fs::symlink_metadata(path)?.is_dir() {
         true => fs::remove_dir_all(path),
@@ -72,7 +72,7 @@ pub(super) fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Why the file cannot be read and written, if it cannot. If it is this user's, its permissions are corrected.
+/// Returns why the file is not readable and writable, if so. If this user owns it, its permissions are corrected.
 pub(super) fn unusable(path: &Path) -> Option<String> {
     let found = match fs::metadata(path) {
         Ok(found) => found,

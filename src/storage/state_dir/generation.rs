@@ -1,28 +1,28 @@
-//! The generation of each start: higher than all earlier ones, whatever the clock and the disk do.
+//! Chooses a generation for each start that is higher than all earlier ones, despite clock changes and disk failures.
 
 use std::io;
 
 use super::{FILE_LIMIT, StateDir, StateError, damage, failed, read_at_most, replace};
 use crate::sys::uptime::uptime;
 
-/// A running process may use half of this many generations beyond its first without writing them down. The other half
-/// separates them from the next start's: to peers, generations close to each other are one process.
+/// A running process may use half of this many generations beyond its first without persisting them. The other half is
+/// a gap before the next start's generation, because peers treat nearby generations as one process.
 pub const GENERATIONS_AHEAD: u64 = 2 * picored_core::protocol::node_state::RENEWALS;
 
-/// No mark is above this; what claims to be is damage. Milliseconds reach it in some hundred million years.
+/// The highest valid mark; anything above it is damage. A millisecond clock reaches it in over a hundred million years.
 const HIGHEST_GENERATION: u64 = 1 << 62;
 
 const FILE: &str = "generation";
 
 impl StateDir {
-    /// The generation for this start, `wall_ms` being the wall clock in milliseconds since 1970: above all that earlier
-    /// starts can have used, even where the clock was set back. None of the [`GENERATIONS_AHEAD`] above it is another
-    /// start's. It is on the disk before this returns, so it may be sent.
+    /// Returns the generation for this start, given the wall clock `wall_ms` in milliseconds since 1970. It is higher
+    /// than any that earlier starts can have used, even if the clock was set back, and no other start uses the
+    /// [`GENERATIONS_AHEAD`] above it. It is persisted before this returns, so it is safe to send.
     ///
-    /// Where the disk refuses it, a clock has to do: the wall clock if it is ahead of all earlier starts, else how long
-    /// the machine runs, which is more at each start. If the file is damaged the wall clock alone decides, as on a
-    /// first start. Peers may refuse such a node until it takes a higher generation; a node that does not start is
-    /// missing for certain.
+    /// If it cannot be persisted, a clock is the fallback: the wall clock if it is ahead of all earlier starts,
+    /// otherwise the uptime, which grows with each start. If the file is damaged, the wall clock alone decides, as on a
+    /// first start. Peers may reject such a node until it takes a higher generation, but that is better than not
+    /// starting.
     pub fn next_generation(&self, wall_ms: u64) -> u64 {
         let mark = self.stored_generation();
         let next = mark.map_or(wall_ms, |mark| wall_ms.max(mark + 1));
@@ -33,7 +33,8 @@ impl StateDir {
         if next == wall_ms {
             return next;
         }
-        // Twice the distance: two starts may be a second apart, and their generations must not be close to each other.
+        // Use twice the distance, because two starts may be only a second apart and their generations must not be
+        // close.
         let runs_ms = u64::try_from(uptime().as_millis()).unwrap_or_default();
         next.saturating_add(GENERATIONS_AHEAD).saturating_add(runs_ms.saturating_mul(2))
     }
@@ -56,7 +57,7 @@ impl StateDir {
                 return None;
             }
         };
-        // The line's end is part of the value: without it the last digits may be missing.
+        // Require the newline, because without it the last digits may be missing.
         let mark = std::str::from_utf8(&bytes).ok().and_then(|text| text.strip_suffix('\n')?.parse::<u64>().ok());
         let mark = mark.filter(|mark| *mark < HIGHEST_GENERATION - GENERATIONS_AHEAD);
         if mark.is_none() {
@@ -102,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn raised_generation_holds_and_never_sinks() {
+    fn raised_generation_persists_and_never_decreases() {
         let (_dir, path) = place();
         let state = StateDir::open(&path).unwrap();
         state.raise_generation(7_000).unwrap();
@@ -135,10 +136,10 @@ mod tests {
     }
 
     #[test]
-    fn a_start_that_cannot_write_goes_by_clocks_that_are_ahead() {
+    fn generation_falls_back_to_clocks_when_it_cannot_be_written() {
         let (_dir, path) = place();
         let mark = StateDir::open(&path).unwrap().next_generation(1_000) + GENERATIONS_AHEAD;
-        // In the way of what is to be written, as a full disk is.
+        // Make the write fail, as a full disk would.
         fs::create_dir(path.join("generation.new")).unwrap();
         let state = StateDir::open(&path).unwrap();
         assert_eq!(state.next_generation(mark + 1), mark + 1);

@@ -1,9 +1,9 @@
-//! The checksum of each small file of the state directory, and what the clock said when the file was written.
+//! Records the checksum of each small file in the state directory, and the state of the clock when it was written.
 //!
-//! A file that was emptied, or cut short at the end of a line, looks like one that never held more. The checksums in
-//! the inventory (`sums`) show the difference. The inventory is written before the file, with the file's old checksum
-//! beside the new one, so a crash between the two writes is no damage. It also lets times in these files count real
-//! time across a restart of the daemon: see [`Moment`].
+//! A file that was emptied, or truncated at a line boundary, looks valid. The checksums in the inventory (`sums`)
+//! detect this. The inventory is written before the file and holds both the old and the new checksum, so a crash
+//! between the two writes does not look like damage. It also lets the timestamps in these files track real time across
+//! a daemon restart: see [`Moment`].
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,21 +17,21 @@ use super::{read_at_most, replace};
 
 /// The inventory's name.
 pub(super) const FILE: &str = "sums";
-/// A few lines for each file.
+/// The maximum size of the inventory, which has a few lines per file.
 const LIMIT: u64 = 16 << 10;
 
-/// What the clock said when a file was written.
+/// The state of the clock when a file was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Moment {
-    /// Stands for one run of the machine, from its start on.
+    /// Identifies one boot of the machine.
     boot: String,
-    /// What the clock says, in milliseconds, less how long the machine runs: it changes when the clock is set.
+    /// The wall clock minus the uptime, in milliseconds. It changes when the clock is set.
     offset: i64,
 }
 
 impl Moment {
     pub(super) fn now() -> Option<Self> {
-        // The usual id of a boot is hidden from the daemon by its unit. This changes as rarely: when the kernel starts.
+        // The systemd unit hides the usual boot ID from the daemon. This value also changes only at boot.
         let found = rustix::fs::stat("/sys").ok()?;
         let boot = format!("{}.{}", found.st_mtime, found.st_mtime_nsec);
         let runs = clock_gettime(ClockId::Boottime);
@@ -39,7 +39,8 @@ impl Moment {
         Some(Self { boot, offset: i64::try_from(crate::telemetry::log::now().0).ok()?.saturating_sub(runs) })
     }
 
-    /// What the clock says `now` for a time that it gave at this moment. None if the machine has been restarted since.
+    /// Converts `time`, read from the clock at this moment, to the clock as of `now`. Returns `None` if the machine has
+    /// rebooted since.
     pub(super) fn translate(&self, now: &Self, time: Wall) -> Option<Wall> {
         let set_by = now.offset.saturating_sub(self.offset);
         (self.boot == now.boot).then(|| Wall(time.0.saturating_add_signed(set_by)))
@@ -53,7 +54,7 @@ struct Version {
     written: Option<Moment>,
 }
 
-/// What each file held last, and before that.
+/// The current and the previous version of each file.
 #[derive(Debug, Default)]
 pub(super) struct Inventory {
     dir: PathBuf,
@@ -61,7 +62,7 @@ pub(super) struct Inventory {
 }
 
 impl Inventory {
-    /// The inventory of `dir`. Whether there is one that can be read is the second value.
+    /// Opens the inventory of `dir`. The second value says whether a readable one was found.
     pub(super) fn open(dir: &Path) -> (Self, bool) {
         let read = read_at_most(&dir.join(FILE), LIMIT).ok().and_then(|bytes| String::from_utf8(bytes).ok());
         let files = read.filter(|text| text.ends_with('\n')).and_then(|text| parse(&text));
@@ -79,8 +80,8 @@ impl Inventory {
         self.files.contains_key(name)
     }
 
-    /// When the file was written, if it holds what was written. The inner value is none if the clock's state is
-    /// unknown.
+    /// Returns when the file was written, if `bytes` match a recorded version. The inner value is `None` if the clock's
+    /// state is unknown.
     pub(super) fn find(&self, name: &str, bytes: &[u8]) -> Option<Option<&Moment>> {
         let sum = sum(bytes);
         let version = self.files.get(name)?.iter().find(|version| version.sum == sum)?;
@@ -93,7 +94,7 @@ impl Inventory {
         self.write();
     }
 
-    /// Records what the file will hold, beside what it holds now. If the disk refuses this, it refuses the file too.
+    /// Records the file's next content alongside its current one. If this write fails, writing the file will fail too.
     pub(super) fn note(&mut self, name: &str, bytes: &[u8]) {
         let versions = self.files.entry(name.to_owned()).or_default();
         let new = Version { sum: sum(bytes), written: Moment::now() };
@@ -125,7 +126,7 @@ fn parse(text: &str) -> Option<BTreeMap<String, Vec<Version>>> {
     Some(files)
 }
 
-/// Enough of a checksum to tell damage.
+/// A checksum just long enough to detect damage.
 fn sum(bytes: &[u8]) -> String {
     digest(&SHA256, bytes).as_ref()[..8].iter().map(|byte| format!("{byte:02x}")).collect()
 }
@@ -154,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_moves_with_the_clock_as_long_as_the_machine_runs() {
+    fn timestamps_follow_clock_changes_until_reboot() {
         let moment = |boot: &str, offset| Moment { boot: boot.into(), offset };
         let (then, time) = (moment("a", 1000), Wall(50_000));
         assert_eq!(then.translate(&moment("a", 4000), time), Some(Wall(53_000)));
@@ -163,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn the_moment_stays_the_same_while_nobody_sets_the_clock() {
+    fn moment_is_stable_unless_the_clock_is_set() {
         let (one, two) = (Moment::now().unwrap(), Moment::now().unwrap());
         assert_eq!(one.boot, two.boot);
     }

@@ -1,7 +1,7 @@
 //! Key files: 32 bytes as one line of standard base64, made by `picored keygen` or by the state directory.
 //!
-//! A key is never logged and never part of an error's text. The daemon reads them at its start, `picored check` to see
-//! whether it could.
+//! Keys never appear in logs or error messages. The daemon reads them at startup, and `picored check` verifies that it
+//! can.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -21,18 +21,18 @@ pub(super) const NODE_KEY: &str = "node.key";
 /// Why a key file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
-    /// The system refused.
+    /// The file could not be read.
     #[error("cannot read the key file {}: {error}{}", .path.display(), remedy(.error))]
     Read {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         error: io::Error,
     },
-    /// A directory, a device, a pipe.
+    /// The path is not a regular file, but for example a directory, device or FIFO.
     #[error("the key file {} is not a regular file: name the file that `picored keygen --out` wrote", .0.display())]
     NotAFile(PathBuf),
-    /// A user who can read it can speak for the cluster, so this is an error, not a warning.
+    /// Any user who can read the key can impersonate a node, so this is an error rather than a warning.
     #[error(
         "the key file {} is open to every user of this machine (mode {mode:04o}): `chmod o= {}`, and make a new key if \
          others were on it", .path.display(), .path.display()
@@ -64,19 +64,19 @@ fn remedy(error: &io::Error) -> &'static str {
     }
 }
 
-/// A new key from the system's randomness.
+/// Generates a key with the system's random number generator.
 pub fn new_key() -> [u8; 32] {
     let mut key = [0; 32];
     SystemRandom::new().fill(&mut key).expect("the system gives randomness");
     key
 }
 
-/// The key as it stands in a file, without the line's end.
+/// Encodes the key as in a key file, without the newline.
 pub fn encode_key(key: &[u8; 32]) -> String {
     STANDARD.encode(key)
 }
 
-/// Writes the key to a new file (0600). A file that is there already stays as it is, and is an error.
+/// Writes the key to a new file (0600). Fails if the file exists, leaving it unchanged.
 pub fn create_key_file(path: &Path, key: &[u8; 32]) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     file.write_all((encode_key(key) + "\n").as_bytes())
@@ -84,11 +84,11 @@ pub fn create_key_file(path: &Path, key: &[u8; 32]) -> io::Result<()> {
         .inspect_err(|_| drop(fs::remove_file(path)))
 }
 
-/// Reads a key file. One that every user of the machine may read or write is refused; its group may read it.
+/// Reads a key file. A world-readable or world-writable file is rejected; group read access is allowed.
 pub fn read_key(path: &Path) -> Result<[u8; 32], KeyError> {
     let read = |error| KeyError::Read { path: path.to_owned(), error };
     let content = |reason: String| KeyError::Content { path: path.to_owned(), reason };
-    // Looked at before it is opened: to open a pipe would wait for its other end.
+    // Check before opening, because opening a FIFO would block until it has a writer.
     let found = fs::metadata(path).map_err(read)?;
     if !found.is_file() {
         return Err(KeyError::NotAFile(path.to_owned()));
@@ -110,8 +110,8 @@ pub fn read_key(path: &Path) -> Result<[u8; 32], KeyError> {
     <[u8; 32]>::try_from(decoded).map_err(|decoded| content(format!("it has {} bytes", decoded.len())))
 }
 
-/// The node's own key in the state directory `dir`, or a new one if that cannot be used. Files that the old key
-/// authenticated are then lost, which is reported. `is_known`: a daemon has run here before.
+/// Returns the node's own key from the state directory `dir`, or a new key if that one is unusable. Files authenticated
+/// with the old key are then lost, which is logged. `is_known` says whether a daemon has run here before.
 pub(super) fn node_key(dir: &Path, cache: &Path, is_known: bool) -> [u8; 32] {
     let (path, journal) = (dir.join(NODE_KEY), dir.join("journal"));
     if fs::metadata(&path).is_ok_and(|found| found.is_file() && found.mode() & 0o077 != 0) {
@@ -145,7 +145,7 @@ pub(super) fn node_key(dir: &Path, cache: &Path, is_known: bool) -> [u8; 32] {
     key
 }
 
-/// Why the file cannot be used, without advice: that is for keys of a cluster.
+/// Describes the error without its advice, which applies only to cluster keys.
 fn plain(error: KeyError) -> String {
     match error {
         KeyError::Read { error, .. } => error.to_string(),
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn spaces_and_line_ends_around_the_key_are_forgiven() {
+    fn whitespace_around_the_key_is_ignored() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("key");
         for text in [encode_key(&[7; 32]), format!(" {}\r\n\n", encode_key(&[7; 32]))] {
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_file_is_refused() {
+    fn non_regular_file_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         assert!(matches!(read_key(dir.path()), Err(KeyError::NotAFile(_))));
         let error = read_key(&dir.path().join("none")).unwrap_err().to_string();

@@ -10,15 +10,15 @@ use picored_core::types::name::{AppName, NodeName};
 
 use super::{StateDir, whole_lines};
 
-/// The most that is read of the members' addresses, in bytes: a line each.
+/// The maximum size in bytes of the file of member addresses, which has one line per member.
 const MEMBERS_LIMIT: u64 = 16 << 10;
-/// The most that is read of what members published: some hundred servers with several addresses each.
+/// The maximum size of the file of published addresses: enough for several hundred servers with several addresses each.
 const CLAIMED_LIMIT: u64 = 1 << 20;
-/// The most that is read of what was published last: the most receipts that a node knows, each of the greatest length.
+/// The maximum size of the receipts file: enough for the maximum number of receipts, each of maximum length.
 const RECEIPTS_LIMIT: u64 = 16 << 20;
 
 impl StateDir {
-    /// The members that [`Self::remember`] kept.
+    /// Reads the members persisted by [`Self::remember`].
     pub fn remembered(&self) -> Vec<Place> {
         let place = |line: &str| {
             let (name, address) = line.split_once(' ')?;
@@ -28,18 +28,18 @@ impl StateDir {
         self.read_kept("members", MEMBERS_LIMIT, parse).map(|(places, _)| places).unwrap_or_default()
     }
 
-    /// Keeps the members' addresses, for a start at which no seed answers.
+    /// Persists the members' addresses, for a start at which no seed responds.
     pub fn remember(&self, members: &[Place]) {
         self.writer.write("members", members.iter().map(|(name, address)| format!("{name} {address}\n")).collect());
     }
 
-    /// What [`Self::keep_claimed`] kept.
+    /// Reads the addresses persisted by [`Self::keep_claimed`].
     pub fn claimed(&self) -> OwnedAddresses {
         let parse = |text: &str| {
             let mut claimed = OwnedAddresses::new();
             for line in whole_lines(text)? {
                 let (app, address) = line.split_once(' ')?;
-                // Older versions did not note the member.
+                // Older versions did not record the member.
                 let (address, member) = match address.split_once(' ') {
                     Some((address, member)) => (address, Some(member.parse().ok()?)),
                     None => (address, None),
@@ -52,7 +52,7 @@ impl StateDir {
         self.read_kept("claimed", CLAIMED_LIMIT, parse).map(|(claimed, _)| claimed).unwrap_or_default()
     }
 
-    /// Keeps what members have published.
+    /// Persists the addresses that members have published.
     pub fn keep_claimed(&self, claimed: &OwnedAddresses) {
         let line = |app: &AppName, (address, member): &(IpAddr, Option<NodeName>)| match member {
             Some(member) => format!("{app} {address} {member}\n"),
@@ -62,13 +62,13 @@ impl StateDir {
         self.writer.write("claimed", lines.collect());
     }
 
-    /// What [`Self::keep_receipts`] kept.
+    /// Reads the receipts persisted by [`Self::keep_receipts`].
     pub fn receipts(&self) -> Vec<Receipt> {
         let parse = |text: &str| serde_json::from_str(text).ok();
         self.read_kept("receipts", RECEIPTS_LIMIT, parse).map(|(receipts, _)| receipts).unwrap_or_default()
     }
 
-    /// Keeps what was published last.
+    /// Persists the receipts of the latest publications.
     pub fn keep_receipts(&self, receipts: &[Receipt]) {
         self.writer.write("receipts", serde_json::to_string(receipts).expect("plain data has a JSON form"));
     }
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_members_published_is_kept_and_a_damaged_file_is_forgotten() {
+    async fn owned_addresses_persist_and_a_damaged_file_is_ignored() {
         let dir = tempfile::tempdir().unwrap();
         let state = StateDir::open(dir.path()).unwrap();
         assert_eq!(state.claimed(), OwnedAddresses::new());
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_published_last_is_kept_and_a_damaged_file_is_forgotten() {
+    async fn receipts_persist_and_a_damaged_file_is_ignored() {
         let dir = tempfile::tempdir().unwrap();
         let state = StateDir::open(dir.path()).unwrap();
         assert_eq!(state.receipts(), []);

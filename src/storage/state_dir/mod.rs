@@ -1,13 +1,13 @@
-//! The state directory: what a node must still know after a crash.
+//! The state directory: the state that a node needs after a crash.
 //!
 //! It holds the highest generation used, the members' addresses and what they published, maintenance and holds, the
-//! node's own key, the journal (retries, dead letters, what handlers keep), the cache of compiled handlers, and
-//! `picored.lock` with the components that it names. It belongs to one daemon at a time. Every file is replaced whole
-//! (written beside, synced, renamed), so a reader finds the old or the new one, never half of one. The daemon opens the
-//! directory before it sends a packet. `picored check` only looks. Nothing here decides anything about the cluster.
+//! node's own key, the journal (retries, dead letters, handler data), the cache of compiled handlers, and
+//! `picored.lock` with the components it names. Only one daemon can use it at a time. Every file is replaced atomically
+//! (write to a temporary file, sync, rename), so a reader sees either the old or the new version. The daemon opens the
+//! directory before it sends any packet; `picored check` only reads. Nothing here makes decisions about the cluster.
 //!
-//! A daemon starts even if the disk is full, broken or read-only, or a file is missing or damaged. It then reports what
-//! is lost. The first start makes every file, so a missing one was lost.
+//! A daemon starts even if the disk is full, broken or read-only, or a file is missing or damaged, and logs what was
+//! lost. The first start creates every file, so a missing file means data loss.
 
 mod components;
 mod damage;
@@ -37,15 +37,15 @@ pub use components::Components;
 pub use generation::GENERATIONS_AHEAD;
 pub use key::{KeyError, create_key_file, encode_key, new_key, read_key};
 
-/// The most that is read from one of these files, in bytes.
+/// The maximum size of one of these files, in bytes.
 const FILE_LIMIT: u64 = 4096;
-/// What `picored events --since` shows.
+/// The file of events that `picored events --since` reads.
 const HISTORY: &str = "history";
 
 /// Why the state directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum StateError {
-    /// Something else stands in its place.
+    /// The path exists but is not a directory.
     #[error("state_dir {} is not a directory: move it away, or name another state_dir", .0.display())]
     NotADirectory(PathBuf),
     /// It belongs to another user, who could change what the daemon runs.
@@ -56,12 +56,12 @@ pub enum StateError {
     Foreign {
         /// The directory.
         path: PathBuf,
-        /// Whose it is.
+        /// The owner's user ID.
         owner: u32,
         /// This process's user.
         own: u32,
     },
-    /// Others could have put machine code into the handler cache, which no later `chmod` undoes.
+    /// Other users could have planted machine code in the handler cache, which a later `chmod` would not undo.
     #[error(
         "other users can write to state_dir {} (mode {mode:04o}) and could plant code there: look at what is in it, \
          then `chmod 700` it", .path.display()
@@ -80,23 +80,23 @@ pub enum StateError {
     InUse {
         /// The directory.
         path: PathBuf,
-        /// The other's process id, if it could be read.
+        /// The other daemon's process ID, if it could be read.
         pid: Option<u32>,
     },
     /// A generation that cannot be stored.
     #[error("generation {0} is impossibly high: the clock or the state of a member is wrong")]
     GenerationTooHigh(u64),
-    /// The journal.
+    /// The journal cannot be used.
     #[error(transparent)]
     Journal(#[from] JournalError),
-    /// The system refused.
+    /// An I/O error.
     #[error("cannot {action} {}: {error}", .path.display())]
     Io {
-        /// What failed.
+        /// The operation that failed.
         action: &'static str,
-        /// On what.
+        /// The path it failed on.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         error: io::Error,
     },
 }
@@ -113,23 +113,25 @@ pub struct StateDir {
     cache: PathBuf,
     uploads: PathBuf,
     node_key: [u8; 32],
-    /// Writes what changes while the daemon runs.
+    /// Writes the files that change while the daemon runs.
     writer: Writer,
     /// Hold the lock. The system releases it when the process ends, however it ends.
     _locks: Vec<File>,
 }
 
-/// The small files that are written whole while the daemon runs, and what each holds when it is empty.
+/// The small files that are replaced while the daemon runs, each with its initial content.
 const KEPT: [(&str, &str); 5] =
     [("members", ""), ("maintenance", ""), ("holds", ""), ("claimed", ""), ("receipts", "[]")];
 
 impl StateDir {
-    /// Opens the directory and locks it. Makes it (0700) if it is missing.
+    /// Opens and locks the directory, creating it (0700) if it is missing.
     ///
-    /// If other users may read it, their right is taken away (`chmod 700`). The secrets in it have modes of their own.
+    /// If other users can read it, that permission is removed (`chmod 700`). The secrets in it also have their own
+    /// modes.
     ///
-    /// # Errors If other users may write to it, if another user or daemon has it, or if this user may not make it. Any
-    /// other fault is reported, and the node starts without the directory.
+    /// # Errors
+    /// If other users can write to it, if another user owns it or another daemon uses it, or if this user may not
+    /// create it. Any other failure is logged, and the node starts without the directory.
     pub fn open(path: &Path) -> Result<Self, StateError> {
         let is_there = make(path)?;
         if is_there && judge(path)? & 0o777 != 0o700 {
@@ -140,24 +142,24 @@ impl StateDir {
         }
         let locks = lock(path)?;
         let (cache, uploads, pid) = (path.join("cache"), path.join("uploads"), path.join("lock"));
-        // Tells another daemon that finds the lock taken which process has it.
+        // Lets a second daemon report which process holds the lock.
         let signed = fs::write(&pid, format!("{}\n", std::process::id())).map_err(failed("write", &pid));
         let made = make_folder(&cache).map_err(failed("make the directory", &cache));
         let emptied = make_empty(&uploads).map_err(failed("empty", &uploads));
-        // If there is no directory, that was reported.
+        // A missing directory has already been reported.
         if let Err(error) = signed.and(made).and(emptied)
             && is_there
         {
-            // A healthy server must not be missing because its disk is full.
+            // A full disk must not keep a healthy server out of the cluster.
             let text = "make room, or repair the disk; the node starts anyway";
             tracing::error!(target: "picored::store", %error, text, "the state_dir takes nothing");
         }
         let (mut inventory, is_known) = Inventory::open(path);
-        // Before its permissions are put right.
+        // This must happen before the key's permissions are corrected.
         let node_key = key::node_key(path, &cache, is_known);
         for (name, _) in damage::FILES.into_iter().filter(|(name, _)| *name != key::NODE_KEY) {
             match damage::unusable(&path.join(name)) {
-                // What it pinned must not be forgotten: see `retain_components`.
+                // Its pins must not be forgotten: see `retain_components`.
                 Some(_) if name == components::LOCK => {}
                 Some(reason) => damage::give_up(path, name, &reason),
                 None if is_known => {
@@ -183,7 +185,7 @@ impl StateDir {
             judge(path)?;
             return writable(path);
         }
-        // Not there yet: the nearest directory above must take it.
+        // The directory does not exist yet, so its nearest existing ancestor must be writable.
         let above = path.ancestors().skip(1).find(|above| above.exists());
         match above {
             Some(dir) if !dir.as_os_str().is_empty() && !dir.is_dir() => Err(StateError::NotADirectory(dir.to_owned())),
@@ -192,7 +194,7 @@ impl StateDir {
         }
     }
 
-    /// Where it is.
+    /// The directory's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -207,17 +209,18 @@ impl StateDir {
         &self.uploads
     }
 
-    /// Forgets what all other handlers may run. For a start, before anything is loaded.
+    /// Removes the pins of all other handlers. Call this at startup, before any handler is loaded.
     pub fn retain_components(&self, handlers: &[Handler]) -> io::Result<()> {
         components::retain(&self.path, handlers)
     }
 
-    /// Waits until everything is written, and tells whether it was. The log says what the disk refused.
+    /// Waits for all pending writes and returns whether they succeeded. Failures are logged.
     pub fn written(&self) -> impl Future<Output = bool> + Send + use<> {
         self.writer.written()
     }
 
-    /// What the writer wrote to a file, and when. Nothing if the file is missing or cannot be read. Damage is reported.
+    /// Reads a file that the writer wrote, along with when it was written. Returns `None` if the file is missing or
+    /// unreadable. Damage is logged.
     fn read_kept<T>(
         &self,
         name: &str,
@@ -251,10 +254,10 @@ impl StateDir {
         Some((value, written.flatten()))
     }
 
-    /// The journal and what it keeps: retries, dead letters, and what handlers keep.
+    /// Opens the journal and returns its contents: retries, dead letters and handler data.
     ///
     /// # Errors
-    /// If a later picored wrote it, or the disk cannot be read; then it stays as it is.
+    /// If a newer picored wrote it or it cannot be read. The file is left unchanged.
     pub fn journal(&self) -> Result<(Journal, Values), StateError> {
         Ok(Journal::open(&self.path.join("journal"), &self.node_key)?)
     }
@@ -266,12 +269,12 @@ impl StateDir {
     }
 }
 
-/// The lines of a text whose last line is complete. Otherwise the last digits may be missing.
+/// Splits a text into lines if it ends with a newline. Otherwise its last digits may be missing.
 fn whole_lines(text: &str) -> Option<std::str::Lines<'_>> {
     (text.is_empty() || text.ends_with('\n')).then(|| text.lines())
 }
 
-/// Makes the directory if it is missing, and tells whether it is there now. A disk that refuses it is reported.
+/// Creates the directory if it is missing, and returns whether it now exists. Disk failures are logged.
 fn make(path: &Path) -> Result<bool, StateError> {
     let Err(error) = DirBuilder::new().recursive(true).mode(0o700).create(path) else { return Ok(true) };
     match error.kind() {
@@ -286,7 +289,7 @@ fn make(path: &Path) -> Result<bool, StateError> {
     }
 }
 
-/// Makes the missing files. If the disk refuses them, that was reported before.
+/// Creates the missing files. Any disk failure has already been logged.
 fn make_files(dir: &Path, inventory: &mut Inventory) {
     for (name, text) in KEPT {
         let path = dir.join(name);
@@ -307,7 +310,8 @@ fn make_files(dir: &Path, inventory: &mut Inventory) {
     }
 }
 
-/// Why the file has nothing of what was kept in it. The other files may be empty, or their readers report it.
+/// Returns why the file's content was lost, if it was. Other files may validly be empty, or their readers report the
+/// loss.
 fn lost(dir: &Path, name: &str) -> Option<&'static str> {
     match fs::metadata(dir.join(name)) {
         Ok(found) if name == HISTORY && found.len() == 0 => Some("it is empty"),
@@ -333,13 +337,13 @@ fn judge(path: &Path) -> Result<u32, StateError> {
     Ok(mode)
 }
 
-/// Locks the directory itself, which nothing can damage, and the file `lock`, which names the process and is what
-/// earlier versions of picored look at. On a file system without locks the daemon starts without them.
+/// Locks both the directory itself, which cannot be damaged, and the file `lock`, which names the process and is the
+/// one that earlier versions of picored check. On a file system without locking, the daemon starts without locks.
 fn lock(dir: &Path) -> Result<Vec<File>, StateError> {
     let path = dir.join("lock");
     let open = || OpenOptions::new().read(true).write(true).create(true).truncate(false).mode(0o600).open(&path);
     let file = open().or_else(|error| match error.kind() {
-        // What is there can be locked all the same.
+        // An existing file can still be locked.
         io::ErrorKind::ReadOnlyFilesystem => File::open(&path),
         _ => damage::put_aside(&path).and_then(|_| open()),
     });
@@ -357,7 +361,7 @@ fn lock(dir: &Path) -> Result<Vec<File>, StateError> {
     Ok(locks)
 }
 
-/// Makes a directory (0700) for files that can be lost. Anything else with its name is removed.
+/// Creates a directory (0700) for disposable files, removing anything else of that name.
 fn make_folder(dir: &Path) -> io::Result<()> {
     let make = || DirBuilder::new().recursive(true).mode(0o700).create(dir);
     make().or_else(|error| match error.kind() {
@@ -366,7 +370,7 @@ fn make_folder(dir: &Path) -> io::Result<()> {
     })
 }
 
-/// Makes such a directory, or empties it of what an earlier start left.
+/// Creates such a directory, or removes the files that an earlier start left in it.
 fn make_empty(dir: &Path) -> io::Result<()> {
     make_folder(dir)?;
     fs::read_dir(dir)?.try_for_each(|entry| damage::remove(&entry?.path()))
@@ -378,10 +382,10 @@ fn read_at_most(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Replaces `dir/name` (0600) by `bytes`, all or nothing. They are on the disk when it returns.
+/// Atomically and durably replaces `dir/name` (0600) with `bytes`.
 fn replace(dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     let beside = dir.join(format!("{name}.new"));
-    // One left by a start that crashed may have another mode.
+    // A temporary file left by a crash may have a different mode.
     match fs::remove_file(&beside) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
@@ -389,7 +393,7 @@ fn replace(dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&beside)?;
     let written = file.write_all(bytes).and_then(|()| file.sync_all());
     written.and_then(|()| fs::rename(&beside, dir.join(name))).inspect_err(|_| {
-        // On a full disk the rest of it would take up room.
+        // On a full disk, the partial file would waste space.
         let _ = fs::remove_file(&beside);
     })?;
     File::open(dir)?.sync_all()

@@ -1,7 +1,7 @@
-//! What an operator ordered: maintenance and holds, and when they end by themselves.
+//! Persists an operator's maintenance and hold orders with their expiry times.
 //!
-//! A line is a name and a time, or `-` if there is no end. The time is what the clock said at the moment of writing; if
-//! the clock was set since, the time moves with it.
+//! Each line has a name and a time, or `-` for no expiry. The time refers to the clock as it was at the time of
+//! writing, and is adjusted if the clock has been set since.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -14,33 +14,33 @@ use picored_core::types::time::Wall;
 use super::inventory::Moment;
 use super::{FILE_LIMIT, StateDir, whole_lines};
 
-/// What was ordered, and when each order ends.
+/// The orders and their expiry times.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Terms<N> {
-    /// By name; none if it has no end.
+    /// The expiry by name; `None` if the order does not expire.
     pub ends: BTreeMap<N, Option<Wall>>,
-    /// The machine has been restarted since, so only its clock can tell when they end.
+    /// The machine has rebooted since, so the expiry times rely on the wall clock alone.
     pub by_clock: bool,
 }
 
 impl StateDir {
-    /// What [`Self::keep_maintenance`] kept: applications, and when their maintenance ends by itself.
+    /// Reads the applications and expiry times persisted by [`Self::keep_maintenance`].
     pub fn maintenance(&self) -> Terms<AppName> {
         self.read_terms("maintenance")
     }
 
-    /// Keeps which applications are in maintenance, and until when. It is written in the background and needs a tokio
-    /// runtime: see [`Self::written`].
+    /// Persists which applications are in maintenance, and until when. The write happens in the background and needs a
+    /// tokio runtime: see [`Self::written`].
     pub fn keep_maintenance(&self, apps: &[Maintained]) {
         self.keep_terms("maintenance", apps);
     }
 
-    /// What [`Self::keep_holds`] kept.
+    /// Reads the holds persisted by [`Self::keep_holds`].
     pub fn holds(&self) -> Terms<HoldName> {
         self.read_terms("holds")
     }
 
-    /// Keeps what an operator holds, and until when.
+    /// Persists the holds and their expiry times.
     pub fn keep_holds(&self, held: &[Held]) {
         self.keep_terms("holds", held);
     }
@@ -87,7 +87,7 @@ mod tests {
         drop(state);
         let state = StateDir::open(&path).unwrap();
         let Terms { ends, by_clock } = state.maintenance();
-        // Two readings of two clocks.
+        // The two clocks are read at slightly different times.
         let found = ends[&www].unwrap();
         assert!(found.since(until).max(until.since(found)).as_millis() < 1000 && !by_clock, "{found:?}");
 
@@ -102,7 +102,7 @@ mod tests {
         let found = StateDir::open(&path).unwrap().maintenance().ends[&www].unwrap();
         assert_eq!((found.since(until).as_secs() + 1) / 3600, 1, "{found:?}");
 
-        // A daemon of before had no inventory.
+        // Older versions had no inventory.
         fs::remove_file(path.join("sums")).unwrap();
         let old = StateDir::open(&path).unwrap().maintenance();
         assert_eq!(old, Terms { ends: BTreeMap::from([(www, Some(until))]), by_clock: true });

@@ -1,6 +1,6 @@
-//! The note that a daemon leaves for its next start when it ends for a restart. Part of the state directory.
+//! The note that a daemon leaves in the state directory for its next start when it exits for a restart.
 //!
-//! The note is worthless after seconds, so it is not synced. Without it the node starts as after a crash.
+//! The note is stale within seconds, so it is not synced. Without it, the node starts as it would after a crash.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -11,11 +11,11 @@ use picored_core::protocol::restart::RestartNote;
 use super::{StateDir, read_at_most};
 
 const FILE: &str = "restart";
-/// The most that is read of it, in bytes: enough for some hundred dead members.
+/// The maximum size of the note in bytes: enough for several hundred dead members.
 const LIMIT: u64 = 256 << 10;
 
 impl StateDir {
-    /// Writes the note, on a thread that may wait for the disk.
+    /// Writes the note on a blocking thread.
     pub async fn leave_note(&self, note: RestartNote) {
         let path = self.path.join(FILE);
         let write = move || -> io::Result<()> {

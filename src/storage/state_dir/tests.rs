@@ -1,4 +1,4 @@
-//! What the state directory keeps, and what happens when it is damaged.
+//! Tests of what the state directory persists and how it handles damage.
 
 use std::net::SocketAddr;
 
@@ -8,7 +8,7 @@ use picored_core::protocol::restart::RestartNote;
 use picored_core::types::name::NodeName;
 use picored_core::types::time::Wall;
 
-/// A place for a state directory, and what keeps it alive.
+/// Returns a path for a state directory, and the guard of its temporary parent.
 pub(super) fn place() -> (tempfile::TempDir, PathBuf) {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("lib/picored");
@@ -33,7 +33,7 @@ async fn members_are_remembered_and_a_damaged_list_is_forgotten() {
         state.written().await;
         assert_eq!(state.remembered(), members);
     }
-    // A port cut short is another port.
+    // A truncated port would parse as a different port.
     fs::write(path.join("members"), b"web1 192.0.2.1:7946\nweb2 192.0.2.2:79").unwrap();
     assert_eq!(state.remembered(), []);
     fs::write(path.join("members"), b"web1 192.0.2.1:7946\nno address\n").unwrap();
@@ -41,7 +41,7 @@ async fn members_are_remembered_and_a_damaged_list_is_forgotten() {
 }
 
 #[test]
-fn a_write_that_died_half_way_is_no_harm() {
+fn interrupted_write_is_harmless() {
     let (_dir, path) = place();
     let first = StateDir::open(&path).unwrap().next_generation(50);
     fs::write(path.join("generation.new"), "1").unwrap();
@@ -95,7 +95,7 @@ fn directory_is_private() {
 }
 
 #[test]
-fn check_looks_and_leaves_no_trace() {
+fn check_modifies_nothing() {
     let (dir, path) = place();
     StateDir::check(&path).unwrap();
     assert!(!path.exists() && !path.parent().unwrap().exists());
@@ -172,7 +172,7 @@ async fn no_damaged_file_keeps_a_daemon_from_starting() {
             };
             assert_eq!(found, expected, "{name} {how}");
             assert_eq!(state.node_key() == key, name != "node.key" || is_whole, "{name} {how}");
-            // All is well again, and stays so.
+            // The directory is repaired and stays intact.
             drop(state);
             let state = StateDir::open(&path).unwrap();
             state.retain_components(&[]).unwrap();
@@ -207,7 +207,7 @@ async fn a_file_that_lost_whole_lines_is_noticed_once() {
 }
 
 #[tokio::test]
-async fn what_a_daemon_without_an_inventory_wrote_opens_whole() {
+async fn directory_without_an_inventory_opens_intact() {
     let (_dir, path) = place();
     let key = filled(&path).await;
     for new in [inventory::FILE, "receipts", "claimed", "picored.lock"] {
@@ -222,7 +222,7 @@ async fn what_a_daemon_without_an_inventory_wrote_opens_whole() {
 }
 
 #[tokio::test]
-async fn a_restart_note_is_given_once_and_only_whole() {
+async fn restart_note_is_returned_once_and_only_if_complete() {
     let (_dir, path) = place();
     let state = StateDir::open(&path).unwrap();
     let (node, lease) = (NodeName::new("web1").unwrap(), Default::default());

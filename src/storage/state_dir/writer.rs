@@ -1,8 +1,8 @@
-//! State files that change while the daemon runs. They are written on a thread of their own, so that a disk that hangs
-//! does not stop the daemon's loop.
+//! Writes the state files that change while the daemon runs. It uses a separate thread, so that a stalled disk does not
+//! block the daemon's loop.
 //!
-//! The caller hands a file over and goes on. The thread writes one file after the other, in the order in which they
-//! came, and only the newest content of each. Used by the state directory.
+//! The caller queues a file and continues. The thread writes the files in the order they were queued, and only the
+//! newest content of each.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 
 use super::inventory::{Inventory, Moment};
 
-/// The way to the files.
+/// A handle for queueing writes.
 #[derive(Debug)]
 pub(super) struct Writer(Arc<Shared>);
 
@@ -20,7 +20,7 @@ pub(super) struct Writer(Arc<Shared>);
 struct Shared {
     dir: PathBuf,
     queue: Mutex<Queue>,
-    /// Locked only on threads that may wait for the disk.
+    /// Locked only on blocking threads.
     inventory: Mutex<Inventory>,
 }
 
@@ -28,7 +28,7 @@ struct Shared {
 struct Queue {
     /// Names of files, and their new content.
     files: VecDeque<(&'static str, String)>,
-    /// Files that the disk refused. They are written again with the next.
+    /// Files whose write failed. They are retried with the next write.
     refused: Vec<(&'static str, String)>,
     is_writing: bool,
     /// Callers that wait until nothing is left to write.
@@ -64,7 +64,7 @@ impl Writer {
         }
     }
 
-    /// Waits until nothing is left to write, and tells whether everything was written.
+    /// Waits until the queue is empty and returns whether all writes succeeded.
     pub(super) fn written(&self) -> impl Future<Output = bool> + Send + use<> {
         let (waiting, written) = oneshot::channel();
         let mut queue = self.0.queue();
@@ -130,8 +130,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_disk_that_hangs_is_waited_for_by_nobody_but_who_wants_to_and_gets_the_newest() {
-        // The one thread that may wait does so, as it would for a disk.
+    fn stalled_disk_blocks_no_writer_and_gets_the_newest_content() {
+        // Occupy the only blocking thread, as a stalled disk would.
         let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
         runtime.block_on(async {
             let dir = tempfile::tempdir().unwrap();
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_the_disk_refused_goes_with_the_next() {
+    async fn failed_write_is_retried_with_the_next() {
         let parent = tempfile::tempdir().unwrap();
         let dir = parent.path().join("gone");
         let writer = Writer::new(dir.clone(), Inventory::open(&dir).0);
