@@ -1,7 +1,7 @@
-//! The user that runs a check's command: turns the name in the config into the system's numbers.
+//! Resolves the user that runs a check's command to a user ID and a group ID.
 //!
-//! Only /etc/passwd is looked at: a directory service would be asked over the network by code that lives in this
-//! process. Called by the prober when a config is read.
+//! Only /etc/passwd is read, because a directory service would be queried over the network by code loaded into this
+//! process. Called by the prober when a config is loaded.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use std::path::Path;
 pub(crate) struct Account {
     /// The user's id.
     pub(crate) user: u32,
-    /// That of its first group. It has no others.
+    /// The primary group's ID. Supplementary groups are not used.
     pub(crate) group: u32,
 }
 
@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_user_is_found_by_its_whole_name_and_taken_by_root_alone() {
+    fn user_needs_an_exact_name_and_only_root_can_switch() {
         let passwd =
             "root:x:0:0:root:/root:/bin/sh\nnagios2:x:7:8::/:/bin/false\nbad:x:y\n\nnagios:x:998:997:,,:/:/bin/false\n";
         let account = Account { user: 998, group: 997 };

@@ -1,9 +1,9 @@
-//! An exec check: a local command, run without a shell, in a process group of its own and with nothing of the daemon's
-//! but the right to be its child.
+//! Exec checks: runs a local command without a shell, in its own process group, inheriting nothing from the daemon.
 //!
-//! The command's own end is the end of the run, whoever still holds its output. Then, or when nobody waits for the run
-//! any more (it took too long, its check is gone, the daemon ends), all of the group is killed. A run has a task of its
-//! own, which stays until the command is reaped, and no other run begins before. Called by the prober.
+//! A run ends when the command exits, even if another process still holds its output open. The whole group is then
+//! killed, as it is when the run is cancelled (on timeout, when the check is removed, or when the daemon exits). Each
+//! run has its own task, which lives until the command is reaped; the next run does not start before that. Called by
+//! the prober.
 
 use std::convert::Infallible;
 use std::ffi::OsString;
@@ -28,17 +28,17 @@ use crate::sys::oom;
 const OUTPUT_LIMIT: usize = 4 << 10;
 /// How much of its first line is shown, in characters.
 const LINE_LIMIT: usize = 200;
-/// Where commands look for others if the daemon itself was not told.
+/// The `PATH` for commands if the daemon has none.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 type Verdict = Result<(), String>;
 
-/// What the runs of one check share.
+/// The state shared by all runs of one check.
 #[derive(Debug)]
 pub(super) struct Runs {
     /// The user that runs them, if it is not the daemon's.
     account: Option<Account>,
-    /// One at a time, until it is reaped.
+    /// Allows one run at a time. The permit is held until the command is reaped.
     turn: Arc<Semaphore>,
 }
 
@@ -47,14 +47,14 @@ impl Runs {
         Self { account, turn: Arc::new(Semaphore::new(1)) }
     }
 
-    /// Runs the command once. The caller's patience is the limit: when this is dropped, the run is killed.
+    /// Runs the command once. The caller enforces the timeout: dropping this future kills the run.
     pub(super) async fn ask(&self, check: &ExecCheck, doing: &mut &'static str) -> Verdict {
         *doing = "waiting for the end of the run before, which was killed";
         let turn = self.turn.clone().acquire_owned().await.expect("nobody closes it");
         *doing = "running the command";
         let (asker, verdict) = oneshot::channel();
         tokio::spawn(run(command(check, self.account), turn, asker));
-        // Without an answer the runtime has ended, and the caller with it.
+        // The channel closes without a result only if the runtime is shutting down.
         verdict.await.unwrap_or_else(|_| Err("the run was given up".into()))
     }
 }
@@ -65,7 +65,7 @@ fn command(check: &ExecCheck, account: Option<Account>) -> Command {
     command.args(&check.arguments).env_clear().env("PATH", path).env("LANG", "C").envs(&check.env);
     command.current_dir("/").stdin(Stdio::null()).process_group(0);
     if let Some(Account { user, group }) = account {
-        // This takes the groups of the daemon's user from it as well.
+        // This also drops the daemon's supplementary groups.
         command.uid(user).gid(group);
     }
     command
@@ -87,15 +87,15 @@ async fn run(command: Command, turn: OwnedSemaphorePermit, mut asker: oneshot::S
     let _ = asker.send(verdict);
 }
 
-/// From the start of the command until nothing is left of it.
+/// Starts the command and supervises it until it is killed and reaped.
 async fn follow(mut command: Command, asker: &mut oneshot::Sender<Verdict>) -> io::Result<Verdict> {
-    // Before there is a child, so that its end is not missed.
+    // Subscribe before spawning, so that the child's exit is not missed.
     let mut ends = signal(SignalKind::child())?;
     let (reader, writer) = io::pipe()?;
     command.stdout(writer.try_clone()?).stderr(writer);
     let mut output = Output { pipe: Some(pipe::Receiver::from_owned_fd(reader.into())?), kept: Vec::new() };
-    // Whoever starts a program waits for the disk that it is on: not in the daemon's one thread. The command goes with
-    // its end of the pipe.
+    // Spawning blocks on the disk that holds the program, so keep it off the daemon's only thread. The closure drops
+    // the command, and with it this process's write end of the pipe.
     let start = move || {
         let (leader, own) = children::start(|| command.spawn(), |child| Some(child.id()))?;
         let group = Group::new(leader, own);
@@ -109,7 +109,7 @@ async fn follow(mut command: Command, asker: &mut oneshot::Sender<Verdict>) -> i
         () = asker.closed() => {}
         never = output.take_in() => match never {},
     }
-    // Its number is not another's yet, as the command was not reaped.
+    // The process ID cannot have been reused, because the command has not been reaped.
     group.kill();
     output.take_rest();
     group.ended(&mut ends).await?;
@@ -127,11 +127,11 @@ fn verdict(status: ExitStatus, line: &str) -> Verdict {
     Err(if line.is_empty() { how } else { format!("{how}: {line}") })
 }
 
-/// A command that was started, and all in its group. Killed when dropped.
+/// A running command and its process group. Killed on drop.
 struct Group {
     leader: Child,
     is_reaped: bool,
-    /// Nobody else reaps it.
+    /// Keeps the orphan reaper from reaping it.
     _own: Own,
 }
 
@@ -144,8 +144,8 @@ impl Group {
         Pid::from_child(&self.leader)
     }
 
-    /// Waits for the end of the command, and leaves it to be reaped. `ends` are those of all children, from before its
-    /// start on.
+    /// Waits for the command to exit without reaping it. `ends` must have been receiving SIGCHLD since before the
+    /// command started.
     async fn ended(&self, ends: &mut Arrivals) -> io::Result<()> {
         let look = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         while waitid(WaitId::Pid(self.id()), look)?.is_none() {
@@ -155,13 +155,13 @@ impl Group {
     }
 
     fn kill(&self) {
-        // It fails where none of them is left to be killed, or may be: what was started with another's rights.
+        // This fails if the group is empty, or has only processes with other privileges that the daemon may not kill.
         let _ = kill_process_group(self.id(), Signal::KILL);
         // It may have left its group.
         let _ = kill_process(self.id(), Signal::KILL);
     }
 
-    /// Only for one that has ended: else this waits.
+    /// Call this only after the command has exited; otherwise it blocks.
     fn reap(&mut self) -> io::Result<ExitStatus> {
         self.is_reaped = true;
         self.leader.wait()
@@ -176,15 +176,15 @@ impl Drop for Group {
     }
 }
 
-/// What a command writes.
+/// The captured output of a command.
 struct Output {
-    /// Both of its outputs; none when that has ended.
+    /// The pipe for both stdout and stderr; `None` after it has closed.
     pipe: Option<pipe::Receiver>,
     kept: Vec<u8>,
 }
 
 impl Output {
-    /// Reads on and on.
+    /// Keeps reading the output and never returns.
     async fn take_in(&mut self) -> Infallible {
         let mut chunk = [0; OUTPUT_LIMIT];
         while let Some(pipe) = &self.pipe {
@@ -197,23 +197,24 @@ impl Output {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Ok(_) | Err(_) => self.pipe = None,
             }
-            // A command that writes without end gets no more turns than the others.
+            // Yield, so that a command with endless output cannot starve other tasks.
             tokio::task::yield_now().await;
         }
         pending().await
     }
 
-    /// Takes what is there already, as far as there is room for it. The runtime may not have looked yet, so it is not
-    /// asked.
+    /// Reads the output that is already in the pipe, up to the limit. Bypasses the runtime, which may not have seen it
+    /// become readable yet.
     fn take_rest(&mut self) {
         if let Some(Ok(pipe)) = self.pipe.take().map(pipe::Receiver::into_nonblocking_fd) {
             let room = OUTPUT_LIMIT - self.kept.len();
-            // Where somebody still holds the other end there is no end, but what was read is kept.
+            // If another process still holds the write end, this fails instead of reaching EOF, but the bytes read are
+            // kept.
             let _ = File::from(pipe).take(room as u64).read_to_end(&mut self.kept);
         }
     }
 
-    /// The first line with anything in it, as far as it can be shown.
+    /// Returns the first non-empty line, truncated for display.
     fn first_line(&self) -> String {
         let text = String::from_utf8_lossy(&self.kept);
         let line = text.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();

@@ -1,8 +1,8 @@
-//! The HTTP part of a probe: one request over a fresh connection, plain or TLS, and the verdict on its answer.
+//! The HTTP part of a probe: sends one request over a new connection, plain or TLS, and evaluates the response.
 //!
-//! Redirects are answers, not orders. An answer counts whatever became of the request: a server may say all that it has
-//! to say and close before it has read anything. Of the head and of the body no more is held than the limits here.
-//! Called by `check`, which holds the clock.
+//! Redirects are evaluated like any other response and not followed. A response counts even if sending the request
+//! failed, because a server may respond and close before reading anything. The head and the body are buffered only up
+//! to the limits below. Called by the prober, which enforces the timeout.
 
 use std::io;
 use std::pin::Pin;
@@ -33,28 +33,28 @@ use crate::telemetry::log;
 /// How much of a body is searched.
 pub(super) const BODY_LIMIT: usize = 64 * 1024;
 
-/// The most that the head of an answer may have.
+/// The maximum size of a response head.
 const HEAD_LIMIT: usize = 16 * 1024;
 
-/// The most that is read in all: a body may come in small chunks, and certificates before it.
+/// The maximum number of bytes read in total, allowing for certificates and a body sent in small chunks.
 const READ_LIMIT: usize = 512 * 1024;
 
-/// The port that is asked.
+/// The port to connect to.
 pub(super) fn port(check: &HttpCheck) -> Result<u16, &'static str> {
     check.url.port_or_known_default().ok_or("the URL has no port")
 }
 
-/// A server's answer.
+/// The result of one request.
 pub(super) struct Answer {
-    /// Where it sends whoever asked, if it does.
+    /// The redirect target, if any.
     pub(super) redirect: Option<String>,
-    /// What the check makes of it.
+    /// The check's verdict.
     pub(super) verdict: Result<(), String>,
-    /// When the server's certificate ends, if it matters and that is soon.
+    /// When the server's certificate expires, if that is relevant and soon.
     pub(super) end: Option<Wall>,
 }
 
-/// Sends the request on a fresh connection and judges the answer. `config` is there for https.
+/// Sends the request on a new connection and evaluates the response. `config` is set for HTTPS.
 pub(super) async fn ask(
     check: &HttpCheck,
     config: Option<Arc<ClientConfig>>,
@@ -101,7 +101,7 @@ async fn exchange(
         let redirect = redirect(&response);
         Ok(Answer { redirect, verdict: judge(check, response, doing).await, end: None })
     };
-    // The connection's end is no verdict: the exchange learns of it, or has all that it needs already.
+    // A closed connection is not a verdict: the exchange either notices it or already has what it needs.
     let driver = async {
         let _ = connection.await;
         std::future::pending().await
@@ -112,9 +112,9 @@ async fn exchange(
     }
 }
 
-/// The stream to a server that may answer before it was asked, and close. What it does not take is held to be sent: the
-/// answer, or that there is none, says what that is worth. Nothing is read before something was sent, as an answer to
-/// nothing would be none.
+/// A stream to a server that may respond and close before reading the request. Write errors are ignored, since the
+/// response or its absence decides the verdict. Reads wait for the first write, because an unsolicited response would
+/// be rejected.
 struct Outspoken<S> {
     stream: S,
     has_asked: bool,
@@ -151,7 +151,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Outspoken<S> {
     }
 }
 
-/// Where the response sends whoever asked.
+/// Returns the response's redirect target.
 fn redirect(response: &Response<Incoming>) -> Option<String> {
     let is_redirect = matches!(response.status().as_u16(), 301 | 302 | 303 | 307 | 308);
     let to = response.headers().get(LOCATION).filter(|_| is_redirect)?;
@@ -209,7 +209,7 @@ async fn search(mut body: Incoming, expected: &str) -> Result<(), String> {
         let frame = frame.map_err(|error| reason(&error))?;
         let Some(data) = frame.data_ref() else { continue };
         let room = BODY_LIMIT - seen.len();
-        // What was looked at before can only be the beginning of a match that ends in the new part.
+        // Bytes that were already searched can only be the start of a match that ends in the new data.
         let from = seen.len().saturating_sub(expected_bytes.len() - 1);
         seen.extend_from_slice(&data[..data.len().min(room)]);
         if seen[from..].windows(expected_bytes.len()).any(|window| window == expected_bytes) {

@@ -1,9 +1,9 @@
-//! The probe of a local application: one connection, with one request where it is an HTTP check, or one run of a
-//! command; and one verdict.
+//! Probes an application and returns one verdict. A probe is one connection (with one request for an HTTP check) or one
+//! run of a command.
 //!
-//! All is fresh each time, one clock is over all of it, and never more of an answer is taken than is needed, so that an
-//! application that hangs, drips or floods costs a bounded amount and fails like any other. The driver calls this when
-//! the core says that a check is due; what a verdict means is the core's to say.
+//! Each probe starts from scratch, has a single deadline, and reads no more of a response than it needs. An application
+//! that hangs, trickles or floods therefore has a bounded cost and fails like any other. The driver calls this when the
+//! core says a check is due, and the core interprets the verdict.
 
 pub(crate) mod account;
 mod exec;
@@ -32,58 +32,58 @@ use self::exec::Runs;
 use crate::net::tls::{self, Section, Tls};
 use crate::sys::small_file;
 
-/// At most this many lookups of an application run at a time. A lookup without an answer keeps its place for seconds,
-/// and the next check asks again.
+/// The maximum number of concurrent DNS lookups per application. An unanswered lookup holds its slot for seconds, while
+/// the next check starts another.
 const LOOKUPS: usize = 2;
 
 /// How long a connection must stay open if nothing is sent on it.
 const RELAY: Duration = Duration::from_millis(300);
 
-/// Why the checks of a config cannot be made.
+/// Why the checks of a config cannot be set up.
 #[derive(Debug, thiserror::Error)]
 pub enum CheckError {
     /// The file cannot be read.
     #[error("the ca_file {} of app {app} cannot be read: {error}", path.display())]
     CaFile {
-        /// Whose check it is.
+        /// The application's name.
         app: String,
         /// The file.
         path: PathBuf,
-        /// The system's word.
+        /// The underlying error.
         error: io::Error,
     },
-    /// The file is not what it should be.
+    /// The file has no usable certificates.
     #[error("the ca_file {} of app {app} {why}", path.display())]
     Certificates {
-        /// Whose check it is.
+        /// The application's name.
         app: String,
         /// The file.
         path: PathBuf,
         /// What is wrong with it, or with the machine.
         why: String,
     },
-    /// TLS does not work at all.
+    /// TLS cannot be initialized.
     #[error("the check of app {app} cannot speak TLS: {why}")]
     Tls {
-        /// Whose check it is.
+        /// The application's name.
         app: String,
-        /// The library's word.
+        /// The TLS library's error.
         why: String,
     },
-    /// There is no such program, or it is none.
+    /// The program is missing or not executable.
     #[error("the exec check of app {app} has a program that cannot be run: {}: {why}", path.display())]
     Program {
-        /// Whose check it is.
+        /// The application's name.
         app: String,
         /// The program.
         path: PathBuf,
         /// What is wrong with it.
         why: String,
     },
-    /// It cannot be run as this user.
+    /// The command cannot be run as this user.
     #[error("the exec check of app {app} cannot be made as the user {user}: {why}")]
     User {
-        /// Whose check it is.
+        /// The application's name.
         app: String,
         /// The user.
         user: String,
@@ -92,24 +92,24 @@ pub enum CheckError {
     },
 }
 
-/// Makes probes: holds what they trust. Cheap to clone.
+/// Runs probes and holds their TLS configs. Cheap to clone.
 #[derive(Clone)]
 pub struct Prober {
     platform: Arc<Tls>,
-    /// For all trust but that in the platform.
+    /// The TLS config for each trust setting other than the platform's roots.
     trusted: Arc<BTreeMap<Trust, Arc<ClientConfig>>>,
-    /// For all checks that are commands.
+    /// The state of each exec check.
     commands: Arc<BTreeMap<AppName, Runs>>,
-    /// For all checks that have looked a name up: the right to do so.
+    /// The DNS lookup permits of each check that has resolved a name.
     lookups: Arc<Mutex<BTreeMap<AppName, Arc<Semaphore>>>>,
 }
 
 impl Prober {
-    /// Reads the files that the checks of `apps` name; each is held once. The `platform`'s roots are read when a check
-    /// needs them. Programs and users are looked for.
+    /// Loads each file named by the checks of `apps` once, and looks up their programs and users. The `platform` roots
+    /// are loaded when a check first needs them.
     ///
     /// # Errors
-    /// One for each app whose check could never be good.
+    /// One error for each application whose check could never pass.
     pub fn new(apps: &[App], platform: Arc<Tls>) -> Result<Self, Vec<CheckError>> {
         let mut trusted = BTreeMap::new();
         let mut commands = BTreeMap::new();
@@ -153,8 +153,8 @@ impl Prober {
         }
     }
 
-    /// Asks the application, which is one of those that this was made for, once. `Err` is a short reason for people;
-    /// the whole probe ends within the application's `timeout`. When this is dropped, it ends as well.
+    /// Probes `app` once; it must be one of the applications passed to `new`. `Err` is a short reason for the operator.
+    /// The probe finishes within the application's `timeout`, and dropping the future cancels it.
     pub async fn probe(&self, app: &App) -> Result<(), String> {
         let config = self.tls(app).await?;
         let deadline = Instant::now() + app.timeout;
@@ -192,12 +192,12 @@ impl Prober {
         verdict.unwrap_or_else(|_| Err(format!("timed out after {:?} {doing}", app.timeout)))
     }
 
-    /// The certificates that end soon, as the probes and the handlers met them.
+    /// The certificates seen by probes and handlers that expire soon.
     pub fn expiring(&self, now: Wall) -> Vec<CertificateStatus> {
         self.platform.expiring.list(now)
     }
 
-    /// Whether the host of `app`, which has a TCP check, takes a connection: all that is asked of a witness.
+    /// Checks only that the host of `app`, which has a TCP check, accepts a connection. That is enough for a witness.
     pub async fn reach(&self, app: &App) -> Result<(), String> {
         let Check::Tcp(check) = &app.check else { return self.probe(app).await };
         let deadline = Instant::now() + app.timeout;
@@ -210,7 +210,7 @@ impl Prober {
         verdict.unwrap_or_else(|_| Err(format!("timed out after {:?} {doing}", app.timeout)))
     }
 
-    /// Where the URL of an HTTP check redirects to, if all that it answers is a redirect.
+    /// Returns the redirect target if the URL of an HTTP check responds with a redirect.
     pub async fn redirect(&self, app: &App) -> Option<String> {
         let Check::Http(check) = &app.check else { return None };
         let config = self.tls(app).await.ok()?;
@@ -234,8 +234,7 @@ impl Prober {
         http::ask(check, config, stream, doing).await
     }
 
-    /// Asks another member's application from outside, at any of the addresses that it publishes; else as
-    /// [`Self::probe`].
+    /// Like [`Self::probe`], but probes another member's application from outside, at any of its published addresses.
     pub async fn observe(&self, app: &App) -> Result<(), String> {
         let Check::Http(check) = &app.check else { return Err("it is not asked by a URL".into()) };
         let config = self.tls(app).await?;
@@ -280,8 +279,8 @@ impl Prober {
         lookups.entry(app.clone()).or_insert_with(|| Arc::new(Semaphore::new(LOOKUPS))).clone()
     }
 
-    /// What a check by HTTPS trusts. To read the platform's roots may take longer than a check may, and is not the
-    /// application's fault.
+    /// Returns the TLS config for an HTTPS check. Loading the platform's roots may take longer than the check's
+    /// timeout, and must not count against the application.
     async fn tls(&self, app: &App) -> Result<Option<Arc<ClientConfig>>, String> {
         match &app.check {
             Check::Http(HttpCheck { tls: Some(tls), .. }) => Ok(Some(self.config(&tls.trust).await?)),
@@ -297,7 +296,7 @@ impl Prober {
     }
 }
 
-/// What is needed to run the command of `app`, which is `check`.
+/// Prepares to run `check`, the command of `app`.
 fn runs(app: &App, check: &ExecCheck) -> Result<Runs, CheckError> {
     let why = match check.program.metadata() {
         Err(error) => Some(error.to_string()),
@@ -313,8 +312,9 @@ fn runs(app: &App, check: &ExecCheck) -> Result<Runs, CheckError> {
     account.map(Runs::new).map_err(|why| CheckError::User { app: app.name.to_string(), user: user.clone(), why })
 }
 
-/// Does `lookup` when it is its turn. A thread that waits for a resolver cannot be called back: where none answers, an
-/// application has [`LOOKUPS`] such threads, and not one more with each check until none are left for others.
+/// Runs `lookup` once a permit is free. A thread blocked in the resolver cannot be cancelled, so each application is
+/// limited to [`LOOKUPS`] such threads. Otherwise an unresponsive resolver would take another thread with every check
+/// until none were left.
 async fn in_turn<T: Send + 'static>(
     turn: Arc<Semaphore>,
     lookup: impl Future<Output = io::Result<T>> + Send + 'static,
@@ -323,7 +323,7 @@ async fn in_turn<T: Send + 'static>(
     *doing = "waiting for the resolver, which still owes the answers to the checks before";
     let turn = turn.acquire_owned().await.map_err(io::Error::other)?;
     *doing = "resolving the name";
-    // A task of its own, which goes on if nobody waits for it any more.
+    // Use a separate task, which continues if the caller is cancelled.
     let lookup = tokio::spawn(async move {
         let found = lookup.await;
         drop(turn);
@@ -332,7 +332,7 @@ async fn in_turn<T: Send + 'static>(
     lookup.await.map_err(io::Error::other)?
 }
 
-/// Connects to the host, whatever address of it takes it.
+/// Connects to any of the host's addresses.
 async fn connect(
     host: &str,
     addresses: &[SocketAddr],
@@ -347,17 +347,17 @@ async fn connect(
     }
 }
 
-/// Connects to the first address that takes it. One that does not answer leaves the others their share of the time.
+/// Connects to the first address that accepts. Each gets a share of the time, so a silent one cannot starve the rest.
 async fn dial(addresses: &[SocketAddr], deadline: Instant) -> Result<TcpStream, Option<io::Error>> {
     let mut refusal = None;
     for (index, address) in addresses.iter().enumerate() {
         let left = u32::try_from(addresses.len() - index).unwrap_or(u32::MAX);
         let share = deadline.saturating_duration_since(Instant::now()) / left;
         let connecting = TcpStream::connect(address);
-        // The last one has all that is left, which is the caller's to measure.
+        // The last address gets all the remaining time, which the caller limits.
         let connected = if left == 1 { Ok(connecting.await) } else { timeout(share, connecting).await };
         match connected {
-            // Where nobody listens Linux may choose the very port that is asked, and connect the socket to itself.
+            // If nothing listens, Linux may pick the target port as the source port and connect the socket to itself.
             Ok(Ok(stream)) if is_own_end(&stream) => refusal = Some(io::ErrorKind::ConnectionRefused.into()),
             Ok(Ok(stream)) => return Ok(stream),
             Ok(Err(error)) => refusal = Some(error),
@@ -367,9 +367,9 @@ async fn dial(addresses: &[SocketAddr], deadline: Instant) -> Result<TcpStream, 
     Err(refusal)
 }
 
-/// Whether somebody serves the connection. A relay, such as docker's proxy, accepts for a service that is not there, and
-/// closes as soon as it knows. A server that waits for its client to speak does not; one that says something first may
-/// close then.
+/// Checks that a service is behind the connection. A relay such as docker's proxy accepts connections for a service
+/// that is down, and closes them as soon as it finds out. A real server either waits for the client, or sends a
+/// greeting before it closes.
 async fn is_served(mut stream: TcpStream, deadline: Instant, doing: &mut &'static str) -> Result<(), String> {
     *doing = "looking whether the connection stays open";
     let now = Instant::now();
@@ -386,7 +386,7 @@ fn is_own_end(stream: &TcpStream) -> bool {
     stream.local_addr().is_ok_and(|own| stream.peer_addr().is_ok_and(|peer| own == peer))
 }
 
-/// The system's error without its number, where it has a plain name.
+/// Describes an I/O error, without its error number if it has a common name.
 fn io_reason(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::UnexpectedEof => "connection closed before the response was complete".into(),

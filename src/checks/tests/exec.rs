@@ -1,4 +1,5 @@
-//! Commands that are right, wrong, loud, stubborn or not there, as real processes.
+//! Tests exec checks with real processes: commands that succeed, fail, flood their output, ignore signals or are
+//! missing.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -31,7 +32,7 @@ async fn shell(script: &str) -> Result<(), String> {
     run(check(&["/bin/sh", "-c", script]), PATIENT).await
 }
 
-/// What a script writes that fails on purpose: one line.
+/// Returns the line printed by a script that fails on purpose.
 async fn line(check: ExecCheck) -> String {
     let said = run(check, PATIENT).await.unwrap_err();
     said.strip_prefix("exited with 1: ").expect("it fails as it is told to").to_owned()
@@ -47,26 +48,26 @@ async fn until(what: &str, happens: impl Fn() -> bool) {
     timeout(PATIENT, waiting).await.expect(what);
 }
 
-/// The state of a process as the kernel has it, `Z` for a zombie; none if there is no such process.
+/// A process's state in the kernel, such as `Z` for a zombie; `None` if there is no such process.
 fn state(pid: i32) -> Option<char> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     stat.rsplit_once(") ")?.1.chars().next()
 }
 
-/// The numbers in a file that a script writes in one go.
+/// Reads the process IDs that a script wrote to `file` in a single write.
 fn pids(file: &Path) -> Option<Vec<i32>> {
     let text = fs::read_to_string(file).ok().filter(|text| text.ends_with('\n'))?;
     Some(text.split_whitespace().map(|pid| pid.parse().unwrap()).collect())
 }
 
-/// A script that does not mind SIGTERM, has a child, and never ends; and the file in which both leave their ids.
+/// Returns a script that ignores SIGTERM, has a child and never exits, and the file that receives both process IDs.
 fn stubborn(dir: &Path) -> (ExecCheck, PathBuf) {
     let file = dir.join("pids");
     let script = format!("trap '' TERM; sleep 1000 & echo $$ $! > {}; while :; do wait; done", file.display());
     (check(&["/bin/sh", "-c", &script]), file)
 }
 
-/// Waits until the command is reaped, and its child killed: that one is its next parent's to reap.
+/// Waits until the command is reaped and its child is killed. The child's new parent reaps it.
 async fn gone(pids: &[i32]) {
     let &[leader, child] = pids else { panic!("{pids:?}") };
     until("the command is gone", || state(leader).is_none()).await;
@@ -98,12 +99,12 @@ async fn the_exit_status_decides_and_the_first_line_is_the_reason() {
 }
 
 #[tokio::test]
-async fn a_command_has_nothing_of_the_daemons() {
+async fn command_inherits_nothing_from_the_daemon() {
     let mut check = check(&["/bin/sh", "-c", "tr '\\0' '|' < /proc/$$/environ; exit 1"]);
     check.env = [("A", "1 2"), ("LANG", "de_DE")].map(|(name, value)| (name.into(), value.into())).into();
     let said = line(check.clone()).await;
     let path = format!("PATH={}", std::env::var("PATH").unwrap());
-    // The path may be longer than what is told.
+    // The reason is truncated, and the path may exceed that limit.
     let expected: String = format!("A=1 2|LANG=de_DE|{path}|").chars().take(200).collect();
     assert_eq!(said, expected);
     check.env = [("PATH".into(), "/bin:/usr/bin".into())].into();
@@ -112,10 +113,10 @@ async fn a_command_has_nothing_of_the_daemons() {
     check.arguments[1] = "echo $(readlink /proc/$$/cwd) $(readlink /proc/$$/fd/0); exit 1".into();
     assert_eq!(line(check.clone()).await, "/ /dev/null");
 
-    // When memory runs out, the command goes first.
+    // The OOM killer picks the command first.
     shell("until [ $(cat /proc/$$/oom_score_adj) = 1000 ]; do sleep 0.01; done").await.expect("the first to be ended");
 
-    // What whoever started this process left open is not the daemon's.
+    // Descriptors leaked by this process's parent do not belong to the daemon.
     let flags = |number: u32| fs::read_to_string(format!("/proc/self/fdinfo/{number}")).unwrap_or_default();
     let is_passed_on = |number: u32| {
         let flags = flags(number).lines().find_map(|line| Some(line.strip_prefix("flags:")?.trim().to_owned()));
@@ -131,11 +132,11 @@ async fn a_command_has_nothing_of_the_daemons() {
 }
 
 #[tokio::test]
-async fn what_takes_too_long_is_killed_with_all_that_it_started() {
+async fn timeout_kills_the_command_and_its_children() {
     let dir = tempfile::tempdir().unwrap();
     let (check, file) = stubborn(dir.path());
     let (prober, mut app) = prober(check, SHORT);
-    // On a machine that is busy it may not even have begun.
+    // On a busy machine the command may not have started yet.
     while pids(&file).is_none() {
         let reason = format!("timed out after {:?} running the command", app.timeout);
         assert_eq!(prober.probe(&app).await, Err(reason));
@@ -145,14 +146,14 @@ async fn what_takes_too_long_is_killed_with_all_that_it_started() {
 }
 
 #[tokio::test]
-async fn nobody_waits_for_a_command_whose_check_is_given_up() {
+async fn cancelled_check_kills_its_command() {
     let dir = tempfile::tempdir().unwrap();
     let (check, file) = stubborn(dir.path());
     let (prober, mut app) = prober(check, PATIENT);
     let asked = (prober.clone(), app.clone());
     let probe = tokio::spawn(async move { asked.0.probe(&asked.1).await });
     until("it runs", || pids(&file).is_some()).await;
-    // The next one waits until the first is gone: there is one at a time.
+    // The next run waits until the first is gone, because only one runs at a time.
     let first = pids(&file).unwrap();
     app.timeout = SHORT;
     let waiting = format!("timed out after {SHORT:?} waiting for the end of the run before, which was killed");
@@ -166,7 +167,7 @@ async fn nobody_waits_for_a_command_whose_check_is_given_up() {
 }
 
 #[test]
-fn the_end_of_the_runtime_is_that_of_its_commands() {
+fn runtime_shutdown_kills_commands() {
     let dir = tempfile::tempdir().unwrap();
     let (check, file) = stubborn(dir.path());
     let (prober, app) = prober(check, PATIENT);
@@ -186,7 +187,7 @@ fn the_end_of_the_runtime_is_that_of_its_commands() {
 }
 
 #[tokio::test]
-async fn much_output_is_read_and_dropped() {
+async fn excess_output_is_read_and_discarded() {
     let much = "head -c 10000000 /dev/zero | tr '\\0' x >&2; exit 3";
     assert_eq!(shell(much).await, Err(format!("exited with 3: {}", "x".repeat(200))));
     let endless = run(check(&["/bin/sh", "-c", "while :; do echo y; done"]), SHORT).await;
@@ -195,16 +196,16 @@ async fn much_output_is_read_and_dropped() {
 }
 
 #[tokio::test]
-async fn whoever_holds_the_output_does_not_hold_up_the_end() {
+async fn child_holding_the_output_open_does_not_delay_the_result() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("pids");
     let at = file.display();
-    // In its group: it goes with the command.
+    // A child in the same group is killed with the command.
     assert_eq!(shell(&format!("sleep 1000 & echo $$ $! > {at}; exit 0")).await, Ok(()));
     gone(&pids(&file).unwrap()).await;
     fs::remove_file(&file).unwrap();
 
-    // In a group of its own, as daemons are: it is let be.
+    // A child in its own group, such as a daemon, is left alone.
     let daemon = format!("setsid sh -c 'echo $$ > {at}; exec sleep 1000' & while [ ! -s {at} ]; do :; done; echo ok");
     assert_eq!(shell(&daemon).await, Ok(()));
     let pid = pids(&file).unwrap()[0];
@@ -213,7 +214,7 @@ async fn whoever_holds_the_output_does_not_hold_up_the_end() {
 }
 
 #[tokio::test]
-async fn a_program_that_cannot_be_run_is_told_before_and_after() {
+async fn unusable_program_is_reported_at_load_and_at_run() {
     let dir = tempfile::tempdir().unwrap();
     let link = dir.path().join("program");
     let of_config = |check: ExecCheck| {
@@ -242,7 +243,8 @@ async fn a_program_that_cannot_be_run_is_told_before_and_after() {
     symlink(dir.path().join("plain"), &link).unwrap();
     fs::write(dir.path().join("plain"), "echo").unwrap();
     assert_eq!(prober.probe(&app).await, after("Permission denied (os error 13)"));
-    // Written by another process: what this one has open for writing, every child of another test has for a moment.
+    // Let another process write the script. Children of other tests would briefly inherit a descriptor that this
+    // process had open for writing.
     let script = dir.path().join("script");
     let write = format!("printf '#!/nowhere/sh\\n' > {0}; chmod 755 {0}", script.display());
     assert!(Command::new("/bin/sh").args(["-c", &write]).status().unwrap().success());
@@ -253,7 +255,7 @@ async fn a_program_that_cannot_be_run_is_told_before_and_after() {
 }
 
 #[tokio::test]
-async fn a_command_is_run_as_another_user_by_root_alone() {
+async fn only_root_runs_a_command_as_another_user() {
     let mut check = check(&["/bin/sh", "-c", "echo $(id -u) $(id -g) $(id -G); exit 1"]);
     check.user = Some("nobody".into());
     if rustix::process::geteuid().is_root() {

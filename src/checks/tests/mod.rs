@@ -1,4 +1,4 @@
-//! Probes of servers that are right, wrong, slow, silent, endless or not there, over real sockets.
+//! Tests probes over real sockets against servers that are healthy, failing, slow, silent, endless or absent.
 
 mod exec;
 mod tls;
@@ -16,9 +16,9 @@ use picored_core::config::{CheckMethod, TcpCheck};
 use super::http::BODY_LIMIT;
 use super::*;
 
-/// Long enough for any answer that comes at all.
+/// A timeout long enough for any server that responds at all.
 pub(super) const PATIENT: Duration = Duration::from_secs(60);
-/// For what never answers.
+/// The timeout for servers that never respond.
 pub(super) const SHORT: Duration = Duration::from_millis(200);
 
 pub(super) fn check(address: SocketAddr) -> HttpCheck {
@@ -56,8 +56,8 @@ pub(super) fn app(check: Check, timeout: Duration) -> App {
     }
 }
 
-/// Serves one connection: reads the head of a request, says `answer`, and, if told so, says `again` until the other
-/// side has had enough. Ends with the request's head.
+/// Serves one connection: reads the request head, sends `answer`, and then repeats `again`, if given, until the client
+/// closes. The task returns the request head.
 async fn server(answer: &str, again: Option<&'static str>) -> (HttpCheck, JoinHandle<String>) {
     server_at("127.0.0.1:0", answer, again).await
 }
@@ -89,14 +89,14 @@ pub(super) async fn read_head(stream: &mut (impl AsyncRead + Unpin)) -> String {
     String::from_utf8(head).unwrap()
 }
 
-/// The verdict on a server that says this and closes.
+/// Probes a server that sends `answer` and closes.
 async fn verdict(answer: &str, with: impl FnOnce(&mut HttpCheck)) -> Result<(), String> {
     let (mut check, _task) = server(answer, None).await;
     with(&mut check);
     probe(&check, PATIENT).await
 }
 
-/// The verdict on a server that says this and then `again` without end.
+/// Probes a server that sends `answer` and then repeats `again` forever.
 async fn endless(answer: &str, again: &'static str, expect_body: Option<&str>) -> Result<(), String> {
     let (mut check, task) = server(answer, Some(again)).await;
     check.expect_body = expect_body.map(Into::into);
@@ -106,7 +106,7 @@ async fn endless(answer: &str, again: &'static str, expect_body: Option<&str>) -
 }
 
 #[tokio::test]
-async fn an_observer_asks_each_address_until_one_is_good() {
+async fn observer_tries_each_address_until_one_passes() {
     let (check, _) = server_at("127.0.0.2:0", "HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n", None).await;
     let port = check.url.port().unwrap();
     let observed = App { publish: vec![Ipv4Addr::new(127, 0, 0, 2).into()], ..app(Check::Http(check), PATIENT) };
@@ -120,7 +120,7 @@ async fn an_observer_asks_each_address_until_one_is_good() {
 }
 
 #[tokio::test]
-async fn who_never_comes_to_an_answer_is_cut_off() {
+async fn server_without_a_final_response_is_cut_off() {
     let interim = "HTTP/1.1 100 Continue\r\n\r\n";
     let (check, _) = server(interim, Some(interim)).await;
     let said = probe(&check, PATIENT).await.unwrap_err();
@@ -128,7 +128,7 @@ async fn who_never_comes_to_an_answer_is_cut_off() {
 }
 
 #[tokio::test]
-async fn good_answer_is_good_and_the_request_says_who_asks() {
+async fn good_response_passes_and_the_request_identifies_picored() {
     let (check, task) = server("HTTP/1.1 204 No Content\r\n\r\n", None).await;
     assert_eq!(probe(&check, PATIENT).await, Ok(()));
     let head = task.await.unwrap().to_ascii_lowercase();
@@ -163,7 +163,7 @@ async fn wrong_status_is_named_with_what_was_expected() {
 }
 
 #[tokio::test]
-async fn redirect_is_an_answer_and_not_followed() {
+async fn redirect_is_evaluated_and_not_followed() {
     // It points to a port where a second request would be refused.
     let redirect = "HTTP/1.1 302 Found\r\nLocation: http://127.0.0.1:1/\r\n\r\n";
     assert_eq!(verdict(redirect, |_| ()).await, Ok(()));
@@ -204,7 +204,7 @@ async fn endless_headers_are_too_large() {
 }
 
 #[tokio::test]
-async fn garbage_and_half_answers_are_told_apart() {
+async fn garbage_and_partial_responses_have_distinct_reasons() {
     let garbage = Err("the response is not valid HTTP/1".to_owned());
     assert_eq!(verdict("SSH-2.0-OpenSSH_9.6\r\n", |_| ()).await, garbage);
     assert_eq!(verdict("\0\u{1}\u{2}\u{3}garbage\r\n\r\n", |_| ()).await, garbage);
@@ -218,13 +218,13 @@ async fn garbage_and_half_answers_are_told_apart() {
 }
 
 #[tokio::test]
-async fn hanging_is_told_by_where_it_hangs() {
-    // The kernel accepts for a listener that never does.
+async fn timeout_names_the_stalled_phase() {
+    // The kernel completes the connection even though the listener never accepts it.
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let silent = check(listener.local_addr().unwrap());
     assert_eq!(probe(&silent, SHORT).await, Err("timed out after 200ms waiting for the response".into()));
 
-    // It answers in part, and the task that holds the connection open never ends by itself.
+    // The server sends a partial response and holds the connection open forever.
     for (said, doing) in [
         ("HTTP/1.1 200 OK\r\nX-Half: ", "waiting for the response"),
         ("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nxxx", "reading the body"),
@@ -237,7 +237,7 @@ async fn hanging_is_told_by_where_it_hangs() {
 }
 
 #[tokio::test]
-async fn drips_do_not_stretch_the_timeout() {
+async fn trickling_response_does_not_extend_the_timeout() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let check = check(listener.local_addr().unwrap());
     let dripping = tokio::spawn(async move {
@@ -263,8 +263,8 @@ async fn refused_and_unreachable_are_told_apart() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn connecting_has_its_place_in_the_timeout() {
-    // A queue for one, which in the kernel's way of counting holds two, and nobody takes from it.
+async fn connecting_counts_against_the_timeout() {
+    // Fill a backlog of one, which holds two connections on Linux, and never accept.
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
     let full = socket.listen(1).unwrap();
@@ -274,7 +274,7 @@ async fn connecting_has_its_place_in_the_timeout() {
     assert_eq!(probe(&check(address), SHORT).await, timed_out);
     assert_eq!(probe_tcp("127.0.0.1", address.port(), SHORT).await, timed_out);
 
-    // The other addresses of a name get their share, also behind one that is closed.
+    // A name's other addresses get their share of the timeout, even after a closed one.
     let open = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let closed = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap().local_addr().unwrap();
     let addresses = [closed, address, open.local_addr().unwrap()];
@@ -283,7 +283,7 @@ async fn connecting_has_its_place_in_the_timeout() {
 }
 
 #[tokio::test]
-async fn a_tcp_check_connects_says_nothing_and_goes() {
+async fn tcp_check_connects_and_closes_without_sending() {
     for (bind, host) in [("127.0.0.1:0", "127.0.0.1"), ("127.0.0.1:0", "localhost"), ("[::1]:0", "::1")] {
         let listener = TcpListener::bind(bind).await.unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -295,7 +295,7 @@ async fn a_tcp_check_connects_says_nothing_and_goes() {
     }
 }
 
-/// A server that accepts, says `greeting` and closes, again and again.
+/// Starts a server that sends `greeting` on every connection and closes it.
 async fn closing_server(greeting: &'static [u8]) -> SocketAddr {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -321,7 +321,7 @@ async fn a_port_that_closes_at_once_is_bad_unless_it_greets() {
 }
 
 #[tokio::test]
-async fn an_answer_counts_though_the_request_was_not_read() {
+async fn response_counts_even_if_the_request_was_not_read() {
     let address = closing_server(b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\nOK").await;
     for _ in 0..50 {
         let check = HttpCheck { expect_body: Some("OK".into()), ..check(address) };
@@ -337,12 +337,12 @@ async fn a_tcp_check_says_what_was_wrong() {
     let port = listener.local_addr().unwrap().port();
     drop(listener);
     assert_eq!(probe_tcp("127.0.0.1", port, PATIENT).await, Err("connection refused".into()));
-    // No resolver is asked for a name with an empty part.
+    // A name with an empty label fails without a DNS query.
     assert_eq!(probe_tcp("a..b", 80, PATIENT).await, Err("cannot resolve a..b".into()));
 }
 
 #[tokio::test]
-async fn lookups_that_were_given_up_are_the_only_ones_until_one_ends() {
+async fn abandoned_lookups_block_new_ones_until_one_finishes() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let check = TcpCheck { host: "localhost".into(), port: listener.local_addr().unwrap().port() };
     let app = app(Check::Tcp(check), SHORT);
@@ -388,7 +388,7 @@ async fn method_and_headers_are_sent_as_configured() {
 }
 
 #[tokio::test]
-async fn the_border_holds_for_chunks_too() {
+async fn body_limit_applies_to_chunked_responses() {
     let answer = |before: usize| {
         let filler = "x".repeat(before);
         format!(

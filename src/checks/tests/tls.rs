@@ -1,8 +1,8 @@
-//! https probes: whose certificate is believed, and servers that go wrong in or behind the handshake.
+//! Tests HTTPS probes: which certificates are trusted, and servers that fail during or after the handshake.
 //!
-//! The certificates in `tests/tls` share one key. `ca.pem` vouches for `cert.pem` (localhost), `ca2.pem` for
+//! The certificates in `tests/tls` share one key. `ca.pem` issued `cert.pem` (localhost); `ca2.pem` issued
 //! `address.pem` (localhost and 127.0.0.1), `expired.pem` (until 2021) and `early.pem` (from 2099). The `self*.pem` are
-//! self-signed, as `openssl req -x509` makes them.
+//! self-signed, as created by `openssl req -x509`.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -32,8 +32,8 @@ fn trusting(name: &str) -> Trust {
     Trust::CaFile(file(name))
 }
 
-/// Serves one connection with that certificate: says `answer` to the request and then `again` until the other side has
-/// had enough. Ends with the request's head, if the handshake was finished.
+/// Serves one connection with that certificate: sends `answer` and then repeats `again` until the client closes. The
+/// task returns the request head if the handshake completed.
 async fn server(
     certificate: &str,
     answer: &'static str,
@@ -62,7 +62,7 @@ async fn server(
             }
             tokio::task::yield_now().await;
         }
-        // Who asked may have gone already.
+        // The client may have disconnected already.
         let _ = stream.shutdown().await;
         Some(head)
     });
@@ -85,7 +85,7 @@ async fn probe(check: &HttpCheck, limit: std::time::Duration) -> Result<(), Stri
     prober.probe(&app).await
 }
 
-/// The verdict on a good server that has this certificate, asked by this name.
+/// Probes a healthy server that has this certificate, using the name `host`.
 async fn verdict(certificate: &str, host: &str, trust: Trust) -> Result<(), String> {
     let (address, _task) = server(certificate, GOOD, None).await;
     let mut check = check(address, host, trust);
@@ -94,7 +94,7 @@ async fn verdict(certificate: &str, host: &str, trust: Trust) -> Result<(), Stri
 }
 
 #[tokio::test]
-async fn a_server_that_the_ca_file_vouches_for_is_good() {
+async fn certificate_issued_by_the_ca_file_passes() {
     assert_eq!(verdict("cert.pem", "localhost", trusting("ca.pem")).await, Ok(()));
     assert_eq!(verdict("address.pem", "localhost", trusting("ca2.pem")).await, Ok(()));
     assert_eq!(verdict("address.pem", "127.0.0.1", trusting("ca2.pem")).await, Ok(()));
@@ -114,7 +114,7 @@ async fn certificates_are_refused_for_a_reason() {
         ("cert.pem", "127.0.0.1", trusting("ca.pem"), "is not valid for name 127.0.0.1, only for localhost"),
         ("expired.pem", "localhost", trusting("ca2.pem"), "has expired: it was valid until 2021-01-01"),
         ("early.pem", "localhost", trusting("ca2.pem"), "is not valid yet, only from 2099-01-01"),
-        // The usual self-signed ones, which say that they are an authority's.
+        // Typical self-signed certificates, which are marked as CAs.
         ("self.pem", "localhost", trusting("ca.pem"), "is an authority's (CA:TRUE)"),
         ("cert.pem", "127.0.0.1", trusting("cert.pem"), "is not valid for name 127.0.0.1, only for localhost"),
         ("self-expired.pem", "localhost", trusting("self-expired.pem"), "has expired: it was valid until 2021-01-02"),
@@ -134,14 +134,14 @@ async fn certificates_are_refused_for_a_reason() {
 }
 
 #[tokio::test]
-async fn without_a_ca_file_it_is_the_platform_that_vouches() {
+async fn platform_roots_are_used_without_a_ca_file() {
     let refusal = verdict("cert.pem", "localhost", Trust::Platform).await.unwrap_err();
     let reasons = ["the server's certificate is of an unknown issuer", "the platform has no root certificates"];
     assert!(reasons.iter().any(|reason| refusal.starts_with(reason)), "{refusal}");
 }
 
 #[tokio::test]
-async fn skipping_the_verification_takes_any_certificate() {
+async fn skipping_verification_accepts_any_certificate() {
     for (certificate, host) in
         [("cert.pem", "localhost"), ("cert.pem", "127.0.0.1"), ("expired.pem", "localhost"), ("early.pem", "localhost")]
     {
@@ -150,7 +150,7 @@ async fn skipping_the_verification_takes_any_certificate() {
 }
 
 #[tokio::test]
-async fn the_certificate_is_the_one_of_the_name_in_the_host_header() {
+async fn certificate_is_verified_against_the_host_header() {
     let (address, task) = server("cert.pem", GOOD, None).await;
     let mut check = check(address, "127.0.0.1", trusting("ca.pem"));
     check.headers = vec![("host".into(), "localhost".into())];
@@ -180,8 +180,8 @@ async fn wrong_answers_over_tls_are_judged_as_over_tcp() {
 }
 
 #[tokio::test]
-async fn hanging_in_the_handshake_or_behind_it_is_told_apart() {
-    // The kernel accepts for a listener that never does.
+async fn stalls_during_and_after_the_handshake_have_distinct_reasons() {
+    // The kernel completes the connection even though the listener never accepts it.
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let silent = check(listener.local_addr().unwrap(), "localhost", trusting("ca.pem"));
     assert_eq!(probe(&silent, SHORT).await, Err("timed out after 200ms in the TLS handshake".into()));
@@ -193,7 +193,7 @@ async fn hanging_in_the_handshake_or_behind_it_is_told_apart() {
 }
 
 #[tokio::test]
-async fn a_server_without_tls_is_told() {
+async fn server_without_tls_is_reported() {
     for (said, reason) in [
         ("HTTP/1.1 400 Bad Request\r\n\r\n", "the server does not speak TLS here"),
         ("", "connection closed during the TLS handshake"),
@@ -203,7 +203,7 @@ async fn a_server_without_tls_is_told() {
         let plain = tokio::spawn(async move {
             let (mut stream, _) = listener.accept().await.unwrap();
             stream.readable().await.unwrap();
-            // All of what was said is taken, so that the end is no reset.
+            // Read everything that the client sent, so that closing does not cause a reset.
             let mut hello = [0; 4096];
             assert!(stream.try_read(&mut hello).unwrap() > 0);
             stream.write_all(said.as_bytes()).await.unwrap();
