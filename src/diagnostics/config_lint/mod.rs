@@ -1,7 +1,8 @@
-//! What cannot work in a config that is well formed, each with a remedy: warnings of `picored check`, `init` and of a
-//! reload.
+//! Finds settings in a valid config that cannot work, each with advice. These are the warnings of `picored check`,
+//! `init` and a reload.
 //!
-//! Nothing here keeps a config from being used. The cluster may have what this node does not know of.
+//! Warnings never prevent a config from being used, because the cluster may have things that this node does not know
+//! about.
 
 mod redirects;
 
@@ -22,11 +23,12 @@ use crate::handler::Loaded;
 
 /// How long a witness may take to accept a connection.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// The key by which the stock handlers are told which application they publish.
+/// The config key that tells the built-in handlers which application to publish.
 const APP_KEY: &str = "app";
 
-/// What is doubtful about this node itself: that one of two cannot decide, addresses that visitors cannot reach, checks
-/// that only meet a redirect, and a silent witness. `known` is the cluster's size, if a node knows it.
+/// Returns the warnings about this node: a two-node cluster in which one node cannot decide alone, addresses that
+/// visitors cannot reach, checks that only get a redirect, and an unreachable witness. `known` is the cluster's size,
+/// if a node knows it.
 pub(crate) async fn of_node(config: &Config, known: Option<usize>) -> Vec<String> {
     let mut doubts = without_asking(config, known);
     let (redirects, witness) = tokio::join!(redirects::redirects(&config.apps), witness(config));
@@ -34,12 +36,12 @@ pub(crate) async fn of_node(config: &Config, known: Option<usize>) -> Vec<String
     doubts
 }
 
-/// Those of them that the config shows by itself: nobody is contacted.
+/// Returns only the warnings that need no network access.
 pub(crate) fn without_asking(config: &Config, known: Option<usize>) -> Vec<String> {
     config.advice(known).map(str::to_owned).into_iter().chain(unreachable(config)).collect()
 }
 
-/// Addresses that are published and that nobody on the internet can reach. Where the node itself is on loopback the
+/// Warns about published addresses that are unreachable from the internet. A node on loopback is exempt, because its
 /// cluster is a trial on one machine.
 fn unreachable(config: &Config) -> Vec<String> {
     let own = config.node.advertise.unwrap_or(config.node.bind).ip();
@@ -64,7 +66,7 @@ fn unreachable(config: &Config) -> Vec<String> {
     published.filter_map(|(app, address)| doubt(app, address)).collect()
 }
 
-/// A witness that takes no connection now.
+/// Warns if the witness does not accept a connection.
 async fn witness(config: &Config) -> Option<String> {
     let check = config.cluster.witness.clone()?;
     let place = format!("{}:{}", check.host, check.port);
@@ -87,8 +89,8 @@ async fn witness(config: &Config) -> Option<String> {
     ))
 }
 
-/// What is doubtful about a handler's section. `known` are the applications that the cluster is known to have; without
-/// them there may be others than this node's.
+/// Returns the warnings about a handler's section. `known` lists the cluster's applications; without it, there may be
+/// others besides this node's.
 pub(crate) async fn of_handler(
     loaded: &Arc<Loaded>,
     config: &Config,
@@ -99,7 +101,7 @@ pub(crate) async fn of_handler(
     let own: BTreeSet<&AppName> = config.apps.iter().map(|app| &app.name).chain(known.into_iter().flatten()).collect();
     let named = named(handler);
     let mut doubts = Vec::new();
-    // A node without applications runs handlers for those of others.
+    // A node without applications runs handlers for other nodes' applications.
     for app in named.iter().filter(|app| !own.is_empty() && !own.contains(app)) {
         let have = own.iter().map(|app| format!("`{app}`")).collect::<Vec<_>>().join(", ");
         doubts.push(match known {

@@ -1,4 +1,4 @@
-//! Warnings about checks that only meet a redirect, each with the check to write instead.
+//! Warns about checks that only get a redirect, and suggests the check to use instead.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,11 +10,11 @@ use url::Url;
 use crate::checks::Prober;
 use crate::telemetry::log::printable;
 
-/// How long all URLs together may take to answer.
+/// The timeout for all URLs together.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Checks whose URL does nothing but redirect: the redirect may come from a web server whose application is down. Each
-/// URL is asked once, as the daemon would. What does not answer is no concern of this one.
+/// Finds checks whose URL only redirects, since a web server may redirect even when its application is down. Each URL
+/// is requested once, as the daemon would. URLs that do not respond are ignored here.
 pub(super) async fn redirects(apps: &[App]) -> Vec<String> {
     let asked = apps.iter().filter(|app| matches!(&app.check, Check::Http(check) if !wants(check)));
     let Ok(prober) = Prober::new(apps, Arc::default()) else { return Vec::new() };
@@ -38,7 +38,7 @@ pub(super) async fn redirects(apps: &[App]) -> Vec<String> {
     found.into_iter().map(|(_, warning)| warning).collect()
 }
 
-/// Whether nothing but a redirect is what the check expects.
+/// Whether the check explicitly expects only a redirect.
 fn wants(check: &HttpCheck) -> bool {
     check.expect_status.iter().all(|(from, to)| (300..400).contains(from) && (300..400).contains(to))
 }
@@ -54,7 +54,7 @@ fn redirected(app: &str, check: &HttpCheck, to: &str) -> String {
     format!("the check of app {app} only gets a redirect to {}, {effect}: check {remedy}", printable(to))
 }
 
-/// The check of what `url` redirects to, on the same machine.
+/// Suggests a check for the redirect's target on the same machine.
 fn instead(url: &Url, to: &str) -> Option<String> {
     let mut target = url.join(to).ok().filter(|target| matches!(target.scheme(), "http" | "https"))?;
     target.set_fragment(None);
@@ -64,7 +64,7 @@ fn instead(url: &Url, to: &str) -> Option<String> {
     }
     let authority = target.port().map_or_else(|| host.clone(), |port| format!("{host}:{port}"));
     if target.scheme() == url.scheme() {
-        // The name changes, and this machine still serves it where it was asked.
+        // Only the host name changes; this machine still serves it on the original port.
         target.set_port(url.port()).ok()?;
     }
     target.set_host(Some(asked)).ok()?;
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_redirect_is_answered_by_the_check_to_write() {
+    fn redirect_warning_suggests_a_check() {
         let cases = [
             ("http://127.0.0.1/", "https://www.example.org/", "https://127.0.0.1/", Some("www.example.org")),
             ("http://127.0.0.1:8080/", "http://www.example.org/a", "http://127.0.0.1:8080/a", Some("www.example.org")),

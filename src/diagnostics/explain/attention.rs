@@ -1,4 +1,4 @@
-//! What an operator has to look at, each with what to do about it: the second part of `picored status`.
+//! The problems that need an operator's attention, each with advice: the second part of `picored status`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use crate::admin::Deliveries;
 /// What is wrong, and what to do.
 type Finding = (String, String);
 
-/// All that needs attention, the node's own problems first.
+/// Returns all findings, starting with the node's own problems.
 pub(crate) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Finding> {
     let mut found = Vec::new();
     found.extend(status.name_claim.as_ref().map(|claim| (claim.to_string(), String::new())));
@@ -41,7 +41,7 @@ pub(crate) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Fin
     found
 }
 
-/// So many members are dead that there is no majority if another one dies.
+/// Warns if one more failure would cost the cluster its majority.
 fn last_majority(status: &Status) -> Option<Finding> {
     let (seen, size) = (super::seen(status), status.known_size);
     let is_last = status.quorum && size > 2 && seen < size && (seen - 1) * 2 <= size;
@@ -51,14 +51,16 @@ fn last_majority(status: &Status) -> Option<Finding> {
     is_last.then_some((text, remedy))
 }
 
-/// Members from before a power cut. No list of servers has them, as nothing but their names is known.
+/// Reports members that have not returned from a power cut. No server list shows them, because only their names are
+/// known.
 fn not_returned(Status { node, state, unseen, .. }: &Status) -> Option<Finding> {
     let text = format!("{node} has not seen {} since it started: such servers may still be in DNS", all(unseen));
     let remedy = format!("Start them. If they are gone for good, run `picored forget {}`.", unseen.join(" "));
     (state == "joined" && !unseen.is_empty()).then_some((text, remedy))
 }
 
-/// A node whose handler differs from most others'. In an upgrade, the config of the first servers seems to differ.
+/// Reports a node whose handler differs from the majority's. During an upgrade, the first servers appear to have a
+/// different config.
 fn mismatch(handler: &str, MismatchStatus { node, differs }: &MismatchStatus, status: &Status) -> Finding {
     let release = |member: &MemberStatus| member.release.clone().filter(|_| member.state == "alive");
     let own = status.members.iter().find(|member| member.name == *node).and_then(release);
@@ -81,8 +83,8 @@ fn certificate(CertificateStatus { app, handler, host, until }: &CertificateStat
     (text, format!("Renew it where {host} is served, and reload the server there."))
 }
 
-/// Runs that failed: those that are tried again, and those that were given up. Unless `all` are wanted, a run that was
-/// given up is left out once a later one has succeeded.
+/// Reports failed runs, both pending retries and dead letters. Unless `all` is set, a dead letter is omitted once a
+/// later run has succeeded.
 pub(crate) fn failures(status: &Status, deliveries: &Deliveries, all: bool, now: Wall) -> Vec<Finding> {
     let retried = deliveries.pending.iter().filter_map(|delivery| {
         let DeliveryStatus { handler, scope, attempt, time, state, last, .. } = delivery;
@@ -142,7 +144,7 @@ fn of_handler(handler: &HandlerStatus, status: &Status) -> Vec<Finding> {
     found
 }
 
-/// The nodes where a handler fails, by application: others run it there meanwhile.
+/// Reports, by application, the nodes where a handler fails, so that other nodes run it instead.
 pub(crate) fn stand_ins<'a>(handler: &str, failing: impl Iterator<Item = &'a FailingStatus>) -> Vec<Finding> {
     let mut nodes: BTreeMap<Option<&str>, Vec<&str>> = BTreeMap::new();
     for FailingStatus { node, scope } in failing {
@@ -165,13 +167,13 @@ mod tests {
     use super::super::tests::{noon, server, site as with_dead_server};
     use super::*;
 
-    /// A site where no server counts that is dead.
+    /// A site with no dead members.
     fn site() -> Status {
         Status { known_size: 3, ..with_dead_server() }
     }
 
     #[test]
-    fn the_last_death_that_a_majority_bears_is_announced() {
+    fn warns_when_one_more_failure_would_lose_the_majority() {
         let text = "only 3 of 4 servers are there: if one more dies now, it stays in DNS";
         let remedy = "Repair the others. If they are gone for good, run `picored forget web3`.";
         assert_eq!(of(&with_dead_server(), &Deliveries::default(), noon()), [(text.into(), remedy.into())]);
@@ -182,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_that_differ_in_an_upgrade_need_the_rest_of_it() {
+    fn mismatch_during_an_upgrade_advises_finishing_it() {
         let mut status = site();
         for (member, release) in status.members.iter_mut().zip(["0.2.0", "0.1.0", "0.1.0", "0.1.0"]) {
             member.release = Some(release.into());
@@ -220,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_was_given_up_is_left_out_once_a_later_one_wrote_the_record() {
+    fn dead_letter_is_omitted_once_a_later_run_wrote_the_record() {
         let dead = |time: &str| Deliveries { pending: Vec::new(), dead: vec![delivery("dead", time)] };
         let (before, after) = (dead("2026-01-31T11:49:00.000Z"), dead("2026-01-31T11:51:00.000Z"));
         assert_eq!(of(&site(), &before, noon()), []);
@@ -234,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_that_ends_soon_names_its_day_and_what_fails_then() {
+    fn expiring_certificate_is_reported_with_date_and_impact() {
         let (host, until) = ("www.example.org".to_owned(), "2026-02-09T00:00:00.000Z".to_owned());
         let of_app = CertificateStatus { app: Some("www".into()), handler: None, host, until };
         let of_handler = CertificateStatus { app: None, handler: Some("dns".into()), ..of_app.clone() };

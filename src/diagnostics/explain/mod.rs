@@ -1,5 +1,5 @@
-//! The site as one node knows it: for each application the servers in DNS, those that are not and why, and the node that
-//! wrote the record. The first part of `picored status`, the answer of `picored why`, and the status page.
+//! Describes the site as one node sees it: for each application, which servers are in DNS, which are not and why, and
+//! which node wrote the record. Used for the first part of `picored status`, for `picored why` and for the status page.
 
 pub(crate) mod attention;
 pub(crate) mod standing;
@@ -16,7 +16,7 @@ use self::when::moment;
 use crate::admin::Deliveries;
 use crate::telemetry::log::{add_line, printable};
 
-/// Up to this many servers are listed one by one; of more, only those that are out or held.
+/// Up to this many servers are listed individually. With more, only those that are out or held are listed.
 const FEW: usize = 5;
 
 /// All applications that any member has, by name.
@@ -37,7 +37,7 @@ pub(crate) struct Application {
     /// How many of its servers are in DNS.
     heading: String,
     servers: Vec<Server>,
-    /// Who wrote the DNS record, and what else is in it.
+    /// Which node wrote the DNS record, and what else the record contains.
     notes: Vec<String>,
 }
 
@@ -87,7 +87,7 @@ impl Server {
     }
 }
 
-/// All that the status page shows of a site.
+/// Everything that the status page shows about a site.
 #[derive(Debug, Serialize)]
 pub(crate) struct Site<'a> {
     cluster: &'a str,
@@ -121,7 +121,7 @@ impl<'a> Site<'a> {
     }
 }
 
-/// How one application stands. With `all`, every server has a line, however many there are.
+/// Describes one application. With `all`, every server gets a line, however many there are.
 pub(crate) fn text(status: &Status, app: &str, all: bool, now: Wall) -> String {
     let Application { heading, servers, notes, .. } = Application::of(status, app, now);
     let mut text = String::new();
@@ -158,7 +158,7 @@ pub(crate) fn plural(count: usize, what: &str) -> String {
     if count == 1 { format!("1 {what}") } else { format!("{count} {what}s") }
 }
 
-/// A line for each, in columns, beginning with its name.
+/// Formats one line per entry, in columns, starting with its name.
 pub(crate) fn lines(standings: &[(&str, &Standing)], now: Wall) -> String {
     let rows = standings.iter().map(|(name, it)| {
         let name = printable(name).into_owned();
@@ -186,7 +186,7 @@ fn written(
     }
 }
 
-/// How many members are there, as this node sees it.
+/// The number of members that this node sees.
 fn seen(status: &Status) -> usize {
     let is_seen = |member: &&MemberStatus| matches!(member.state.as_str(), "alive" | "degraded");
     status.members.iter().filter(is_seen).count()
@@ -260,7 +260,7 @@ pub(crate) mod tests {
         MemberStatus { name, address, state: state.into(), apps: vec![app], ..MemberStatus::default() }
     }
 
-    /// Of four servers one does not answer, and the check of another fails.
+    /// Four servers, of which one is unreachable and another fails its check.
     pub(crate) fn site() -> Status {
         let mut members = vec![
             server(1, "alive", "up"),
@@ -317,7 +317,7 @@ www (www.example.org): 2 of 4 servers in DNS
     }
 
     #[test]
-    fn a_server_that_stays_in_dns_or_out_of_it_has_its_gate() {
+    fn held_server_is_shown_with_the_reason() {
         let mut status = site();
         status.members[3].state = "left".into();
         status.members[3].apps[0].state = "up".into();
@@ -350,7 +350,7 @@ www (www.example.org): 1 of 4 servers in DNS
     }
 
     #[test]
-    fn what_the_handler_has_yet_to_write_is_no_puzzle() {
+    fn pending_dns_write_is_explained() {
         let mut status = site();
         status.receipts[0].published = vec!["web2".into()];
         let text = text(&status, "www", false, noon());

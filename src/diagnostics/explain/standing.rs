@@ -1,5 +1,5 @@
-//! How an application stands on one server: whether its address is in DNS, and why. `status` and `why` say it in the
-//! same words.
+//! The state of an application on one server: whether its address is in DNS, and why. `status` and `why` share this
+//! wording.
 
 use picored_core::publisher::governor::Gate;
 use picored_core::types::status::{AppStatus, MemberStatus, ReceiptStatus, Status, all};
@@ -8,27 +8,27 @@ use serde::Serialize;
 
 use super::when::moment;
 
-/// An application on a member; or a member that has none.
+/// An application on a member, or a member without applications.
 #[derive(Debug, Default, PartialEq, Serialize)]
 pub(crate) struct Standing {
     pub(crate) member: String,
-    /// The member's.
+    /// The member's state.
     pub(crate) state: String,
     pub(crate) app: Option<String>,
     /// What the member itself reports.
     pub(crate) app_state: Option<String>,
-    /// Its observers that do not reach it.
+    /// The observers that cannot reach it.
     pub(crate) unreached_by: Vec<String>,
-    /// Whether they are enough to call it down.
+    /// Whether enough observers agree to mark it down.
     pub(crate) observed_down: bool,
     pub(crate) publish: Vec<String>,
-    /// Whether it was in the set that was written last; none if no node has reported one.
+    /// Whether it was in the last published set; `None` if no node has reported one.
     pub(crate) published: Option<bool>,
-    /// The gate that holds it, if one does.
+    /// The reason it is held, if it is.
     pub(crate) reason: Option<String>,
     pub(crate) explanation: Option<String>,
     pub(crate) evidence: Option<String>,
-    /// The members that a dead one did not answer, a majority.
+    /// The majority of members that could not reach a dead member.
     pub(crate) agreed: Vec<String>,
     /// When it came up or went down.
     pub(crate) since: Option<String>,
@@ -98,7 +98,7 @@ impl Standing {
         }
     }
 
-    /// What is wrong with it.
+    /// Describes its problem, if any.
     fn trouble(&self) -> Option<String> {
         let observers = self.unreached_by.join(", ");
         match (self.state.as_str(), self.app_state.as_deref()?) {
@@ -115,7 +115,7 @@ impl Standing {
         }
     }
 
-    /// Why it is in DNS or not; nothing if all is well.
+    /// Explains why it is or is not in DNS; `None` if there is no problem.
     pub(crate) fn why(&self) -> Option<String> {
         let is_known = self.app_state.as_deref() != Some("unknown");
         let pending = match (self.published, self.is_healthy(), self.can_change) {

@@ -1,4 +1,4 @@
-//! Times for people: the time of day, and how long ago that was. The daemon reports times in UTC as RFC 3339.
+//! Formats times for display: the time of day and how long ago it was. The daemon reports times as RFC 3339 in UTC.
 
 use std::time::Duration;
 
