@@ -1,8 +1,8 @@
-//! The results of this node's checks in the last day: for each five minutes the number of checks, how many were good, and
-//! the median of their times. The status page draws a chart of them.
+//! The results of this node's checks over the last day. For each five minutes it records the number of checks, how many
+//! passed, and their median duration. The status page charts them.
 //!
-//! The memory holds the current five minutes only. The rest is in a file of fixed size, which is overwritten in a circle.
-//! No check waits for the disk. If the file is lost, only the chart is lost.
+//! Only the current five minutes are in memory; the rest is in a fixed-size ring buffer on disk. No check waits for the
+//! disk. Losing the file affects only the chart.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -27,27 +27,27 @@ const SPANS: u64 = 24 * 12;
 const ENTRY: usize = 16;
 /// All applications' entries of the same five minutes.
 const PART: usize = ENTRY * MAX_APPS;
-/// Times are counted in classes, each a quarter longer than the one before: from 0.1 ms to over a minute.
+/// The number of duration buckets. Each is 25% longer than the previous one, from 0.1 ms to over a minute.
 const CLASSES: usize = 62;
 const SHORTEST_US: f64 = 100.0;
 const STEP: f64 = 1.25;
-/// From a class's start to its middle: the root of the step.
+/// The factor from a bucket's start to its middle: the square root of the step.
 const MIDDLE: f64 = 1.118;
 
 /// The checks of one application in five minutes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Entry {
-    /// When they began, in seconds since 1970.
+    /// The start of the interval, in seconds since 1970.
     pub time: u64,
-    /// How many there were.
+    /// The number of checks.
     pub checks: u16,
-    /// How many of them were good.
+    /// The number of checks that passed.
     pub good: u16,
-    /// The median of their times in microseconds, to an eighth.
+    /// The median duration in microseconds, accurate to one eighth.
     pub median_us: u32,
 }
 
-/// Cheap to clone; all clones are one.
+/// The check history. Cheap to clone; all clones share the same state.
 #[derive(Clone, Debug)]
 pub struct CheckHistory(Arc<Shared>);
 
@@ -59,7 +59,7 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct Current {
-    /// Which five minutes since 1970.
+    /// The index of the five-minute interval since 1970.
     span: u64,
     apps: BTreeMap<String, Tally>,
 }
@@ -100,12 +100,12 @@ impl Tally {
 }
 
 impl CheckHistory {
-    /// In the folder `state_dir`. Nothing is read or written yet.
+    /// Creates a history stored in `state_dir`, without any I/O yet.
     pub fn new(state_dir: &Path) -> Self {
         Self(Arc::new(Shared { file: state_dir.join(FILE), current: Mutex::default() }))
     }
 
-    /// An application was checked. Needs a tokio runtime.
+    /// Records the result of a check. Needs a tokio runtime.
     pub fn note(&self, now: Wall, app: &str, is_good: bool, took: Duration) {
         let span = now.0 / SPAN_MS;
         let mut current = self.0.current();
@@ -121,7 +121,7 @@ impl CheckHistory {
         current.apps.entry(app.to_owned()).or_default().note(is_good, took);
     }
 
-    /// The last day of these applications, the oldest first. Waits for the disk.
+    /// Returns the last day of these applications, oldest first. Blocks on disk I/O.
     pub fn read(&self, now: Wall, apps: &[String]) -> BTreeMap<String, Vec<Entry>> {
         let latest = now.0 / SPAN_MS;
         let mut found = self.0.read(latest, apps).unwrap_or_default();
@@ -177,7 +177,7 @@ impl Shared {
     }
 }
 
-/// Stands for an application's name in the file.
+/// The tag that identifies an application in the file.
 fn mark(app: &str) -> [u8; 4] {
     let hash = digest(&SHA256, app.as_bytes());
     [0, 1, 2, 3].map(|at| hash.as_ref()[at])
@@ -189,7 +189,7 @@ mod tests {
 
     const DAY_MS: u64 = 24 * 3600 * 1000;
 
-    /// Lets `ms` pass from `from` on, with a check of each application a minute.
+    /// Simulates `ms` milliseconds starting at `from`, checking each application once a minute.
     fn live(history: &CheckHistory, from: u64, ms: u64, apps: &[String]) {
         for minute in 0..ms / 60_000 {
             for app in apps {
@@ -215,7 +215,7 @@ mod tests {
         let found = CheckHistory::new(dir.path()).read(now, &asked);
         assert_eq!(found.keys().collect::<Vec<_>>(), [&apps[7]]);
         let entries = &found[&apps[7]];
-        // The last five minutes were in the memory of a process that has ended.
+        // The last five minutes were only in the memory of the previous process.
         assert_eq!(entries.len() as u64, SPANS - 2);
         assert!(entries.windows(2).all(|pair| pair[1].time == pair[0].time + 300));
         assert!(entries.iter().all(|entry| (entry.checks, entry.good) == (5, 4)), "{entries:?}");
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_current_minutes_count_and_a_lost_folder_harms_nobody() {
+    async fn current_interval_is_included_and_a_missing_directory_is_harmless() {
         let history = CheckHistory::new(Path::new("/nowhere"));
         let www = ["www".to_owned()];
         live(&history, DAY_MS, 12 * 60_000, &www);

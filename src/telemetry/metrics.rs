@@ -1,7 +1,7 @@
 //! This node's metrics in Prometheus' text format, at `GET /metrics` on the admin socket and on the address of `[metrics]`.
 //!
-//! Most values come from the node's status. Only durations and failed requests are collected here, by the driver and the
-//! handler host. The names are a promise: dashboards rely on them.
+//! Most values come from the node's status. Only durations and failed requests are collected here, by the driver and
+//! the handler host. The names are a stable interface, because dashboards rely on them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,17 +18,17 @@ use tokio::net::TcpListener;
 use crate::sys::memory::{self, Memory};
 use crate::telemetry::status::StatusReader;
 
-/// The path under which it is asked for.
+/// The URL path of the metrics.
 pub const PATH: &str = "/metrics";
-/// What the text is.
+/// The content type of the metrics.
 pub const CONTENT: HeaderValue = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
 /// Bounds of the buckets for the times of runs and checks, in seconds.
 const SECONDS: [f64; 9] = [0.0005, 0.001, 0.005, 0.02, 0.1, 0.5, 1.0, 5.0, 30.0];
-/// The states of a member, and of an application: each has its line, also if it is 0.
+/// The states of a member and of an application. Each gets a series, even if its value is 0.
 const MEMBER_STATES: [&str; 5] = ["alive", "degraded", "suspect", "down", "left"];
 const APP_STATES: [&str; 4] = ["up", "down", "unknown", "maintenance"];
 
-/// The times that are collected. Cheap to clone; all clones count together.
+/// The collected metrics. Cheap to clone; all clones share the same counters.
 #[derive(Clone, Debug)]
 pub struct Metrics {
     collected: Arc<Collected>,
@@ -83,7 +83,7 @@ impl Metrics {
         self.collected.checks.with_label_values(&[app]).observe(took.as_secs_f64());
     }
 
-    /// The part of one handler.
+    /// Returns the metrics of one handler.
     pub fn of_handler(&self, handler: &str) -> HandlerMetrics {
         HandlerMetrics { handler: handler.into(), metrics: self.clone() }
     }
@@ -95,7 +95,7 @@ impl Metrics {
         collected.into_iter().chain(of_status(status)).chain(of_process())
     }
 
-    /// Every metric's name with the names of its labels, whether there is anything to count or not.
+    /// Returns every metric's name and label names, including metrics without samples.
     pub fn names(&self) -> Vec<(String, Vec<String>)> {
         let collectors = self.collectors(&Status::default());
         let names = |it: Box<dyn Collector>| {
@@ -104,7 +104,7 @@ impl Metrics {
         collectors.flat_map(names).collect()
     }
 
-    /// All of it, as text.
+    /// Renders all metrics in the text format.
     pub fn text(&self, status: &Status) -> Vec<u8> {
         let registry = Registry::new();
         let add = |collector| registry.register(collector).expect("no name is there twice");
@@ -115,7 +115,7 @@ impl Metrics {
     }
 }
 
-/// What is collected of one handler.
+/// The metrics of one handler.
 #[derive(Clone, Debug)]
 pub struct HandlerMetrics {
     handler: Arc<str>,
@@ -142,7 +142,7 @@ fn counter(name: &str, help: &str, labels: &[&str]) -> IntCounterVec {
     IntCounterVec::new(Opts::new(name, help), labels).expect("the names are sound")
 }
 
-/// What the node knows.
+/// The metrics derived from the node's status.
 fn of_status(status: &Status) -> Vec<Box<dyn Collector>> {
     let joined = gauge("picored_joined", "1 if this node has joined its cluster", &[]);
     joined.with_label_values::<&str>(&[]).set(matches!(status.state.as_str(), "joined" | "draining").into());
@@ -216,7 +216,7 @@ fn of_status(status: &Status) -> Vec<Box<dyn Collector>> {
     ]
 }
 
-/// This process and this build.
+/// The metrics about this process and build.
 fn of_process() -> Vec<Box<dyn Collector>> {
     let build = gauge("picored_build_info", "Always 1; the label has the version", &["version"]);
     build.with_label_values(&[env!("CARGO_PKG_VERSION")]).set(1);
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_address_that_cannot_be_used_has_its_remedy() {
+    async fn unusable_address_is_reported_with_advice() {
         let taken = listen("metrics.listen", "127.0.0.1:0".parse().unwrap()).await.unwrap();
         let port = taken.local_addr().unwrap().port();
         for (address, remedy) in [

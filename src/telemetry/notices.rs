@@ -1,7 +1,7 @@
-//! What the node has to say, as log lines: the fields programs read, in one place.
+//! Turns the node's notices into log lines, so that the fields that programs read are defined in one place.
 //!
-//! Targets, messages and field names are a promise to whoever collects the log; a message is the kind that
-//! `picored events` has for the same. Called by the driver alone.
+//! Targets, messages and field names are a stable interface for log collectors. Each message equals the kind that
+//! `picored events` shows for the same notice. Only the driver calls this.
 
 use std::path::Path;
 use std::time::Duration;
@@ -15,12 +15,12 @@ use picored_core::types::digest::Digest;
 use picored_core::types::event::{Outcome, RunEnd};
 use picored_core::types::status::{Evidence, HeldStatus, ProblemStatus, Status, name_taken};
 
-/// For people: to the microsecond.
+/// Converts to milliseconds for display, with microsecond precision.
 pub(crate) fn milliseconds(duration: Duration) -> f64 {
     (duration.as_secs_f64() * 1e6).round() / 1e3
 }
 
-/// A run starts with this version; with none, if none could be loaded.
+/// Logs the start of a run. `version` is `None` if no version could be loaded.
 pub(crate) fn started(delivery: &Delivery, queued: Duration, version: Option<Digest>) {
     tracing::info!(
         target: "picored::delivery",
@@ -36,7 +36,7 @@ pub(crate) fn started(delivery: &Delivery, queued: Duration, version: Option<Dig
     );
 }
 
-/// What became of a reload: a line for each change, or one for why there is none.
+/// Logs the result of a reload: one line per change, or one line saying why nothing changed.
 pub(crate) fn reloaded(path: &Path, done: Result<&Plan, &str>) {
     let config = path.display();
     match done {
@@ -54,7 +54,7 @@ pub(crate) fn reloaded(path: &Path, done: Result<&Plan, &str>) {
     }
 }
 
-/// One line for what happened.
+/// Logs one line for a notice.
 pub(crate) fn log(notice: &Notice) {
     match notice {
         Notice::Joined { members } => tracing::info!(target: "picored::node", members, "joined"),
@@ -221,7 +221,7 @@ fn ended(delivery: &Delivery, outcome: Outcome, end: Option<&RunEnd>, took: Dura
     }
 }
 
-/// The error that ends the process, if this notice does.
+/// Returns the error that terminates the process, if this notice is fatal.
 pub(crate) fn fatal(notice: &Notice, status: impl FnOnce() -> Status) -> Option<anyhow::Error> {
     let Notice::NameTaken { holder, own, ends: true, .. } = notice else { return None };
     Some(anyhow::anyhow!("the node {:?} cannot be a member: {}", status().node, name_taken(holder, own.as_ref())))
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_calls_it_what_events_call_it() {
+    fn log_messages_match_event_kinds() {
         let (handler, from) = (HandlerName::new("dns").unwrap(), "192.0.2.1:7946".parse().unwrap());
         let (message, events) = (Message::default(), Events::default());
         let (dispatch, mut reader) = (Dispatch::new(message.clone()), events.reader());

@@ -1,12 +1,12 @@
 //! Reads the node's status. It is built for each request and kept nowhere, because hundreds of small texts, rebuilt with
 //! each event and hardly ever read, would fragment the heap.
 //!
-//! The admin socket and the metrics ask; the driver answers.
+//! The admin socket and the metrics send requests, and the driver responds.
 
 use picored_core::types::status::Status;
 use tokio::sync::{mpsc, oneshot};
 
-/// How many requests wait for the driver's next turn; more wait for a place.
+/// How many requests can be queued for the driver. Further callers wait for a free slot.
 const WAITING: usize = 4;
 
 /// Asks for the status. Cheap to clone.

@@ -1,7 +1,7 @@
-//! The events as the body of an HTTP answer: what has happened, and what happens from now on, if that is wanted.
+//! Streams events as an HTTP response body: past events and, on request, new ones as they happen.
 //!
-//! The connection asks for the next piece when it has room for it. A client that does not read therefore holds up nothing
-//! but its own place. The admin socket and the status page make these answers.
+//! The connection polls for the next chunk only when it can send it, so a client that stops reading ties up only its
+//! own slot. Used by the admin socket and the status page.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -15,13 +15,13 @@ use tokio::time::timeout;
 
 use super::Lines;
 
-/// After this time without an event, a page gets a comment, so that no proxy takes the connection for idle.
+/// After this long without an event, a page gets a comment line so that proxies do not consider the connection idle.
 const HEARTBEAT: Duration = Duration::from_secs(20);
 
 /// How the events are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Format {
-    /// A line of JSON for each.
+    /// One line of JSON per event.
     Lines,
     /// Server-sent events, for a page that stays open.
     ServerSent,
@@ -29,7 +29,7 @@ pub(crate) enum Format {
 
 type Next = Pin<Box<dyn Future<Output = (Lines, Option<String>)> + Send>>;
 
-/// The body of such an answer.
+/// The response body.
 pub(crate) struct EventBody {
     next: Next,
     format: Format,
@@ -37,7 +37,7 @@ pub(crate) struct EventBody {
 }
 
 impl EventBody {
-    /// Sends what `lines` has, and keeps `place` until the client has gone.
+    /// Streams `lines`, and holds the permit `place` until the client disconnects.
     pub(crate) fn new(lines: Lines, format: Format, place: Option<OwnedSemaphorePermit>) -> Self {
         Self { next: next(lines, format), format, _place: place }
     }

@@ -1,7 +1,7 @@
 //! The history of events on disk. It outlives the process, and its size is bounded.
 //!
-//! One task appends lines as they come, without waiting for the disk: a power failure may cost the last second. There are
-//! two files; when the newer one is full, it replaces the older one. Written and read by [`super`].
+//! One task appends lines as they arrive, without syncing, so a power failure may lose the last second. There are two
+//! files; when the newer one is full, it replaces the older one. Written and read by [`super`].
 
 use std::collections::VecDeque;
 use std::fs::{self, File, OpenOptions};
@@ -14,14 +14,14 @@ use tokio::sync::oneshot;
 
 use super::{Reader, Wanted};
 
-/// A history in which nothing has happened yet. A file without a byte was emptied.
+/// The content of a history without events. A zero-length file means that it was truncated.
 pub(crate) const EMPTY: &str = "\n";
 /// The largest size of the newer file, in bytes.
 const LARGEST: u64 = 1 << 20;
 /// How much is read at a time, in bytes.
 const CHUNK: usize = 16 << 10;
 
-/// The files, and how far they are written. Cheap to clone; all clones are one.
+/// The history files and their write position. Cheap to clone; all clones share the same state.
 #[derive(Clone, Debug)]
 pub struct History(Arc<Shared>);
 
@@ -36,19 +36,19 @@ struct Shared {
 struct Kept {
     file: Option<File>,
     size: u64,
-    /// The number of the last happening of this process that is in the files. What is not may be in the memory still.
+    /// The number of this process's last event that is in the files. Later ones may still be in memory.
     last: u64,
     has_complained: bool,
 }
 
 impl History {
-    /// In the folder `state_dir`. Nothing is read or written yet.
+    /// Creates a history stored in `state_dir`, without any I/O yet.
     pub fn new(state_dir: &Path) -> Self {
         let (current, old) = (state_dir.join("history"), state_dir.join("history.old"));
         Self(Arc::new(Shared { current, old, kept: Mutex::default() }))
     }
 
-    /// Keeps all that `reader` comes by, until the other end of `ended` is gone.
+    /// Persists all events from `reader` until the sender of `ended` is dropped.
     pub async fn keep(self, mut reader: Reader, mut ended: oneshot::Receiver<()>) {
         loop {
             let text = tokio::select! {
@@ -64,7 +64,7 @@ impl History {
         }
     }
 
-    /// Without an end to fail: the log says once that nothing can be kept, and again when it can.
+    /// Appends `text` and never fails. It logs once when writes start failing, and again when they recover.
     fn append(&self, text: &str, last: u64) {
         let mut kept = self.0.kept.lock().unwrap_or_else(PoisonError::into_inner);
         let file = self.0.current.display();
@@ -76,7 +76,7 @@ impl History {
                 }
             }
             Err(error) => {
-                // What was written of it is cut off with the next attempt, which opens the file again.
+                // The next attempt reopens the file and truncates the partial write.
                 if !std::mem::replace(&mut kept.has_complained, true) {
                     let text = "`picored events --since` will miss what happens now";
                     tracing::error!(target: "picored::store", %file, %error, text, "the history cannot be kept");
@@ -85,12 +85,12 @@ impl History {
         }
     }
 
-    /// All that is kept, and the number of the last happening of this process in it. Waits for the disk.
+    /// Returns all stored events and the number of this process's last one among them. Blocks on disk I/O.
     pub(super) fn read(&self) -> (Past, u64) {
         let kept = self.0.kept.lock().unwrap_or_else(PoisonError::into_inner);
         let open = |path: &Path| {
             let file = File::open(path).ok()?;
-            // What is written from now on comes from the memory.
+            // Events written after this point are read from memory.
             let size = file.metadata().ok()?.len();
             Some(BufReader::new(file.take(size)))
         };
@@ -132,7 +132,7 @@ impl Shared {
     }
 }
 
-/// Where the last whole line ends: what comes behind was cut short.
+/// Returns the end of the last complete line. Anything after it is a partial write.
 fn end_of_lines(file: &mut File) -> io::Result<u64> {
     let mut end = file.seek(SeekFrom::End(0))?;
     let mut buffer = [0; 4096];
@@ -149,19 +149,19 @@ fn end_of_lines(file: &mut File) -> io::Result<u64> {
     Ok(0)
 }
 
-/// A reader's place in the files.
+/// A reader's position in the files.
 #[derive(Debug)]
 pub(super) struct Past(VecDeque<BufReader<Take<File>>>);
 
 impl Past {
-    /// The next lines that are wanted, if there are any. Waits for the disk.
+    /// Returns the next matching lines, if any. Blocks on disk I/O.
     pub(super) fn chunk(&mut self, wanted: &Wanted) -> String {
         let (mut text, mut line) = (String::new(), Vec::new());
         while let Some(file) = self.0.front_mut().filter(|_| text.len() < CHUNK) {
             line.clear();
             match file.read_until(b'\n', &mut line) {
                 Ok(read) if read > 0 => {
-                    // Where the file is damaged there is something else.
+                    // Skip damaged lines.
                     let is_happening = |line: &&str| serde_json::from_str::<serde::de::IgnoredAny>(line).is_ok();
                     let whole = str::from_utf8(&line).ok().filter(|line| line.ends_with('\n')).filter(is_happening);
                     text.extend(whole.filter(|line| wanted.includes(line)));
@@ -206,7 +206,7 @@ mod tests {
         times
     }
 
-    /// A process that lives until `f` is done.
+    /// Simulates a process that lives until `f` returns.
     async fn process<T>(dir: &Path, f: impl AsyncFnOnce(&Events) -> T) -> T {
         let history = History::new(dir);
         let events = Events::new(Some(history.clone()));
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_happened_before_a_restart_is_told_once_and_in_order() {
+    async fn events_from_before_a_restart_are_returned_once_and_in_order() {
         let dir = tempfile::tempdir().unwrap();
         process(dir.path(), async |events| {
             held(events, 1);
@@ -227,13 +227,13 @@ mod tests {
             held(events, 2);
         })
         .await;
-        // Cut short as the power went.
+        // Simulate a line truncated by a power failure.
         OpenOptions::new().append(true).open(dir.path().join("history")).unwrap().write_all(b"{\"time\":\"2").unwrap();
         process(dir.path(), async |events| {
             assert_eq!(all(events, Some(0), &[]).await, ["00:01", "00:02"]);
             held(events, 3);
             for _ in 0..20 {
-                // Whether it is kept by now or not.
+                // The result is the same whether or not the event is on disk yet.
                 assert_eq!(all(events, Some(2), &["held"]).await, ["00:02", "00:03"]);
                 tokio::task::yield_now().await;
             }
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_files_are_bounded_and_a_folder_that_is_gone_harms_nobody() {
+    async fn files_are_bounded_and_a_missing_directory_is_harmless() {
         let dir = tempfile::tempdir().unwrap();
         let mut history = History::new(dir.path());
         let line =

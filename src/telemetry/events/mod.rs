@@ -1,8 +1,8 @@
-//! The latest events, for `picored events`: a short memory with one line of JSON for each, and a history on disk.
+//! Recent events for `picored events`: a small in-memory buffer with one line of JSON per event, and a history on disk.
 //!
-//! The driver writes, clients of the admin socket read. Readers have no queues: all read the same memory at their own
-//! pace, and a reader that is too slow learns how many events were overwritten. So a reader costs no memory and never
-//! blocks the daemon. One more reader writes the history.
+//! The driver writes and clients of the admin socket read. Readers have no queues: they all read the same buffer at
+//! their own pace, and a reader that falls behind is told how many events were overwritten. A reader therefore costs no
+//! memory and never blocks the daemon. One additional reader writes the history.
 
 mod body;
 pub(crate) mod history;
@@ -22,11 +22,11 @@ pub(crate) use self::body::{EventBody, Format};
 pub use self::history::History;
 use self::history::Past;
 
-/// How many events are remembered.
+/// The number of events in the buffer.
 pub const REMEMBERED: usize = 128;
-/// How many bytes they take at most: enough for all, unless most of their text has to be escaped.
+/// The buffer's maximum size in bytes: enough for all events, unless most of their text needs escaping.
 const ROOM: usize = REMEMBERED * 1536;
-/// Text from others is cut to this many bytes, or a little less.
+/// Untrusted text is truncated to at most this many bytes.
 const TEXT: usize = 1024;
 
 /// The kinds that no handler gets, in the order of [`Happening::kind`]'s documentation.
@@ -130,7 +130,7 @@ pub struct Happening {
     /// How long it ran.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub run_ms: Option<f64>,
-    /// What was said about it.
+    /// A human-readable description.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
 }
@@ -138,7 +138,7 @@ pub struct Happening {
 /// What a reader gets in place of the events that it missed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lost {
-    /// How many were overwritten before this reader came to them.
+    /// How many events were overwritten before this reader reached them.
     pub lost: u64,
 }
 
@@ -274,7 +274,7 @@ impl Happening {
     }
 }
 
-/// The memory. Cheap to clone; all clones are one.
+/// The event buffer. Cheap to clone; all clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Events(Arc<Shared>);
 
@@ -282,17 +282,17 @@ pub struct Events(Arc<Shared>);
 struct Shared {
     history: Option<History>,
     ring: Mutex<Ring>,
-    /// The number of the last one.
+    /// The number of the latest event.
     news: watch::Sender<u64>,
 }
 
 #[derive(Debug, Default)]
 struct Ring {
-    /// Lines of JSON, in one piece: each by itself would keep a page of the heap from being given back.
+    /// The JSON lines in one allocation, because separate allocations would each pin a heap page.
     text: String,
-    /// How many.
+    /// The number of lines.
     count: usize,
-    /// The number of the last one.
+    /// The number of the latest event.
     last: u64,
 }
 
@@ -305,7 +305,7 @@ impl Default for Events {
 /// The events that a reader wants.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Wanted {
-    /// Also all new events, without end.
+    /// Whether to keep streaming new events.
     pub follow: bool,
     /// Only events since this time, including those on disk; in the format of [`Happening::time`].
     pub since: Option<String>,
@@ -327,7 +327,7 @@ impl Wanted {
         match serde_json::from_str::<Head<'_>>(line) {
             Ok(Head { time, kind }) => {
                 let is_kind = self.kinds.is_empty() || self.kinds.iter().any(|wanted| wanted == kind);
-                // Of one form, so that they are in the order of time.
+                // All timestamps have the same format, so string order is chronological.
                 is_kind && self.since.as_deref().is_none_or(|since| time >= since)
             }
             Err(_) => true,
@@ -340,18 +340,18 @@ impl Wanted {
 }
 
 impl Events {
-    /// An empty memory, with the history on disk if there is one.
+    /// Creates an empty buffer, with an optional history on disk.
     pub fn new(history: Option<History>) -> Self {
         Self(Arc::new(Shared { history, ring: Mutex::default(), news: watch::Sender::new(0) }))
     }
 
-    /// What is wanted, piece by piece.
+    /// Returns the matching events in chunks.
     pub fn lines(&self, wanted: Wanted) -> Lines {
         let history = self.0.history.clone().filter(|_| wanted.since.is_some());
         Lines { wanted: Arc::new(wanted), history, past: None, reader: self.reader() }
     }
 
-    /// Remembers an event, and wakes the readers that follow.
+    /// Records an event and wakes the following readers.
     pub fn note(&self, notice: &Notice, time: Wall) {
         let mut happening = Happening { time: time.rfc3339(), ..Happening::of(notice) };
         if let Some(text) = &mut happening.text
@@ -377,7 +377,7 @@ impl Events {
         self.0.news.send_replace(happening.number);
     }
 
-    /// The number of the last one; 0 if nothing has happened.
+    /// The number of the latest event; 0 if there is none.
     pub fn last(&self) -> u64 {
         *self.0.news.borrow()
     }
@@ -395,7 +395,7 @@ impl Events {
     }
 }
 
-/// One reader's place.
+/// One reader's position.
 #[derive(Debug)]
 pub struct Reader {
     events: Events,
@@ -404,10 +404,10 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// What has happened since the last call and is still remembered, as lines of JSON; where some is not, a [`Lost`]
-    /// comes first. Empty if nothing has.
+    /// Returns the buffered events since the last call as lines of JSON, preceded by a [`Lost`] if some were
+    /// overwritten. Empty if there are no new events.
     pub fn lines(&mut self) -> String {
-        // What is read now is no news any more.
+        // The events read now must not wake this reader again.
         self.news.mark_unchanged();
         let ring = self.events.ring();
         let first = ring.last + 1 - ring.count as u64;
@@ -424,12 +424,12 @@ impl Reader {
         text
     }
 
-    /// The number of the last one that it came by.
+    /// The number of the last event that this reader has passed.
     fn seen(&self) -> u64 {
         self.next - 1
     }
 
-    /// Waits until something has happened, and gives it as [`Self::lines`] does.
+    /// Waits for new events and returns them as [`Self::lines`] does.
     pub async fn wait(&mut self) -> String {
         loop {
             let text = self.lines();
@@ -442,11 +442,11 @@ impl Reader {
     }
 }
 
-/// What a reader wants, piece by piece: what the disk has, then what the memory has, then what happens.
+/// Yields the matching events in chunks: first from disk, then from the buffer, then as they happen.
 #[derive(Debug)]
 pub struct Lines {
     wanted: Arc<Wanted>,
-    /// To be read yet.
+    /// The history, until it has been opened.
     history: Option<History>,
     past: Option<Past>,
     reader: Reader,
@@ -458,7 +458,7 @@ impl Lines {
         if let Some(history) = self.history.take()
             && let Ok((past, last)) = tokio::task::spawn_blocking(move || history.read()).await
         {
-            // What the disk has not is in the memory, or was lost.
+            // Events that are not on disk are either in the buffer or lost.
             (self.past, self.reader.next) = (Some(past), last + 1);
         }
         while let Some(mut past) = self.past.take() {
@@ -534,7 +534,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_say_is_cut() {
+    fn untrusted_text_is_truncated() {
         let events = Events::default();
         let note = |reason: String| {
             let app = AppName::new("www").unwrap();
@@ -545,7 +545,7 @@ mod tests {
         assert_eq!(happening.text.unwrap(), "é".repeat(512) + "…", "of a KiB, as docs/write-a-handler.md promises");
         assert_eq!((happening.kind.as_str(), happening.state.as_deref()), ("checked", Some("down")));
 
-        // All are remembered, but not at any price.
+        // The buffer is limited in bytes as well as in events.
         (0..REMEMBERED).for_each(|_| note("é".repeat(10_000)));
         assert_eq!(events.reader().lines().lines().count(), REMEMBERED);
         (0..REMEMBERED).for_each(|_| note("\0".repeat(10_000)));

@@ -9,7 +9,7 @@ use tracing::Level;
 
 use super::Format;
 
-/// Whether what is written there goes to the journal: `JOURNAL_STREAM` has the device and the inode of its socket.
+/// Whether `stream` is connected to the journal: `JOURNAL_STREAM` holds the device and inode of its socket.
 pub fn is_journal(stream: impl AsFd) -> bool {
     std::env::var("JOURNAL_STREAM").is_ok_and(|named| is_named(stream, &named))
 }
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn the_journal_is_known_by_its_socket() {
+    fn journal_is_detected_by_its_socket() {
         use std::os::unix::fs::MetadataExt;
         let file = tempfile::tempfile().unwrap();
         let found = file.metadata().unwrap();

@@ -60,7 +60,7 @@ impl From<MinLevel> for Level {
 /// Sends this process's events to standard output from now on.
 ///
 /// # Errors
-/// If it was done before.
+/// If logging was already initialized.
 pub fn init(format: Format, level: MinLevel) -> Result<(), tracing::dispatcher::SetGlobalDefaultError> {
     // https://no-color.org
     let plain = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
@@ -84,11 +84,11 @@ fn dispatch(look: Look, level: MinLevel, writer: impl Fn(&str) -> usize + Send +
 
 /// The field that says how many lines were dropped before this one.
 const MISSING: &str = "lines_missing";
-/// What has room for anything has room for a part of a line of this length.
+/// A write of up to this length does not block on a descriptor that polls as writable.
 const PART: usize = 4096;
 
-/// Writes as much of a line as is possible without waiting, and returns how much. A reader may have stopped for good,
-/// and waiting for it would stop this node's probes.
+/// Writes as much of a line as possible without blocking, and returns the number of bytes written. The reader may have
+/// stopped for good, and blocking on it would stop this node's probes.
 fn write(to: impl AsFd, line: &str) -> usize {
     let has_room = || poll(&mut [PollFd::new(&to, PollFlags::OUT)], Some(&Timespec::default())).is_ok_and(|it| it > 0);
     let mut written = 0;
@@ -104,7 +104,7 @@ fn write(to: impl AsFd, line: &str) -> usize {
 struct Log<F> {
     look: Look,
     level: Level,
-    /// How many lines found no room since the last that did, and whether a part of one did.
+    /// How many lines were dropped since the last successful write, and whether one was partly written.
     missing: AtomicU64,
     is_cut: AtomicBool,
     writer: F,
@@ -133,7 +133,7 @@ impl<F: Fn(&str) -> usize + Send + Sync + 'static> Subscriber for Log<F> {
         if is_cut {
             line.insert(0, '\n');
         }
-        // Where the log cannot be written, there is nobody to tell.
+        // There is nowhere to report a failure to write the log.
         let written = (self.writer)(&line);
         if written < line.len() {
             self.missing.fetch_add(missing + 1, Ordering::Relaxed);
@@ -151,14 +151,14 @@ impl<F: Fn(&str) -> usize + Send + Sync + 'static> Subscriber for Log<F> {
     fn exit(&self, _: &span::Id) {}
 }
 
-/// Adds a line, in which text from users or the network cannot do more than be read.
+/// Appends a line, escaping it so that text from users or the network cannot control a terminal.
 pub(crate) fn add_line(text: &mut String, line: &str) {
     text.push_str(&printable(line));
     text.push('\n');
 }
 
-/// `text` with everything that a terminal would not simply print (control characters, line ends, marks that turn the
-/// direction of writing) spelled as Rust does: `\n`, `\u{1b}`.
+/// Escapes everything that a terminal would not simply print (control characters, newlines, bidirectional marks) in
+/// Rust syntax: `\n`, `\u{1b}`.
 pub fn printable(text: &str) -> Cow<'_, str> {
     if text.chars().all(is_printable) {
         return Cow::Borrowed(text);
@@ -174,7 +174,7 @@ pub fn printable(text: &str) -> Cow<'_, str> {
     Cow::Owned(safe)
 }
 
-/// Quotes and backslashes apart, what Rust's `{:?}` spells out is what cannot be printed.
+/// A character is unprintable if Rust's `{:?}` escapes it, except for quotes and backslashes.
 fn is_printable(c: char) -> bool {
     matches!(c, ' '..='~') || c.escape_debug().len() == 1
 }
@@ -217,7 +217,7 @@ fn json(event: &Event<'_>, missing: u64) -> String {
     format!("{{{}}}\n", fields.0)
 }
 
-/// An event's fields as JSON: numbers and truth values as such, all else as text.
+/// An event's fields as JSON: numbers and booleans keep their type, and everything else becomes a string.
 struct Fields(String);
 
 impl Fields {
@@ -257,7 +257,7 @@ impl Visit for Fields {
     }
 }
 
-/// A value that cannot show itself is shown as far as it came.
+/// Formats a value. If formatting fails, returns the output so far.
 fn shown(value: &dyn fmt::Debug) -> String {
     let mut text = String::new();
     let _ = write!(text, "{value:?}");
@@ -300,7 +300,7 @@ impl Visit for Line {
     }
 }
 
-/// A value as it is, or in quotes where its end would else be unclear.
+/// Quotes a value if its end would otherwise be ambiguous.
 fn quoted(value: &str) -> Cow<'_, str> {
     let clear = |c: char| is_printable(c) && !matches!(c, ' ' | '"' | '=' | '\\');
     if !value.is_empty() && value.chars().all(clear) {
@@ -329,7 +329,7 @@ mod tests {
         }
     }
 
-    /// What `events` leave in a log of this format.
+    /// Returns the log output of `events` in this format.
     fn logged(format: Format, level: MinLevel, colour: bool, events: impl FnOnce()) -> String {
         let sink = Sink::default();
         let writer = sink.clone();
@@ -339,7 +339,7 @@ mod tests {
         String::from_utf8(sink.0.lock().unwrap().clone()).unwrap()
     }
 
-    /// Tries to end the line, to clear the screen, to write backwards.
+    /// Tries to end the line, clear the screen and reverse the text direction.
     const HOSTILE: &str = "a\nERROR forged\r\x1b[2J\u{9b}2J\u{7f}\u{202e}\u{2028}\0\"=\\";
 
     #[test]
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_text_stays_in_its_line() {
+    fn untrusted_text_cannot_start_a_new_line() {
         for colour in [false, true] {
             let text = logged(Format::Text, MinLevel::Info, colour, || {
                 tracing::info!(said = HOSTILE, shown = %HOSTILE, debug = ?HOSTILE, "{HOSTILE}");
@@ -399,9 +399,9 @@ mod tests {
         assert_eq!(lines[1]["level"], "ERROR");
     }
 
-    /// The daemon that stops to probe because nobody reads its log is taken for dead.
+    /// A daemon that stopped probing because its log is not being read would be declared dead.
     #[test]
-    fn a_log_that_nobody_reads_stops_nothing_and_says_what_is_missing() {
+    fn unread_log_never_blocks_and_counts_dropped_lines() {
         let (reader, writer) = io::pipe().unwrap();
         let look = Look { format: Format::Json, colour: false, has_levels: true };
         let dispatch = dispatch(look, MinLevel::Info, move |line| write(&writer, line));
@@ -415,7 +415,7 @@ mod tests {
             let mut whole = [read(), read(), read()].len();
             tracing::info!("there is room");
             tracing::info!("and more");
-            // Of the last one there is a part, on a line of its own.
+            // The last line was partly written, and that part is on its own line.
             let next = std::iter::from_fn(|| Some(read())).find(|line| {
                 whole += usize::from(line["number"].is_number());
                 line["message"] == "there is room"
@@ -441,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_are_told_with_their_causes() {
+    fn errors_are_logged_with_their_causes() {
         let cause = "x".parse::<u8>().unwrap_err();
         let error = anyhow::Error::new(cause).context("no number");
         let text = logged(Format::Text, MinLevel::Info, false, || {
