@@ -31,11 +31,11 @@ fn grown(seed: u64, template: Template, count: usize) -> (f64, Report) {
 fn a_node_sends_no_more_in_a_large_cluster() {
     for seed in seeds(1) {
         let many = number("PICORED_NODES").map_or(120, |nodes| nodes as usize);
-        let (few_bytes, _) = grown(seed, Template::membership(), many.min(100));
+        let (few_bytes, _) = grown(seed, Template::membership(), 20);
         let (many_bytes, report) = grown(seed, Template::membership(), many);
         let second = |share| Report::quantile(&report.detections, share).unwrap().as_secs_f64();
         let figures = format!(
-            "seed {seed}, {many} nodes: {many_bytes:.0} bytes a node and second ({few_bytes:.0} with 100); a crash is \
+            "seed {seed}, {many} nodes: {many_bytes:.0} bytes a node and second ({few_bytes:.0} with 20); a crash is \
              known to the first after {:.1} s, to half after {:.1} s, to all after {:.1} s",
             second(0.0),
             second(0.5),

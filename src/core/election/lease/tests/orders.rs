@@ -10,6 +10,11 @@ use super::*;
 const NOW: Instant = Instant::from_origin(Duration::from_secs(60));
 const TICK: Duration = Duration::from_secs(1);
 const VOTERS: usize = 3;
+const FIRST_LEADER: usize = 1;
+const LEASE_TICKS: u32 = 3;
+/// Two clocks may be a tick apart when a lease is granted, and a tick apart the other way round when it expires.
+const TRUSTED_TICKS: u32 = 1;
+const ONE_LEADER: &str = "never two leaders";
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Packet {
@@ -51,6 +56,8 @@ struct Cluster {
     is_drifting: bool,
     /// Whether a node that restarts knows what it has granted.
     has_notes: bool,
+    /// How many ticks longer than is safe the leader trusts its lease. Only the test of this model sets it.
+    overtrust: u32,
 }
 
 fn number(node: &NodeName) -> usize {
@@ -110,24 +117,26 @@ impl Model for Cluster {
     fn init_states(&self) -> Vec<World> {
         let mut nodes = nodes(VOTERS);
         for node in &mut nodes {
-            // A lease of three ticks. Clocks may be one tick apart.
-            node.lease = TICK * 3;
-            node.trusted = TICK;
+            node.lease = TICK * LEASE_TICKS;
+            node.trusted = TICK * (TRUSTED_TICKS + self.overtrust);
             node.until = NOW;
         }
         // It starts with a leader, elected by two.
         let mut world =
             World { nodes, ahead: [0; VOTERS], network: Vec::new(), restarts: 0, decisions: 0, accepted: 0 };
-        world.nodes[1].campaign(Wall(0));
+        world.nodes[FIRST_LEADER].campaign(Wall(0));
         for _ in 0..2 {
             for voter in 0..2 {
-                let ask = world.nodes[1].ask(NOW, &name(VOTERS)).unwrap();
+                let ask = world.nodes[FIRST_LEADER].ask(NOW, &name(VOTERS)).unwrap();
                 let answer = world.nodes[voter].on_ask(NOW, &ask);
-                world.nodes[1].on_answer(&name(voter), &answer);
+                world.nodes[FIRST_LEADER].on_answer(&name(voter), &answer);
             }
         }
-        assert!(world.nodes[1].leads(NOW));
-        vec![world]
+        assert!(world.nodes[FIRST_LEADER].leads(NOW));
+        // An election takes five steps. With start states for every age of the lease, up to expired, the search
+        // does not have to spend its depth on waiting.
+        let tick = |world: &World| self.next_state(world, Action::Tick(None));
+        std::iter::successors(Some(world), tick).take(1 + LEASE_TICKS as usize).collect()
     }
 
     fn actions(&self, world: &World, actions: &mut Vec<Action>) {
@@ -221,26 +230,50 @@ impl Model for Cluster {
             world.nodes.iter().filter(|node| node.leads(NOW))
         }
         vec![
-            Property::always("never two leaders", |_, world| leaders(world).count() < 2),
+            Property::always(ONE_LEADER, |_, world| leaders(world).count() < 2),
             Property::always("a leader knows what was accepted", |cluster: &Self, world| {
                 cluster.restarts > 0 || leaders(world).all(|node| decided(&node.state) >= world.accepted)
             }),
-            Property::sometimes("another leader follows", |_, world| leaders(world).any(|node| node.latest > 1)),
+            Property::sometimes("another node leads", |_, world| {
+                leaders(world).any(|it| it.node != name(FIRST_LEADER))
+            }),
         ]
     }
 }
 
-/// Checks all histories of this many steps.
+/// Explores all histories of this many steps, up to the first violation.
+fn explore(cluster: Cluster, steps: usize) -> impl Checker<Cluster> {
+    // With one thread the search is strictly breadth-first, so the depth limit cuts off no shorter history.
+    let checker = cluster.checker().threads(1).target_max_depth(steps + 2);
+    checker.finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join()
+}
+
 fn check(cluster: Cluster, steps: usize) {
-    let checker = cluster.checker().threads(2).target_max_depth(steps + 2);
-    let checker = checker.finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
-    checker.assert_properties();
+    explore(cluster, steps).assert_properties();
 }
 
 #[test]
 fn there_are_never_two_leaders() {
-    check(Cluster { ballots: 2, is_drifting: true, ..Cluster::default() }, 7);
     check(Cluster { ballots: 2, decisions: 1, ..Cluster::default() }, 7);
+}
+
+#[test]
+fn there_are_never_two_leaders_when_clocks_drift() {
+    check(Cluster { ballots: 2, is_drifting: true, ..Cluster::default() }, 7);
+}
+
+#[test]
+fn there_are_never_two_leaders_when_a_voter_restarts() {
     check(Cluster { ballots: 2, restarts: 1, ..Cluster::default() }, 6);
     check(Cluster { ballots: 2, restarts: 1, has_notes: true, ..Cluster::default() }, 6);
+}
+
+#[test]
+fn the_model_finds_two_leaders_if_one_trusts_its_lease_too_long() {
+    let cluster = Cluster { ballots: 2, overtrust: LEASE_TICKS, ..Cluster::default() };
+    assert!(explore(cluster, 6).discovery(ONE_LEADER).is_some());
+    // Trusting the whole lease is safe only while the clocks agree.
+    let overtrust = LEASE_TICKS - TRUSTED_TICKS;
+    let drifting = Cluster { ballots: 2, overtrust, is_drifting: true, ..Cluster::default() };
+    assert!(explore(drifting, 7).discovery(ONE_LEADER).is_some());
 }
