@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::mpsc;
 use std::thread::JoinHandle;
 
-use picored_core::cluster::app_health::AppStanding;
+use picored_core::cluster::app_health::AppCondition;
 use picored_core::node::Notice;
 use picored_core::publisher::governor::Gate;
 use picored_core::types::name::{AppName, NodeName};
@@ -44,7 +44,7 @@ impl Node {
                 let events = picored::telemetry::events::Events::default();
                 for app in ["www", "api"] {
                     let (app, member) = (AppName::new(app).unwrap(), NodeName::new("web1").unwrap());
-                    let standing = AppStanding::CheckFailed;
+                    let standing = AppCondition::CheckFailed;
                     let held = Notice::Held { app, member, reason: Gate::NeverEmpty, standing };
                     events.note(&held, Wall(1_769_860_800_000));
                 }
