@@ -100,7 +100,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
     // The node works without the journal: what it derives from its view needs no disk.
     let (journal, letters) = match state.journal() {
         Ok((journal, values)) => {
-            host.keep_state(journal.clone(), &values, handlers);
+            host.persist_state(journal.clone(), &values, handlers);
             let letters = driver::letters(&journal, &values);
             (Some(journal), letters)
         }

@@ -1,11 +1,15 @@
-//! The handler host: loads components, runs them one event at a time, and lets none do what it was not granted.
+//! The handler host: loads components, runs them one event at a time, and denies everything that is not granted.
 //!
-//! ```text
-//! source -> compile (a process of its own) -> cache (authenticated code) -> Loaded -> run (a fresh store each time)
-//! ```
-//! A guest's way out is one: `http`, where `secrets` are added. Its authority is granted in one place: `store`. Its
-//! bounds stand in one: `limits`. The driver calls [`Host::load`] for each handler of the config and [`Loaded::run`]
-//! for each delivery. Nothing here decides what is delivered when, and nothing of a guest can end or block the daemon.
+//! | module | job |
+//! |---|---|
+//! | `load` | source, compilation in a child process, code cache, linking, `describe` |
+//! | `runtime` | one run: a fresh store, its limits, its outcome |
+//! | `capabilities` | what a guest can import, one module each |
+//! | `egress` | the fence, address filter, secrets and stubbing for calls to the outside |
+//! | `testing` | test cases, and the preflight of a config |
+//!
+//! The driver calls [`Host::load`] for each handler of the config and [`Loaded::run`] for each delivery. Nothing here
+//! decides what is delivered when, and a guest can neither crash nor block the daemon.
 
 mod capabilities;
 mod egress;
@@ -24,16 +28,18 @@ use picored_core::types::name::HandlerName;
 use wasmtime::Engine;
 use wasmtime::component::Linker;
 
+pub use self::capabilities::http::limits::HttpLimits;
+pub use self::capabilities::want_status;
 pub use self::egress::secrets::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError, Secrets};
 pub use self::load::compile::CompileError;
 pub use self::load::description::{Description, Usual, Want};
 pub use self::load::inspect::{Anatomy, anatomy};
 pub(crate) use self::load::source::builtin;
-pub use self::runtime::limits::{HttpLimits, Limits, MAX_COMPONENT_BYTES};
+pub use self::runtime::limits::{Limits, MAX_COMPONENT_BYTES};
 pub use self::runtime::loaded::Loaded;
 pub use self::testing::case::Difference;
 
-use self::capabilities::keyvalue::{Kept, Shelf};
+use self::capabilities::keyvalue::{Stored, Stores};
 use self::egress::fence::Right;
 use self::load::cache::Cache;
 use self::load::engine::Ticker;
@@ -65,9 +71,9 @@ pub struct HostConfig {
     pub node_key: [u8; 32],
     /// What a run may use.
     pub limits: Limits,
-    /// Where what is refused is counted.
+    /// Counts failed and denied calls.
     pub metrics: Metrics,
-    /// What the gate adds to requests, and everything shown is rid of.
+    /// Secrets to inject into requests and redact from output.
     pub secrets: Arc<Secrets>,
 }
 
@@ -178,23 +184,23 @@ pub(crate) struct Shared {
     compiling: tokio::sync::Mutex<()>,
     limits: Limits,
     metrics: Metrics,
-    /// Those of the config in force; a run keeps those that it began with.
+    /// The secrets of the current config. A run keeps the ones that it started with.
     secrets: Mutex<Arc<Secrets>>,
-    /// That of the config in force, as with the secrets.
+    /// Likewise for TLS.
     tls: Mutex<Arc<Tls>>,
     /// How many handlers have their code mapped.
     mapped: AtomicUsize,
     /// Until when runs may send anything.
     right: Arc<Right>,
-    /// What handlers keep, where that outlives the process.
-    shelf: Mutex<Option<Shelf>>,
+    /// The handlers' key-value data, if it is persisted.
+    stores: Mutex<Option<Stores>>,
 }
 
 impl Shared {
-    /// What the runs of this handler have left; where nothing outlives the process, nothing.
-    fn kept(&self, handler: &HandlerName) -> Arc<Kept> {
-        let mut shelf = self.shelf.lock().unwrap_or_else(PoisonError::into_inner);
-        shelf.as_mut().map(|shelf| shelf.of(handler)).unwrap_or_default()
+    /// This handler's key-value data; empty if nothing is persisted.
+    fn stored(&self, handler: &HandlerName) -> Arc<Stored> {
+        let mut stores = self.stores.lock().unwrap_or_else(PoisonError::into_inner);
+        stores.as_mut().map(|stores| stores.of(handler)).unwrap_or_default()
     }
 
     fn secrets(&self) -> Arc<Secrets> {
@@ -231,29 +237,29 @@ impl Host {
                 tls,
                 mapped,
                 right: Arc::new(Right::forever()),
-                shelf: Mutex::default(),
+                stores: Mutex::default(),
             }),
         })
     }
 
-    /// Has what handlers keep outlive the process: `values` is what `journal` held when it was opened. To be called
-    /// before any handler is loaded, in a tokio runtime. What it holds of handlers other than `handlers` is forgotten.
-    pub fn keep_state(&self, journal: Journal, values: &Values, handlers: &[Handler]) {
-        let shelf = Shelf::new(journal, values, handlers.iter().map(|handler| &handler.name));
-        *self.shared.shelf.lock().unwrap_or_else(PoisonError::into_inner) = Some(shelf);
+    /// Persists the handlers' key-value data in `journal`, which held `values` when it was opened. Call it in a tokio
+    /// runtime, before any handler is loaded. Data of handlers other than `handlers` is deleted.
+    pub fn persist_state(&self, journal: Journal, values: &Values, handlers: &[Handler]) {
+        let stores = Stores::new(journal, values, handlers.iter().map(|handler| &handler.name));
+        *self.shared.stores.lock().unwrap_or_else(PoisonError::into_inner) = Some(stores);
     }
 
-    /// The TLS that its handlers use, for who speaks it beside them.
+    /// The handlers' TLS configuration, which the rest of the daemon shares.
     pub fn tls(&self) -> Arc<Tls> {
         self.shared.tls()
     }
 
-    /// Has every run that starts from now on use this.
+    /// Replaces the TLS configuration for runs that start from now on.
     pub fn replace_tls(&self, tls: Arc<Tls>) {
         *self.shared.tls.lock().unwrap_or_else(PoisonError::into_inner) = tls;
     }
 
-    /// Has every run that starts from now on use these.
+    /// Replaces the secrets for runs that start from now on.
     pub fn replace_secrets(&self, secrets: Arc<Secrets>) {
         *self.shared.secrets.lock().unwrap_or_else(PoisonError::into_inner) = secrets;
     }

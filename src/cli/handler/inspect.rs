@@ -176,7 +176,7 @@ impl Report {
         let Anatomy { size, digest, imports, exports, producers } = anatomy;
         let said = described.as_ref().ok();
         let ask = |want: &crate::handler::Want| {
-            let standing = compare.then(|| wants::standing(&want.kind, &want.value, handler));
+            let standing = compare.then(|| crate::handler::want_status(&want.kind, &want.value, handler));
             Ask {
                 kind: want.kind.clone(),
                 value: want.value.clone(),

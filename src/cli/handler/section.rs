@@ -5,12 +5,13 @@
 
 use std::fmt::Write;
 
-use picored_core::permissions::wants::{WantStatus, auth_lines, is_bare_key, standing};
+use picored_core::permissions::wants::{WantStatus, auth_lines, is_bare_key};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::HandlerName;
 
 use super::inspect::of_section;
 use crate::handler::Description;
+use crate::handler::want_status;
 use crate::telemetry::log::printable;
 
 /// The section for a handler of that name and source.
@@ -46,7 +47,7 @@ pub(super) fn granting(name: &HandlerName, source: &str, said: &Description) -> 
     for want in of_kind("http") {
         // Each is held against what stands there by now, so nothing is granted twice.
         let Some(handler) = of_section(&text) else { break };
-        if let WantStatus::Missing(lines) = standing(&want.kind, &want.value, &handler) {
+        if let WantStatus::Missing(lines) = want_status(&want.kind, &want.value, &handler) {
             // A path with braces is none: what stands for a value that may be left out is written large.
             let lines = in_capitals(&lines);
             if want.is_optional() {
@@ -114,7 +115,7 @@ mod tests {
             .iter()
             .filter(|want| want.kind != "secret" && !want.is_optional() && !want.value.contains("server"))
         {
-            assert_eq!(standing(&want.kind, &want.value, &handler), WantStatus::Granted, "{want:?} by\n{text}");
+            assert_eq!(want_status(&want.kind, &want.value, &handler), WantStatus::Granted, "{want:?} by\n{text}");
         }
         assert_eq!((handler.http.len(), handler.config.len()), (4, 2), "{text}");
         assert!(text.contains("paths = [\"/SERVER/d\"]\n# replace SERVER with its value\n"), "{text}");
@@ -125,7 +126,7 @@ mod tests {
         assert!(of_section(&(text.replace("#     auth", "auth") + secrets)).is_none(), "{text}");
         let auth = text.lines().find_map(|line| line.strip_prefix("#     ")).unwrap();
         let handler = of_section(&format!("{text}{auth}{secrets}")).unwrap_or_else(|| panic!("{text}"));
-        assert_eq!(standing("secret", "bearer", &handler), WantStatus::Granted, "{text}");
+        assert_eq!(want_status("secret", "bearer", &handler), WantStatus::Granted, "{text}");
     }
 
     #[test]

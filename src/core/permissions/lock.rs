@@ -10,7 +10,7 @@ use semver::Version;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{Handler, Reference, Source};
-use crate::permissions::wants;
+use crate::permissions::wants::WantStatus;
 use crate::types::digest::Digest;
 use crate::types::status::{GainStatus, HeldStatus};
 
@@ -217,8 +217,8 @@ impl Locked {
     }
 
     /// The component that waits for approval, and the rights that it would gain. `own` is the component that runs if
-    /// none is pinned.
-    pub fn held_status(&self, own: Option<&Pin>, handler: &Handler) -> Option<HeldStatus> {
+    /// none is pinned, and `status` says whether the config grants a want of a kind and value.
+    pub fn held_status(&self, own: Option<&Pin>, status: impl Fn(&str, &str) -> WantStatus) -> Option<HeldStatus> {
         let held = self.held.as_ref()?;
         let own = self.measure(own);
         let imports = held.imports.iter().filter(|import| own.is_none_or(|own| !own.imports.contains(*import)));
@@ -226,7 +226,7 @@ impl Locked {
         let asks = held.asks.iter().filter(|ask| own.is_none_or(|own| !own.asks.contains(*ask)));
         let asks = asks.map(|right| {
             let (kind, value) = right.split_once(' ').unwrap_or((right, ""));
-            let standing = wants::standing(kind, value, handler);
+            let standing = status(kind, value);
             let (standing, remedy) = (Some(standing.as_str().to_owned()), standing.remedy().to_owned());
             GainStatus { right: right.clone(), standing, remedy }
         });
@@ -355,10 +355,10 @@ mod tests {
         ] {
             let mut locked = Locked { source: source.into(), pinned: Some(fetched(1, old)), ..Locked::default() };
             assert_eq!(locked.offer(fetched(2, new), Consent::SameRights, None), oddity.is_none(), "{source} {new}");
-            let text = "[node]\nname = \"a\"\nbind = \"127.0.0.1:7946\"\n[cluster]\nname = \"c\"\n[[handler]]\n\
-                        name = \"dns\"\nsource = \"file:/a.wasm\"";
-            let handler = Config::parse(text).unwrap().handlers.remove(0);
-            assert_eq!(locked.held_status(None, &handler).map(|held| held.reason), oddity.map(str::to_owned));
+            assert_eq!(
+                locked.held_status(None, |_, _| WantStatus::Granted).map(|held| held.reason),
+                oddity.map(str::to_owned)
+            );
             assert!(locked.offer(fetched(2, new), Consent::Full, None), "it may run once the operator has seen it");
         }
         // A built-in component or a file has no repository, so a component from a registry counts as another's.
@@ -446,11 +446,12 @@ mod tests {
                     name = \"dns\"\nsource = \"builtin:dns-powerdns\"\non = [\"app-*\"]";
         let handler = Config::parse(text).unwrap().handlers.remove(0);
         let mut locked = Locked::new(&handler);
-        assert_eq!(locked.held_status(None, &handler), None);
+        assert_eq!(locked.held_status(None, |_, _| WantStatus::Granted), None);
         let own = pin(1, "1.1.0", &["a:b/c"], &["event app-up"]);
         let new = pin(2, "1.0.0", &["a:b/c", "a:b/d"], &["event app-down", "event app-up", "event member-up"]);
         assert!(!locked.offer(new, Consent::SameRights, Some(&own)));
-        let held = locked.held_status(Some(&own), &handler).unwrap();
+        let held =
+            locked.held_status(Some(&own), |_, value| crate::permissions::wants::event(value, &handler)).unwrap();
         assert_eq!((held.says.as_str(), held.is_older), ("dns 1.0.0", true));
         let gains: Vec<_> = held.gains.iter().map(|gain| (gain.right.as_str(), gain.standing.as_deref())).collect();
         let [granted, missing] = ["granted", "missing"].map(Some);

@@ -45,22 +45,20 @@ impl WantStatus {
     }
 }
 
-/// The functions of the contract's `cluster`. Every handler may call all of them.
-const CLUSTER: [&str; 5] = ["node", "members", "apps", "endpoints", "revision"];
-
-/// Whether an ask of this kind and value is granted to `handler`. Templates (`{key}`) are filled from its config.
-pub fn standing(kind: &str, value: &str, handler: &Handler) -> WantStatus {
-    match kind {
-        "event" => event(value, handler),
-        "http" => http(value, handler).unwrap_or_else(|standing| standing),
-        "config" if handler.config.contains_key(value) => WantStatus::Granted,
-        "config" => config_lines(value).map_or_else(no_key, WantStatus::Unset),
-        "cluster" if CLUSTER.contains(&value) => WantStatus::Granted,
-        "cluster" => WantStatus::Unknown(format!("the cluster has no function {}", quoted(value))),
-        "keyvalue" => WantStatus::Granted,
-        "secret" => secret(value, handler),
-        _ => WantStatus::Unknown("this version of picored cannot grant anything of this kind".into()),
+/// The status of a `config` want, whose value is a key of `[handler.config]`.
+pub fn config_key(key: &str, handler: &Handler) -> WantStatus {
+    if handler.config.contains_key(key) {
+        return WantStatus::Granted;
     }
+    config_lines(key).map_or_else(no_key, WantStatus::Unset)
+}
+
+/// The status of a want that names one of the `functions` of an `interface` that every handler may call.
+pub fn function(interface: &str, name: &str, functions: &[&str]) -> WantStatus {
+    if functions.contains(&name) {
+        return WantStatus::Granted;
+    }
+    WantStatus::Unknown(format!("the {interface} has no function {}", quoted(name)))
 }
 
 /// `None` if `key` is not a valid config key: a malicious component could write a line of its own.
@@ -79,7 +77,7 @@ fn no_key() -> WantStatus {
 
 /// A `secret` ask names the scheme with which a secret is sent. The handler never sees the secret, so it may work
 /// without.
-fn secret(scheme: &str, handler: &Handler) -> WantStatus {
+pub fn secret(scheme: &str, handler: &Handler) -> WantStatus {
     if handler.http.iter().filter_map(|grant| grant.auth.as_ref()).any(|auth| auth.scheme.as_str() == scheme) {
         return WantStatus::Granted;
     }
@@ -106,7 +104,8 @@ pub fn auth_lines(scheme: &str) -> Option<String> {
     Some(format!("{paths}auth = {{ scheme = \"{scheme}\", {keys}secret = \"NAME\" }}"))
 }
 
-fn event(pattern: &str, handler: &Handler) -> WantStatus {
+/// The status of an `event` want, whose value is a name or a pattern.
+pub fn event(pattern: &str, handler: &Handler) -> WantStatus {
     let mut wanted = EventKind::ALL.into_iter().filter(|kind| kind.fits(pattern)).peekable();
     if wanted.peek().is_none() {
         return WantStatus::Unknown("this version of picored has no such event".into());
@@ -122,7 +121,7 @@ fn event(pattern: &str, handler: &Handler) -> WantStatus {
 /// The narrowest grant for an `http` ask, as an operator would write it who knows which `requests` will come. The
 /// requests only matter if the ask leaves a segment of the path open. Then the grant has the segments of the requests.
 ///
-/// The ask's [standing] if nothing can be granted.
+/// The want's status if nothing can be granted.
 pub fn granted(value: &str, handler: &Handler, requests: &[Target]) -> Result<Grant, WantStatus> {
     let asked = Asked::read(value, handler)?;
     let path = asked.target.path();
@@ -148,8 +147,13 @@ fn beginning(request: &Target, path: &str, config: &BTreeMap<String, String>) ->
     prefix.for_config(config).iter().any(|spelled| covers(spelled, path)).then_some(prefix)
 }
 
-/// A segment of the path without a value in the config matches any segment.
-fn http(value: &str, handler: &Handler) -> Result<WantStatus, WantStatus> {
+/// The status of an `http` want. Templates (`{key}`) are filled from the config, and a path segment without a value
+/// there matches any segment.
+pub fn http(value: &str, handler: &Handler) -> WantStatus {
+    try_http(value, handler).unwrap_or_else(|status| status)
+}
+
+fn try_http(value: &str, handler: &Handler) -> Result<WantStatus, WantStatus> {
     let asked = Asked::read(value, handler)?;
     let grants = handler.http.iter();
     let grants = grants.filter(|grant| grant.origin.covers(&asked.origin) && grant.methods.contains(&asked.method));
@@ -269,6 +273,15 @@ mod tests {
     use crate::config::Config;
     use crate::permissions::policy::AuthScheme;
 
+    fn standing(kind: &str, value: &str, handler: &Handler) -> WantStatus {
+        match kind {
+            "event" => event(value, handler),
+            "config" => config_key(value, handler),
+            "secret" => secret(value, handler),
+            _ => http(value, handler),
+        }
+    }
+
     fn config(handler: &str) -> Handler {
         let text = format!(
             "[node]\nname = \"a\"\nbind = \"127.0.0.1:7946\"\n[cluster]\nname = \"c\"\n[[handler]]\nname = \"dns\"\n\
@@ -308,13 +321,9 @@ auth = { scheme = \"bearer\", secret = \"token\" }";
             ("event", "user", "unknown"),
             ("config", "zone", "granted"),
             ("config", "ttl", "unset"),
-            ("cluster", "endpoints", "granted"),
-            ("cluster", "shutdown", "unknown"),
-            ("keyvalue", "default", "granted"),
             ("secret", "bearer", "granted"),
             ("secret", "basic", "unset"),
             ("secret", "x\" }", "unknown"),
-            ("root", "", "unknown"),
             ("http", "GET {api}/api/v1/servers/localhost/zones/{zone}", "granted"),
             ("http", "GET {api}/api/v1/servers/{server}/zones/{zone}", "granted"),
             ("http", "GET {api}/api/v1/servers/{server}/zones/{zone}/export?x=1", "granted"),

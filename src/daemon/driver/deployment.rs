@@ -22,6 +22,7 @@ use super::versions::{self, Found};
 use super::{Report, watch};
 use crate::admin::{HandlerChange, Provenance, Refusal};
 use crate::handler::Loaded;
+use crate::handler::want_status;
 use crate::storage::state_dir::Components;
 
 pub(super) struct Slot {
@@ -151,7 +152,11 @@ impl Slot {
                 locked.offer(pin, consent, own.as_ref())
             }
         };
-        let held = if takes_over { None } else { locked.held_status(own.as_ref(), &self.config) };
+        let held = if takes_over {
+            None
+        } else {
+            locked.held_status(own.as_ref(), |kind, value| want_status(kind, value, &self.config))
+        };
         self.components.lock(locked).map_err(failed)?;
         self.source = source.or(self.source);
         let (version, before) = (loaded.digest(), self.current.as_ref().map(|loaded| loaded.digest()));
@@ -190,7 +195,8 @@ impl Slot {
             tracing::error!(target: "picored::handler", handler = %self.config.name, %error, "the lock cannot be read");
             Locked::new(&self.config)
         });
-        let held = locked.held_status(self.own().as_ref(), &self.config).map(Box::new);
+        let held =
+            locked.held_status(self.own().as_ref(), |kind, value| want_status(kind, value, &self.config)).map(Box::new);
         let pinned = locked.pinned.map(|Pin { reference, signer, .. }| Box::new(PinStatus { reference, signer }));
         Input::HandlerLock { handler: self.config.name.clone(), pinned, held }
     }

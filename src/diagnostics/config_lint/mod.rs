@@ -129,7 +129,7 @@ pub(crate) async fn of_handler(
     }
     let seen: BTreeSet<&AppName> = own.into_iter().chain(&named).filter(|app| handler.sees(app)).collect();
     if let Some((event, snapshot)) = scene(config, handler, &seen)
-        && let Some(reason) = loaded.rehearse(event, Arc::new(snapshot)).await
+        && let Some(reason) = loaded.preflight(event, Arc::new(snapshot)).await
     {
         doubts.push(format!("handler {name} would fail each time: {reason}"));
     }

@@ -1,24 +1,116 @@
-//! `wasi:keyvalue/store`: what a handler remembers from run to run, in memory and, where there is a journal, on the
-//! disk.
+//! `wasi:keyvalue/store`: a handler's data between runs, in memory and, if there is a journal, on disk.
 //!
-//! A cache by contract: a run sees what earlier runs left, and what it writes is kept only if it succeeds. Then it is
-//! on the disk before the run counts as ended, all of it or nothing: a handler's state is one value of the journal.
-//! Bounded; a run that wants to keep more is ended.
+//! The contract calls it a cache. A run sees what earlier runs stored, and its writes are committed only if it succeeds.
+//! The commit is atomic and reaches the disk before the run ends, because a handler's data is one journal value. A run
+//! that exceeds the size limit is stopped. Dry runs and test cases work on a copy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use picored_core::config::Handler;
+use picored_core::permissions::wants::WantStatus;
 use picored_core::types::name::HandlerName;
-use wasmtime::component::Resource;
+use serde_json::Value;
+use wasmtime::StoreContextMut;
+use wasmtime::component::{HasSelf, Linker, LinkerInstance, Resource, ResourceType};
 
+use super::{Capability, Report, Run};
+use crate::handler::egress::stub::Mode;
 use crate::handler::runtime::bindings::wasi::keyvalue::store::{self, Error, KeyResponse};
 use crate::handler::runtime::store::{Overrun, State};
+use crate::handler::testing::case::compare::{Difference, NOTHING, fits};
 use crate::storage::journal::{self, Journal, Receipt, Values};
 
-/// Each key costs this much beside its bytes, so that empty values are not free.
+/// The keys and values of one handler together.
+const MAX_BYTES: usize = 64 << 10;
+/// Charged for each key on top of its length, so that empty values are not free.
 const ENTRY_BYTES: usize = 64;
 
-pub(crate) type Entries = BTreeMap<String, Arc<[u8]>>;
+type Entries = BTreeMap<String, Arc<[u8]>>;
+
+pub(crate) struct KeyValue {
+    stored: Arc<Stored>,
+    view: View,
+    /// The data that a test case expects after the run, if it checks that.
+    expected: Option<BTreeMap<String, String>>,
+}
+
+impl Capability for KeyValue {
+    const DRAFTS: &[&str] = &["wasi:keyvalue/store"];
+
+    fn link(linker: &mut Linker<State>) -> wasmtime::Result<()> {
+        store::add_to_linker::<_, HasSelf<State>>(linker, |state| state)
+    }
+
+    fn link_draft(mut instance: LinkerInstance<'_, State>) -> wasmtime::Result<()> {
+        use store::{Host, HostBucket};
+        type Store<'a> = StoreContextMut<'a, State>;
+        type Bucketed<T> = (Resource<Bucket>, T);
+        instance.resource("bucket", ResourceType::host::<Bucket>(), |mut store, bucket| {
+            HostBucket::drop(store.data_mut(), Resource::new_own(bucket))
+        })?;
+        instance.func_wrap("open", |mut store: Store<'_>, (name,): (String,)| Ok((store.data_mut().open(name)?,)))?;
+        instance.func_wrap("[method]bucket.get", |mut store: Store<'_>, (bucket, key): Bucketed<String>| {
+            Ok((HostBucket::get(store.data_mut(), bucket, key)?,))
+        })?;
+        instance.func_wrap(
+            "[method]bucket.set",
+            |mut store: Store<'_>, (bucket, key, value): (Resource<Bucket>, String, Vec<u8>)| {
+                Ok((store.data_mut().set(bucket, key, value)?,))
+            },
+        )?;
+        instance.func_wrap("[method]bucket.delete", |mut store: Store<'_>, (bucket, key): Bucketed<String>| {
+            Ok((HostBucket::delete(store.data_mut(), bucket, key)?,))
+        })?;
+        instance.func_wrap("[method]bucket.exists", |mut store: Store<'_>, (bucket, key): Bucketed<String>| {
+            Ok((store.data_mut().exists(bucket, key)?,))
+        })?;
+        instance.func_wrap(
+            "[method]bucket.list-keys",
+            |mut store: Store<'_>, (bucket, cursor): Bucketed<Option<u64>>| {
+                Ok((store.data_mut().list_keys(bucket, cursor)?,))
+            },
+        )
+    }
+
+    fn permission(kind: &str, _: &str, _: &Handler) -> Option<WantStatus> {
+        (kind == "keyvalue").then_some(WantStatus::Granted)
+    }
+
+    fn start(run: &Run<'_>) -> Self {
+        let (stored, expected) = match (run.egress.mode(), &run.authority) {
+            (Mode::Live, Some(authority)) => (authority.stored.clone(), None),
+            (Mode::DryRun, Some(authority)) => (Stored::in_memory(authority.stored.entries()), None),
+            (Mode::Case(case), _) => {
+                let entries = case.state.iter().map(|(key, value)| (key.clone(), value.as_bytes().into()));
+                (Stored::in_memory(Arc::new(entries.collect())), case.state_after.clone())
+            }
+            _ => (Arc::default(), None),
+        };
+        Self { view: stored.view(MAX_BYTES), stored, expected }
+    }
+
+    async fn finish(self, succeeded: bool, report: &mut Report) {
+        if succeeded {
+            self.stored.commit(self.view).await;
+        }
+        if let Some(expected) = self.expected {
+            report.state_differences.extend(differences(&expected, &self.stored.entries()));
+        }
+    }
+}
+
+/// The keys whose values do not match the patterns of a test case.
+fn differences(expected: &BTreeMap<String, String>, found: &Entries) -> Vec<Difference> {
+    let quoted = |text: Option<&str>| text.map_or(NOTHING.into(), |text| Value::from(text).to_string());
+    let compare = |key: &String| {
+        let expected = expected.get(key).map(String::as_str);
+        let found = found.get(key).map(|value| String::from_utf8_lossy(value));
+        let matches = expected.zip(found.as_deref()).is_some_and(|(expected, found)| fits(expected, found));
+        (!matches).then(|| Difference::new(format!("state of {key}"), quoted(expected), quoted(found.as_deref())))
+    };
+    expected.keys().chain(found.keys()).collect::<BTreeSet<_>>().into_iter().filter_map(compare).collect()
+}
 
 /// The one bucket that a handler has. It goes by the names `` and `default`.
 // As public as the generated code that names it.
@@ -26,47 +118,46 @@ pub(crate) type Entries = BTreeMap<String, Arc<[u8]>>;
 #[derive(Debug)]
 pub struct Bucket;
 
-/// What a handler's runs have left.
+/// One handler's committed data.
 #[derive(Debug, Default)]
-pub(crate) struct Kept {
+pub(crate) struct Stored {
     entries: Mutex<Arc<Entries>>,
-    /// Where it outlives the process, and by which key.
+    /// The journal that persists the data, and its key there.
     durable: Option<(Journal, String)>,
 }
 
-/// What all handlers' runs have left, by handler: also of one that a reload has taken out of the config for a while.
+/// The data of all handlers, including one that a reload has removed from the config for a while.
 #[derive(Debug)]
-pub(crate) struct Shelf {
+pub(crate) struct Stores {
     journal: Journal,
-    kept: BTreeMap<HandlerName, Arc<Kept>>,
+    stored: BTreeMap<HandlerName, Arc<Stored>>,
 }
 
-impl Shelf {
-    /// What `values` holds of `handlers`; of others, which are no longer configured, the journal keeps nothing from now
-    /// on.
+impl Stores {
+    /// Restores the data of `handlers` from `values`, and deletes that of all other handlers from the journal.
     pub(crate) fn new<'h>(
         journal: Journal,
         values: &Values,
         handlers: impl IntoIterator<Item = &'h HandlerName>,
     ) -> Self {
-        let mut shelf = Self { journal, kept: BTreeMap::new() };
+        let mut stores = Self { journal, stored: BTreeMap::new() };
         for handler in handlers {
             let entries = values.get(&key(handler)).map(|bytes| read(handler, bytes)).unwrap_or_default();
-            *shelf.of(handler).entries.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(entries);
+            *stores.of(handler).entries.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(entries);
         }
         for key in values.keys().filter(|key| key.starts_with(PREFIX)) {
-            if !shelf.kept.values().any(|kept| kept.durable.as_ref().is_some_and(|(_, known)| known == key)) {
-                drop(shelf.journal.write(key.clone(), None));
+            if !stores.stored.values().any(|stored| stored.durable.as_ref().is_some_and(|(_, known)| known == key)) {
+                drop(stores.journal.write(key.clone(), None));
             }
         }
-        shelf
+        stores
     }
 
-    /// What the runs of `handler` have left.
-    pub(crate) fn of(&mut self, handler: &HandlerName) -> Arc<Kept> {
+    /// The data of `handler`.
+    pub(crate) fn of(&mut self, handler: &HandlerName) -> Arc<Stored> {
         let durable = || Some((self.journal.clone(), key(handler)));
-        let new = || Arc::new(Kept { entries: Mutex::default(), durable: durable() });
-        self.kept.entry(handler.clone()).or_insert_with(new).clone()
+        let new = || Arc::new(Stored { entries: Mutex::default(), durable: durable() });
+        self.stored.entry(handler.clone()).or_insert_with(new).clone()
     }
 }
 
@@ -78,50 +169,50 @@ fn key(handler: &HandlerName) -> String {
 
 fn read(handler: &HandlerName, bytes: &[u8]) -> Entries {
     let Some(entries) = journal::decode(bytes) else {
-        tracing::error!(target: "picored::handler", %handler, "what it kept cannot be read and is forgotten");
+        tracing::error!(target: "picored::handler", %handler, "its key-value data cannot be read and is discarded");
         return Entries::new();
     };
     entries.into_iter().filter_map(|(key, value)| Some((key, value?.into()))).collect()
 }
 
-impl Kept {
-    /// These entries, for a run that leaves nothing to others.
-    pub(crate) fn apart(entries: Arc<Entries>) -> Arc<Self> {
+impl Stored {
+    /// A store that is never persisted.
+    fn in_memory(entries: Arc<Entries>) -> Arc<Self> {
         Arc::new(Self { entries: Mutex::new(entries), durable: None })
     }
 
     /// All entries, as they are now.
-    pub(crate) fn entries(&self) -> Arc<Entries> {
+    fn entries(&self) -> Arc<Entries> {
         self.entries.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// A view for one run.
-    pub(crate) fn view(&self, limit: usize) -> View {
+    fn view(&self, limit: usize) -> View {
         let base = self.entries();
         let used = base.iter().map(|(key, value)| cost(key, value)).sum();
         View { base, writes: BTreeMap::new(), used, limit }
     }
 
-    /// Keeps what a successful run wrote, and returns when the disk has it. Writes of another run that ended meanwhile
+    /// Commits what a successful run wrote, and returns when the disk has it. Writes of another run that ended meanwhile
     /// stay, except for the same keys.
-    pub(crate) async fn commit(&self, view: View) {
-        if let Some(receipt) = self.take(view) {
+    async fn commit(&self, view: View) {
+        if let Some(receipt) = self.apply(view) {
             receipt.wait().await;
         }
     }
 
-    fn take(&self, view: View) -> Option<Receipt> {
+    fn apply(&self, view: View) -> Option<Receipt> {
         if view.writes.is_empty() {
             return None;
         }
-        let mut kept = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut used: usize = kept.iter().map(|(key, value)| cost(key, value)).sum();
-        let entries = Arc::make_mut(&mut kept);
+        let mut stored = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut used: usize = stored.iter().map(|(key, value)| cost(key, value)).sum();
+        let entries = Arc::make_mut(&mut stored);
         for (key, value) in view.writes {
             used -= entries.remove(&key).map_or(0, |old| cost(&key, &old));
             if let Some(value) = value {
                 let more = cost(&key, &value);
-                // Only runs that overlap can come here with too much; what a cache forgets is no loss.
+                // Only overlapping runs can exceed the limit here, and a cache may drop entries.
                 if used + more <= view.limit {
                     used += more;
                     entries.insert(key, value);
@@ -141,7 +232,7 @@ fn cost(key: &str, value: &[u8]) -> usize {
 
 /// What one run sees: what was kept when it began, and its own writes over it.
 #[derive(Debug, Default)]
-pub(crate) struct View {
+struct View {
     base: Arc<Entries>,
     writes: BTreeMap<String, Option<Arc<[u8]>>>,
     used: usize,
@@ -169,7 +260,7 @@ impl View {
 
     fn delete(&mut self, key: String) {
         self.used -= self.get(&key).map_or(0, |old| cost(&key, old));
-        // Only a key that was kept needs a mark; marks are thereby bounded too.
+        // Only a committed key needs a tombstone, which bounds their number.
         if self.base.contains_key(&key) {
             self.writes.insert(key, None);
         } else {
@@ -196,25 +287,25 @@ impl store::Host for State {
 
 impl store::HostBucket for State {
     fn get(&mut self, _: Resource<Bucket>, key: String) -> wasmtime::Result<Result<Option<Vec<u8>>, Error>> {
-        Ok(Ok(self.authority.keyvalue.get(&key).map(|value| value.to_vec())))
+        Ok(Ok(self.capabilities.keyvalue.view.get(&key).map(|value| value.to_vec())))
     }
 
     fn set(&mut self, _: Resource<Bucket>, key: String, value: Vec<u8>) -> wasmtime::Result<Result<(), Error>> {
-        self.authority.keyvalue.set(key, &value)?;
+        self.capabilities.keyvalue.view.set(key, &value)?;
         Ok(Ok(()))
     }
 
     fn delete(&mut self, _: Resource<Bucket>, key: String) -> wasmtime::Result<Result<(), Error>> {
-        self.authority.keyvalue.delete(key);
+        self.capabilities.keyvalue.view.delete(key);
         Ok(Ok(()))
     }
 
     fn exists(&mut self, _: Resource<Bucket>, key: String) -> wasmtime::Result<Result<bool, Error>> {
-        Ok(Ok(self.authority.keyvalue.get(&key).is_some()))
+        Ok(Ok(self.capabilities.keyvalue.view.get(&key).is_some()))
     }
 
     fn list_keys(&mut self, _: Resource<Bucket>, _: Option<u64>) -> wasmtime::Result<Result<KeyResponse, Error>> {
-        Ok(Ok(KeyResponse { keys: self.authority.keyvalue.keys(), cursor: None }))
+        Ok(Ok(KeyResponse { keys: self.capabilities.keyvalue.view.keys(), cursor: None }))
     }
 
     fn drop(&mut self, bucket: Resource<Bucket>) -> wasmtime::Result<()> {
@@ -227,40 +318,49 @@ impl store::HostBucket for State {
 mod tests {
     use super::*;
 
-    #[tokio::test]
-    async fn writes_are_seen_by_their_run_and_kept_only_when_committed() {
-        let kept = Kept::default();
-        let mut failed = kept.view(1000);
-        failed.set("a".into(), b"1").unwrap();
-        assert_eq!(failed.get("a").unwrap().as_ref(), b"1");
-        drop(failed);
-        assert!(kept.view(1000).get("a").is_none());
-
-        let mut good = kept.view(1000);
-        good.set("a".into(), b"1").unwrap();
-        good.set("b".into(), b"2").unwrap();
-        good.delete("b".into());
-        kept.commit(good).await;
-        assert_eq!(kept.view(1000).keys(), ["a"]);
-
-        let mut last = kept.view(1000);
-        last.delete("a".into());
-        assert!(last.get("a").is_none() && last.keys().is_empty());
-        kept.commit(last).await;
-        assert!(kept.view(1000).keys().is_empty());
+    #[test]
+    fn data_is_compared_with_a_case() {
+        let expected = [("seen", "8"), ("more", "*"), ("same", "1*")].map(|(key, value)| (key.into(), value.into()));
+        let found = [("seen", "7"), ("same", "12")].map(|(key, value)| (key.into(), value.as_bytes().into()));
+        let wrong =
+            [Difference::new("state of more", "\"*\"", "nothing"), Difference::new("state of seen", "\"8\"", "\"7\"")];
+        assert_eq!(differences(&expected.into(), &found.into()), wrong);
     }
 
     #[tokio::test]
-    async fn the_limit_holds_over_runs_and_for_marks_of_deletion() {
-        let kept = Kept::default();
-        let mut view = kept.view(2 * (ENTRY_BYTES + 2));
+    async fn writes_are_seen_by_their_run_and_kept_only_when_committed() {
+        let stored = Stored::default();
+        let mut failed = stored.view(1000);
+        failed.set("a".into(), b"1").unwrap();
+        assert_eq!(failed.get("a").unwrap().as_ref(), b"1");
+        drop(failed);
+        assert!(stored.view(1000).get("a").is_none());
+
+        let mut good = stored.view(1000);
+        good.set("a".into(), b"1").unwrap();
+        good.set("b".into(), b"2").unwrap();
+        good.delete("b".into());
+        stored.commit(good).await;
+        assert_eq!(stored.view(1000).keys(), ["a"]);
+
+        let mut last = stored.view(1000);
+        last.delete("a".into());
+        assert!(last.get("a").is_none() && last.keys().is_empty());
+        stored.commit(last).await;
+        assert!(stored.view(1000).keys().is_empty());
+    }
+
+    #[tokio::test]
+    async fn the_limit_covers_earlier_runs_and_tombstones() {
+        let stored = Stored::default();
+        let mut view = stored.view(2 * (ENTRY_BYTES + 2));
         view.set("a".into(), b"1").unwrap();
         view.set("a".into(), b"2").unwrap();
         view.set("b".into(), b"1").unwrap();
         assert!(view.set("c".into(), b"").is_err());
-        kept.commit(view).await;
+        stored.commit(view).await;
 
-        let mut next = kept.view(2 * (ENTRY_BYTES + 2));
+        let mut next = stored.view(2 * (ENTRY_BYTES + 2));
         assert!(next.set("c".into(), b"").is_err());
         for number in 0..1000 {
             next.delete(format!("none{number}"));
@@ -271,33 +371,33 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_run_left_is_there_after_a_restart_and_goes_with_its_handler() {
+    async fn data_survives_a_restart_and_is_deleted_with_its_handler() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("journal");
         let names = ["dns", "dns.old"].map(|name| HandlerName::new(name).unwrap());
         let open = |names: &[HandlerName]| {
             let (journal, values) = Journal::open(&path, &[1; 32]).unwrap();
-            (Shelf::new(journal.clone(), &values, names), journal)
+            (Stores::new(journal.clone(), &values, names), journal)
         };
-        let (mut shelf, _) = open(&names);
+        let (mut stores, _) = open(&names);
         for name in &names {
-            let kept = shelf.of(name);
-            let mut view = kept.view(1000);
+            let stored = stores.of(name);
+            let mut view = stored.view(1000);
             view.set("a".into(), name.as_str().as_bytes()).unwrap();
             view.set("b".into(), &[0, 0xff]).unwrap();
-            kept.commit(view).await;
-            let mut view = kept.view(1000);
+            stored.commit(view).await;
+            let mut view = stored.view(1000);
             view.delete("b".into());
-            kept.commit(view).await;
+            stored.commit(view).await;
         }
-        let (mut shelf, _) = open(&names);
+        let (mut stores, _) = open(&names);
         for name in &names {
-            let view = shelf.of(name).view(1000);
+            let view = stores.of(name).view(1000);
             assert_eq!((view.keys(), &**view.get("a").unwrap()), (vec!["a".to_owned()], name.as_str().as_bytes()));
         }
         let (_, journal) = open(&names[..1]);
         journal.write("after".into(), None).wait().await;
-        let (mut shelf, _) = open(&names);
-        assert_eq!(names.each_ref().map(|name| shelf.of(name).view(1000).keys().len()), [1, 0]);
+        let (mut stores, _) = open(&names);
+        assert_eq!(names.each_ref().map(|name| stores.of(name).view(1000).keys().len()), [1, 0]);
     }
 }

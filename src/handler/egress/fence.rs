@@ -4,7 +4,7 @@
 //! A run may only write while its node is the leader, or has just heard from the leader. Otherwise another node may have
 //! written what is newer. The same applies after the run's deadline. Both times are counted on a clock that goes on while
 //! the machine is suspended and the process stands still. A run that was stopped once may never act again; its end is
-//! called `fenced`. `loaded` makes a fence for each run, `http` asks it, and the driver renews the node's right to act.
+//! called `fenced`. `loaded` makes a fence for each run, `Egress` checks it, and the driver renews the node's right to act.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};

@@ -1,4 +1,175 @@
-//! What every way out of the sandbox shares.
+//! What every way out of the sandbox shares: the fence, the address filter, secrets and stubbing.
+//!
+//! A run has one [`Egress`]. A capability that reaches outside the daemon checks its own grant, and then asks here
+//! whether the call is stubbed, which addresses it may use, and whether the run may still act.
 
+mod error;
 pub(crate) mod fence;
 pub(crate) mod secrets;
+pub(crate) mod stub;
+
+use std::io;
+use std::net::{IpAddr, ToSocketAddrs};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use picored_core::permissions::policy::{self, Grant, Host};
+use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+pub(crate) use self::error::{EgressError, Kind};
+
+use self::fence::Fence;
+use self::secrets::Secrets;
+use self::stub::{Mode, SimulatedClock};
+use crate::net::dial;
+
+/// Concurrent name lookups of one handler, over all of its runs. The runtime has threads for this many.
+pub(crate) const MAX_LOOKUPS: usize = 2;
+
+/// One run's way out of the sandbox.
+pub(crate) struct Egress {
+    mode: Mode,
+    fence: Fence,
+    secrets: Arc<Secrets>,
+    lookups: Arc<Semaphore>,
+    clock: SimulatedClock,
+    denied: OnceLock<String>,
+}
+
+impl Egress {
+    /// All runs of a handler share `lookups`, which bounds its concurrent name lookups.
+    pub(crate) fn new(mode: Mode, fence: Fence, secrets: Arc<Secrets>, lookups: Arc<Semaphore>) -> Arc<Self> {
+        let clock = SimulatedClock::new(fence.until);
+        Arc::new(Self { mode, fence, secrets, lookups, clock, denied: OnceLock::new() })
+    }
+
+    pub(crate) fn mode(&self) -> &Mode {
+        &self.mode
+    }
+
+    /// The time that stubbed calls would have taken.
+    pub(crate) fn clock(&self) -> &SimulatedClock {
+        &self.clock
+    }
+
+    /// Secrets to inject into requests and redact from output.
+    pub(crate) fn secrets(&self) -> &Arc<Secrets> {
+        &self.secrets
+    }
+
+    pub(crate) fn fence(&self) -> &Fence {
+        &self.fence
+    }
+
+    /// Fails if the run may no longer act. Call it right before sending.
+    pub(crate) fn check_fence(&self) -> Result<(), EgressError> {
+        // Only live runs send writes, so the others need no fence.
+        if !matches!(self.mode, Mode::Live) {
+            return Ok(());
+        }
+        self.fence.check().map_err(|reason| Kind::Denied.because(format!("fenced: {reason}")))
+    }
+
+    /// Records why a call had no grant. The first reason of a run is reported to the operator.
+    pub(crate) fn record_denial(&self, reason: &str) {
+        self.denied.get_or_init(|| self.secrets.scrub(reason).into_owned());
+    }
+
+    /// Why the run's first call without a grant was denied, and what would allow it.
+    pub(crate) fn denied(&self) -> Option<&str> {
+        self.denied.get().map(String::as_str)
+    }
+
+    /// Resolves `host` once and applies the address filter: private addresses pass only if `grant` opens them.
+    pub(crate) async fn resolve_allowed(
+        &self,
+        host: &Host,
+        port: u16,
+        grant: &Grant,
+        limit: Duration,
+    ) -> Result<Vec<IpAddr>, EgressError> {
+        Ok(policy::allowed_addresses(grant, &self.resolve(host, port, limit).await?)?)
+    }
+
+    /// All addresses of `host`, from one lookup.
+    pub(crate) async fn resolve(&self, host: &Host, port: u16, limit: Duration) -> Result<Vec<IpAddr>, EgressError> {
+        let name = match host {
+            Host::Address(address) => return Ok(vec![*address]),
+            Host::Name(name) => name,
+        };
+        let asked = (name.clone(), port);
+        let lookup = blocking(&self.lookups, move || asked.to_socket_addrs());
+        let found = timeout(limit, lookup).await;
+        let found = found.map_err(|_| Kind::Timeout.because(format!("{name} was not resolved within {limit:?}")))?;
+        let found = found.map_err(|error| Kind::Resolve.because(format!("{name}: {error}")))?;
+        let mut addresses: Vec<IpAddr> = Vec::new();
+        for address in found.map(|address| address.ip()) {
+            if !addresses.contains(&address) {
+                addresses.push(address);
+            }
+        }
+        Ok(addresses)
+    }
+
+    /// Checks the fence and connects to one of exactly these addresses.
+    pub(crate) async fn dial(
+        &self,
+        addresses: &[IpAddr],
+        port: u16,
+        limit: Duration,
+    ) -> Result<TcpStream, EgressError> {
+        self.check_fence()?;
+        dial::connect(addresses, port, limit).await.map_err(|reasons| Kind::Connect.because(reasons))
+    }
+}
+
+/// Runs `work` on a blocking thread while it holds one of `permits`. A resolver call cannot be cancelled, so an
+/// abandoned one keeps its permit until it returns. A name whose servers hang therefore cannot use up the threads that
+/// the daemon and other handlers need.
+async fn blocking<T: Send + 'static>(
+    permits: &Arc<Semaphore>,
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    let permit = permits.clone().acquire_owned().await.map_err(io::Error::other)?;
+    let task = tokio::task::spawn_blocking(move || {
+        let _permit = permit;
+        work()
+    });
+    task.await.map_err(io::Error::other)?
+}
+
+#[cfg(test)]
+mod tests {
+    use picored_core::permissions::policy::Target;
+
+    use super::*;
+    use crate::handler::egress::fence::Right;
+
+    #[tokio::test]
+    async fn an_abandoned_lookup_holds_its_permit_until_it_returns() {
+        let permits = Arc::new(Semaphore::new(2));
+        let (answer, resolver) = std::sync::mpsc::channel::<()>();
+        let hanging = blocking(&permits, move || resolver.recv().map_err(io::Error::other));
+        assert!(timeout(std::time::Duration::from_millis(20), hanging).await.is_err());
+        assert_eq!(permits.available_permits(), 1);
+
+        assert_eq!(blocking(&permits, || Ok(7)).await.unwrap(), 7, "another one may go on beside it");
+        answer.send(()).unwrap();
+        let returned = timeout(std::time::Duration::from_secs(60), permits.acquire_many(2)).await;
+        drop(returned.expect("its permit comes back").unwrap());
+    }
+
+    #[tokio::test]
+    async fn names_wait_for_a_permit_and_addresses_need_none() {
+        let fence = Fence::new(Duration::from_secs(3600), Arc::new(Right::forever()));
+        let egress = Egress::new(Mode::Live, fence, Secrets::none(), Arc::new(Semaphore::new(0)));
+        let resolve = async |url: &str| {
+            let target = Target::canonical(url).unwrap();
+            egress.resolve(target.host(), target.port(), Duration::from_millis(20)).await
+        };
+        assert_eq!(resolve("http://localhost/").await.unwrap_err().kind, Kind::Timeout);
+        assert_eq!(resolve("http://127.0.0.1/").await.unwrap(), ["127.0.0.1".parse::<IpAddr>().unwrap()]);
+    }
+}

@@ -10,13 +10,14 @@ use picored_core::permissions::wants;
 use picored_core::types::event::StopReason;
 use tokio::sync::Semaphore;
 
-use crate::handler::capabilities::http::{Gate, Reach};
-use crate::handler::capabilities::keyvalue::Kept;
+use crate::handler::capabilities::Run;
+use crate::handler::egress::Egress;
 use crate::handler::egress::fence::Fence;
+use crate::handler::egress::stub::Mode;
 use crate::handler::runtime::bindings::SandboxPre;
 use crate::handler::runtime::bindings::exports::picored::handler::guest;
 use crate::handler::runtime::run::{Bounds, Stop, call};
-use crate::handler::runtime::store::{Authority, State, new_store};
+use crate::handler::runtime::store::{State, new_store};
 use crate::handler::runtime::text::{SHORT, clean};
 use crate::handler::{LoadError, Shared};
 
@@ -110,23 +111,9 @@ pub(crate) async fn describe(
     imports: Vec<String>,
 ) -> Result<Description, LoadError> {
     let (limits, secrets) = (&host.limits, host.secrets());
-    let authority = Authority {
-        handler: handler.name.clone(),
-        snapshot: None,
-        config: Arc::default(),
-        keyvalue: Kept::default().view(limits.keyvalue_bytes),
-        secrets: secrets.clone(),
-        gate: Gate::new(
-            host.metrics.of_handler(handler.name.as_str()),
-            Reach { grants: Arc::new([]), secrets: secrets.clone() },
-            limits.http.clone(),
-            host.tls(),
-            Arc::new(Semaphore::new(0)),
-            Fence::new(limits.describe, host.right.clone()),
-            None,
-        ),
-    };
-    let mut store = new_store(&host.engine, limits, authority);
+    let fence = Fence::new(limits.describe, host.right.clone());
+    let egress = Egress::new(Mode::Describe, fence, secrets.clone(), Arc::new(Semaphore::new(0)));
+    let mut store = new_store(Run { host, handler: &handler.name, authority: None, egress });
     let bounds = Bounds { wall: limits.describe, cpu: limits.cpu };
     let ask = async |store: &mut wasmtime::Store<State>, instance: &crate::handler::runtime::bindings::Sandbox| {
         instance.picored_handler_guest().call_describe(store).await

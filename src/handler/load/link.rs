@@ -7,14 +7,10 @@
 
 use std::sync::Arc;
 
-use wasmtime::StoreContextMut;
 use wasmtime::component::types::ComponentItem;
-use wasmtime::component::{Component, InstancePre, Linker, LinkerInstance, Resource, ResourceType};
+use wasmtime::component::{Component, InstancePre, Linker, LinkerInstance};
 
-use crate::handler::capabilities::keyvalue::Bucket;
-use crate::handler::runtime::bindings::wasi::config::store as config;
-use crate::handler::runtime::bindings::wasi::keyvalue::store as keyvalue;
-use crate::handler::runtime::bindings::wasi::logging::logging;
+use crate::handler::capabilities::{Capabilities, LinkDraft};
 use crate::handler::runtime::store::State;
 
 /// What a handler exports. Any other 0.1.x does as well.
@@ -49,14 +45,14 @@ pub(crate) fn advice(exports: &[String]) -> &'static str {
     }
 }
 
-/// A component whose imports all have an answer.
+/// A component whose imports are all resolved.
 pub(crate) struct Linked {
     pub(crate) pre: InstancePre<State>,
     /// Functions of the contract that the component imports and this host does not have. Empty if there are none.
     pub(crate) newer: String,
 }
 
-/// Finds all that a component imports.
+/// Resolves every import of a component.
 ///
 /// # Errors
 /// What this host does not serve, and what to change in the build.
@@ -76,10 +72,10 @@ pub(crate) fn link(linker: &Linker<State>, component: &Component) -> Result<Link
     Ok(Linked { pre, newer })
 }
 
-/// Where an import stands.
+/// How this host serves an import.
 enum Origin {
     /// An interface that is served in any draft.
-    Draft,
+    Draft(LinkDraft),
     /// A compatible version of what is served under this name.
     Compatible(String),
     /// Not served. With what to do about it.
@@ -94,12 +90,12 @@ fn origin(import: &str) -> Origin {
         patch.is_some_and(|patch| patch.parse::<u64>().is_ok())
     };
     let package = interface.split('/').next().unwrap_or(interface);
-    match (interface, package) {
-        ("wasi:config/store" | "wasi:config/runtime" | "wasi:keyvalue/store" | "wasi:logging/logging", _) => {
-            Origin::Draft
-        }
-        (_, "picored:handler") if is_compatible(CONTRACT) => Origin::Compatible(format!("{interface}@{CONTRACT}")),
-        (_, "picored:handler") => {
+    if let Some(link) = Capabilities::draft(interface) {
+        return Origin::Draft(link);
+    }
+    match package {
+        "picored:handler" if is_compatible(CONTRACT) => Origin::Compatible(format!("{interface}@{CONTRACT}")),
+        "picored:handler" => {
             Origin::Foreign("build it with the wit folder that `picored handler new` writes, or update picored")
         }
         _ if package.strip_prefix("wasi:").is_some_and(|name| WASI_PACKAGES.contains(&name)) => {
@@ -142,10 +138,10 @@ fn widen(linker: &mut Linker<State>, component: &Component) -> wasmtime::Result<
         }
         let served = match origin(import) {
             Origin::Compatible(served) => served,
-            Origin::Draft => {
+            Origin::Draft(link) => {
                 // It may be the draft that is served already.
                 linker.allow_shadowing(true);
-                serve_draft(import, linker.instance(import)?)?;
+                link(linker.instance(import)?)?;
                 linker.allow_shadowing(false);
                 continue;
             }
@@ -164,7 +160,7 @@ fn widen(linker: &mut Linker<State>, component: &Component) -> wasmtime::Result<
     Ok(newer)
 }
 
-/// Has calls of a function fail with a text that says why.
+/// Defines a function whose calls fail with an explanation.
 fn refuse(instance: &mut LinkerInstance<'_, State>, interface: &Arc<str>, name: &str) -> wasmtime::Result<()> {
     let (interface, function) = (interface.clone(), name.to_owned());
     instance.func_new(name, move |_, _, _, _| {
@@ -173,51 +169,5 @@ fn refuse(instance: &mut LinkerInstance<'_, State>, interface: &Arc<str>, name: 
              handler without that call",
             env!("CARGO_PKG_VERSION")
         )))
-    })
-}
-
-/// Serves a draft of an interface under the name that the component has for it. Where its types are others, linking says
-/// so.
-fn serve_draft(import: &str, mut instance: LinkerInstance<'_, State>) -> wasmtime::Result<()> {
-    type Store<'a> = StoreContextMut<'a, State>;
-    type Bucketed<T> = (Resource<Bucket>, T);
-
-    if import.starts_with("wasi:config/") {
-        instance.func_wrap("get", |mut store: Store<'_>, (key,): (String,)| {
-            Ok((config::Host::get(store.data_mut(), key)?,))
-        })?;
-        return instance
-            .func_wrap("get-all", |mut store: Store<'_>, ()| Ok((config::Host::get_all(store.data_mut())?,)));
-    }
-    if import.starts_with("wasi:logging/") {
-        return instance.func_wrap(
-            "log",
-            |mut store: Store<'_>, (level, context, message): (logging::Level, String, String)| {
-                logging::Host::log(store.data_mut(), level, context, message)
-            },
-        );
-    }
-    use keyvalue::{Host, HostBucket};
-    instance.resource("bucket", ResourceType::host::<Bucket>(), |mut store, bucket| {
-        HostBucket::drop(store.data_mut(), Resource::new_own(bucket))
-    })?;
-    instance.func_wrap("open", |mut store: Store<'_>, (name,): (String,)| Ok((store.data_mut().open(name)?,)))?;
-    instance.func_wrap("[method]bucket.get", |mut store: Store<'_>, (bucket, key): Bucketed<String>| {
-        Ok((HostBucket::get(store.data_mut(), bucket, key)?,))
-    })?;
-    instance.func_wrap(
-        "[method]bucket.set",
-        |mut store: Store<'_>, (bucket, key, value): (Resource<Bucket>, String, Vec<u8>)| {
-            Ok((store.data_mut().set(bucket, key, value)?,))
-        },
-    )?;
-    instance.func_wrap("[method]bucket.delete", |mut store: Store<'_>, (bucket, key): Bucketed<String>| {
-        Ok((HostBucket::delete(store.data_mut(), bucket, key)?,))
-    })?;
-    instance.func_wrap("[method]bucket.exists", |mut store: Store<'_>, (bucket, key): Bucketed<String>| {
-        Ok((store.data_mut().exists(bucket, key)?,))
-    })?;
-    instance.func_wrap("[method]bucket.list-keys", |mut store: Store<'_>, (bucket, cursor): Bucketed<Option<u64>>| {
-        Ok((store.data_mut().list_keys(bucket, cursor)?,))
     })
 }

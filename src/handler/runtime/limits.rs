@@ -1,10 +1,11 @@
-//! Every bound of a guest: one value each, with its default and the range that is sensible.
+//! The limits of a guest's execution and of the compiler. The limits of a capability are in its own module.
 //!
-//! [`Limits`] is read when a run's store is built (`store::new_store`) and by the HTTP gate; nothing else knows a
-//! number. [`Limiter`] is what wasmtime asks before memory or tables grow. It sums them, and remembers that it refused,
-//! so that the trap that follows a refusal gets its true name.
+//! wasmtime asks [`Limiter`] before a memory or a table grows. It sums their sizes and remembers a refusal, so that the
+//! trap that follows is reported with its real cause.
 
 use std::time::Duration;
+
+use crate::handler::HttpLimits;
 
 /// What one run of a handler may use. Exceeding one ends that run alone, with a named reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,44 +28,10 @@ pub struct Limits {
     pub hostcall_bytes: usize,
     /// Bytes of randomness in one call. Default 64 KiB; 1 KiB to 1 MiB.
     pub random_bytes: u64,
-    /// Bytes of log lines, stdout and stderr together, plus 64 for each line. Default 64 KiB; 1 KiB to 1 MiB.
-    pub log_bytes: usize,
-    /// Bytes of one log line; the rest is cut. Default 1 KiB; 80 to 16 KiB.
-    pub log_line_bytes: usize,
-    /// Keys and values that a handler keeps, in bytes, plus 64 for each key. Default 64 KiB; 0 to 16 MiB.
-    pub keyvalue_bytes: usize,
     /// How long the code of a handler that does nothing stays mapped, or up to twice that. Default 2 s; 10 ms to 60 s.
     pub quiet: Duration,
     /// HTTP.
     pub http: HttpLimits,
-}
-
-/// What one run may do over HTTP. Exceeding one is an error that the guest is told, not the end of the run.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HttpLimits {
-    /// Requests in a run, refused ones included. Default 100; 1 to 10 000.
-    pub requests: u32,
-    /// Bytes of a request's headers. Default 16 KiB; 1 KiB to 64 KiB.
-    pub request_header_bytes: usize,
-    /// Bytes of a request's body. Default 1 MiB; 0 to 32 MiB.
-    pub request_body_bytes: usize,
-    /// Bytes of a response's status line and headers. Default 16 KiB; 8 KiB (the least that the HTTP library reads
-    /// with) to 256 KiB.
-    pub response_header_bytes: usize,
-    /// Bytes of a response's body. Default 1 MiB; 1 KiB to 32 MiB.
-    pub response_body_bytes: usize,
-    /// Bytes of all responses' bodies in a run. Default 8 MiB; `response_body_bytes` to 256 MiB.
-    pub run_body_bytes: usize,
-    /// Names that are resolved at a time for one handler, in all of its runs; those that a run gave up stay among them
-    /// until the system's resolver does. Default 2, for which the runtime has threads; 1 to 2.
-    pub lookups: usize,
-    /// Resolving a name. Default 5 s; 100 ms to 30 s.
-    pub resolve: Duration,
-    /// Connecting to one address, and TLS. Default 3 s each; 100 ms to 30 s.
-    pub connect: Duration,
-    /// A whole request, from the first to the last byte. Default 15 s; 100 ms to 300 s; never beyond the run's
-    /// deadline.
-    pub total: Duration,
 }
 
 impl Default for Limits {
@@ -79,22 +46,8 @@ impl Default for Limits {
             resources: 1024,
             hostcall_bytes: 2 << 20,
             random_bytes: 64 << 10,
-            log_bytes: 64 << 10,
-            log_line_bytes: 1 << 10,
-            keyvalue_bytes: 64 << 10,
             quiet: Duration::from_secs(2),
-            http: HttpLimits {
-                requests: 100,
-                request_header_bytes: 16 << 10,
-                request_body_bytes: 1 << 20,
-                response_header_bytes: 16 << 10,
-                response_body_bytes: 1 << 20,
-                run_body_bytes: 8 << 20,
-                lookups: 2,
-                resolve: Duration::from_secs(5),
-                connect: Duration::from_secs(3),
-                total: Duration::from_secs(15),
-            },
+            http: HttpLimits::default(),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Running a loaded component: the store of a run, its limits and its outcome.
 
 pub(crate) mod bindings;
+mod invoke;
 pub(crate) mod limits;
 pub(crate) mod loaded;
 pub(crate) mod output;

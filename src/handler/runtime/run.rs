@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
-use picored_core::types::event::StopReason;
+use picored_core::types::event::{RunEnd, StopReason};
 use rustix::time::{ClockId, clock_gettime};
 use tokio::task::JoinSet;
 use wasmtime::component::ResourceTableError;
@@ -33,6 +33,12 @@ impl Stop {
     }
 }
 
+impl From<Stop> for RunEnd {
+    fn from(Stop { reason, text }: Stop) -> Self {
+        Self::Stopped(reason, text)
+    }
+}
+
 /// How long a run may take.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bounds {
@@ -49,14 +55,14 @@ pub(crate) async fn call<T>(
     call: impl AsyncFnOnce(&mut Store<State>, &Sandbox) -> wasmtime::Result<T>,
 ) -> Result<T, Stop> {
     let _ticking = ticker.run();
-    let gate = store.data().authority.gate.clone();
+    let egress = store.data().egress.clone();
     let work = async {
         let instance = pre.instantiate_async(&mut *store).await.map_err(|error| (StopReason::Load, error))?;
         call(&mut *store, &instance).await.map_err(|error| (StopReason::Trap, error))
     };
     let ended = tokio::select! {
         ended = tokio::time::timeout(bounds.wall, metered(work, bounds.cpu)) => ended.ok(),
-        () = gate.out_of_time() => None,
+        () = egress.clock().expired() => None,
     };
     match ended {
         Some(Some(Ok(value))) => Ok(value),
@@ -104,7 +110,7 @@ fn thread_time() -> Duration {
 /// The name of what went wrong. What the host itself refused comes first: a guest whose memory was refused traps a
 /// little later, of its own doing.
 fn stop(otherwise: StopReason, error: &wasmtime::Error, state: &State) -> Stop {
-    let root = clean(&state.authority.secrets.scrub(&error.root_cause().to_string()), SHORT);
+    let root = clean(&state.egress.secrets().scrub(&error.root_cause().to_string()), SHORT);
     if let Some(overrun) = error.downcast_ref::<Overrun>() {
         return Stop::new(StopReason::Limit, overrun.to_string());
     }
@@ -135,7 +141,7 @@ fn stop(otherwise: StopReason, error: &wasmtime::Error, state: &State) -> Stop {
 
 /// A panic's message, a traceback: what a guest's author wants to see.
 fn with_stderr(root: String, state: &State) -> String {
-    match clean(&state.stderr.text(&state.authority.secrets), SHORT).as_str() {
+    match clean(&state.capabilities.logging.stderr.text(state.egress.secrets()), SHORT).as_str() {
         "" => root,
         tail => format!("{root}; stderr: {tail}"),
     }

@@ -1,67 +1,35 @@
-//! A handler tried before anything happens: what it refuses by itself, before it asks anybody for anything, is most
-//! often a fault of its config.
+//! Tries a handler's config. A handler that fails before its first call to the outside is usually misconfigured.
 //!
-//! Nothing is sent and nothing is kept: the run is over with its first request. Called for `picored check` and for a
-//! reload.
+//! Nothing is sent or stored, and the run ends at its first call. Used by `picored check` and by a reload.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use http_body_util::Full;
-use hyper::Method;
-use picored_core::permissions::policy::Target;
 use picored_core::types::event::{Event, RunEnd, StopReason};
 use picored_core::types::snapshot::Snapshot;
 use tokio::sync::Notify;
 
 use crate::handler::Loaded;
-use crate::handler::capabilities::http::{HttpError, Request, Response, Stub, StubReply};
-use crate::handler::capabilities::keyvalue::Kept;
-use crate::handler::egress::secrets::Secrets;
-use crate::handler::runtime::loaded::Setting;
+use crate::handler::egress::stub::Mode;
 
-/// How long a handler is watched. Whatever takes longer is no mistake in a config.
+/// A failure that takes longer than this is not a mistake in the config.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Loaded {
-    /// Why the handler gives this event up without having sent a request; none if it got that far.
-    pub async fn rehearse(self: &Arc<Self>, event: Event, snapshot: Arc<Snapshot>) -> Option<String> {
-        let first = Arc::new(FirstRequest::default());
-        let setting = Setting {
-            config: Arc::new(self.handler().config.clone()),
-            grants: self.handler().http.clone().into(),
-            keyvalue: Kept::apart(Arc::default()),
-            stub: Some(first.clone()),
-        };
-        let run = self.run_in(setting, event, 1, snapshot);
+    /// Why the handler fails permanently on this event before any call to the outside; `None` if it gets that far.
+    pub async fn preflight(self: &Arc<Self>, event: Event, snapshot: Arc<Snapshot>) -> Option<String> {
+        let first_call = Arc::new(Notify::new());
+        let run =
+            self.run_in(Mode::Preflight(first_call.clone()), Arc::new(self.handler().clone()), event, 1, snapshot);
         tokio::select! {
             biased;
-            () = first.made.notified() => None,
+            () = first_call.notified() => None,
             () = tokio::time::sleep(TIMEOUT) => None,
-            end = run => match end {
+            (end, _) = run => match end {
                 RunEnd::Permanent(reason) => Some(reason),
                 RunEnd::Stopped(reason, text) if !matches!(reason, StopReason::Load | StopReason::Fenced) => Some(text),
                 _ => None,
             },
         }
     }
-}
-
-/// Ends the run: whatever comes after a request depends on its answer.
-#[derive(Default)]
-struct FirstRequest {
-    made: Notify,
-}
-
-impl Stub for FirstRequest {
-    fn begin(&self, _: &Request, _: &Secrets) {
-        self.made.notify_one();
-    }
-
-    fn answer(&self, _: &Method, _: &Target) -> Option<(Duration, StubReply)> {
-        // Nobody reads it, but without one the request would leave.
-        Some((Duration::ZERO, Ok(hyper::Response::new(Full::default()))))
-    }
-
-    fn end(&self, _: &Result<Response, HttpError>, _: &Secrets) {}
 }

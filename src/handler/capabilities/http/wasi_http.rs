@@ -1,6 +1,6 @@
-//! The second door: `wasi:http`, for libraries that speak it. It ends in the same gate as `http.fetch`.
+//! `wasi:http`, for libraries that use it. Its requests go through the same client as those of `http.fetch`.
 //!
-//! Bodies are held whole, in both directions, within the gate's limits; a guest's own timeouts are not looked at, the
+//! Bodies are buffered in both directions, within the client's limits. A guest's own timeouts are ignored, because the
 //! host's are shorter.
 
 use std::sync::Arc;
@@ -12,26 +12,36 @@ use picored_core::permissions::policy::{MAX_URL_LEN, forbidden_request_header};
 use wasmtime::StoreContextMut;
 use wasmtime::component::{Linker, Resource};
 use wasmtime_wasi_http::p2::bindings::http::types::{HostOutgoingRequest, Method, OutgoingRequest};
-use wasmtime_wasi_http::{Error, ForbiddenHeaderFilter, RequestOptions, WasiBody, WasiHttpHooks, WasiHttpView};
+use wasmtime_wasi_http::{
+    Error, ForbiddenHeaderFilter, RequestOptions, WasiBody, WasiHttpCtxView, WasiHttpHooks, WasiHttpView,
+};
 
-use crate::handler::capabilities::http::{Gate, HttpError, Kind, Request, send_apart};
+use super::client::{Client, Request, send_in_task};
+use crate::handler::egress::{EgressError, Kind};
 use crate::handler::runtime::store::State;
 
-/// Hands requests of `wasi:http` to the gate.
-pub(crate) struct WasiDoor {
-    gate: Arc<Gate>,
+/// Hands requests of `wasi:http` to the client.
+pub(super) struct Hooks {
+    client: Arc<Client>,
 }
 
-impl WasiDoor {
-    pub(crate) fn new(gate: Arc<Gate>) -> Self {
-        Self { gate }
+impl Hooks {
+    pub(super) fn new(client: Arc<Client>) -> Self {
+        Self { client }
+    }
+}
+
+impl WasiHttpView for State {
+    fn http(&mut self) -> WasiHttpCtxView<'_> {
+        let http = &mut self.capabilities.http;
+        WasiHttpCtxView { hooks: &mut http.hooks, table: &mut self.table, ctx: &mut http.context }
     }
 }
 
 type Done = Box<dyn Future<Output = Result<(), Error>> + Send>;
 type Sent = Box<dyn Future<Output = Result<(hyper::Response<WasiBody>, Done), Error>> + Send>;
 
-impl WasiHttpHooks for WasiDoor {
+impl WasiHttpHooks for Hooks {
     fn forbidden_header_filter(&mut self) -> ForbiddenHeaderFilter {
         // Libraries set a length by themselves. It passes here, and `send` compares it with the body.
         Arc::new(|name: &HeaderName| *name != CONTENT_LENGTH && forbidden_request_header(name.as_str()))
@@ -52,9 +62,9 @@ impl WasiHttpHooks for WasiDoor {
         _: Option<RequestOptions>,
         _: Box<dyn Future<Output = Result<(), Error>> + Send>,
     ) -> Sent {
-        let gate = self.gate.clone();
+        let client = self.client.clone();
         Box::new(async move {
-            let response = send(&gate, request).await?;
+            let response = send(&client, request).await?;
             let done: Done = Box::new(async { Ok(()) });
             Ok((response, done))
         })
@@ -63,7 +73,7 @@ impl WasiHttpHooks for WasiDoor {
 
 /// Bounds the texts of a request before the library keeps them: it takes a method or an authority of any length, and a
 /// guest can hold as many requests as there is room for resources.
-pub(crate) fn bound_texts(linker: &mut Linker<State>) -> wasmtime::Result<()> {
+pub(super) fn limit_request_fields(linker: &mut Linker<State>) -> wasmtime::Result<()> {
     type Asked = wasmtime::Result<(Result<(), ()>,)>;
     type Store<'a> = StoreContextMut<'a, State>;
     type Request = Resource<OutgoingRequest>;
@@ -97,10 +107,10 @@ pub(crate) fn bound_texts(linker: &mut Linker<State>) -> wasmtime::Result<()> {
     Ok(())
 }
 
-async fn send(gate: &Arc<Gate>, request: hyper::Request<WasiBody>) -> Result<hyper::Response<WasiBody>, Error> {
-    let turn = gate.turn().await.map_err(error_code)?;
+async fn send(client: &Arc<Client>, request: hyper::Request<WasiBody>) -> Result<hyper::Response<WasiBody>, Error> {
+    let turn = client.turn().await.map_err(error_code)?;
     let (parts, body) = request.into_parts();
-    let limit = gate.limits().request_body_bytes;
+    let limit = client.limits().request_body_bytes;
     let (mut frames, mut body) = (Limited::new(body, limit), BytesMut::new());
     while let Some(frame) = frames.frame().await {
         let frame = frame.map_err(|error| {
@@ -111,10 +121,10 @@ async fn send(gate: &Arc<Gate>, request: hyper::Request<WasiBody>) -> Result<hyp
     }
     let body = body.freeze();
     let mut headers = parts.headers;
-    take_length(&mut headers, &body).map_err(error_code)?;
+    strip_content_length(&mut headers, &body).map_err(error_code)?;
     let headers = headers.iter().map(|(name, value)| (name.to_string(), value.as_bytes().to_vec())).collect();
     let request = Request { method: parts.method.to_string(), url: parts.uri.to_string(), headers, body };
-    let response = send_apart(gate, turn, request).await.map_err(error_code)?;
+    let response = send_in_task(client, turn, request).await.map_err(error_code)?;
     let body = Full::new(response.body).map_err(|never| match never {}).boxed_unsync();
     let mut message = hyper::Response::new(body);
     *message.status_mut() = response.status;
@@ -123,7 +133,7 @@ async fn send(gate: &Arc<Gate>, request: hyper::Request<WasiBody>) -> Result<hyp
 }
 
 /// The host writes the length of the body that it sends. A guest's is taken away if it says the same, else refused.
-fn take_length(headers: &mut HeaderMap, body: &Bytes) -> Result<(), HttpError> {
+fn strip_content_length(headers: &mut HeaderMap, body: &Bytes) -> Result<(), EgressError> {
     let lengths: Vec<_> = headers.get_all(CONTENT_LENGTH).iter().map(|value| value.as_bytes().to_vec()).collect();
     if lengths.iter().any(|length| *length != body.len().to_string().into_bytes()) {
         return Err(Kind::Invalid.because(format!("content-length is not the {} bytes of the body", body.len())));
@@ -132,7 +142,7 @@ fn take_length(headers: &mut HeaderMap, body: &Bytes) -> Result<(), HttpError> {
     Ok(())
 }
 
-fn error_code(error: HttpError) -> Error {
+fn error_code(error: EgressError) -> Error {
     match error.kind {
         Kind::Denied => Error::HttpRequestDenied,
         // The only code that carries a text; what is malformed here is for the author to read.
@@ -152,15 +162,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_true_length_goes_and_a_false_one_is_refused() {
+    fn a_correct_content_length_is_removed_and_a_wrong_one_refused() {
         let body = Bytes::from_static(b"12345");
         let mut headers = HeaderMap::new();
-        take_length(&mut headers, &body).unwrap();
+        strip_content_length(&mut headers, &body).unwrap();
         headers.insert(CONTENT_LENGTH, "5".parse().unwrap());
-        take_length(&mut headers, &body).unwrap();
+        strip_content_length(&mut headers, &body).unwrap();
         assert!(headers.is_empty());
         headers.insert(CONTENT_LENGTH, "5".parse().unwrap());
         headers.append(CONTENT_LENGTH, "6".parse().unwrap());
-        assert_eq!(take_length(&mut headers, &body).unwrap_err().kind, Kind::Invalid);
+        assert_eq!(strip_content_length(&mut headers, &body).unwrap_err().kind, Kind::Invalid);
     }
 }

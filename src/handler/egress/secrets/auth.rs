@@ -16,10 +16,10 @@ use picored_core::types::name::SecretName;
 use ring::hmac;
 use zeroize::Zeroizing;
 
-use crate::handler::capabilities::http::{HttpError, Kind};
 use crate::handler::egress::secrets::Secrets;
 use crate::handler::egress::secrets::sigv4::{self, Scope};
 use crate::handler::egress::secrets::value::Value;
+use crate::handler::egress::{EgressError, Kind};
 use crate::telemetry::log::now;
 
 /// Adds the secret that `auth` names to `message`, which goes to `target` with `body`.
@@ -29,7 +29,7 @@ pub(crate) fn attach(
     target: &Target,
     body: &[u8],
     message: &mut Request<Full<Bytes>>,
-) -> Result<(), HttpError> {
+) -> Result<(), EgressError> {
     let value = value(secrets, &auth.secret)?;
     let secret = value.bytes();
     if auth.scheme.discloses() {
@@ -61,12 +61,12 @@ pub(crate) fn attach(
 }
 
 /// Returns the user name and password for a proxy, in base64.
-pub(crate) fn login(secrets: &Secrets, login: &Login) -> Result<Zeroizing<String>, HttpError> {
+pub(crate) fn login(secrets: &Secrets, login: &Login) -> Result<Zeroizing<String>, EgressError> {
     Ok(pair(&login.user, value(secrets, &login.secret)?.bytes()))
 }
 
 /// Adds the [`login`] to a request that the proxy itself reads.
-pub(crate) fn attach_login(login: &str, message: &mut Request<Full<Bytes>>) -> Result<(), HttpError> {
+pub(crate) fn attach_login(login: &str, message: &mut Request<Full<Bytes>>) -> Result<(), EgressError> {
     let value = HeaderValue::try_from(format!("Basic {login}"));
     let mut value = value.map_err(|_| Kind::Invalid.because("the proxy's login cannot be in a header"))?;
     value.set_sensitive(true);
@@ -75,7 +75,7 @@ pub(crate) fn attach_login(login: &str, message: &mut Request<Full<Bytes>>) -> R
     Ok(())
 }
 
-fn value(secrets: &Secrets, name: &SecretName) -> Result<Arc<Value>, HttpError> {
+fn value(secrets: &Secrets, name: &SecretName) -> Result<Arc<Value>, EgressError> {
     secrets.value(name).ok_or_else(|| Kind::Denied.because(format!("the secret {name} is not there")))
 }
 
@@ -96,7 +96,7 @@ pub(super) fn hex(bytes: &[u8]) -> String {
 }
 
 /// Sets the scheme's header, removing every guest header that a server might treat as the same one.
-fn set(headers: &mut HeaderMap, scheme: &AuthScheme, value: &[u8]) -> Result<(), HttpError> {
+fn set(headers: &mut HeaderMap, scheme: &AuthScheme, value: &[u8]) -> Result<(), EgressError> {
     let header = scheme.header().unwrap_or_default();
     let wrong = || Kind::Invalid.because(format!("the secret cannot be in the header {header:?}"));
     let name: HeaderName = header.parse().map_err(|_| wrong())?;

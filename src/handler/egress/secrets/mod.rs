@@ -28,7 +28,7 @@ pub use self::value::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError};
 
 use self::redact::Needles;
 use self::value::Value;
-use crate::handler::capabilities::http::blocking;
+use crate::handler::egress::blocking;
 use crate::sys::file_stamp::Stamp;
 
 /// The minimum interval between warnings about a secret that cannot be reloaded.

@@ -1,0 +1,88 @@
+//! `picored:handler/cluster`: the members and the endpoints to publish.
+//!
+//! All answers come from the snapshot that the run started with. Every handler may call every function.
+
+use std::sync::Arc;
+
+use picored_core::config::Handler;
+use picored_core::permissions::wants::{self, WantStatus};
+use picored_core::types::name::AppName;
+use picored_core::types::snapshot::{MemberInfo, Snapshot};
+use wasmtime::component::{HasSelf, Linker};
+
+use super::{Capability, Run};
+use crate::handler::runtime::bindings::picored::handler::cluster;
+use crate::handler::runtime::store::State;
+
+const FUNCTIONS: [&str; 5] = ["node", "members", "apps", "endpoints", "revision"];
+
+pub(crate) struct Cluster {
+    snapshot: Option<Arc<Snapshot>>,
+}
+
+impl Capability for Cluster {
+    fn link(linker: &mut Linker<State>) -> wasmtime::Result<()> {
+        cluster::add_to_linker::<_, HasSelf<Self>>(linker, |state| &mut state.capabilities.cluster)
+    }
+
+    fn permission(kind: &str, value: &str, _: &Handler) -> Option<WantStatus> {
+        (kind == "cluster").then(|| wants::function(kind, value, &FUNCTIONS))
+    }
+
+    fn start(run: &Run<'_>) -> Self {
+        Self { snapshot: run.authority.as_ref().map(|authority| authority.snapshot.clone()) }
+    }
+}
+
+impl Cluster {
+    fn snapshot(&self) -> wasmtime::Result<&Snapshot> {
+        self.snapshot.as_deref().ok_or_else(|| wasmtime::Error::msg("`describe` must not ask for the cluster"))
+    }
+}
+
+fn member(info: &MemberInfo) -> cluster::Member {
+    cluster::Member {
+        name: info.name.to_string(),
+        status: info.state.to_string(),
+        addresses: vec![info.address.to_string()],
+        attributes: Vec::new(),
+    }
+}
+
+impl cluster::Host for Cluster {
+    fn node(&mut self) -> wasmtime::Result<cluster::Member> {
+        Ok(member(&self.snapshot()?.node))
+    }
+
+    fn members(&mut self) -> wasmtime::Result<Vec<cluster::Member>> {
+        Ok(self.snapshot()?.members.iter().map(member).collect())
+    }
+
+    fn apps(&mut self) -> wasmtime::Result<Vec<String>> {
+        Ok(self.snapshot()?.apps.keys().map(AppName::to_string).collect())
+    }
+
+    fn endpoints(&mut self, app: String) -> wasmtime::Result<Result<cluster::EndpointSet, String>> {
+        let Some(set) = self.snapshot()?.apps.get(app.as_str()) else {
+            return Ok(Err(format!("{app:?} is not an application that this handler may see")));
+        };
+        if set.endpoints.is_empty() {
+            return Ok(Err(format!("{app} has nothing to publish")));
+        }
+        let endpoint = |endpoint: &picored_core::types::snapshot::Endpoint| cluster::Endpoint {
+            member: endpoint.member.to_string(),
+            address: endpoint.address.to_string(),
+            port: endpoint.port,
+            attributes: Vec::new(),
+        };
+        Ok(Ok(cluster::EndpointSet {
+            revision: set.revision.clone(),
+            endpoints: set.endpoints.iter().map(endpoint).collect(),
+            attributes: set.claimed.iter().map(|address| ("claimed".to_owned(), address.to_string())).collect(),
+        }))
+    }
+
+    fn revision(&mut self) -> wasmtime::Result<String> {
+        Ok(self.snapshot()?.revision.clone())
+    }
+}

@@ -1,0 +1,363 @@
+//! The HTTP client of one run. Every request of a guest leaves through it, from `http.fetch` and from `wasi:http`.
+//!
+//! The order is fixed: count, canonical URL and grant, stub, resolve once, address filter, fence, dial exactly those
+//! addresses, TLS, fence, send, read within limits, redact. If the grant names a proxy, the proxy is dialled and resolves
+//! the name. A grant's secret is added after the grant is found, and is redacted from the response before the guest sees
+//! it. Redirects are not followed, and connections are not shared. [`picored_core::permissions::policy`] has the rules.
+
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+
+use bytes::{Bytes, BytesMut};
+use http_body_util::{BodyExt, Full};
+use hyper::body::Body;
+use hyper::client::conn::http1;
+use hyper::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderName, HeaderValue};
+use hyper::{Method, StatusCode, Uri};
+use hyper_util::rt::TokioIo;
+use picored_core::permissions::policy::{self, Grant, Host, RefusalKind, Scheme, Target};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::limits::HttpLimits;
+use super::stub::Stub;
+use crate::handler::capabilities::Run;
+use crate::handler::egress::secrets::{Known, auth};
+use crate::handler::egress::{Egress, EgressError, Kind};
+use crate::net::dial;
+use crate::net::http::{Metered, metered};
+use crate::net::tls::{self, Section, Tls};
+use crate::telemetry::log;
+use crate::telemetry::metrics::HandlerMetrics;
+
+/// A guest's request.
+#[derive(Clone, Debug)]
+pub(super) struct Request {
+    pub(super) method: String,
+    pub(super) url: String,
+    pub(super) headers: Vec<(String, Vec<u8>)>,
+    pub(super) body: Bytes,
+}
+
+/// A whole response.
+#[derive(Debug)]
+pub(super) struct Response {
+    pub(super) status: StatusCode,
+    pub(super) headers: HeaderMap,
+    pub(super) body: Bytes,
+}
+
+pub(super) struct Client {
+    egress: Arc<Egress>,
+    grants: Vec<Grant>,
+    limits: HttpLimits,
+    metrics: HandlerMetrics,
+    tls: Arc<Tls>,
+    pub(super) stub: Stub,
+    sent: AtomicU32,
+    received: AtomicUsize,
+    /// Bytes that may still be read from all connections, including TLS and headers.
+    left: Arc<AtomicUsize>,
+    turn: Arc<Mutex<()>>,
+}
+
+/// The right to send one request. Requests are serialized, so a run holds about one request and one response in memory.
+pub(super) struct Turn {
+    _held: OwnedMutexGuard<()>,
+}
+
+/// Sends `request` in a separate task, because host calls are polled on the guest's small stack, which has no room for a
+/// TLS handshake or an HTTP parser. Dropping the future cancels the request.
+pub(super) async fn send_in_task(client: &Arc<Client>, turn: Turn, request: Request) -> Result<Response, EgressError> {
+    let client = client.clone();
+    let mut task = JoinSet::new();
+    task.spawn(async move { client.send(turn, request).await });
+    match task.join_next().await {
+        Some(Ok(result)) => result,
+        _ => Err(Kind::Protocol.because("a fault in the host")),
+    }
+}
+
+impl Client {
+    pub(super) fn new(run: &Run<'_>, grants: Vec<Grant>) -> Arc<Self> {
+        let limits = run.host.limits.http.clone();
+        // Twice the bodies, because they may arrive in small chunks and after certificates.
+        let headers = limits.requests as usize * limits.response_header_bytes;
+        Arc::new(Self {
+            egress: run.egress.clone(),
+            grants,
+            metrics: run.host.metrics.of_handler(run.handler.as_str()),
+            tls: run.host.tls(),
+            stub: Stub::new(run.egress.mode()),
+            sent: AtomicU32::new(0),
+            received: AtomicUsize::new(0),
+            left: Arc::new(AtomicUsize::new(2 * limits.run_body_bytes + headers)),
+            turn: Arc::default(),
+            limits,
+        })
+    }
+
+    pub(super) fn limits(&self) -> &HttpLimits {
+        &self.limits
+    }
+
+    /// Counts a request before it is validated, and waits for the earlier ones.
+    pub(super) async fn turn(&self) -> Result<Turn, EgressError> {
+        if self.sent.fetch_add(1, Ordering::Relaxed) >= self.limits.requests {
+            let reason = format!("more than {} requests in one run", self.limits.requests);
+            return self.count_error(Err(Kind::Limit.because(reason)));
+        }
+        Ok(Turn { _held: self.turn.clone().lock_owned().await })
+    }
+
+    async fn send(&self, _turn: Turn, request: Request) -> Result<Response, EgressError> {
+        self.egress.mode().record_attempt();
+        self.stub.record_request(&request, self.egress.secrets());
+        let target = Target::canonical(&request.url);
+        let result = self.count_error(self.check_and_send(request).await);
+        // An invalid URL was never sent, so no secret can come back.
+        let known = target.map(|target| self.egress.secrets().sent_to(&target, &self.grants)).unwrap_or_default();
+        let result = self.redacted(&known, result).await;
+        self.stub.record_result(&result, self.egress.secrets());
+        result
+    }
+
+    fn count_error<T>(&self, result: Result<T, EgressError>) -> Result<T, EgressError> {
+        result.inspect_err(|error| self.metrics.http_error(error.kind.as_str()))
+    }
+
+    async fn check_and_send(&self, request: Request) -> Result<Response, EgressError> {
+        let target = Target::canonical(&request.url)?;
+        let grant = policy::check(&self.grants, &request.method, &target).inspect_err(|refusal| {
+            if refusal.kind == RefusalKind::Denied {
+                self.egress.record_denial(&refusal.reason);
+            }
+        })?;
+        let (message, host) = self.message(request, &target, grant)?;
+        let late = || Kind::Timeout.because(format!("{host} did not answer within {:?}", self.limits.total));
+        let out_of_time = || {
+            let text =
+                "did not answer before the run's time was over: if it is slow, raise `timeout` in this [[handler]]";
+            Kind::Timeout.because(format!("{host} {text}"))
+        };
+        let is_write = !matches!(*message.method(), Method::GET | Method::HEAD | Method::OPTIONS);
+        if self.egress.mode().stubs(is_write) {
+            let (delay, reply) = self.stub.reply(message.method(), &target);
+            self.egress.clock().advance(delay.min(self.limits.total)).await;
+            if delay > self.limits.total {
+                return Err(late());
+            }
+            return self.read_body(reply?.map(|body| body.map_err(|never| match never {}))).await;
+        }
+
+        self.stub.record_sent();
+        let limit = Instant::now() + self.limits.total;
+        let deadline = self.egress.fence().until.min(limit);
+        let work = async {
+            let stream = self.connection(&target, grant).await?;
+            match target.scheme() {
+                Scheme::Http => self.exchange(stream, message).await,
+                Scheme::Https => {
+                    let handshake = self.tls.handshake_by(grant.ca_file.as_deref(), target.host(), stream);
+                    let stream = timeout(self.limits.connect, handshake).await.map_err(|_| {
+                        Kind::Timeout.because(format!("no TLS with {host} within {:?}", self.limits.connect))
+                    })?;
+                    let stream = stream.map_err(|error| Kind::Tls.because(error))?;
+                    let (user, server) =
+                        (Section::Handler(self.metrics.handler().to_owned()), target.host().to_string());
+                    self.tls.expiring.note(user, server, tls::end_if_soon(&stream, log::now()));
+                    self.exchange(stream, message).await
+                }
+            }
+        };
+        let Ok(result) = timeout_at(deadline, work).await else {
+            // After a stall the response may be waiting although the timer fired first.
+            if self.egress.fence().stood_still().is_some() {
+                self.egress.check_fence()?;
+            }
+            return Err(if deadline < limit { out_of_time() } else { late() });
+        };
+        result
+    }
+
+    /// The message to send: the guest's headers, checked, the host's own, and the secret of the grant.
+    fn message(
+        &self,
+        request: Request,
+        target: &Target,
+        grant: &Grant,
+    ) -> Result<(hyper::Request<Full<Bytes>>, String), EgressError> {
+        let invalid = |reason: String| Kind::Invalid.because(reason);
+        let limits = &self.limits;
+        if request.body.len() > limits.request_body_bytes {
+            let (size, limit) = (request.body.len(), limits.request_body_bytes);
+            return Err(Kind::TooLarge.because(format!("the request's body has {size} bytes, the limit is {limit}")));
+        }
+        let bytes: usize = request.headers.iter().map(|(name, value)| name.len() + value.len() + 4).sum();
+        if bytes > limits.request_header_bytes {
+            let limit = limits.request_header_bytes;
+            return Err(
+                Kind::TooLarge.because(format!("the request's headers have {bytes} bytes, the limit is {limit}"))
+            );
+        }
+        let host = target.authority();
+        let uri: Uri =
+            target.path_and_query().parse().map_err(|_| invalid("the URL has no path that can be sent".into()))?;
+        let method: Method = request.method.parse().map_err(|_| invalid("the method is malformed".into()))?;
+        let mut message = hyper::Request::new(Full::new(request.body.clone()));
+        *message.method_mut() = method;
+        *message.uri_mut() = uri;
+        let headers = message.headers_mut();
+        headers.insert(HOST, HeaderValue::try_from(&host).map_err(|_| invalid("the host is malformed".into()))?);
+        for (name, value) in request.headers {
+            if policy::forbidden_request_header(&name) {
+                return Err(invalid(format!("the header {:?} is the host's to set", clip(&name))));
+            }
+            let name: HeaderName =
+                name.parse().map_err(|_| invalid(format!("{:?} is not a header name", clip(&name))))?;
+            let value = HeaderValue::try_from(value)
+                .map_err(|_| invalid(format!("the value of {name} cannot be in a header")))?;
+            headers.try_append(name, value).map_err(|_| invalid("too many headers".into()))?;
+        }
+        if let Some(auth) = &grant.auth {
+            auth::attach(self.egress.secrets(), auth, target, &request.body, &mut message)?;
+        }
+        // A proxy needs the absolute URL. For https it only tunnels.
+        if let Some(proxy) = &grant.proxy
+            && target.scheme() == Scheme::Http
+        {
+            let whole = format!("http://{host}{}", message.uri());
+            *message.uri_mut() = whole.parse().map_err(|_| invalid("the URL cannot be sent to a proxy".into()))?;
+            if let Some(login) = proxy.login() {
+                auth::attach_login(&auth::login(self.egress.secrets(), login)?, &mut message)?;
+            }
+        }
+        Ok((message, host))
+    }
+
+    /// The connection for a request that `grant` allows: to the server, or to the grant's proxy, which passes it on.
+    async fn connection(&self, target: &Target, grant: &Grant) -> Result<Metered, EgressError> {
+        let Some(proxy) = &grant.proxy else {
+            let (host, port) = (target.host(), target.port());
+            let addresses = self.egress.resolve_allowed(host, port, grant, self.limits.resolve).await?;
+            return self.dial(&addresses, target.port()).await;
+        };
+        // The proxy resolves names, so only an address in the URL can be looked at here.
+        if let Host::Address(address) = target.host() {
+            policy::allowed_addresses(grant, &[*address])?;
+        }
+        // The operator named the proxy, so it may be at a private address.
+        let addresses = self.egress.resolve(proxy.host(), proxy.port(), self.limits.resolve).await?;
+        let broken = |reason: String| Kind::Connect.because(format!("the proxy {proxy} {reason}"));
+        let dialled = self.dial(&addresses, proxy.port()).await;
+        let mut stream = dialled.map_err(|error| error.kind.because(format!("the proxy {proxy}: {}", error.reason)))?;
+        if target.scheme() == Scheme::Https {
+            let server = format!("{}:{}", target.host(), target.port());
+            let login = proxy.login().map(|login| auth::login(self.egress.secrets(), login)).transpose()?;
+            let login = login.as_ref().map(|login| login.as_str());
+            let tunnel = timeout(self.limits.connect, dial::tunnel(&mut stream, &server, login)).await;
+            tunnel
+                .unwrap_or_else(|_| Err(format!("does not answer within {:?}", self.limits.connect)))
+                .map_err(broken)?;
+        }
+        Ok(stream)
+    }
+
+    async fn dial(&self, addresses: &[IpAddr], port: u16) -> Result<Metered, EgressError> {
+        Ok(metered(self.egress.dial(addresses, port, self.limits.connect).await?, self.left.clone()))
+    }
+
+    /// Sends one request, reads its response, and closes the connection.
+    async fn exchange<S>(&self, stream: S, message: hyper::Request<Full<Bytes>>) -> Result<Response, EgressError>
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        let (mut sender, connection) = http1::Builder::new()
+            .max_buf_size(self.limits.response_header_bytes)
+            .handshake(TokioIo::new(stream))
+            .await
+            .map_err(|error| Kind::Protocol.because(error.to_string()))?;
+        self.egress.check_fence()?;
+        let exchange = async {
+            let response = sender.send_request(message).await.map_err(|error| self.protocol_error(&error))?;
+            self.read_body(response.map(|body| body.map_err(|error| self.protocol_error(&error)))).await
+        };
+        let mut exchange = std::pin::pin!(exchange);
+        tokio::select! {
+            result = &mut exchange => result,
+            // The connection may be over before the last of the response is taken out of it.
+            _ = connection => exchange.await,
+        }
+    }
+
+    /// The response with all of its body, within the limits.
+    async fn read_body<B>(&self, response: hyper::Response<B>) -> Result<Response, EgressError>
+    where
+        B: Body<Data = Bytes, Error = EgressError> + Unpin,
+    {
+        let (parts, mut body) = response.into_parts();
+        let mut whole = BytesMut::new();
+        while let Some(frame) = body.frame().await {
+            let Ok(data) = frame?.into_data() else { continue };
+            let limit = self.limits.response_body_bytes;
+            if whole.len() + data.len() > limit {
+                return Err(Kind::TooLarge.because(format!("the response's body has more than {limit} bytes")));
+            }
+            let limit = self.limits.run_body_bytes;
+            if self.received.fetch_add(data.len(), Ordering::Relaxed) + data.len() > limit {
+                return Err(Kind::Limit.because(format!("responses of more than {limit} bytes in one run")));
+            }
+            whole.extend_from_slice(&data);
+        }
+        Ok(Response { status: parts.status, headers: parts.headers, body: whole.freeze() })
+    }
+
+    /// The result without the secrets that this server was sent. The server controls header names too.
+    async fn redacted(&self, known: &Known, result: Result<Response, EgressError>) -> Result<Response, EgressError> {
+        let mut response = match result {
+            Ok(response) => response,
+            Err(error) => return Err(error.kind.because(known.scrub(&error.reason))),
+        };
+        let headers = &mut response.headers;
+        let named: Vec<HeaderName> =
+            headers.keys().filter(|name| known.scrub_bytes(name.as_str().as_bytes()).is_some()).cloned().collect();
+        for name in named {
+            headers.remove(name);
+        }
+        for value in headers.values_mut() {
+            if let Some(clean) = known.scrub_bytes(value.as_bytes()) {
+                *value = HeaderValue::try_from(clean).unwrap_or(HeaderValue::from_static(""));
+            }
+        }
+        let clean = self.egress.secrets().scrub_body(known, &response.body).await;
+        if let Some(clean) = clean.map_err(|_| Kind::Protocol.because("a fault in the host"))? {
+            response.body = clean.into();
+            if headers.contains_key(CONTENT_LENGTH) {
+                headers.insert(CONTENT_LENGTH, response.body.len().into());
+            }
+        }
+        Ok(response)
+    }
+
+    fn protocol_error(&self, error: &hyper::Error) -> EgressError {
+        if error.is_parse_too_large() {
+            let limit = self.limits.response_header_bytes;
+            return Kind::TooLarge
+                .because(format!("the response's headers have more than {limit} bytes, or are too many"));
+        }
+        let cause = std::error::Error::source(error).map(|cause| {
+            let fault = cause.downcast_ref::<io::Error>().and_then(tls::of_connection);
+            format!(": {}", fault.unwrap_or_else(|| cause.to_string()))
+        });
+        let cause = cause.unwrap_or_default();
+        Kind::Protocol.because(format!("{error}{cause}"))
+    }
+}
+
+fn clip(name: &str) -> String {
+    name.chars().take(64).collect()
+}

@@ -1,0 +1,125 @@
+//! The HTTP side of dry runs and test cases: records requests, and replies to those that are not sent.
+//!
+//! In a dry run a write gets 204 without a body, so that the guest continues. A run sends one request at a time, so
+//! every call here refers to the last recorded request.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::{Method, StatusCode};
+use picored_core::config::case::Case;
+use picored_core::permissions::policy::{MAX_URL_LEN, Target};
+use picored_core::types::status::RecordedRequest;
+
+use super::case::{self, Sent};
+use super::client::{Request, Response};
+use crate::handler::capabilities::Report;
+use crate::handler::egress::EgressError;
+use crate::handler::egress::secrets::{MAX_SECRET_BYTES, Secrets};
+use crate::handler::egress::stub::Mode;
+
+/// A dry run records this much of a body.
+const MAX_BODY_BYTES: usize = 4 << 10;
+/// The longest encoding of a secret that is redacted: hexadecimal, with each digit escaped as in JSON.
+const MAX_ENCODED_SECRET_BYTES: usize = 12 * MAX_SECRET_BYTES;
+
+/// A reply as a server would send it. The client still applies its limits.
+pub(super) type StubReply = Result<hyper::Response<Full<Bytes>>, EgressError>;
+
+pub(super) struct Stub(Mutex<Transcript>);
+
+enum Transcript {
+    Off,
+    DryRun(Vec<RecordedRequest>),
+    Case(Arc<Case>, Vec<Sent>),
+}
+
+impl Stub {
+    pub(super) fn new(mode: &Mode) -> Self {
+        Self(Mutex::new(match mode {
+            Mode::DryRun => Transcript::DryRun(Vec::new()),
+            Mode::Case(case) => Transcript::Case(case.clone(), Vec::new()),
+            Mode::Describe | Mode::Live | Mode::Preflight(_) => Transcript::Off,
+        }))
+    }
+
+    fn transcript(&self) -> MutexGuard<'_, Transcript> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records a request before it is validated.
+    pub(super) fn record_request(&self, request: &Request, secrets: &Secrets) {
+        match &mut *self.transcript() {
+            Transcript::Off => {}
+            Transcript::DryRun(requests) => requests.push(redacted(request, secrets)),
+            Transcript::Case(_, sent) => sent.push(Sent { request: request.clone(), error: None }),
+        }
+    }
+
+    /// Records that the request really leaves the daemon.
+    pub(super) fn record_sent(&self) {
+        if let Transcript::DryRun(requests) = &mut *self.transcript()
+            && let Some(last) = requests.last_mut()
+        {
+            last.sent = true;
+        }
+    }
+
+    /// The reply to a granted request that is not sent, and how long it would take.
+    pub(super) fn reply(&self, method: &Method, target: &Target) -> (Duration, StubReply) {
+        if let Transcript::Case(case, sent) = &*self.transcript() {
+            return case::reply(case.http.get(sent.len() - 1), method, target);
+        }
+        let mut done = hyper::Response::default();
+        *done.status_mut() = StatusCode::NO_CONTENT;
+        (Duration::ZERO, Ok(done))
+    }
+
+    /// Records what the guest receives.
+    pub(super) fn record_result(&self, result: &Result<Response, EgressError>, secrets: &Secrets) {
+        match &mut *self.transcript() {
+            Transcript::Off => {}
+            Transcript::DryRun(requests) => {
+                if let Some(last) = requests.last_mut() {
+                    last.answer = match result {
+                        Ok(response) => response.status.as_u16().to_string(),
+                        Err(error) => secrets.scrub(&error.to_string()).into_owned(),
+                    };
+                }
+            }
+            Transcript::Case(_, sent) => {
+                if let Some(last) = sent.last_mut() {
+                    last.error = result.as_ref().err().map(|error| error.kind);
+                }
+            }
+        }
+    }
+
+    pub(super) fn report(&self, report: &mut Report) {
+        match &mut *self.transcript() {
+            Transcript::Off => {}
+            Transcript::DryRun(requests) => report.requests.append(requests),
+            Transcript::Case(case, sent) => report.call_differences.extend(case::differences(&case.http, sent)),
+        }
+    }
+}
+
+/// A request as a dry run shows it. Headers are left out because they may hold secrets.
+fn redacted(request: &Request, secrets: &Secrets) -> RecordedRequest {
+    // Redacts before it truncates, because half of a secret would not be recognized.
+    let shown = |text: &[u8], limit: usize| {
+        let text = String::from_utf8_lossy(&text[..text.len().min(limit + MAX_ENCODED_SECRET_BYTES)]);
+        let text = secrets.scrub(&text);
+        text[..text.floor_char_boundary(limit)].to_owned()
+    };
+    RecordedRequest {
+        method: shown(request.method.as_bytes(), MAX_URL_LEN),
+        url: shown(request.url.as_bytes(), MAX_URL_LEN),
+        body: shown(&request.body, MAX_BODY_BYTES),
+        body_bytes: request.body.len(),
+        sent: false,
+        answer: String::new(),
+    }
+}

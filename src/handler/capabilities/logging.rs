@@ -1,0 +1,99 @@
+//! `wasi:logging/logging`, stdout and stderr: a guest's text in the daemon's log.
+//!
+//! All three share one budget, and a run that exceeds it is stopped. Secrets are redacted and control characters
+//! removed. The end of stdout and stderr is logged at debug level when the run ends.
+
+use std::sync::Arc;
+
+use picored_core::types::name::HandlerName;
+use tracing::Level;
+use wasmtime::StoreContextMut;
+use wasmtime::component::{HasSelf, Linker, LinkerInstance};
+
+use super::{Capability, Report, Run};
+use crate::handler::egress::secrets::Secrets;
+use crate::handler::runtime::bindings::wasi::logging::logging::{self, Host};
+use crate::handler::runtime::output::{Budget, Tail};
+use crate::handler::runtime::store::State;
+use crate::handler::runtime::text::clean;
+
+/// Log lines, stdout and stderr of one run together.
+const MAX_RUN_BYTES: usize = 64 << 10;
+/// Longer lines are truncated.
+const MAX_LINE_BYTES: usize = 1 << 10;
+const MAX_TOPIC_BYTES: usize = 63;
+/// Charged for each line on top of its length, so that empty lines are not free.
+const LINE_OVERHEAD: usize = 64;
+
+pub(crate) struct Logging {
+    handler: HandlerName,
+    secrets: Arc<Secrets>,
+    budget: Arc<Budget>,
+    pub(crate) stdout: Tail,
+    pub(crate) stderr: Tail,
+}
+
+impl Capability for Logging {
+    const DRAFTS: &[&str] = &["wasi:logging/logging"];
+
+    fn link(linker: &mut Linker<State>) -> wasmtime::Result<()> {
+        logging::add_to_linker::<_, HasSelf<Self>>(linker, |state| &mut state.capabilities.logging)
+    }
+
+    fn link_draft(mut instance: LinkerInstance<'_, State>) -> wasmtime::Result<()> {
+        type Line = (logging::Level, String, String);
+        instance.func_wrap("log", |mut store: StoreContextMut<'_, State>, (level, context, message): Line| {
+            store.data_mut().capabilities.logging.log(level, context, message)
+        })
+    }
+
+    fn start(run: &Run<'_>) -> Self {
+        let budget = Budget::new(MAX_RUN_BYTES);
+        let (stdout, stderr) = (Tail::new(budget.clone()), Tail::new(budget.clone()));
+        Self { handler: run.handler.clone(), secrets: run.egress.secrets().clone(), budget, stdout, stderr }
+    }
+
+    async fn finish(self, _: bool, _: &mut Report) {
+        for (stream, tail) in [("stdout", &self.stdout), ("stderr", &self.stderr)] {
+            let text = tail.text(&self.secrets);
+            if !text.is_empty() {
+                self.write_line(Level::DEBUG, stream, &text);
+            }
+        }
+    }
+}
+
+impl Host for Logging {
+    fn log(&mut self, level: logging::Level, context: String, message: String) -> wasmtime::Result<()> {
+        self.budget.take(context.len() + message.len() + LINE_OVERHEAD)?;
+        let level = match level {
+            logging::Level::Trace => Level::TRACE,
+            logging::Level::Debug => Level::DEBUG,
+            logging::Level::Info => Level::INFO,
+            logging::Level::Warn => Level::WARN,
+            logging::Level::Error | logging::Level::Critical => Level::ERROR,
+        };
+        self.write_line(level, &context, &message);
+        Ok(())
+    }
+}
+
+impl Logging {
+    fn write_line(&self, level: Level, topic: &str, message: &str) {
+        let (handler, topic) = (self.handler.as_str(), clean(&self.secrets.scrub(topic), MAX_TOPIC_BYTES));
+        let message = clean(&self.secrets.scrub(message), MAX_LINE_BYTES);
+        // `tracing` needs the level at compile time.
+        macro_rules! line {
+            ($level:ident) => {
+                tracing::event!(target: "picored::guest", Level::$level, handler, topic, "{message}")
+            };
+        }
+        match level {
+            Level::TRACE => line!(TRACE),
+            Level::DEBUG => line!(DEBUG),
+            Level::INFO => line!(INFO),
+            Level::WARN => line!(WARN),
+            Level::ERROR => line!(ERROR),
+        }
+    }
+}

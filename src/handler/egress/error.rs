@@ -1,0 +1,56 @@
+//! The errors that a guest gets for a call to the outside.
+
+use picored_core::permissions::policy::{Refusal, RefusalKind};
+
+/// Why a call to the outside failed.
+#[derive(Debug, thiserror::Error)]
+#[error("{}: {reason}", kind.as_str())]
+pub(crate) struct EgressError {
+    pub(crate) kind: Kind,
+    pub(crate) reason: String,
+}
+
+/// The kinds of errors, as `wit/handler.wit` lists them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Denied,
+    Invalid,
+    Resolve,
+    Connect,
+    Tls,
+    Timeout,
+    TooLarge,
+    Protocol,
+    Limit,
+}
+
+impl Kind {
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Denied => RefusalKind::Denied.as_str(),
+            Self::Invalid => RefusalKind::Invalid.as_str(),
+            Self::Resolve => RefusalKind::Resolve.as_str(),
+            Self::Connect => "connect",
+            Self::Tls => "tls",
+            Self::Timeout => "timeout",
+            Self::TooLarge => "too-large",
+            Self::Protocol => "protocol",
+            Self::Limit => "limit",
+        }
+    }
+
+    pub(crate) fn because(self, reason: impl Into<String>) -> EgressError {
+        EgressError { kind: self, reason: reason.into() }
+    }
+}
+
+impl From<Refusal> for EgressError {
+    fn from(refusal: Refusal) -> Self {
+        let kind = match refusal.kind {
+            RefusalKind::Denied => Kind::Denied,
+            RefusalKind::Invalid => Kind::Invalid,
+            RefusalKind::Resolve => Kind::Resolve,
+        };
+        kind.because(refusal.reason)
+    }
+}

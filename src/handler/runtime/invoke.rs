@@ -1,0 +1,93 @@
+//! Calls a guest's `handle` with one event, and converts its result into a [`RunEnd`].
+//!
+//! The guest's text is limited, redacted and cleaned here. Capabilities commit their writes only after that, and only if
+//! the run counts as a success. Called by `loaded`.
+
+use std::time::Duration;
+
+use picored_core::types::event::{Event, RunEnd, StopReason};
+use wasmtime::Store;
+
+use crate::handler::capabilities::{Report, Run};
+use crate::handler::egress::Egress;
+use crate::handler::runtime::bindings::exports::picored::handler::guest;
+use crate::handler::runtime::bindings::{Sandbox, SandboxPre};
+use crate::handler::runtime::run::{Bounds, Stop, call};
+use crate::handler::runtime::store::{State, new_store};
+use crate::handler::runtime::text::{SHORT, clean, clean_attributes};
+
+/// The longest text that a run may return. Only its beginning is shown.
+const MAX_OUTCOME_BYTES: usize = 64 << 10;
+
+pub(super) async fn invoke(
+    pre: &SandboxPre<State>,
+    run: Run<'_>,
+    timeout: Duration,
+    event: &Event,
+    attempt: u32,
+) -> (RunEnd, Report) {
+    let (host, handler) = (run.host, run.handler);
+    let mut store = new_store(run);
+    let event = guest::Event {
+        id: event.id.clone(),
+        kind: event.kind.to_string(),
+        app: event.app.as_ref().map(ToString::to_string),
+        member: event.member.as_ref().map(ToString::to_string),
+        time: event.time.rfc3339(),
+        attempt,
+        payload: Vec::new(),
+        attributes: Vec::new(),
+    };
+    let handle = async |store: &mut Store<State>, instance: &Sandbox| {
+        instance.picored_handler_guest().call_handle(store, &event).await
+    };
+    let result = call(pre, &mut store, &host.ticker, Bounds { wall: timeout, cpu: host.limits.cpu }, handle).await;
+    let state = store.into_data();
+    if let Some(reason) = state.egress.denied() {
+        tracing::warn!(target: "picored::handler", %handler, reason, "a call was refused");
+    }
+    let end = run_end(result, &state.egress).unwrap_or_else(RunEnd::from);
+    let report = state.capabilities.finish(matches!(end, RunEnd::Done { .. })).await;
+    (end, report)
+}
+
+fn run_end(result: Result<Result<guest::Outcome, guest::Failure>, Stop>, egress: &Egress) -> Result<RunEnd, Stop> {
+    let timed_out = matches!(&result, Err(stop) if stop.reason == StopReason::Timeout);
+    if let Some(reason) = egress.fence().struck().or(egress.fence().stood_still().filter(|_| timed_out)) {
+        return Err(Stop::new(StopReason::Fenced, reason));
+    }
+    let result = result.map_err(|stop| match stop.reason {
+        StopReason::Timeout => {
+            let text = "if the provider is slow, raise `timeout` in this [[handler]]";
+            Stop::new(StopReason::Timeout, format!("{}: {text}", stop.text))
+        }
+        _ => stop,
+    })?;
+    let length = match &result {
+        Ok(outcome) => outcome.text.len(),
+        Err(guest::Failure::RetryAfter(delay)) => delay.reason.len(),
+        Err(guest::Failure::Retry(reason) | guest::Failure::Permanent(reason)) => reason.len(),
+    };
+    if length > MAX_OUTCOME_BYTES {
+        // Redacting it would use the daemon's time, not the run's.
+        let reason = format!("ended with a text of {length} bytes; the limit is {MAX_OUTCOME_BYTES}");
+        return Err(Stop::new(StopReason::Limit, reason));
+    }
+    let line = |text: &str| clean(&egress.secrets().scrub(text), SHORT);
+    // Handlers truncate long reasons, and the grant that a denied call needs is at the end of its reason.
+    let reason = |text: &str| match egress.denied() {
+        Some(advice) if text.ends_with('…') => format!("{}; {advice}", line(text)),
+        _ => line(text),
+    };
+    Ok(match result {
+        Ok(outcome) => {
+            let attributes = clean_attributes(&outcome.attributes, line);
+            RunEnd::Done { changed: outcome.changed, text: line(&outcome.text), attributes }
+        }
+        Err(guest::Failure::Retry(text)) => RunEnd::Retry(reason(&text)),
+        Err(guest::Failure::RetryAfter(delay)) => {
+            RunEnd::RetryAfter(Duration::from_millis(delay.milliseconds.into()), line(&delay.reason))
+        }
+        Err(guest::Failure::Permanent(text)) => RunEnd::Permanent(reason(&text)),
+    })
+}
