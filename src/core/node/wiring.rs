@@ -162,7 +162,7 @@ impl Node {
                 self.election(now, |it, known, _| it.on_follow(known, now.at, from, &theirs, sent));
             }
             Message::LeaderUpdate(word) => {
-                self.election(now, |it, known, _| it.on_word(known, now, from, &sender, word))
+                self.election(now, |it, known, _| it.on_word(known, now, from, &sender, word));
             }
             Message::Claims(claims) => self.local(now, |it, known| it.on_claims(known, claims)),
             Message::Foreign { handler, app, addresses, names } => {
