@@ -14,7 +14,7 @@ use std::time::Instant;
 
 use anyhow::{Context, ensure};
 use clap::Parser;
-use picored::admin::client;
+use picored::admin::{Beat, client};
 use picored_core::types::name::AppName;
 
 use cluster::{Cluster, local_addresses};
@@ -64,7 +64,11 @@ fn measure(args: &Args, what: &str, others: &[&str]) -> anyhow::Result<Vec<f64>>
     let socket = cluster.admin_socket(0);
     // Until there is a socket.
     cluster.find("that it is joined", |line| (line.text("message") == "joined").then_some(()))?;
-    let beat = |fails: bool| cluster.ask(client::beat(&socket, &app, fails, None)).context("cannot send the beat");
+    let beat = |fail: bool| {
+        cluster
+            .ask(client::send(&socket, &Beat { app: app.clone(), fail, reason: None }))
+            .context("cannot send the beat")
+    };
     beat(false)?;
     for handler in others.iter().chain(&["ok"]) {
         cluster.find("that its handlers run", |line| {

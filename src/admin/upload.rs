@@ -1,21 +1,48 @@
-//! A file that was sent along with a command: streamed to the disk, never held in memory, gone when nobody keeps it.
+//! Request bodies of commands: none, or an upload that is streamed to disk and never held in memory.
 //!
-//! The client sends the bytes and not a path: the daemon may have no right to read the file, and the file may change
-//! meanwhile.
+//! The client sends the bytes rather than a path, because the daemon may lack permission to read the file and the file
+//! may change in the meantime.
 
+use std::fmt::Debug;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use http_body_util::BodyExt;
+use http_body_util::{BodyExt, Limited};
 use hyper::StatusCode;
 use hyper::body::Incoming;
 
-use super::commands::Refusal;
+use super::{Commands, Refusal};
 
-/// A file (0600) in the folder for uploads. Dropped, it is removed, unless it was moved away.
+/// The request body that a command takes.
+pub trait Body: Debug + Send + Sized {
+    /// Whether the client sends bytes, which must be drained if the command is refused.
+    const IS_UPLOAD: bool;
+
+    /// Reads the body.
+    fn receive(body: Incoming, commands: &Commands) -> impl Future<Output = Result<Self, Refusal>> + Send;
+}
+
+impl Body for () {
+    const IS_UPLOAD: bool = false;
+
+    async fn receive(body: Incoming, _: &Commands) -> Result<(), Refusal> {
+        let empty = Limited::new(body, 0).collect().await;
+        empty.map(drop).map_err(|_| Refusal::bad_request("send no body with this request"))
+    }
+}
+
+impl Body for Upload {
+    const IS_UPLOAD: bool = true;
+
+    async fn receive(body: Incoming, commands: &Commands) -> Result<Self, Refusal> {
+        Self::write(&commands.upload_dir, commands.max_upload_bytes, body).await
+    }
+}
+
+/// A file (0600) in the upload directory. It is removed on drop unless it was moved.
 #[derive(Debug)]
 pub struct Upload {
     path: PathBuf,
@@ -23,50 +50,46 @@ pub struct Upload {
 
 impl Drop for Upload {
     fn drop(&mut self) {
-        // After it was moved there is nothing of that name.
+        // Fails harmlessly if the file was moved.
         let _ = fs::remove_file(&self.path);
     }
 }
 
 impl Upload {
-    /// Takes charge of the file at `path`.
+    /// Takes ownership of the file at `path`.
     pub fn of(path: PathBuf) -> Self {
         Self { path }
     }
 
-    /// Where it is.
+    /// The file's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Writes `body` to a new file in `folder`.
-    ///
-    /// # Errors
-    /// If it is longer than `largest` bytes, breaks off, or cannot be written.
-    pub(super) async fn receive(folder: &Path, largest: u64, mut body: Incoming) -> Result<Self, Refusal> {
+    /// Writes `body` to a new file in `directory`. Fails if it is too large, is interrupted, or cannot be written.
+    async fn write(directory: &Path, max_bytes: u64, mut body: Incoming) -> Result<Self, Refusal> {
         let failed = |error: io::Error| {
-            let reason = format!("cannot write to {}: {error}", folder.display());
+            let reason = format!("cannot write to {}: {error}", directory.display());
             Refusal::new(StatusCode::INSUFFICIENT_STORAGE, reason)
         };
-        let (upload, mut file) = Self::create(folder).map_err(failed)?;
-        let mut left = largest;
+        let (upload, mut file) = Self::create(directory).map_err(failed)?;
+        let mut remaining = max_bytes;
         while let Some(frame) = body.frame().await {
-            let frame = frame
-                .map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, format!("the upload broke off: {error}")))?;
+            let frame = frame.map_err(|error| Refusal::bad_request(format!("the upload was interrupted: {error}")))?;
             let Some(bytes) = frame.data_ref() else { continue };
-            left = left.checked_sub(bytes.len() as u64).ok_or_else(|| {
-                let reason = format!("the upload is too large: at most {} MiB are accepted", largest >> 20);
+            remaining = remaining.checked_sub(bytes.len() as u64).ok_or_else(|| {
+                let reason = format!("the upload is too large: at most {} MiB are accepted", max_bytes >> 20);
                 Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, reason)
             })?;
-            // Some KiB into the system's cache: no reason to leave the thread.
+            // Writing a few KiB to the page cache is too quick to need a blocking thread.
             file.write_all(bytes).map_err(failed)?;
         }
         Ok(upload)
     }
 
-    fn create(folder: &Path) -> io::Result<(Self, File)> {
+    fn create(directory: &Path) -> io::Result<(Self, File)> {
         static NUMBER: AtomicU64 = AtomicU64::new(0);
-        let path = folder.join(format!("upload-{}", NUMBER.fetch_add(1, Ordering::Relaxed)));
+        let path = directory.join(format!("upload-{}", NUMBER.fetch_add(1, Ordering::Relaxed)));
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
         Ok((Self::of(path), file))
     }

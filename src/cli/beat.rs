@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use picored_core::types::name::AppName;
 
 use super::client::Daemon;
-use crate::admin::client;
+use crate::admin::Beat;
 
 /// Report that an application of this node is healthy, or that it fails
 ///
@@ -31,8 +31,7 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let beaten =
-        args.daemon.ask(async |socket| client::beat(&socket, &args.app, args.fail, args.reason.as_deref()).await)?;
+    let beaten = args.daemon.send(&Beat { app: args.app.clone(), fail: args.fail, reason: args.reason.clone() })?;
     if args.daemon.json {
         super::print_json(&beaten)?;
     }

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use picored_core::config::{Config, DEFAULT_ADMIN_SOCKET};
 
-use crate::admin::client::ClientError;
+use crate::admin::Command;
+use crate::admin::client::{self, ClientError};
 use crate::storage::config_file;
 
 /// Where the daemon is, and how its answer is printed.
@@ -29,6 +30,11 @@ impl Daemon {
             (None, None) => config_file::usual(),
             (None, Some(_)) => Ok(None),
         }
+    }
+
+    /// Sends `command` to the daemon and waits for its result.
+    pub(in crate::cli) fn send<C: Command<Body = ()>>(&self, command: &C) -> anyhow::Result<C::Response> {
+        self.ask(async |socket| client::send(&socket, command).await)
     }
 
     /// Runs `question` with the socket's path.

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use picored_core::types::name::NodeName;
 
 use super::client::Daemon;
+use crate::admin::Forget;
 use crate::admin::client::{self, ClientError};
 
 /// Remove members that are gone for good
@@ -27,7 +28,7 @@ pub(super) struct Args {
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let mut refused = Vec::new();
     for member in &args.members {
-        match args.daemon.ask(async |socket| Ok(client::forget(&socket, member).await))? {
+        match args.daemon.ask(async |socket| Ok(client::send(&socket, &Forget { member: member.clone() }).await))? {
             Ok(answer) if args.daemon.json => super::print_json(&answer)?,
             Ok(answer) => super::print(&format!("{} is forgotten\n", answer.member))?,
             Err(error @ ClientError::Refused { .. }) => refused.push(error.to_string()),

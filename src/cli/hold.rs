@@ -7,8 +7,7 @@ use picored_core::types::name::HoldName;
 
 use super::client::Daemon;
 use super::maintenance::duration;
-use crate::admin::Held;
-use crate::admin::client;
+use crate::admin::{Held, Hold, Release};
 
 /// Keep an application or a member in DNS, even when it fails
 ///
@@ -44,12 +43,12 @@ pub(super) struct ReleaseArgs {
 }
 
 pub(super) fn hold(args: &HoldArgs) -> anyhow::Result<ExitCode> {
-    let answer = args.daemon.ask(async |socket| client::hold(&socket, &args.name, args.limit).await)?;
+    let answer = args.daemon.send(&Hold { name: args.name.clone(), limit: args.limit })?;
     tell(&args.daemon, &answer)
 }
 
 pub(super) fn release(args: &ReleaseArgs) -> anyhow::Result<ExitCode> {
-    let answer = args.daemon.ask(async |socket| client::release(&socket, &args.name).await)?;
+    let answer = args.daemon.send(&Release { name: args.name.clone() })?;
     tell(&args.daemon, &answer)
 }
 

@@ -8,8 +8,8 @@ use anyhow::bail;
 use picored_core::types::status::{ReceiptStatus, Status};
 
 use super::client::Daemon;
-use crate::admin::Leaving;
 use crate::admin::client::{self, ClientError};
+use crate::admin::{Leave, Leaving};
 
 /// How often to look whether the node has stopped.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -32,7 +32,7 @@ pub(super) struct Args {
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     args.daemon
         .ask(async |socket| {
-            let answer = client::leave(&socket, args.now).await?;
+            let answer = client::send(&socket, &Leave { now: args.now }).await?;
             if !args.daemon.json {
                 print(&answer);
             }

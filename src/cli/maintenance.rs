@@ -8,8 +8,8 @@ use picored_core::config::parse_duration;
 use picored_core::types::name::AppName;
 
 use super::client::Daemon;
-use crate::admin::Maintained;
 use crate::admin::client::{self, ClientError};
+use crate::admin::{Maintained, Maintenance};
 
 /// Take this node's applications out of DNS for maintenance, or put them back
 ///
@@ -64,8 +64,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         anyhow::bail!("--wait goes with `on` only: leave it out");
     }
     let on = args.switch == Switch::On;
-    let ask = async |socket: std::path::PathBuf| client::maintenance(&socket, args.app.as_ref(), on, args.limit).await;
-    let answer = args.daemon.ask(ask)?;
+    let answer = args.daemon.send(&Maintenance { app: args.app.clone(), on, limit: args.limit })?;
     if let Some(wait) = args.wait {
         let apps: Vec<_> = answer.iter().filter(|it| !it.kept).map(|it| it.app.as_str()).collect();
         args.daemon.ask(async |socket| wait_until_gone(&socket, &apps, wait).await)??;

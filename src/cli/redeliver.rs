@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use picored_core::types::event::DeliveryId;
 
 use super::client::Daemon;
-use crate::admin::client;
+use crate::admin::Redeliver;
 
 /// Try a delivery again that was given up
 ///
@@ -22,7 +22,7 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let answer = args.daemon.ask(async |socket| client::redeliver(&socket, &args.delivery).await)?;
+    let answer = args.daemon.send(&Redeliver { delivery: args.delivery.clone() })?;
     if args.daemon.json {
         super::print_json(&answer)?;
     } else {

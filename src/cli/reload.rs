@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::bail;
 
 use super::client::Daemon;
-use crate::admin::{Reloaded, client};
+use crate::admin::{Reload, Reloaded};
 
 /// Apply a changed config to the running node
 ///
@@ -28,7 +28,7 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let answer = args.daemon.ask(async |socket| client::reload(&socket, args.dry_run).await)?;
+    let answer = args.daemon.send(&Reload { dry_run: args.dry_run })?;
     if args.daemon.json {
         super::print_json(&answer)?;
     } else {

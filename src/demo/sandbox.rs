@@ -17,7 +17,7 @@ use picored_core::types::status::HandlerStatus;
 use super::receiver::{Receiver, Tripwire};
 use super::report::{Denial, Replacement, Step};
 use super::testbed::Testbed;
-use crate::admin::{HandlerRun, Provenance, client};
+use crate::admin::{Approve, HandlerRun, Provenance, Redeliver, Reload, client};
 
 const HANDLER: &str = "alert";
 /// A loopback address that no grant of the demo names.
@@ -135,7 +135,7 @@ impl Node {
 
     async fn reload_with(&self, section: &str) -> anyhow::Result<()> {
         fs::write(&self.config_path, format!("{}{section}", self.original_config))?;
-        client::reload(&self.socket, false).await?;
+        client::send(&self.socket, &Reload { dry_run: false }).await?;
         Ok(())
     }
 
@@ -144,7 +144,8 @@ impl Node {
         let change = client::upgrade(&self.socket, &self.handler, component, &Provenance::default()).await?;
         // `notify` asks for permissions that `webhook` did not, so the node waits for approval.
         if let Some(held) = change.held {
-            client::approve(&self.socket, &self.handler, &held.version).await?;
+            client::send(&self.socket, &Approve { handler: self.handler.clone(), version: held.version.clone() })
+                .await?;
         }
         Ok(())
     }
@@ -155,7 +156,7 @@ impl Node {
     }
 
     async fn redeliver(&self, delivery: &str) -> anyhow::Result<()> {
-        client::redeliver(&self.socket, &delivery.parse()?).await?;
+        client::send(&self.socket, &Redeliver { delivery: delivery.parse()? }).await?;
         self.wait_until(|handler| handler.pending == 0 && handler.dead == 0).await
     }
 

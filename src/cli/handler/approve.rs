@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use picored_core::types::name::HandlerName;
 
-use crate::admin::client;
+use crate::admin::Approve;
 use crate::cli::client::Daemon;
 
 /// Approve a new component that waits, so that it replaces the running one
@@ -26,6 +26,6 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let change = args.daemon.ask(async |socket| client::approve(&socket, &args.name, &args.version).await)?;
+    let change = args.daemon.send(&Approve { handler: args.name.clone(), version: args.version.clone() })?;
     super::show(&change, args.daemon.json)
 }

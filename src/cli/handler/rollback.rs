@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use picored_core::types::name::HandlerName;
 
-use crate::admin::client;
+use crate::admin::Rollback;
 use crate::cli::client::Daemon;
 
 /// Go back to the component that a handler ran before its last upgrade
@@ -21,6 +21,6 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let change = args.daemon.ask(async |socket| client::rollback(&socket, &args.name).await)?;
+    let change = args.daemon.send(&Rollback { handler: args.name.clone() })?;
     super::show(&change, args.daemon.json)
 }

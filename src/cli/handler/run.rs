@@ -6,7 +6,7 @@ use picored_core::types::event::EventKind;
 use picored_core::types::name::{AppName, HandlerName};
 use picored_core::types::status::RecordedRequest;
 
-use crate::admin::{HandlerRun, client};
+use crate::admin::{HandlerRun, Run};
 use crate::cli::client::Daemon;
 use crate::telemetry::log::printable;
 
@@ -42,7 +42,7 @@ pub(super) struct Args {
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let Args { name, event, app, dry_run, daemon } = args;
-    let ran = daemon.ask(async |socket| client::run(&socket, name, *event, app.as_ref(), *dry_run).await)?;
+    let ran = daemon.send(&Run { handler: name.clone(), event: *event, app: app.clone(), dry_run: *dry_run })?;
     if daemon.json {
         crate::cli::print_json(&ran)?;
     } else {

@@ -1,8 +1,7 @@
-//! Commands over the admin socket that get an answer: manual runs, dry runs, beats, maintenance, holds, and members to
-//! forget.
+//! Executes the commands of the admin socket.
 //!
-//! A manual run is a delivery like any other, and its end is the answer. A dry run reads what a run would read, and
-//! writes nothing. Part of the driver.
+//! A manual run is an ordinary delivery, and the reply is sent when it ends. A dry run reads what a real run would read
+//! and writes nothing. Errors from sending a reply are ignored, because the client may have disconnected.
 
 use std::time::Duration;
 
@@ -10,51 +9,86 @@ use hyper::StatusCode;
 use picored_core::node::{BeatError, Held, HoldError, Input, Maintenance, ManualError, Notice};
 use picored_core::types::event::{DeliveryId, EventKind, RunEnd};
 use picored_core::types::name::{AppName, HandlerName, HoldName, NodeName};
-use tokio::sync::oneshot;
 
 use super::Driver;
-use crate::admin::{self, Answer, Refusal};
+use super::handlers::Order;
+use super::reload::Request;
+use crate::admin::{self, AnyCall, Call, HandlerCall, NodeCall, Refusal, Reply};
 use crate::telemetry::notices;
 
 impl Driver {
-    pub(super) fn run_by_hand(
-        &mut self,
-        handler: &HandlerName,
-        kind: EventKind,
-        app: Option<&AppName>,
-        dry_run: bool,
-        reply: oneshot::Sender<Answer>,
-    ) {
-        if dry_run {
+    pub(super) fn command(&mut self, call: AnyCall) {
+        match call {
+            AnyCall::Node(call) => self.node_command(call),
+            AnyCall::Handler(call) => self.handler_command(call),
+        }
+    }
+
+    fn node_command(&mut self, call: NodeCall) {
+        match call {
+            NodeCall::Reload(Call { args, reply, .. }) => {
+                self.reload(Request { dry_run: args.dry_run, reply: Some(reply) });
+            }
+            NodeCall::Leave(Call { args, reply, .. }) => self.leave(args.now, reply),
+            NodeCall::Maintenance(Call { args, reply, .. }) => self.maintain(&args, reply),
+            NodeCall::Hold(Call { args, reply, .. }) => self.hold(&args.name, args.limit, reply),
+            NodeCall::Release(Call { args, reply, .. }) => self.release(&args.name, reply),
+            NodeCall::Forget(Call { args, reply, .. }) => self.forget(&args.member, reply),
+            NodeCall::Beat(Call { args, reply, .. }) => self.beat(&args.app, &args.result(), reply),
+        }
+    }
+
+    fn handler_command(&mut self, call: HandlerCall) {
+        match call {
+            HandlerCall::Run(Call { args, reply, .. }) => self.run_manually(&args, reply),
+            HandlerCall::Upgrade(Call { args, body, reply }) => {
+                self.change_handler(args.handler, Order::Upgrade(body, args.provenance), reply);
+            }
+            HandlerCall::Approve(Call { args, reply, .. }) => match args.digest() {
+                Ok(digest) => self.change_handler(args.handler, Order::Approve(digest), reply),
+                Err(refusal) => drop(reply.send(Err(refusal))),
+            },
+            HandlerCall::Rollback(Call { args, reply, .. }) => {
+                self.change_handler(args.handler, Order::Rollback, reply);
+            }
+            HandlerCall::Redeliver(Call { args, reply, .. }) => self.redeliver(&args.delivery, reply),
+        }
+    }
+
+    fn change_handler(&mut self, handler: HandlerName, order: Order, reply: Reply<admin::HandlerChange>) {
+        let input = self.handlers.change(handler, order, reply);
+        self.tell(input);
+    }
+
+    fn run_manually(&mut self, run: &admin::Run, reply: Reply<admin::HandlerRun>) {
+        let (handler, kind, app) = (&run.handler, run.event, run.app.as_ref());
+        if run.dry_run {
             return self.dry_run(handler, kind, app, reply);
         }
         match self.node.run_now(self.clock.now(), handler, kind, app) {
             Ok(delivery) => drop(self.asked.insert(delivery, reply)),
-            // The caller may be gone.
             Err(error) => drop(reply.send(Err(not_run(&error)))),
         }
     }
 
     /// Queues a delivery again that was given up. The disk still has it, so the answer need not wait.
-    pub(super) fn redeliver(&mut self, delivery: &DeliveryId, reply: oneshot::Sender<Answer>) {
+    fn redeliver(&mut self, delivery: &DeliveryId, reply: Reply<admin::Redelivered>) {
         let done = self.node.redeliver(self.clock.now(), delivery);
-        let done =
-            done.map(|key| json(&admin::Redelivered { delivery: delivery.to_string(), scope: key.scope().to_owned() }));
+        let done = done.map(|key| admin::Redelivered { delivery: delivery.to_string(), scope: key.scope().to_owned() });
         let _ = reply.send(done.map_err(|error| not_run(&error)));
     }
 
     /// Forgets a member that is down.
-    pub(super) fn forget(&mut self, member: &NodeName, reply: oneshot::Sender<Answer>) {
+    fn forget(&mut self, member: &NodeName, reply: Reply<admin::Forgotten>) {
         let done = self.node.forget(self.clock.now(), member);
-        let done = done.map(|()| json(&admin::Forgotten { member: member.to_string() }));
-        // The caller may be gone.
+        let done = done.map(|()| admin::Forgotten { member: member.to_string() });
         let _ = reply.send(done.map_err(|error| Refusal::new(StatusCode::CONFLICT, error.to_string())));
     }
 
     /// An application reports its health.
-    pub(super) fn beat(&mut self, app: &AppName, result: &Result<(), String>, reply: oneshot::Sender<Answer>) {
+    fn beat(&mut self, app: &AppName, result: &Result<(), String>, reply: Reply<admin::Beaten>) {
         let done = self.node.beat(self.clock.now(), app, result);
-        let done = done.map(|state| json(&admin::Beaten { app: app.to_string(), state: state.as_str().to_owned() }));
+        let done = done.map(|state| admin::Beaten { app: app.to_string(), state: state.as_str().to_owned() });
         let refused = |error: BeatError| {
             let code = match error {
                 BeatError::NoSuchApp(_) => StatusCode::NOT_FOUND,
@@ -66,9 +100,9 @@ impl Driver {
     }
 
     /// Makes this node leave: at once, or when its visitors are gone.
-    pub(super) fn leave(&mut self, now: bool, reply: oneshot::Sender<Answer>) {
+    fn leave(&mut self, now: bool, reply: Reply<admin::Leaving>) {
         let kept = if now {
-            // The service manager is not told while the node drains: its time limit for a stop would start.
+            // The service manager is not response while the node drains: its time limit for a stop would start.
             self.service.stopping();
             self.node.handle(self.clock.now(), Input::Leave);
             Vec::new()
@@ -81,7 +115,7 @@ impl Driver {
             drain_wait_ms: (!now).then(|| u64::try_from(wait).unwrap_or(u64::MAX)),
             kept: kept.iter().map(ToString::to_string).collect(),
         };
-        let _ = reply.send(Ok(json(&leaving)));
+        let _ = reply.send(Ok(leaving));
     }
 
     /// Starts to drain. Returns the applications that stay published.
@@ -91,56 +125,45 @@ impl Driver {
     }
 
     /// Starts or ends maintenance.
-    pub(super) fn maintain(
-        &mut self,
-        app: Option<&AppName>,
-        on: bool,
-        limit: Option<Duration>,
-        reply: oneshot::Sender<Answer>,
-    ) {
-        let done = self.node.maintain(self.clock.now(), app, on, limit);
+    fn maintain(&mut self, args: &admin::Maintenance, reply: Reply<Vec<admin::Maintained>>) {
+        let done = self.node.maintain(self.clock.now(), args.app.as_ref(), args.on, args.limit);
         let done = done.map(|Maintenance { apps, kept }| {
             let maintained = apps.into_iter().map(|(app, until)| admin::Maintained {
                 kept: kept.contains(&app),
                 until: until.map(|until| until.rfc3339()),
                 app: app.to_string(),
             });
-            json(&maintained.collect::<Vec<_>>())
+            maintained.collect::<Vec<_>>()
         });
         let done = done.map_err(|error| Refusal::new(StatusCode::NOT_FOUND, error.to_string()));
-        self.answer_when_written(done, reply);
+        self.reply_when_persisted(done, reply);
     }
 
     /// Holds an application or a member, so that it stays published.
-    pub(super) fn hold(&mut self, name: &HoldName, limit: Option<Duration>, reply: oneshot::Sender<Answer>) {
+    fn hold(&mut self, name: &HoldName, limit: Option<Duration>, reply: Reply<Vec<admin::Held>>) {
         let done = self.node.hold(self.clock.now(), name, limit);
-        self.answer_when_written(held(done), reply);
+        self.reply_when_persisted(held(done), reply);
     }
 
     /// Releases it.
-    pub(super) fn release(&mut self, name: &HoldName, reply: oneshot::Sender<Answer>) {
+    fn release(&mut self, name: &HoldName, reply: Reply<Vec<admin::Held>>) {
         let done = self.node.release(self.clock.now(), name);
-        self.answer_when_written(held(done), reply);
+        self.reply_when_persisted(held(done), reply);
     }
 
-    /// Answers when the disk has the node's state, so that a confirmed order survives a restart. The loop does not
-    /// wait.
-    fn answer_when_written(&mut self, answer: Answer, reply: oneshot::Sender<Answer>) {
+    /// Replies once the node's state is persisted, so that a confirmed command survives a restart. Does not block the
+    /// loop.
+    fn reply_when_persisted<T: Send + 'static>(&mut self, result: Result<T, Refusal>, reply: Reply<T>) {
         self.do_outputs();
         let written = self.state.written();
         tokio::spawn(async move {
-            let is_kept = written.await;
-            let answer = answer.and_then(|answer| match is_kept {
-                true => Ok(answer),
-                false => Err(Refusal::new(
-                    StatusCode::INSUFFICIENT_STORAGE,
-                    "it is so now, but would not outlive the daemon, as the disk does not take it: make room, or see to the \
-                     disk, and say it again"
-                        .to_owned(),
-                )),
-            });
-            // The caller may be gone.
-            let _ = reply.send(answer);
+            let is_persisted = written.await;
+            let reason = "the change is in effect but could not be saved, so a restart would undo it: free disk space or \
+                          repair the disk, then repeat the command";
+            let _ = reply.send(result.and_then(|response| match is_persisted {
+                true => Ok(response),
+                false => Err(Refusal::new(StatusCode::INSUFFICIENT_STORAGE, reason)),
+            }));
         });
     }
 
@@ -156,7 +179,7 @@ impl Driver {
             outcome: Some(outcome.as_str().to_owned()),
             ..run_end(end.as_ref(), *took)
         };
-        let _ = reply.send(Ok(json(&run)));
+        let _ = reply.send(Ok(run));
     }
 
     /// Runs a handler beside its queue. This is safe because no request that writes is sent.
@@ -165,7 +188,7 @@ impl Driver {
         handler: &HandlerName,
         kind: EventKind,
         app: Option<&AppName>,
-        reply: oneshot::Sender<Answer>,
+        reply: Reply<admin::HandlerRun>,
     ) {
         let prepared = self.node.dry_run(self.clock.now(), handler, kind, app);
         let prepared = prepared.map_err(|error| not_run(&error)).and_then(|(event, snapshot)| {
@@ -191,15 +214,15 @@ impl Driver {
                 requests,
                 ..run_end(Some(&end), begun.elapsed())
             };
-            let _ = reply.send(Ok(json(&run)));
+            let _ = reply.send(Ok(run));
         });
     }
 }
 
-fn held(done: Result<Vec<Held>, HoldError>) -> Answer {
-    let told = |held: Vec<Held>| {
+fn held(done: Result<Vec<Held>, HoldError>) -> Result<Vec<admin::Held>, Refusal> {
+    let response = |held: Vec<Held>| {
         let held = held.into_iter();
-        json(&held.map(|(name, until)| admin::Held::new(&name, until)).collect::<Vec<_>>())
+        held.map(|(name, until)| admin::Held::new(&name, until)).collect::<Vec<_>>()
     };
     let refused = |error: HoldError| {
         let code = match error {
@@ -208,7 +231,7 @@ fn held(done: Result<Vec<Held>, HoldError>) -> Answer {
         };
         Refusal::new(code, error.to_string())
     };
-    done.map(told).map_err(refused)
+    done.map(response).map_err(refused)
 }
 
 fn not_run(error: &ManualError) -> Refusal {
@@ -229,8 +252,4 @@ fn run_end(end: Option<&RunEnd>, took: Duration) -> admin::HandlerRun {
         run_ms: notices::milliseconds(took),
         ..admin::HandlerRun::default()
     }
-}
-
-pub(super) fn json(value: &impl serde::Serialize) -> serde_json::Value {
-    serde_json::to_value(value).expect("plain data has a JSON form")
 }

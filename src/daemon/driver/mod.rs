@@ -32,10 +32,10 @@ use tokio::task::AbortHandle;
 
 pub use self::deliveries::letters;
 use self::deliveries::{Kept, Word};
-use self::handlers::{Handlers, Order};
+use self::handlers::Handlers;
 use self::reload::{Reload, Request};
 use self::versions::Found;
-use crate::admin::{Answer, Change, Command, Refusal};
+use crate::admin::{AnyCall, HandlerChange, HandlerRun, Refusal, Reply};
 use crate::checks::Prober;
 use crate::handler::Host;
 use crate::net::gossip::{Socket, Streams};
@@ -100,7 +100,7 @@ enum Report {
         handler: HandlerName,
         takeover: Takeover,
         found: Result<Option<Found>, Refusal>,
-        reply: Option<oneshot::Sender<Answer>>,
+        reply: Option<Reply<HandlerChange>>,
     },
     /// A watched file has changed. `taken` waits to learn whether the change is looked at.
     FileChanged { handler: HandlerName, taken: oneshot::Sender<bool> },
@@ -133,7 +133,7 @@ pub struct Parts {
     /// The results of checks. None without a status page.
     pub check_history: Option<CheckHistory>,
     /// Commands from the admin socket.
-    pub commands: mpsc::Receiver<Command>,
+    pub commands: mpsc::Receiver<AnyCall>,
     /// The latest events.
     pub events: Events,
     /// The service manager.
@@ -155,7 +155,7 @@ pub struct Driver {
     status: StatusReaders,
     metrics: Metrics,
     check_history: Option<CheckHistory>,
-    commands: mpsc::Receiver<Command>,
+    commands: mpsc::Receiver<AnyCall>,
     events: Events,
     service: Service,
     /// When the service manager last got a sign that the loop runs.
@@ -165,7 +165,7 @@ pub struct Driver {
     /// The checks that run, by number.
     checks: HashMap<u64, AbortHandle>,
     /// Callers that wait for the end of a delivery.
-    asked: HashMap<DeliveryId, oneshot::Sender<Answer>>,
+    asked: HashMap<DeliveryId, Reply<HandlerRun>>,
     /// One dry run at a time.
     dry_runs: Arc<Semaphore>,
     reports: (mpsc::Sender<Report>, mpsc::Receiver<Report>),
@@ -447,35 +447,6 @@ impl Driver {
         self.node.handle(self.clock.now(), Input::HandlerAsks { handler, missing });
         if let Some(lock) = lock {
             self.node.handle(self.clock.now(), lock);
-        }
-    }
-
-    /// Carries out a command from the admin socket.
-    fn command(&mut self, Command { change, reply }: Command) {
-        match change {
-            Change::Run { handler, event, app, dry_run } => {
-                self.run_by_hand(&handler, event, app.as_ref(), dry_run, reply);
-            }
-            Change::Maintenance { app, on, limit } => self.maintain(app.as_ref(), on, limit, reply),
-            Change::Hold { name, limit } => self.hold(&name, limit, reply),
-            Change::Release { name } => self.release(&name, reply),
-            Change::Redeliver { delivery } => self.redeliver(&delivery, reply),
-            Change::Beat { app, result } => self.beat(&app, &result, reply),
-            Change::Leave { now } => self.leave(now, reply),
-            Change::Forget { member } => self.forget(&member, reply),
-            Change::Reload { dry_run } => self.reload(Request { dry_run, reply: Some(reply) }),
-            Change::Upgrade { handler, component, provenance } => {
-                let news = self.handlers.change(handler, Order::Upgrade(component, provenance), reply);
-                self.tell(news);
-            }
-            Change::Approve { handler, version } => {
-                let news = self.handlers.change(handler, Order::Approve(version), reply);
-                self.tell(news);
-            }
-            Change::Rollback { handler } => {
-                let news = self.handlers.change(handler, Order::Rollback, reply);
-                self.tell(news);
-            }
         }
     }
 

@@ -14,13 +14,12 @@ use picored_core::config::{Config, Handler, Source};
 use picored_core::node::Reconfiguration;
 use picored_core::permissions::lock::needs_pin;
 use picored_core::types::name::{AppName, HandlerName};
-use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::handlers::Standing;
 use super::versions::{self, Found};
 use super::{Driver, config_file};
-use crate::admin::{Answer, Refusal, Reloaded};
+use crate::admin::{Refusal, Reloaded, Reply};
 use crate::checks::Prober;
 use crate::diagnostics::config_lint;
 use crate::handler::{self, Host, Secrets};
@@ -37,7 +36,7 @@ pub(super) struct Request {
     /// Apply nothing.
     pub(super) dry_run: bool,
     /// Where the answer goes. A signal gets none.
-    pub(super) reply: Option<oneshot::Sender<Answer>>,
+    pub(super) reply: Option<Reply<Reloaded>>,
 }
 
 /// The config in force, and the one that may come.
@@ -199,11 +198,8 @@ impl Driver {
 
 fn answer(requests: Vec<Request>, done: &Result<Reloaded, Refusal>) {
     for reply in requests.into_iter().filter_map(|request| request.reply) {
-        let answer = done
-            .clone()
-            .and_then(|reloaded| serde_json::to_value(reloaded).map_err(|error| internal(&error.to_string())));
         // The caller may be gone.
-        let _ = reply.send(answer);
+        let _ = reply.send(done.clone());
     }
 }
 

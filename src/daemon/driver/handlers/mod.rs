@@ -19,7 +19,7 @@ use picored_core::permissions::lock::Consent;
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{RunEnd, StopReason};
 use picored_core::types::name::HandlerName;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
@@ -28,7 +28,7 @@ use super::deliveries::Word;
 use super::deployment::Slot;
 use super::runs::Runs;
 use super::versions::{self, Found};
-use crate::admin::{Answer, Provenance, Refusal, Upload};
+use crate::admin::{HandlerChange, Provenance, Refusal, Reply, Upload};
 use crate::handler::{Host, Loaded};
 use crate::storage::state_dir::StateDir;
 use crate::telemetry::metrics::Metrics;
@@ -177,7 +177,7 @@ impl Handlers {
     }
 
     /// Lets another component take over a handler. Returns an input for the node.
-    pub(super) fn change(&mut self, name: HandlerName, order: Order, reply: oneshot::Sender<Answer>) -> Option<Input> {
+    pub(super) fn change(&mut self, name: HandlerName, order: Order, reply: Reply<HandlerChange>) -> Option<Input> {
         if let Err(refusal) = self.may_change(&name, &order) {
             answer(Some(reply), Err(refusal));
             return None;
@@ -365,7 +365,7 @@ impl Handlers {
         &self,
         handler: HandlerName,
         takeover: Takeover,
-        reply: Option<oneshot::Sender<Answer>>,
+        reply: Option<Reply<HandlerChange>>,
         found: impl Future<Output = Result<Option<Found>, Refusal>> + Send + 'static,
     ) {
         let found = Box::pin(found);
@@ -378,7 +378,7 @@ impl Handlers {
         name: HandlerName,
         takeover: Takeover,
         found: Result<Option<Found>, Refusal>,
-        reply: Option<oneshot::Sender<Answer>>,
+        reply: Option<Reply<HandlerChange>>,
     ) -> Option<Input> {
         let slot = self.slots.get_mut(&name)?;
         (slot.is_changing, slot.is_changed) = (false, true);
@@ -391,7 +391,7 @@ impl Handlers {
                 let runs = slot.current.as_ref().map(|loaded| loaded.digest());
                 let status = slot.lock_status();
                 self.start_waiting(&name, None);
-                answer(reply, Ok(serde_json::to_value(change).expect("plain data has a JSON form")));
+                answer(reply, Ok(change));
                 match runs.filter(|_| runs != ran) {
                     Some(version) => Some(Input::HandlerReady { handler: name, version, takeover }),
                     None => Some(status),
@@ -427,7 +427,7 @@ pub(super) fn report(
 }
 
 /// The caller may be gone.
-fn answer(reply: Option<oneshot::Sender<Answer>>, answer: Answer) {
+fn answer(reply: Option<Reply<HandlerChange>>, answer: Result<HandlerChange, Refusal>) {
     if let Some(reply) = reply {
         let _ = reply.send(answer);
     }

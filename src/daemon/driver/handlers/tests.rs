@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use picored_core::config::Config;
+use tokio::sync::oneshot;
 
 use super::*;
 use crate::admin::Upload;
@@ -40,7 +41,10 @@ fn handlers(dir: &Path) -> (Handlers, mpsc::Receiver<Report>) {
 /// Which handler, and how.
 type Change = (&'static str, Order);
 
-fn tell(handlers: &mut Handlers, (name, order): Change) -> (Option<Input>, oneshot::Receiver<Answer>) {
+fn tell(
+    handlers: &mut Handlers,
+    (name, order): Change,
+) -> (Option<Input>, oneshot::Receiver<Result<HandlerChange, Refusal>>) {
     let (reply, answer) = oneshot::channel();
     (handlers.change(HandlerName::new(name).unwrap(), order, reply), answer)
 }

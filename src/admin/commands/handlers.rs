@@ -1,0 +1,236 @@
+//! Commands for handlers and their deliveries, each with its parameters, route and response.
+
+use hyper::StatusCode;
+use picored_core::types::digest::Digest;
+use picored_core::types::event::{DeliveryId, EventKind, NoDeliveryId};
+use picored_core::types::name::{AppName, HandlerName};
+use picored_core::types::status::{HeldStatus, RecordedRequest};
+use serde::{Deserialize, Serialize};
+use url::form_urlencoded;
+
+use super::{AnyCall, Call, Command, Query, encode_flag, encode_optional, parse_name, parse_value};
+use crate::admin::routes::Route;
+use crate::admin::{Refusal, Upload};
+
+command_list! {
+    /// A received command for a handler or a delivery.
+    HandlerCall in AnyCall::Handler { Run, Upgrade, Approve, Rollback, Redeliver }
+}
+
+/// Runs a handler once.
+#[derive(Debug)]
+pub struct Run {
+    /// The handler.
+    pub handler: HandlerName,
+    /// The event to deliver.
+    pub event: EventKind,
+    /// The event's application. May be omitted if there is only one.
+    pub app: Option<AppName>,
+    /// Record writes instead of sending them.
+    pub dry_run: bool,
+}
+
+impl Command for Run {
+    const PATH: &'static str = "/v1/handlers/NAME/run";
+    type Body = ();
+    type Response = HandlerRun;
+
+    fn encode(&self, query: &mut Query) -> Vec<String> {
+        query.append_pair("event", &self.event.to_string());
+        encode_optional(query, "app", self.app.as_ref());
+        encode_flag(query, "dry-run", self.dry_run);
+        vec![self.handler.to_string()]
+    }
+
+    fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
+        let handler = parse_name("handler", &names[0])?;
+        let mut run = Self { handler, event: EventKind::Reconcile, app: None, dry_run: false };
+        for (key, value) in form_urlencoded::parse(query.as_bytes()) {
+            match &*key {
+                "event" => run.event = parse_value(&key, &value)?,
+                "app" => run.app = Some(parse_value(&key, &value)?),
+                "dry-run" => run.dry_run = true,
+                _ => return Err(Refusal::bad_request("valid parameters: `event`, `app`, `dry-run`")),
+            }
+        }
+        Ok(run)
+    }
+}
+
+/// The response to [`Run`].
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct HandlerRun {
+    /// The handler's name.
+    pub handler: String,
+    /// The kind of event that was delivered.
+    pub event: String,
+    /// The scope's name: the application's, otherwise the handler's.
+    pub scope: String,
+    /// The delivery's id; `None` for a dry run.
+    pub delivery: Option<String>,
+    /// The delivery's outcome.
+    pub outcome: Option<String>,
+    /// How the run ended: `done`, `retry`, `retry-after`, `permanent`, or why the host stopped it; `None` if the
+    /// handler did not run.
+    pub ended_as: Option<String>,
+    /// Whether the handler reported an external change.
+    pub changed: bool,
+    /// The handler's message.
+    pub text: String,
+    /// The run's duration in milliseconds.
+    pub run_ms: f64,
+    /// The requests that a dry run sent or would have sent, in order. Empty for a real run.
+    pub requests: Vec<RecordedRequest>,
+}
+
+/// Replaces a handler's component with the one in the request body.
+#[derive(Debug)]
+pub struct Upgrade {
+    /// The handler.
+    pub handler: HandlerName,
+    /// The component's origin.
+    pub provenance: Provenance,
+}
+
+impl Command for Upgrade {
+    const PATH: &'static str = "/v1/handlers/NAME/upgrade";
+    type Body = Upload;
+    type Response = HandlerChange;
+
+    fn encode(&self, query: &mut Query) -> Vec<String> {
+        encode_optional(query, "reference", self.provenance.reference.as_ref());
+        encode_optional(query, "signer", self.provenance.signer.as_ref());
+        vec![self.handler.to_string()]
+    }
+
+    fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
+        const MAX_BYTES: usize = 1024;
+        let handler = parse_name("handler", &names[0])?;
+        let mut provenance = Provenance::default();
+        for (key, value) in form_urlencoded::parse(query.as_bytes()) {
+            let field = match &*key {
+                "reference" => &mut provenance.reference,
+                "signer" => &mut provenance.signer,
+                _ => return Err(Refusal::bad_request("valid parameters: `reference`, `signer`")),
+            };
+            if value.is_empty() || value.len() > MAX_BYTES || value.chars().any(char::is_control) {
+                return Err(Refusal::bad_request(format!("`{key}` must be one line of 1 to {MAX_BYTES} bytes")));
+            }
+            *field = Some(value.into_owned());
+        }
+        Ok(Self { handler, provenance })
+    }
+}
+
+/// A component's origin as the client states it. The daemon does not verify it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Provenance {
+    /// The reference that it was fetched by, such as `oci://HOST/REPOSITORY:TAG@sha256:DIGEST` or `file:PATH`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reference: Option<String>,
+    /// The signer whose signature the client verified.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signer: Option<String>,
+}
+
+/// The response to [`Upgrade`], [`Approve`] and [`Rollback`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HandlerChange {
+    /// The handler's name.
+    pub handler: String,
+    /// The SHA-256 of the component that now runs, in hexadecimal.
+    pub version: String,
+    /// The SHA-256 of the previous component, if any. Equal to `version` if nothing changed.
+    pub before: Option<String>,
+    /// The versions that the previous and the new component declare, if the new one is older.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub downgrade: Option<[String; 2]>,
+    /// The new component, if it is waiting for approval.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held: Option<HeldStatus>,
+}
+
+/// Activates the component that is waiting for approval.
+#[derive(Debug)]
+pub struct Approve {
+    /// The handler.
+    pub handler: HandlerName,
+    /// The component's SHA-256 as the operator typed it. Required because another component may be waiting by now.
+    pub version: String,
+}
+
+impl Approve {
+    /// Parses `version`. A prefix is refused because an author can craft two components whose digests share it.
+    pub fn digest(&self) -> Result<Digest, Refusal> {
+        let reason = "name the component by its whole SHA-256: `picored handler list` shows the command";
+        self.version.parse().map_err(|_| Refusal::bad_request(reason))
+    }
+}
+
+impl Command for Approve {
+    const PATH: &'static str = "/v1/handlers/NAME/approve";
+    type Body = ();
+    type Response = HandlerChange;
+
+    fn encode(&self, query: &mut Query) -> Vec<String> {
+        query.append_pair("version", &self.version);
+        vec![self.handler.to_string()]
+    }
+
+    fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
+        let version = query.strip_prefix("version=").unwrap_or_default().to_owned();
+        Ok(Self { handler: parse_name("handler", &names[0])?, version })
+    }
+}
+
+/// Returns a handler to its previous component.
+#[derive(Debug)]
+pub struct Rollback {
+    /// The handler.
+    pub handler: HandlerName,
+}
+
+impl Command for Rollback {
+    const PATH: &'static str = "/v1/handlers/NAME/rollback";
+    type Body = ();
+    type Response = HandlerChange;
+
+    fn encode(&self, _: &mut Query) -> Vec<String> {
+        vec![self.handler.to_string()]
+    }
+
+    fn parse(names: &[String], _: &str) -> Result<Self, Refusal> {
+        Ok(Self { handler: parse_name("handler", &names[0])? })
+    }
+}
+
+/// Queues a dead delivery again.
+#[derive(Debug)]
+pub struct Redeliver {
+    /// The delivery.
+    pub delivery: DeliveryId,
+}
+
+impl Command for Redeliver {
+    const PATH: &'static str = "/v1/deliveries/HANDLER/NUMBER/redeliver";
+    type Body = ();
+    type Response = Redelivered;
+
+    fn encode(&self, _: &mut Query) -> Vec<String> {
+        self.delivery.to_string().split('/').map(str::to_owned).collect()
+    }
+
+    fn parse(names: &[String], _: &str) -> Result<Self, Refusal> {
+        let not_found = |error: NoDeliveryId| Refusal::new(StatusCode::NOT_FOUND, error.to_string());
+        Ok(Self { delivery: names.join("/").parse().map_err(not_found)? })
+    }
+}
+
+/// The response to [`Redeliver`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Redelivered {
+    /// The delivery's id.
+    pub delivery: String,
+    /// The scope's name: the application's, otherwise the handler's.
+    pub scope: String,
+}
