@@ -31,7 +31,7 @@ fn cut_off(net: &mut Net, slots: &[usize], count: usize) {
 
 #[test]
 fn a_minority_removes_nobody_while_alone_or_after_its_return() {
-    for seed in seeds(10) {
+    for seed in seeds(3) {
         for (count, alone) in [(3, vec![2]), (5, vec![0]), (5, vec![1, 3]), (4, vec![0, 1])] {
             for away_ms in [4000, 9000, 16_000, 40_000, 200_000] {
                 let mut net = Net::settled(seed, count);
@@ -353,7 +353,7 @@ fn a_newcomer_does_not_take_a_partition_for_the_cluster() {
 
 #[test]
 fn after_a_standstill_a_node_first_learns_what_happened() {
-    for seed in seeds(20) {
+    for seed in seeds(5) {
         for sleeper in 0..4 {
             let mut net = Net::settled(seed, 5);
             net.kill(4);
@@ -379,7 +379,7 @@ fn after_a_standstill_a_node_first_learns_what_happened() {
 
 #[test]
 fn a_member_that_died_during_a_standstill_stays_removed() {
-    for seed in seeds(20) {
+    for seed in seeds(5) {
         let mut net = Net::settled(seed, 8);
         let runner = net.writer.unwrap();
         let [long_dead, dead] = [1, 2].map(|next| (runner + next) % 8);

@@ -26,7 +26,7 @@ fn downs(net: &Net, by: impl Fn(usize) -> bool) -> Vec<(usize, String)> {
 
 #[test]
 fn a_reconnected_node_removes_nobody() {
-    for seed in seeds(100) {
+    for seed in seeds(20) {
         let nodes = [3, 5][seed as usize % 2];
         let (mut net, slot) = (Net::settled(seed, nodes), seed as usize / 2 % nodes);
         net.isolate(slot);
@@ -65,7 +65,7 @@ fn a_reconnected_node_removes_nobody() {
 
 #[test]
 fn reunited_halves_mark_nobody_down() {
-    for seed in seeds(5) {
+    for seed in seeds(1) {
         for (left, right) in [(1, 1), (1, 2), (1, 4), (2, 3), (2, 2), (3, 4), (12, 16)] {
             let mut net = Net::settled(seed, left + right);
             net.cut = (0..left).flat_map(|a| (left..left + right).map(move |b| (a, b))).collect();

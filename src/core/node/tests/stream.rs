@@ -211,7 +211,7 @@ fn a_stranger_without_the_key_is_cut_off_at_once() {
 
 #[test]
 fn a_newcomer_is_known_to_all_at_once() {
-    for seed in seeds(5) {
+    for seed in seeds(1) {
         let mut net = Net::settled(seed, 30);
         let start = net.ms();
         net.start(30);

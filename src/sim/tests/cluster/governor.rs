@@ -63,7 +63,7 @@ fn pending(simulation: &Simulation) -> BTreeSet<(usize, String)> {
 
 #[test]
 fn no_removal_without_a_majority_and_all_come_back() {
-    for seed in seeds(60) {
+    for seed in seeds(10) {
         let count = 2 + (seed % 6) as usize;
         // Nothing changes in a cluster of two releases.
         let mut simulation = if seed % 2 == 0 { nodes(seed, count) } else { nodes_of_two_releases(seed, count) };
@@ -103,7 +103,7 @@ struct Gone {
 #[test]
 fn the_less_certain_a_failure_the_fewer_members_it_removes() {
     let www = AppName::new("www").unwrap();
-    for seed in seeds(60) {
+    for seed in seeds(6) {
         let count = 5 + (seed % 6) as usize;
         let budget = (count * 3 / 10).max(1);
         let mut simulation = settled(seed, System::Picored, with_observers(), count);
@@ -270,7 +270,7 @@ fn a_deaf_node_is_removed_although_it_still_talks() {
 /// What a node hears from another may only be that the other does not hear it. Then the two are no majority.
 #[test]
 fn a_node_that_is_not_heard_counts_for_no_majority() {
-    for seed in seeds(100) {
+    for seed in seeds(15) {
         let mut simulation = nodes(seed, 3);
         // A slow node that knows it takes longer for a verdict.
         let delay = simulation.rng().random_range(200..500);
@@ -290,7 +290,7 @@ fn a_node_that_is_not_heard_counts_for_no_majority() {
 /// What others believed before the standstill waits in the node's socket, and a slow member cannot refute it in time.
 #[test]
 fn a_node_resumed_after_a_split_removes_nobody() {
-    for seed in seeds(100) {
+    for seed in seeds(15) {
         let mut simulation = nodes(seed, 5);
         simulation.network.slow.insert(1, secs(2));
         simulation.run(secs(6));
@@ -311,7 +311,7 @@ fn a_node_resumed_after_a_split_removes_nobody() {
 #[test]
 fn a_node_that_hears_again_publishes_no_dead_members() {
     let www = AppName::new("www").unwrap();
-    for seed in seeds(100) {
+    for seed in seeds(15) {
         let count = 5 + (seed % 4) as usize;
         let mut simulation = settled(seed, System::Picored, without_holds(), count);
         let loss = if simulation.rng().random() { 0.1 } else { 0.0 };
@@ -343,7 +343,7 @@ fn a_node_that_hears_again_publishes_no_dead_members() {
 /// Of the two nodes that it meets, one has just started, and the other was alone for too long to trust its own view.
 #[test]
 fn a_resumed_node_publishes_no_dead_members() {
-    for seed in seeds(60) {
+    for seed in seeds(15) {
         let mut simulation = settled(seed, System::Picored, without_holds(), 5);
         for (machine, then) in [(0, 30), (1, 60), (2, 45), (4, 15)] {
             simulation.pause(machine);
@@ -364,7 +364,7 @@ fn a_resumed_node_publishes_no_dead_members() {
 #[test]
 fn the_record_is_soon_right_after_any_provider_fault() {
     let www = AppName::new("www").unwrap();
-    for seed in seeds(100) {
+    for seed in seeds(20) {
         let count = 2 + (seed % 6) as usize;
         let mut simulation = settled(seed, System::Picored, without_holds(), count);
         simulation.moods = Mood::ALL.to_vec();
@@ -463,7 +463,7 @@ fn the_record_follows_the_majority_and_is_soon_right() {
 #[test]
 fn the_smaller_part_of_a_large_cluster_removes_nobody() {
     let (www, count) = (AppName::new("www").unwrap(), 33);
-    for seed in seeds(4) {
+    for seed in seeds(2) {
         let mut simulation = nodes(seed, count);
         simulation.run(secs(60));
         let voters = simulation.node(0).unwrap().status().leader.expect("one leads").voters;

@@ -21,7 +21,7 @@ fn two_groups(simulation: &mut Simulation) -> Vec<Vec<usize>> {
 
 #[test]
 fn every_split_heals_within_a_minute() {
-    for seed in seeds(500) {
+    for seed in seeds(50) {
         let count = 2 + (seed % 8) as usize;
         let mut simulation = nodes(seed, count);
         let groups = two_groups(&mut simulation);

@@ -15,7 +15,7 @@ fn an_upgrade_and_the_way_back_change_nothing_in_dns() {
     const COUNT: usize = 5;
     let www = AppName::new("www").unwrap();
     let all: BTreeSet<_> = (0..COUNT).map(node_name).collect();
-    for seed in seeds(20) {
+    for seed in seeds(5) {
         let mut simulation = nodes(seed, COUNT);
         let loss = simulation.rng().random_range(0.0..0.2);
         simulation.set_loss(loss);

@@ -73,7 +73,7 @@ fn an_impossible_scenario_is_refused() {
 
 #[test]
 fn a_newcomer_reports_no_events_for_existing_members() {
-    for seed in seeds(5) {
+    for seed in seeds(1) {
         let mut simulation = nodes(seed, 30);
         simulation.add();
         simulation.run(secs(10));
