@@ -1,9 +1,6 @@
 //! What the program says of itself: help, version, complaints of a wrong command line, completions, the manual page.
 //! No daemon is asked and no config read.
 
-use std::fs;
-use std::process::Command;
-
 use crate::{complaint, said};
 
 #[test]
@@ -116,25 +113,13 @@ fn completions_are_scripts_that_know_the_verbs() {
             assert!(script.contains(word), "{word} in {shell}");
         }
     }
-    let dir = tempfile::tempdir().unwrap();
-    fs::write(dir.path().join("picored"), said(&["completions", "bash"])).unwrap();
-    let parsed = Command::new("bash").arg("-n").arg(dir.path().join("picored")).output();
-    // Where there is no bash, nobody needs its completions.
-    assert!(parsed.is_err() || parsed.as_ref().is_ok_and(|parsed| parsed.status.success()), "{parsed:?}");
 }
 
 #[test]
-fn the_manual_page_has_every_verb_and_renders() {
+fn the_manual_page_has_every_verb() {
     let page = said(&["man"]);
     for section in ["PICORED RUN", "PICORED HANDLER INSPECT", "PICORED EVENTS", "PICORED BEAT"] {
         assert!(page.contains(section), "{section} in {page}");
     }
     assert!(!page.contains("COMPILE"), "an inner matter");
-    let dir = tempfile::tempdir().unwrap();
-    fs::write(dir.path().join("picored.1"), page).unwrap();
-    let Ok(shown) = Command::new("man").args(["--warnings", "-l"]).arg(dir.path().join("picored.1")).output() else {
-        return;
-    };
-    assert!(shown.status.success() && shown.stderr.is_empty(), "{shown:?}");
-    assert!(String::from_utf8_lossy(&shown.stdout).contains("--dry-run"));
 }

@@ -34,8 +34,15 @@ async fn start_once(site: &Site, setup: &Setup) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn code_is_compiled_once_and_again_when_it_is_damaged() {
+async fn a_copied_cache_is_used_with_its_node_key() {
     let site = Site::new();
+    let setup = site.setup("n1", "127.0.0.1:0").handler("told", &fixture("ok"), "");
+    assert_eq!(start_once(&site, &setup).await, [""; 0]);
+}
+
+#[tokio::test]
+async fn code_is_compiled_once_and_again_when_it_is_damaged() {
+    let site = Site::cold();
     let setup = site.setup("n1", "127.0.0.1:0").handler("told", &fixture("ok"), "");
     assert_eq!(start_once(&site, &setup).await, ["handler compiled"]);
     let path = entry(&setup);

@@ -14,9 +14,10 @@ use picored_core::types::status::HandlerStatus;
 use rustix::process::Signal;
 use serde_json::Value;
 
+use crate::components::{marked, variant, version};
 use crate::node::is;
 use crate::site::{Site, fixture};
-use crate::upgrade::{marked, runs, said, setup, stop, upgrade, variant, version};
+use crate::upgrade::{runs, said, setup, stop, upgrade};
 
 /// The entry of the handler `told`.
 fn locked(site: &Site) -> Value {

@@ -8,10 +8,12 @@
 
 mod cache;
 mod certificates;
+mod components;
 mod connections;
 mod durable;
 mod failure;
 mod fence;
+mod handler_command;
 mod handlers;
 mod health;
 mod hostile;
@@ -34,10 +36,15 @@ mod secrets;
 #[path = "../shelf/mod.rs"]
 mod shelf;
 mod site;
+#[allow(dead_code, reason = "only its host is used here")]
+#[path = "../handlers/support.rs"]
+mod support;
 mod swaps;
+mod three_nodes;
 mod upgrade;
 #[path = "../wait/mod.rs"]
 mod wait;
+mod warm_cache;
 mod website;
 mod why;
 mod witness;

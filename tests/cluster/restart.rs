@@ -109,7 +109,7 @@ async fn a_node_starts_with_a_newer_journal_and_leaves_it_alone() {
 
 #[tokio::test]
 async fn a_daemon_compiles_with_its_own_program_after_an_update() {
-    let site = Site::new();
+    let site = Site::cold();
     // The folder is on the program's file system, because it gets a hard link to the program.
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let installed = folder.path().join("picored");

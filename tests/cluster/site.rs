@@ -13,8 +13,8 @@ use tokio::sync::watch;
 
 use crate::node::{Line, Node, program};
 use crate::ports::free_port;
-use crate::wait;
 use crate::website::Website;
+use crate::{wait, warm_cache};
 
 /// The number of last log lines of each node that a failure shows.
 const LAST_LINES: usize = 15;
@@ -34,14 +34,23 @@ pub(crate) fn free_address(ip: &str) -> SocketAddr {
 /// A cluster's folder and the logs of its nodes.
 pub(crate) struct Site {
     folder: TempDir,
+    is_warm: bool,
     logs: RefCell<Vec<(String, watch::Receiver<Vec<Line>>)>>,
 }
 
 impl Site {
+    /// A cluster in which a new node with handlers finds the usual components already compiled.
     pub(crate) fn new() -> Self {
+        // Compile now: blocking later would stall the servers that the test runs for its nodes.
+        warm_cache::entries();
+        Self { is_warm: true, ..Self::cold() }
+    }
+
+    /// A cluster whose nodes create their own state directories and compile all their handlers.
+    pub(crate) fn cold() -> Self {
         let folder = tempfile::tempdir().unwrap();
         picored::storage::state_dir::create_key_file(&folder.path().join("key"), &KEY).unwrap();
-        Self { folder, logs: RefCell::default() }
+        Self { folder, is_warm: false, logs: RefCell::default() }
     }
 
     /// A file or folder of this cluster.
@@ -74,6 +83,9 @@ impl Site {
 
     /// Starts a node with `command`, which gets picored's arguments.
     pub(crate) fn start_by(&self, command: Command, setup: &Setup) -> Node<'_> {
+        if self.is_warm && setup.rest.contains("[[handler]]") && !setup.state_dir.exists() {
+            warm_cache::create_state_dir(&setup.state_dir);
+        }
         let config = self.write(setup);
         let node = Node::start(self, setup, &config, command);
         self.logs.borrow_mut().push((setup.name.clone(), node.log()));

@@ -11,9 +11,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use picored::admin::client;
 use rustix::process::Signal;
 
+use crate::components::{exporting_another, marked, variant, version};
 use crate::node::{Line, Node, is};
 use crate::site::{Site, fixture};
-use crate::upgrade::{exporting_another, marked, rollback, upgrade, variant, version};
+use crate::upgrade::{rollback, upgrade};
 use crate::wait::found;
 use crate::website::{Answer, Website};
 

@@ -2,10 +2,6 @@
 //! command that writes the secret.
 //!
 //! Only the ports are different, so that the test does not disturb other programs on the machine.
-#![cfg(target_os = "linux")]
-#![allow(clippy::unwrap_used, reason = "a test fails at an unexpected value")]
-
-mod ports;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -15,6 +11,8 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 use std::time::Duration;
+
+use crate::ports;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/three-nodes");
 const HOSTS: [&str; 4] = ["127.0.0.1", "127.0.0.11", "127.0.0.12", "127.0.0.13"];

@@ -42,6 +42,8 @@ pub(crate) fn arguments(database: &Path, dns: SocketAddr, api: SocketAddr, clien
         "--daemon=no".into(),
         "--guardian=no".into(),
         "--disable-syslog=yes".into(),
+        // It would ask its makers' DNS servers about advisories.
+        "--security-poll-suffix=".into(),
         "--launch=gsqlite3".into(),
         format!("--gsqlite3-database={}", database.display()),
         format!("--local-address={}", dns.ip()),

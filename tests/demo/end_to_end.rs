@@ -2,10 +2,6 @@
 //!
 //! Each demo has its own folder for temporary files. Its processes have the folder in their environment, so the test
 //! can find them. Demos run one at a time, because the machine may have few cores, except where a test needs two.
-#![cfg(target_os = "linux")]
-#![allow(clippy::unwrap_used, reason = "a test fails at an unexpected value")]
-
-mod wait;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
@@ -17,6 +13,8 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
+
+use crate::wait;
 
 /// The longest wait in these tests. A demo takes less than half a minute.
 const TIMEOUT: Duration = Duration::from_secs(420);

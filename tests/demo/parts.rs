@@ -1,5 +1,4 @@
 //! The parts of `picored demo` on real sockets: its DNS server, its PowerDNS-like API, its web server and its visitor.
-#![allow(clippy::unwrap_used, reason = "a test fails at an unexpected value")]
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

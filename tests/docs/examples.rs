@@ -1,10 +1,6 @@
 //! The examples that are a config alone: `picored check` takes them as they stand, but for the folder of their files.
 //! Those in the docs are parts of a config: each is sound once the rest is added. And no example lacks a grant that its
 //! handler asks for.
-#![cfg(target_os = "linux")]
-#![allow(clippy::unwrap_used, reason = "a test ends where something is not as it should be")]
-
-mod pages;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -14,6 +10,8 @@ use std::process::Command;
 use picored_core::config::case::Cases;
 use picored_core::config::{Config, Handler, Source};
 use serde_json::Value;
+
+use crate::pages;
 
 fn picored(args: &[&str]) -> String {
     let output = Command::new(env!("CARGO_BIN_EXE_picored")).args(args).output().unwrap();

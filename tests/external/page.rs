@@ -1,13 +1,8 @@
 //! The status page in Chromium: what people see when a server dies, returns or a handler fails, and that names from the
 //! cluster stay text.
 //!
-//! The test makes up the states, so that each lasts until the page was looked at. Without ChromeDriver, the test says so
-//! and ends. If `PICORED_CHROMEDRIVER` names the program, it must exist. `PICORED_SCREENSHOT` names a file for a picture
-//! of the page.
-#![cfg(target_os = "linux")]
-#![allow(clippy::unwrap_used, reason = "a test ends where something is not as it should be")]
-
-mod wait;
+//! The test makes up the states, so that each lasts until the page was looked at. `PICORED_SCREENSHOT` names a file for
+//! a picture of the page.
 
 use std::net::SocketAddr;
 use std::process::Stdio;
@@ -30,8 +25,6 @@ use tokio::sync::watch;
 
 use crate::wait::{found, until};
 
-/// Names the program. If it is set, a program that is missing is a failure.
-const NAMED: &str = "PICORED_CHROMEDRIVER";
 /// A name that would run a script if it ever became markup.
 const HOSTILE: &str = "<img src=x onerror=document.title='hostile'>";
 const STARTED: &str = "was started successfully on port ";
@@ -44,19 +37,10 @@ struct Browser {
 }
 
 impl Browser {
-    /// `None` if there is no ChromeDriver on this machine.
-    async fn start() -> Option<Self> {
-        let program = std::env::var(NAMED);
-        let mut command = Command::new(program.as_deref().unwrap_or("chromedriver"));
+    async fn start() -> Self {
+        let mut command = Command::new("chromedriver");
         command.arg("--port=0").stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true);
-        let mut process = match command.spawn() {
-            Ok(process) => process,
-            Err(error) if program.is_err() => {
-                eprintln!("not tested, as there is no chromedriver: {error}");
-                return None;
-            }
-            Err(error) => panic!("{}: {error}", program.unwrap()),
-        };
+        let mut process = command.spawn().expect("apt-get install chromium chromium-driver");
         let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
         let port = async {
             loop {
@@ -75,6 +59,7 @@ impl Browser {
             "--disable-background-networking",
             "--disable-component-update",
             "--disable-sync",
+            "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
             "--window-size=900,730",
             "--hide-scrollbars",
         ];
@@ -86,7 +71,7 @@ impl Browser {
         let body = json!({ "capabilities": { "alwaysMatch": wanted } });
         let answer = request(driver, "POST", "/session", &body).await;
         let session = answer["sessionId"].as_str().unwrap_or_else(|| panic!("{answer}")).to_owned();
-        Some(Self { driver, session, _process: process })
+        Self { driver, session, _process: process }
     }
 
     async fn call(&self, command: &str, body: Value) -> Value {
@@ -193,7 +178,7 @@ fn site() -> Status {
 
 #[tokio::test]
 async fn people_see_which_server_is_out_and_why() {
-    let Some(browser) = Browser::start().await else { return };
+    let browser = Browser::start().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let (reader, mut asked) = StatusReader::channel();

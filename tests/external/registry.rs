@@ -3,12 +3,11 @@
 //! If `PICORED_WKG` names `wkg`, components are pushed with `wkg oci push` (`.ci/long`), and otherwise with the same
 //! requests.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
-use std::sync::{Arc, Mutex, Once};
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
@@ -24,14 +23,12 @@ use tempfile::TempDir;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::node::{Node, die_with_test};
-use crate::shelf::{Reply, Server, Shelf, WASM_CONFIG, digest, reply};
+use crate::components::{marked, version};
+use crate::handler_command::{handler, refused, runs};
+use crate::node::die_with_test;
 use crate::site::{Site, fixture};
-use crate::upgrade::{marked, version};
 
-/// The variable that names the registry's program. If it is set, a missing program is a failure.
-const NAMED: &str = "PICORED_REGISTRY";
-const USUAL: &str = "/usr/bin/docker-registry";
+const PROGRAM: &str = "/usr/bin/docker-registry";
 const MINISIGN: &str = "/usr/bin/minisign";
 const NEEDED: &str = "install Debian's docker-registry and minisign (.ci/install does)";
 /// The repository for all components.
@@ -56,9 +53,7 @@ impl Drop for Registry {
 }
 
 impl Registry {
-    /// Starts the registry. Returns `None`, with a message, if the program is not installed.
-    fn start() -> Option<Self> {
-        let program = program()?;
+    fn start() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let config = json!({
             "version": 0.1,
@@ -69,7 +64,7 @@ impl Registry {
         // JSON is YAML.
         let path = folder.path().join("config.yml");
         fs::write(&path, config.to_string()).unwrap();
-        let mut command = Command::new(program);
+        let mut command = Command::new(PROGRAM);
         command.arg("serve").arg(&path).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
         die_with_test(&mut command);
         let mut process = command.spawn().expect(NEEDED);
@@ -80,7 +75,7 @@ impl Registry {
         });
         // The log must be read, or the registry would block.
         std::thread::spawn(move || log.for_each(drop));
-        Some(Self { process, port: port.expect("it says where it listens"), folder })
+        Self { process, port: port.expect("it says where it listens"), folder }
     }
 
     fn reference(&self, tag: &str) -> String {
@@ -149,47 +144,9 @@ impl Registry {
     }
 }
 
-fn program() -> Option<PathBuf> {
-    if let Some(named) = std::env::var_os(NAMED) {
-        return Some(named.into());
-    }
-    if [USUAL, MINISIGN].iter().all(|program| Path::new(program).exists()) {
-        return Some(USUAL.into());
-    }
-    static TOLD: Once = Once::new();
-    TOLD.call_once(|| not_tried(&format!("components from a registry, which is not here: {NEEDED}")));
-    None
-}
-
-fn not_tried(what: &str) {
-    use std::io::Write;
-    // Written directly, because the output of successful tests is captured and not shown.
-    let _ = std::io::stderr().write_all(format!("NOT TRIED: {what}\n").as_bytes());
-}
-
-/// Runs `picored handler ...` with this config.
-async fn handler(config: &Path, arguments: &[&str]) -> Output {
-    let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_picored"));
-    command.arg("handler").args(arguments).arg("--config").arg(config).stdin(Stdio::null()).kill_on_drop(true);
-    command.output().await.unwrap()
-}
-
-fn refused(output: &Output) -> String {
-    assert_eq!(output.status.code(), Some(1), "{output:?}");
-    String::from_utf8_lossy(&output.stderr).into_owned()
-}
-
-async fn runs(node: &Node<'_>, component: &[u8]) {
-    let version = version(component);
-    node.shows_handler("told", "the version", |shown| {
-        shown.state == "ready" && shown.version.as_ref() == Some(&version)
-    })
-    .await;
-}
-
 #[tokio::test]
 async fn a_component_is_added_from_a_registry_and_upgraded() {
-    let Some(registry) = Registry::start() else { return };
+    let registry = Registry::start();
     let (old, new) = (marked("old."), marked("new."));
     registry.push("1.0", &old).await;
     let site = Site::new();
@@ -231,7 +188,7 @@ async fn a_component_is_added_from_a_registry_and_upgraded() {
 
 #[tokio::test]
 async fn a_fetched_component_with_more_rights_needs_approval() {
-    let Some(registry) = Registry::start() else { return };
+    let registry = Registry::start();
     let site = Site::new();
     let node = site.start(&site.setup("n1", "127.0.0.1:0"));
     node.joined().await;
@@ -279,7 +236,7 @@ async fn a_fetched_component_with_more_rights_needs_approval() {
 
 #[tokio::test]
 async fn a_component_without_the_required_signature_is_refused() {
-    let Some(registry) = Registry::start() else { return };
+    let registry = Registry::start();
     let site = Site::new();
     let minisign = |arguments: &[&str]| {
         let output = Command::new(MINISIGN).args(arguments).current_dir(site.path("")).output().expect(NEEDED);
@@ -317,10 +274,8 @@ async fn a_component_without_the_required_signature_is_refused() {
 /// Needs `PICORED_COSIGN`, the paths of one or more versions of cosign (`.ci/long`), because their signatures differ.
 #[tokio::test]
 async fn a_signature_of_cosign_is_accepted() {
-    let Some(named) = std::env::var_os("PICORED_COSIGN") else {
-        return not_tried("signatures by cosign itself: name it in PICORED_COSIGN");
-    };
-    let Some(registry) = Registry::start() else { return };
+    let named = std::env::var_os("PICORED_COSIGN").expect("no PICORED_COSIGN: `.ci/long registry` installs cosign");
+    let registry = Registry::start();
     for (cosign, tag) in std::env::split_paths(&named).zip(["1.0", "1.1"]) {
         let site = Site::new();
         let run = |arguments: &[&str]| {
@@ -342,64 +297,4 @@ async fn a_signature_of_cosign_is_accepted() {
         let verified = handler(&config, &["verify", &reference]).await;
         assert!(String::from_utf8_lossy(&verified.stdout).contains("signed by  cosign key "), "{verified:?}");
     }
-}
-
-/// All files in a folder and below it, with their contents.
-fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    entries
-        .flat_map(|path| if path.is_dir() { contents(&path) } else { [(path.clone(), fs::read(path).unwrap())].into() })
-        .collect()
-}
-
-#[tokio::test]
-async fn a_faulty_registry_changes_nothing_on_a_node() {
-    let (old, new) = (marked("old."), marked("new."));
-    let good = || {
-        let mut shelf = Shelf::default();
-        for (tag, component) in [("1.0", &old), ("1.1", &new)] {
-            shelf.artifact(tag, WASM_CONFIG, "application/wasm", component, &json!({}));
-        }
-        shelf
-    };
-    let shelf = Arc::new(Mutex::new(good()));
-    let answers = shelf.clone();
-    let registry = Server::start(move |request| answers.lock().unwrap().find(request));
-    let site = Site::new();
-    let setup =
-        site.setup("n1", "127.0.0.1:0").handler_from("told", &registry.reference(":1.0"), &registry.section(""));
-    let node = site.start(&setup);
-    node.joined().await;
-    let config = site.write(&setup);
-    assert_eq!(handler(&config, &["add", "told"]).await.status.code(), Some(0));
-    runs(&node, &old).await;
-    let kept = || {
-        let components = contents(&site.path("n1.state/handlers"));
-        (components, fs::read(site.path("n1.state/picored.lock")).unwrap())
-    };
-    let before = kept();
-
-    let blob = format!("blobs/{}", digest(&new));
-    let whole = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n", new.len());
-    let endless =
-        [b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n", &*b"4\r\nmore\r\n".repeat(99_999)].concat();
-    let elsewhere = "location: https://b.example/x\r\n";
-    for (path, answer, reason) in [
-        (&*blob, reply("429 Slow", "retry-after: 30\r\n", b""), "(429): try again in 30 s"),
-        ("manifests/1.1", reply("503 Gone Fishing", "", b""), "(503): try again later"),
-        (&blob, Reply::Once([whole.as_bytes(), &new[..9000]].concat()), "the component breaks off after 9000 bytes"),
-        (&blob, Reply::Endless(endless), "the component does not end where it should"),
-        (&blob, reply("200 OK", "", &marked("evil")), "the component is not what its digest says"),
-        (&blob, reply("307 Temporary Redirect", elsewhere, b""), "which was not followed"),
-    ] {
-        shelf.lock().unwrap().put(path, answer);
-        let said = refused(&handler(&config, &["upgrade", "told", &registry.reference(":1.1")]).await);
-        assert!(said.contains(reason), "{reason}\n{said}");
-        runs(&node, &old).await;
-        assert!(kept() == before, "nothing of it is stored: {reason}");
-        *shelf.lock().unwrap() = good();
-    }
-    assert_eq!(handler(&config, &["upgrade", "told", &registry.reference(":1.1")]).await.status.code(), Some(0));
-    runs(&node, &new).await;
-    assert!(kept() != before);
 }

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, Once};
+use std::sync::{Arc, Mutex};
 
 use picored::handler::Loaded;
 use picored_core::config::Handler;
@@ -25,8 +25,6 @@ use crate::wait::{found, until};
 const KEY_ID: &str = "AKIDEXAMPLE";
 const KEY: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";
 const OURS: [&str; 3] = ["192.0.2.1", "192.0.2.2", "2001:db8::1"];
-/// Names the folder of moto's programs. If it is set, a moto that is missing is a failure.
-const NAMED: &str = "PICORED_MOTO";
 
 /// Prints the signature of the request that it reads.
 const SIGN: &str = r#"
@@ -57,9 +55,8 @@ struct Scene {
 }
 
 impl Scene {
-    /// `None` if there is no moto on this machine, which is told.
-    async fn start() -> Option<Self> {
-        let programs = programs()?;
+    async fn start() -> Self {
+        let programs = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/moto/bin");
         let (address, _) = own_addresses();
         let moto = tokio::process::Command::new(programs.join("moto_server"))
             .args(["-H", &address.ip().to_string(), "-p", &address.port().to_string()])
@@ -67,7 +64,7 @@ impl Scene {
             .stderr(Stdio::null())
             .kill_on_drop(true)
             .spawn()
-            .unwrap_or_else(|error| panic!("{}: {error}", programs.display()));
+            .unwrap_or_else(|error| panic!("no moto in {}, run .ci/install: {error}", programs.display()));
         until("moto takes connections", String::new, found(async || TcpStream::connect(address).await.ok())).await;
         let zone = "<CreateHostedZoneRequest xmlns=\"https://route53.amazonaws.com/doc/2013-04-01/\">\
                     <Name>example.org.</Name><CallerReference>1</CallerReference></CreateHostedZoneRequest>";
@@ -95,7 +92,7 @@ impl Scene {
         let scheme = AuthScheme::SigV4 { access_key_id, region, service };
         let (host, configured) = host_with_secret(KEY, scheme, configured);
         let loaded = host.load(&configured).await.unwrap();
-        Some(Self { programs, loaded, seen, outrun, _relay: relay, _moto: moto })
+        Self { programs, loaded, seen, outrun, _relay: relay, _moto: moto }
     }
 
     /// Runs once. What it says, after whether it changed something.
@@ -109,7 +106,7 @@ impl Scene {
 
 #[tokio::test]
 async fn it_keeps_the_record_and_never_writes_over_what_it_has_not_read() {
-    let Some(scene) = Scene::start().await else { return };
+    let scene = Scene::start().await;
     let words = |text: &str| format!("www.example.org {text}");
     let made = words("A: 192.0.2.1 192.0.2.2 (added 192.0.2.1 192.0.2.2), AAAA: none (unchanged)");
     assert_eq!(scene.publish(&["192.0.2.1", "192.0.2.2"]).await, (true, made));
@@ -162,21 +159,4 @@ async fn exchange(address: SocketAddr, request: &str) -> String {
     let mut answer = String::new();
     stream.read_to_string(&mut answer).await.unwrap();
     answer
-}
-
-/// Where moto is, if it is there.
-fn programs() -> Option<PathBuf> {
-    if let Some(named) = std::env::var_os(NAMED) {
-        return Some(named.into());
-    }
-    let usual = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/moto/bin");
-    if usual.exists() {
-        return Some(usual);
-    }
-    static TOLD: Once = Once::new();
-    TOLD.call_once(|| {
-        // Past the capture of what a test prints, which is shown for failed tests alone.
-        let _ = std::io::stderr().write_all(b"NOT TRIED: dns-route53 at moto, which is not here: .ci/install\n");
-    });
-    None
 }

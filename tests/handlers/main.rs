@@ -14,14 +14,17 @@ mod frozen;
 mod hostile;
 mod http;
 mod load;
+#[allow(dead_code, reason = "only tests/external starts Debian's server")]
 mod powerdns;
+#[allow(dead_code, reason = "only tests/external has the component in Python")]
+mod powerdns_suite;
 mod proxied;
 #[path = "../proxy/mod.rs"]
 mod proxy;
-mod route53;
 mod secrets;
 mod server;
 mod state;
+mod stock;
 mod support;
 #[path = "../wait/mod.rs"]
 mod wait;

@@ -4,10 +4,9 @@
 
 use std::fs::{self, File};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::sync::{Arc, Once};
 
 use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
@@ -30,8 +29,6 @@ pub(crate) const KEY: &str = "key-of-the-api";
 pub(crate) const NAME: &str = "www.example.org.";
 /// Where the API keeps all zones.
 pub(crate) const ZONES: &str = "/api/v1/servers/localhost/zones";
-/// Names Debian's server. If it is set, a server that is missing is a failure.
-const NAMED: &str = "PICORED_POWERDNS";
 
 /// Which server.
 #[derive(Clone, Copy, Debug)]
@@ -54,11 +51,11 @@ enum Alive {
 }
 
 impl Server {
-    /// Starts it on a loopback address. `None` if there is no PowerDNS on this machine, which is told.
-    pub(crate) async fn start(kind: Kind) -> Option<Self> {
+    /// Starts it on a loopback address.
+    pub(crate) async fn start(kind: Kind) -> Self {
         match kind {
-            Kind::Embedded => Some(Self::embedded().await),
-            Kind::Debian => Some(Self::debian(&program()?).await),
+            Kind::Embedded => Self::embedded().await,
+            Kind::Debian => Self::debian().await,
         }
     }
 
@@ -70,11 +67,11 @@ impl Server {
         Self { address, _alive: Alive::Tasks(tasks) }
     }
 
-    async fn debian(program: &Path) -> Self {
+    async fn debian() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let (database, log) = (create_database(folder.path()).unwrap(), folder.path().join("log"));
         let (address, dns) = own_addresses();
-        let mut process = Command::new(program)
+        let mut process = Command::new(PROGRAM)
             .args(arguments(&database, dns, address, "127.0.0.0/8", KEY))
             .stdin(Stdio::null())
             .stdout(Stdio::null())
@@ -164,27 +161,6 @@ impl Server {
         let body = response.into_body().collect().await.unwrap().to_bytes();
         (status, serde_json::from_slice(&body).unwrap_or_default())
     }
-}
-
-/// Debian's server, if it is there.
-fn program() -> Option<PathBuf> {
-    if let Some(named) = std::env::var_os(NAMED) {
-        return Some(named.into());
-    }
-    let usual = PathBuf::from(PROGRAM);
-    if usual.exists() {
-        return Some(usual);
-    }
-    static TOLD: Once = Once::new();
-    TOLD.call_once(|| not_tried(&format!("dns-powerdns at Debian's PowerDNS, which is not here: {NEEDED}")));
-    None
-}
-
-/// Says what was passed over, and why.
-pub(crate) fn not_tried(what: &str) {
-    use std::io::Write;
-    // Past the capture of what a test prints, which is shown for failed tests alone.
-    let _ = std::io::stderr().write_all(format!("NOT TRIED: {what}\n").as_bytes());
 }
 
 /// Addresses for an API and for DNS that nobody else has: the loopback network has room for every process.

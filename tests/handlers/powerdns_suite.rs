@@ -1,12 +1,9 @@
-//! The built `dns-powerdns` in the real host, in Rust, JavaScript, C and Python: one list of tests for all, against the
-//! embedded server and Debian's PowerDNS, and one file of cases.
-//!
-//! The component in Python is too large to be committed: `PICORED_PYTHON_GUEST` names the file, and without it its
-//! tests say that they were not tried.
+//! One list of tests for `dns-powerdns` in Rust, JavaScript, C and Python. `tests/handlers` runs it for the committed
+//! components and the embedded server, and `tests/external` for Python and for Debian's PowerDNS.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 use std::time::Duration;
 
 use picored::handler::Loaded;
@@ -18,12 +15,12 @@ use serde_json::json;
 use tokio::sync::OnceCell;
 
 use crate::cases::{cases, pass};
-use crate::powerdns::{KEY, Kind, NAME, Server, ZONES, not_tried};
+use crate::powerdns::{KEY, Kind, NAME, Server, ZONES};
 use crate::support::{addresses, cluster, grant, guest, handler, host_with_secret, run_in as run};
 
 /// What is tried.
 #[derive(Clone, Copy, Debug)]
-enum Component {
+pub(crate) enum Component {
     Rust,
     JavaScript,
     C,
@@ -31,75 +28,66 @@ enum Component {
 }
 
 use Component::{C, JavaScript, Python, Rust};
-use Kind::{Debian, Embedded};
+/// Defines a module with the tests that need no server, for one component.
+macro_rules! component_tests {
+    ($module:ident, $component:ident) => {
+        $crate::powerdns_suite::tests!(
+            $module,
+            $crate::powerdns_suite::Component::$component,
+            [
+                it_passes_the_cases,
+                a_zone_too_large_to_be_read_is_written_all_the_same,
+                the_longest_wait_is_the_longest_that_it_can_ask_for,
+                what_would_allow_a_refused_call_is_told_whole,
+            ]
+        );
+    };
+}
 
-/// Makes a test of each function for each subject.
+/// Defines a module with the tests of one component against one kind of server.
+macro_rules! server_tests {
+    ($module:ident, $component:ident, $kind:ident) => {
+        $crate::powerdns_suite::tests!(
+            $module,
+            ($crate::powerdns_suite::Component::$component, $crate::powerdns::Kind::$kind),
+            [
+                it_makes_the_record_and_then_leaves_it_alone,
+                it_takes_out_what_is_the_clusters_and_keeps_what_is_not,
+                a_family_that_nobody_has_any_more_goes_and_one_that_nobody_had_stays,
+                another_time_to_live_is_a_difference,
+                what_the_operator_disabled_stays_disabled_and_stays,
+                a_wrong_key_and_a_wrong_zone_are_told_and_not_tried_again,
+            ]
+        );
+    };
+}
+
+/// Defines a module with a test for each named function.
 macro_rules! tests {
-    ([$($module:ident: $subject:expr),* $(,)?] $names:tt) => { $(tests!(@ $module, $subject, $names);)* };
-    (@ $module:ident, $subject:expr, [$($name:ident),* $(,)?]) => {
+    ($module:ident, $subject:expr, [$($name:ident),* $(,)?]) => {
         mod $module {
-            use super::*;
-
             $(#[tokio::test]
             async fn $name() {
-                if Component::from($subject).file().is_some() {
-                    super::$name($subject).await;
-                }
+                $crate::powerdns_suite::$name($subject).await;
             })*
         }
     };
 }
 
-tests!([rust: Rust, javascript: JavaScript, c: C, python: Python] [
-    it_passes_the_cases,
-    a_zone_too_large_to_be_read_is_written_all_the_same,
-    the_longest_wait_is_the_longest_that_it_can_ask_for,
-    what_would_allow_a_refused_call_is_told_whole,
-]);
-
-tests!([
-    rust_at_embedded: (Rust, Embedded),
-    rust_at_debian: (Rust, Debian),
-    javascript_at_embedded: (JavaScript, Embedded),
-    javascript_at_debian: (JavaScript, Debian),
-    c_at_embedded: (C, Embedded),
-    c_at_debian: (C, Debian),
-    python_at_embedded: (Python, Embedded),
-    python_at_debian: (Python, Debian),
-] [
-    it_makes_the_record_and_then_leaves_it_alone,
-    it_takes_out_what_is_the_clusters_and_keeps_what_is_not,
-    a_family_that_nobody_has_any_more_goes_and_one_that_nobody_had_stays,
-    another_time_to_live_is_a_difference,
-    what_the_operator_disabled_stays_disabled_and_stays,
-    a_wrong_key_and_a_wrong_zone_are_told_and_not_tried_again,
-]);
-
-impl From<(Component, Kind)> for Component {
-    fn from((component, _): (Component, Kind)) -> Self {
-        component
-    }
-}
+pub(crate) use {component_tests, server_tests, tests};
 
 impl Component {
-    /// The committed one, or that which a variable names, such as a fresh build. `None` if there is neither, which is
-    /// told.
-    fn file(self) -> Option<PathBuf> {
+    /// The committed one, or that which a variable names, such as a fresh build.
+    fn file(self) -> PathBuf {
         let (variable, committed) = match self {
-            Rust => return Some(guest("dns-powerdns")),
+            Rust => return guest("dns-powerdns"),
             JavaScript => ("PICORED_JS_GUEST", Some("examples/dns-powerdns-js/dist/dns-powerdns-js.wasm")),
             C => ("PICORED_C_GUEST", Some("examples/dns-powerdns-c/dist/dns-powerdns-c.wasm")),
             Python => ("PICORED_PYTHON_GUEST", None),
         };
         let committed = committed.map(|file| Path::new(env!("CARGO_MANIFEST_DIR")).join(file));
         let file = std::env::var_os(variable).map(PathBuf::from).or(committed);
-        static TOLD: Once = Once::new();
-        if file.is_none() {
-            TOLD.call_once(|| {
-                not_tried("dns-powerdns in Python: examples/dns-powerdns-python/build makes it, and says how to go on");
-            });
-        }
-        file
+        file.expect("run examples/dns-powerdns-python/build, and name its output in PICORED_PYTHON_GUEST")
     }
 
     /// Loads it for the API at `origin`, with that config beside what it needs.
@@ -117,7 +105,7 @@ impl Component {
         let handler = Handler {
             config: all,
             http: vec![grant(origin, &["GET", "PATCH"], &[ZONES], &["127.0.0.0/8"])],
-            ..handler(self.file().expect("a test is for what is there"))
+            ..handler(self.file())
         };
         // Whoever is first has it compiled; the others find the code.
         static COMPILED: [OnceCell<()>; 4] = [const { OnceCell::const_new() }; 4];
@@ -129,7 +117,7 @@ impl Component {
     }
 }
 
-async fn it_passes_the_cases(component: Component) {
+pub(crate) async fn it_passes_the_cases(component: Component) {
     pass(&component.load("http://127.0.0.1:1", &[]).await, "dns-powerdns").await;
 }
 
@@ -140,7 +128,7 @@ async fn passes(component: Component, name: &str, change: impl FnOnce(&mut Case)
     assert_eq!(component.load("http://127.0.0.1:1", &[]).await.test(&case).await, []);
 }
 
-async fn a_zone_too_large_to_be_read_is_written_all_the_same(component: Component) {
+pub(crate) async fn a_zone_too_large_to_be_read_is_written_all_the_same(component: Component) {
     let zone = |others: usize| {
         let record = |content: &str, off: bool| json!({ "content": content, "disabled": off });
         let other = |number| {
@@ -162,7 +150,7 @@ async fn a_zone_too_large_to_be_read_is_written_all_the_same(component: Componen
     }
 }
 
-async fn the_longest_wait_is_the_longest_that_it_can_ask_for(component: Component) {
+pub(crate) async fn the_longest_wait_is_the_longest_that_it_can_ask_for(component: Component) {
     // QuickJS hands the host no larger number, though the contract has room for twice as much.
     let longest = if matches!(component, JavaScript) { i32::MAX as u64 } else { u32::MAX.into() };
     let busy = |case: &mut Case| {
@@ -172,7 +160,7 @@ async fn the_longest_wait_is_the_longest_that_it_can_ask_for(component: Componen
     passes(component, "a busy server is given the time that it asks for", busy).await;
 }
 
-async fn what_would_allow_a_refused_call_is_told_whole(component: Component) {
+pub(crate) async fn what_would_allow_a_refused_call_is_told_whole(component: Component) {
     let loaded = component.load("http://127.0.0.1:1", &[("server", "second")]).await;
     let text = permanent(run(&loaded, cluster(&["192.0.2.1"], &[])).await);
     let advice = "paths = [\"/api/v1/servers/second/zones/example.org.\"], allow_private = [\"127.0.0.1/32\"]";
@@ -187,20 +175,20 @@ fn permanent(end: RunEnd) -> String {
 }
 
 /// The zone behind its API, and the handler that writes it.
-struct Scene {
-    server: Server,
+pub(crate) struct Scene {
+    pub(crate) server: Server,
     loaded: Arc<Loaded>,
 }
 
 impl Scene {
-    async fn new((component, kind): (Component, Kind)) -> Option<Self> {
-        let server = Server::start(kind).await?;
+    pub(crate) async fn new((component, kind): (Component, Kind)) -> Self {
+        let server = Server::start(kind).await;
         let loaded = component.load(&server.origin(), &[]).await;
-        Some(Self { server, loaded })
+        Self { server, loaded }
     }
 
     /// Runs once; whether it says that it changed something, and what it says.
-    async fn publish(&self, wanted: &[&str], claimed: &[&str]) -> (bool, String) {
+    pub(crate) async fn publish(&self, wanted: &[&str], claimed: &[&str]) -> (bool, String) {
         match run(&self.loaded, cluster(wanted, claimed)).await {
             RunEnd::Done { changed, text, .. } => (changed, text),
             other => panic!("{other:?}"),
@@ -208,8 +196,8 @@ impl Scene {
     }
 }
 
-async fn it_makes_the_record_and_then_leaves_it_alone(subject: (Component, Kind)) {
-    let Some(scene) = Scene::new(subject).await else { return };
+pub(crate) async fn it_makes_the_record_and_then_leaves_it_alone(subject: (Component, Kind)) {
+    let scene = Scene::new(subject).await;
     let both = ["192.0.2.1", "192.0.2.2", "2001:db8::1"];
     let (changed, text) = scene.publish(&both, &both).await;
     let words = "A: 192.0.2.1 192.0.2.2 (added 192.0.2.1 192.0.2.2), AAAA: 2001:db8::1 (added 2001:db8::1)";
@@ -222,8 +210,8 @@ async fn it_makes_the_record_and_then_leaves_it_alone(subject: (Component, Kind)
     assert_eq!(scene.server.serial().await, serial, "nothing was written");
 }
 
-async fn it_takes_out_what_is_the_clusters_and_keeps_what_is_not(subject: (Component, Kind)) {
-    let Some(scene) = Scene::new(subject).await else { return };
+pub(crate) async fn it_takes_out_what_is_the_clusters_and_keeps_what_is_not(subject: (Component, Kind)) {
+    let scene = Scene::new(subject).await;
     scene.server.put("A", 30, &[("192.0.2.1", false), ("192.0.2.2", false), ("198.51.100.9", false)]).await;
     let (changed, text) = scene.publish(&["192.0.2.1"], &["192.0.2.1", "192.0.2.2"]).await;
     let words = "A: 192.0.2.1 (removed 192.0.2.2; kept foreign 198.51.100.9)";
@@ -231,8 +219,8 @@ async fn it_takes_out_what_is_the_clusters_and_keeps_what_is_not(subject: (Compo
     assert_eq!(scene.server.published().await, addresses(&["192.0.2.1", "198.51.100.9"]));
 }
 
-async fn a_family_that_nobody_has_any_more_goes_and_one_that_nobody_had_stays(subject: (Component, Kind)) {
-    let Some(scene) = Scene::new(subject).await else { return };
+pub(crate) async fn a_family_that_nobody_has_any_more_goes_and_one_that_nobody_had_stays(subject: (Component, Kind)) {
+    let scene = Scene::new(subject).await;
     scene.server.put("AAAA", 30, &[("2001:db8::2", false)]).await;
     scene.publish(&["192.0.2.1"], &["192.0.2.1"]).await;
     assert_eq!(scene.server.published().await, addresses(&["192.0.2.1", "2001:db8::2"]), "somebody else's");
@@ -240,16 +228,16 @@ async fn a_family_that_nobody_has_any_more_goes_and_one_that_nobody_had_stays(su
     assert_eq!(scene.server.published().await, addresses(&["192.0.2.1"]));
 }
 
-async fn another_time_to_live_is_a_difference(subject: (Component, Kind)) {
-    let Some(scene) = Scene::new(subject).await else { return };
+pub(crate) async fn another_time_to_live_is_a_difference(subject: (Component, Kind)) {
+    let scene = Scene::new(subject).await;
     scene.server.put("AAAA", 300, &[("2001:db8::1", false)]).await;
     let (changed, text) = scene.publish(&["2001:db8::1"], &["2001:db8::1"]).await;
     assert_eq!((changed, text), (true, format!("{NAME} AAAA: 2001:db8::1 (ttl 300 to 30)")));
     assert_eq!(scene.server.records().await, [("AAAA".to_owned(), 30, "2001:db8::1".to_owned(), false)]);
 }
 
-async fn what_the_operator_disabled_stays_disabled_and_stays(subject: (Component, Kind)) {
-    let Some(scene) = Scene::new(subject).await else { return };
+pub(crate) async fn what_the_operator_disabled_stays_disabled_and_stays(subject: (Component, Kind)) {
+    let scene = Scene::new(subject).await;
     scene.server.put("A", 30, &[("192.0.2.1", false), ("192.0.2.2", true), ("198.51.100.9", true)]).await;
     let ours = ["192.0.2.1", "192.0.2.2", "192.0.2.3"];
     let (changed, text) = scene.publish(&["192.0.2.2", "192.0.2.3"], &ours).await;
@@ -260,8 +248,8 @@ async fn what_the_operator_disabled_stays_disabled_and_stays(subject: (Component
     assert_eq!(scene.server.records().await, expected);
 }
 
-async fn a_wrong_key_and_a_wrong_zone_are_told_and_not_tried_again(subject: (Component, Kind)) {
-    let Some(Scene { server, .. }) = Scene::new(subject).await else { return };
+pub(crate) async fn a_wrong_key_and_a_wrong_zone_are_told_and_not_tried_again(subject: (Component, Kind)) {
+    let Scene { server, .. } = Scene::new(subject).await;
     let elsewhere = [("zone", "example.com."), ("record", "www.example.com.")];
     for (key, config, word) in [
         ("the wrong key", &[][..], "status 401"),
@@ -273,16 +261,4 @@ async fn a_wrong_key_and_a_wrong_zone_are_told_and_not_tried_again(subject: (Com
         assert!(text.contains(word), "{text}");
         assert!(server.published().await.is_empty());
     }
-}
-
-#[tokio::test]
-async fn a_primary_whose_serial_stands_still_is_told_and_what_notifies_its_secondaries() {
-    let Some(scene) = Scene::new((Rust, Debian)).await else { return };
-    scene.server.set(&json!({ "kind": "Master", "soa_edit_api": "" })).await;
-    let (changed, text) = scene.publish(&["192.0.2.1"], &[]).await;
-    assert!(changed && text.contains("`pdnsutil set-meta example.org SOA-EDIT-API DEFAULT`"), "{text}");
-    assert!(text.ends_with("add \"PUT\" to the methods of the handler's grant"), "{text}");
-    scene.server.set(&json!({ "soa_edit_api": "DEFAULT" })).await;
-    let (changed, text) = scene.publish(&["192.0.2.2"], &["192.0.2.1"]).await;
-    assert!(changed && !text.contains("pdnsutil"), "{text}");
 }

@@ -1,47 +1,15 @@
 //! The stock handlers, built and in the real host, against the files of cases beside their sources: what each makes of
 //! its provider's answers, and whether it would be noticed if one of their fields had another name.
 
-use std::fmt::Write;
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
-use picored::handler::{Limits, Loaded};
+use picored::handler::Limits;
 use picored_core::config::Handler;
 use picored_core::config::case::Cases;
 
+use crate::cases::{cases_in, pass_all, sources};
 use crate::support::{fixture, guest, handler, host};
-
-/// The sources of the stock handlers, a folder each.
-fn sources() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("handlers-wasm")
-}
-
-/// The cases of the stock handler `name`.
-pub(crate) fn cases(name: &str) -> Cases {
-    cases_in(&sources().join(name).join("cases.toml"))
-}
-
-fn cases_in(file: &Path) -> Cases {
-    let text = fs::read_to_string(file).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
-    Cases::parse(&text).unwrap_or_else(|errors| panic!("{}: {errors}", file.display()))
-}
-
-/// Runs all cases of the stock handler `name` with that component.
-pub(crate) async fn pass(loaded: &Arc<Loaded>, name: &str) {
-    pass_all(loaded, name, &cases(name)).await;
-}
-
-async fn pass_all(loaded: &Arc<Loaded>, name: &str, file: &Cases) {
-    let mut wrong = String::new();
-    for case in &file.cases {
-        for difference in loaded.test(case).await {
-            writeln!(wrong, "{}: {difference:#?}", case.name).unwrap();
-        }
-    }
-    assert!(wrong.is_empty(), "{name}\n{wrong}");
-}
 
 #[tokio::test]
 async fn every_stock_handler_passes_its_cases_and_would_miss_each_field() {

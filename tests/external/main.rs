@@ -1,0 +1,46 @@
+//! Tests that need other programs: Chromium, PowerDNS, a registry, moto, `man`. A missing program is a failure, so
+//! plain `cargo test` leaves this target out. `.ci/install` installs the programs, and `.ci/run` runs the tests.
+#![cfg(target_os = "linux")]
+#![allow(clippy::unwrap_used, reason = "a test fails at an unexpected value")]
+
+mod dns_powerdns;
+mod generated;
+mod page;
+mod registry;
+mod route53;
+
+// Helpers of other targets, which use the parts that are dead code here.
+#[path = "../handlers/cases.rs"]
+mod cases;
+#[allow(dead_code)]
+#[path = "../cluster/components.rs"]
+mod components;
+#[path = "../debian_powerdns/mod.rs"]
+mod debian_powerdns;
+#[path = "../cluster/handler_command.rs"]
+mod handler_command;
+#[allow(dead_code)]
+#[path = "../cluster/node.rs"]
+mod node;
+#[path = "../ports/mod.rs"]
+mod ports;
+#[path = "../handlers/powerdns.rs"]
+mod powerdns;
+#[path = "../handlers/powerdns_suite.rs"]
+mod powerdns_suite;
+#[allow(dead_code)]
+#[path = "../handlers/server.rs"]
+mod server;
+#[allow(dead_code)]
+#[path = "../cluster/site.rs"]
+mod site;
+#[allow(dead_code)]
+#[path = "../handlers/support.rs"]
+mod support;
+#[path = "../wait/mod.rs"]
+mod wait;
+#[path = "../cluster/warm_cache.rs"]
+mod warm_cache;
+#[allow(dead_code)]
+#[path = "../cluster/website.rs"]
+mod website;
