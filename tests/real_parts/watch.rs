@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use hickory_proto::rr::Name;
-use picored::demo::client::{Tally, Visit, resolve, visit_all_along};
+use picored::demo::client::{Tally, Visit, resolve, visit_repeatedly};
 use tokio::sync::watch;
 
 use crate::network::Network;
@@ -74,7 +74,7 @@ impl Watch {
                     let _ = ready.send(Ok(()));
                     let visit = Visit { dns, name: name.clone(), port: 80 };
                     let looks = look_all_along(dns, &name, &found, &known);
-                    runtime.block_on(async { tokio::join!(visit_all_along(visit, tally), looks) });
+                    runtime.block_on(async { tokio::join!(visit_repeatedly(visit, tally), looks) });
                 }
                 Err(error) => drop(ready.send(Err(error))),
             }
