@@ -2,13 +2,10 @@
 //!
 //! All decisions are made here: which members are alive, which applications are healthy, what happened, what a handler
 //! is told and what it may reach. Nothing here reads a clock, a file or a socket, starts a thread, or prints. Time
-//! comes in as [`crate::types::time::Now`], randomness comes from a seed, and effects leave as values. `Cargo.toml` lists the few
-//! crates that can be used here, and `clippy.toml` forbids the calls that would break the rule.
+//! comes in as [`types::time::Now`], randomness comes from a seed, and effects leave as values. `Cargo.toml` lists the
+//! few crates that can be used here, and `clippy.toml` forbids the calls that would break the rule.
 //!
-//! Layers, from the bottom up; none imports a layer above it:
-//! 1. values: [`time`], [`name`], [`event`], [`snapshot`], [`policy`], [`config`]
-//! 2. state machines, which never import each other
-//! 3. [`node`], which owns the state machines
+//! Start at [`node`], which owns all state. `tests/layers.rs` says which module may import which.
 
 pub mod cluster;
 pub mod config;

@@ -48,8 +48,8 @@ use crate::net::tls::Tls;
 use crate::storage::journal::{Journal, Values};
 use crate::telemetry::metrics::Metrics;
 
-/// Looks at a source without compiling or running anything: whether it is there, can be read, and is a component by its
-/// first bytes and size. For `picored check`; [`Host::load`] does all of it again.
+/// Checks that a source exists, is readable, and is a component by its header and size, without compiling it. For
+/// `picored check`; [`Host::load`] repeats these checks.
 pub fn look(source: &Source) -> Result<(), LoadError> {
     crate::handler::load::source::Wasm::look(source).map(drop)
 }
@@ -59,15 +59,14 @@ pub fn digest(source: &Source) -> Result<Digest, LoadError> {
     crate::handler::load::source::Wasm::look(source).map(|wasm| Digest::new(wasm.digest))
 }
 
-/// What a host is made from.
+/// The settings of a [`Host`].
 #[derive(Clone, Debug)]
 pub struct HostConfig {
-    /// The cache of compiled code: a directory of this daemon alone. Made if it is not there.
+    /// The private directory for compiled code. It is created if missing.
     pub cache_dir: PathBuf,
-    /// The program that compiles: run as `PROGRAM compile-component`, it must do [`crate::handler::load::compile::child_main`]. Normally this
-    /// very program.
+    /// The compiler, normally this binary. `PROGRAM compile-component` must call [`load::compile::child_main`].
     pub compiler: PathBuf,
-    /// Authenticates the cache. Secret, kept elsewhere; another key makes all entries void.
+    /// The secret that authenticates the cache. A different key invalidates all entries.
     pub node_key: [u8; 32],
     /// What a run may use.
     pub limits: Limits,
@@ -77,7 +76,7 @@ pub struct HostConfig {
     pub secrets: Arc<Secrets>,
 }
 
-/// Why there is no host.
+/// Why the host cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum HostError {
     /// The engine did not start.
@@ -96,27 +95,27 @@ pub enum LoadError {
         /// The names that exist.
         known: String,
     },
-    /// It is in a registry, where the daemon fetches nothing.
+    /// The component is in a registry, and the daemon never fetches.
     #[error("not here yet: have it fetched by `picored handler add NAME`")]
     NotHere,
     /// The file cannot be read.
     #[error("cannot read {source_text}: {error}")]
     Read {
-        /// Where from.
+        /// The source, as the config writes it.
         source_text: String,
-        /// Why.
+        /// The cause.
         error: std::io::Error,
     },
     /// The file is larger than [`MAX_COMPONENT_BYTES`].
     #[error("{source_text} is larger than {} MiB", MAX_COMPONENT_BYTES >> 20)]
     TooLarge {
-        /// Where from.
+        /// The source, as the config writes it.
         source_text: String,
     },
     /// The file's first bytes are those of something else.
     #[error("{source_text} is not a component: {why}")]
     NotAComponent {
-        /// Where from.
+        /// The source, as the config writes it.
         source_text: String,
         /// What it is.
         why: &'static str,
@@ -124,45 +123,45 @@ pub enum LoadError {
     /// It cannot be compiled.
     #[error("{source_text} cannot be compiled: {error}")]
     Compile {
-        /// Where from.
+        /// The source, as the config writes it.
         source_text: String,
-        /// Why.
+        /// The cause.
         error: CompileError,
     },
     /// The compiled code cannot be kept or mapped.
     #[error("cannot use the compiled code of {source_text}: {why}")]
     Code {
-        /// Where from.
+        /// The source, as the config writes it.
         source_text: String,
-        /// Why.
+        /// The cause.
         why: String,
     },
     /// A component, but no handler.
     #[error("{source_text} is not a handler: it does not export {wanted}; it exports {exports}")]
     NotAHandler {
-        /// Where from.
+        /// The source, as the config writes it.
         source_text: String,
         /// The interface that a handler exports.
         wanted: &'static str,
         /// What it exports.
         exports: String,
     },
-    /// It wants something that is not served here, or its types differ.
+    /// It imports something that this host lacks, or with other types.
     #[error("{source_text} does not fit this host: {why}")]
     Misfit {
-        /// Where from.
+        /// The source, as the config writes it.
         source_text: String,
-        /// What.
+        /// The mismatch.
         why: String,
     },
-    /// It does not get through `describe`.
+    /// Its `describe` fails.
     #[error("{source_text} cannot describe itself ({reason}): {why}")]
     Describe {
-        /// Where from.
+        /// The source, as the config writes it.
         source_text: String,
-        /// How that ended.
+        /// Why the call was stopped.
         reason: picored_core::types::event::StopReason,
-        /// Why.
+        /// The cause.
         why: String,
     },
 }
@@ -180,7 +179,7 @@ pub(crate) struct Shared {
     ticker: Ticker,
     cache: Cache,
     compiler: PathBuf,
-    /// One compilation at a time: each may take all the memory that compiling may take.
+    /// Serializes compilations, because each may use the compiler's whole memory limit.
     compiling: tokio::sync::Mutex<()>,
     limits: Limits,
     metrics: Metrics,
@@ -264,20 +263,18 @@ impl Host {
         *self.shared.secrets.lock().unwrap_or_else(PoisonError::into_inner) = secrets;
     }
 
-    /// Lets all runs send until then, on the machine's clock. Without such a call there is no limit.
+    /// Lets runs send until this uptime. Before the first call there is no limit.
     pub fn may_act_until(&self, until: Duration) {
         self.shared.right.extend(until);
     }
 
-    /// Makes a handler ready: reads, compiles if the cache has no code of it, maps, links, and lets it describe itself
-    /// with nothing granted. Takes milliseconds with a cache entry, seconds without; needs a tokio runtime with I/O and
-    /// time.
+    /// Reads, compiles if necessary, maps and links a component, and calls its `describe` with nothing granted. Takes
+    /// milliseconds with a cache entry and seconds without. Needs a tokio runtime with I/O and time.
     pub async fn load(&self, handler: &Handler) -> Result<Arc<Loaded>, LoadError> {
         Loaded::load(self.shared.clone(), handler, None).await
     }
 
-    /// As [`Host::load`], for a handler that takes over from `before`: what that one keeps in `wasi:keyvalue` is its
-    /// too.
+    /// Like [`Host::load`], for a version that replaces `before` and inherits its `wasi:keyvalue` data.
     pub async fn load_after(&self, handler: &Handler, before: Option<Arc<Loaded>>) -> Result<Arc<Loaded>, LoadError> {
         Loaded::load(self.shared.clone(), handler, before).await
     }

@@ -1,7 +1,7 @@
 //! Receipts: after each run that writes a DNS record, the node that ran the handler gossips whom it has published.
 //!
-//! People see them in `picored status` and `picored why`. A node that drains waits until no receipt names it. Receipts outlive
-//! the process, so they stand in for decisions that restarts have lost.
+//! People see them in `picored status` and `picored why`. A node that drains waits until no receipt names it. Receipts
+//! outlive the process, so they stand in for decisions that restarts have lost.
 
 use std::collections::BTreeSet;
 

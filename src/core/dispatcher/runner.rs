@@ -1,7 +1,8 @@
 //! Which nodes may run a handler: those that are alive, ready, and agree with the majority on its version and config.
 //!
-//! [`agreement`](crate::dispatcher::agreement) finds the majority. This module chooses the runner of each scope from it, and
-//! reports the nodes that differ. `deliver` asks it before it queues an event, and `dispatch` before it starts a run.
+//! [`agreement`](crate::dispatcher::agreement) finds the majority. This module chooses the runner of each scope from
+//! it, and reports the nodes that differ. `deliver` asks it before it queues an event, and `dispatch` before it starts
+//! a run.
 
 use std::collections::BTreeMap;
 

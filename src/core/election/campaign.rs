@@ -1,5 +1,5 @@
-//! Electing a leader. [`crate::election::lease`] has the rules of a vote, and this module sends the questions and answers in time.
-//! [`super::voters`] says who votes, and [`super::follow`] is for the nodes that do not lead.
+//! Electing a leader. [`crate::election::lease`] has the rules of a vote, and this module sends the questions and
+//! answers in time. [`super::voters`] says who votes, and [`super::follow`] is for the nodes that do not lead.
 //!
 //! - The leader renews its lease at each half of it. It asks only as many voters as it needs, in turns, and then the
 //!   others if these do not answer.

@@ -220,9 +220,9 @@ pub enum Output {
         /// Its bytes.
         data: Vec<u8>,
     },
-    /// Open a TCP connection, and read its first frame of at most [`MAX_FRAME`](crate::protocol::envelope::MAX_FRAME) bytes.
-    /// Frames to send follow as [`Output::Frame`]. They may be lost, and [`Input::Closed`] reports the connection's
-    /// end.
+    /// Open a TCP connection, and read its first frame of at most [`MAX_FRAME`](crate::protocol::envelope::MAX_FRAME)
+    /// bytes. Frames to send follow as [`Output::Frame`]. They may be lost, and [`Input::Closed`] reports the
+    /// connection's end.
     Dial {
         /// A new [`Connection::Dialed`].
         connection: Connection,

@@ -3,13 +3,13 @@
 //! Inputs go in through [`Node::handle`], and time through [`Node::handle_timeout`], due at [`Node::poll_timeout`].
 //! Effects come out of [`Node::poll_output`]. There are no callbacks and no shared state.
 //!
-//! Five owners share the work. Each is a type that knows none of the others. It gets what the node knows (`known`) and
+//! Five owners share the work. Each is a type that knows none of the others. It gets what the node knows (`Known`) and
 //! a few facts, and gives back values and effects (`effect`). `wiring` passes them on.
 //!
 //! | owner | what it does |
 //! |---|---|
 //! | `peers` | messages, connections, comparing views, finding the cluster again |
-//! | `cluster` | checks, node states, orders of operators; what has changed in the cluster |
+//! | `local` | checks, node states, orders of operators; what has changed in the cluster |
 //! | `election` | who leads, who votes, whether a majority gives a member up |
 //! | `publisher` | which members are published |
 //! | `dispatcher` | which handler runs where and when, and what is owed |

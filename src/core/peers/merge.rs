@@ -1,7 +1,8 @@
 //! Taking in what other nodes say of themselves.
 //!
-//! A node state that is too large for a datagram travels without its longest list (see [`crate::protocol::wire`]). A node that
-//! does not have that list yet asks for the whole state over TCP: the node itself first, and later any member.
+//! A node state that is too large for a datagram travels without its longest list (see [`crate::protocol::wire`]). A
+//! node that does not have that list yet asks for the whole state over TCP: the node itself first, and later any
+//! member.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -313,8 +313,8 @@ pub struct NodeStates {
 }
 
 impl NodeStates {
-    /// Stores `record` if it is news. If there are [`MAX_NODE_STATES`], a new node takes the place of the oldest one that has
-    /// left, or is refused.
+    /// Stores `record` if it is news. If there are [`MAX_NODE_STATES`], a new node takes the place of the oldest one
+    /// that has left, or is refused.
     pub fn take(&mut self, record: NodeState) -> bool {
         match self.by_node.get(&record.node) {
             Some(held) if held.version() >= record.version() => return false,

@@ -1,8 +1,9 @@
 //! Receipts: which node last ran a handler for an application, when, and which members it published.
 //!
 //! The runner gossips a receipt of each run, so that all nodes know the published set. A node that has just started
-//! takes that set over, so it does not remove members that the others keep on purpose. Epochs come from a hybrid clock (Kulkarni et al., 2014). It shows the time of day, or
-//! more if a later epoch was seen. So a node always writes a later epoch than those it knows.
+//! takes that set over, so it does not remove members that the others keep on purpose. Epochs come from a hybrid clock
+//! (Kulkarni et al., 2014). It shows the time of day, or more if a later epoch was seen. So a node always writes a
+//! later epoch than those it knows.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -60,8 +61,9 @@ pub struct Receipt {
     pub node: NodeName,
     /// When the run read the set that it wrote, in milliseconds of the hybrid clock.
     pub epoch: u64,
-    /// The revision of the written set, as in [`crate::dispatcher::rendezvous::revision`]. It is empty from the start of a run that adds
-    /// members until a run succeeds. Until then the receipt lists all members that may be in the DNS record.
+    /// The revision of the written set, as in [`crate::dispatcher::rendezvous::revision`]. It is empty from the start
+    /// of a run that adds members until a run succeeds. Until then the receipt lists all members that may be in the DNS
+    /// record.
     pub revision: String,
     /// The members whose endpoints were written.
     pub published: Members,

@@ -1,9 +1,10 @@
 //! The peers that this node knows, and how it tells a live peer from a recorded datagram.
 //!
 //! A sealed datagram proves that its writer had the cluster's key, but not when it was written. Within one boot of the
-//! sender, the window of [`crate::protocol::envelope`] refuses repeated datagrams. A node that has just started has seen none
-//! yet. So it keeps the first datagram of each (name, boot) aside and answers with a challenge. The reply proves that
-//! the sender is alive. The node then decides whether that boot may have the name, and takes in the kept datagrams.
+//! sender, the window of [`crate::protocol::envelope`] refuses repeated datagrams. A node that has just started has
+//! seen none yet. So it keeps the first datagram of each (name, boot) aside and answers with a challenge. The reply
+//! proves that the sender is alive. The node then decides whether that boot may have the name, and takes in the kept
+//! datagrams.
 //!
 //! Datagrams of an earlier boot and repeated ones are refused. They may still come from a live node that lost its
 //! state, or whose machine went back to a snapshot. So the sender gets a challenge as well. If it replies, it is told

@@ -1,10 +1,9 @@
-//! Whether a run may still act on what it saw: asked before each of its requests is dialed, and again before it is
-//! sent.
+//! Stops a run that may no longer act. It is checked before each connection, and again before sending.
 //!
-//! A run may only write while its node is the leader, or has just heard from the leader. Otherwise another node may have
-//! written what is newer. The same applies after the run's deadline. Both times are counted on a clock that goes on while
-//! the machine is suspended and the process stands still. A run that was stopped once may never act again; its end is
-//! called `fenced`. `loaded` makes a fence for each run, `Egress` checks it, and the driver renews the node's right to act.
+//! A run may write only while its node is the leader or has just heard from the leader, and only before its deadline.
+//! Otherwise another node may have written something newer. Both times use a clock that continues while the machine is
+//! suspended or the process is stalled. A run that was fenced once stays fenced. The driver renews the node's right to
+//! act.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -14,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::sys::uptime::uptime;
 
-/// A deadline that is noticed so late was passed while the process stood still.
+/// A deadline that is noticed this late passed during a stall.
 const STALL_THRESHOLD: Duration = Duration::from_secs(1);
 const STOOD_STILL: &str = "its deadline passed while it stood still";
 const NO_LEADER: &str = "this node is not the leader, and has not heard from it for a moment";
@@ -41,7 +40,7 @@ impl Right {
 /// One run's right to act.
 #[derive(Debug)]
 pub(crate) struct Fence {
-    /// Until when the run goes on.
+    /// The run's deadline on the runtime's clock.
     pub(crate) until: Instant,
     deadline: Duration,
     right: Arc<Right>,
@@ -49,13 +48,13 @@ pub(crate) struct Fence {
 }
 
 impl Fence {
-    /// Of a run that starts now and may take this long, on a node that has this right to act.
+    /// The fence of a run that starts now and may take `wall`.
     pub(crate) fn new(wall: Duration, right: Arc<Right>) -> Self {
         let (until, deadline) = (Instant::now() + wall, uptime() + wall);
         Self { until, deadline, right, struck: OnceLock::new() }
     }
 
-    /// Why the run may not go on, if it may not; and from then on it never may.
+    /// Fails with the reason if the run may not act. After one failure it always fails.
     pub(crate) fn check(&self) -> Result<(), &'static str> {
         let reason = if uptime() > self.deadline {
             STOOD_STILL
@@ -67,12 +66,12 @@ impl Fence {
         Err(self.struck.get_or_init(|| reason))
     }
 
-    /// Why the run was stopped from acting, if it was.
+    /// Why the run was fenced, if it was.
     pub(crate) fn struck(&self) -> Option<&'static str> {
         self.struck.get().copied()
     }
 
-    /// Why a run that took too long did so, if the reason is that nothing went on here at all.
+    /// The reason for a timeout, if the whole process was stalled.
     pub(crate) fn stood_still(&self) -> Option<&'static str> {
         (uptime() > self.deadline + STALL_THRESHOLD).then_some(STOOD_STILL)
     }

@@ -1,7 +1,7 @@
-//! What a component says about itself: its name and version, what it asks to be granted, and what is usual in its config.
+//! A component's self-description: its name and version, the permissions that it wants, and usual config values.
 //!
-//! A component is asked once, when it is loaded, with nothing granted. Its answer is a stranger's: it grants nothing, and
-//! only a bounded part of it is kept. Called by `loaded`.
+//! `describe` is called once, at load time, with nothing granted. Its result is untrusted: it grants nothing, and only
+//! a bounded part is stored. Called by `loaded`.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::handler::runtime::store::{State, new_store};
 use crate::handler::runtime::text::{SHORT, clean};
 use crate::handler::{LoadError, Shared};
 
-/// Room for all that a component says of itself, imports and asks for, in bytes.
+/// The maximum size of a component's description and import names together.
 const MAX_DESCRIPTION_BYTES: usize = 32 << 10;
 /// At most this many asks are kept.
 const MAX_WANTS: usize = 256;
@@ -32,7 +32,7 @@ const MAX_KEY_BYTES: usize = 128;
 /// The attributes that name the usual values of a config key begin with this.
 const USUAL: &str = "usual:";
 
-/// What a component says of itself. Its own words: nothing of it is believed.
+/// A component's self-description. It is untrusted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Description {
     /// Its name.
@@ -45,7 +45,8 @@ pub struct Description {
     pub wants: Vec<Want>,
     /// The numbers that keys of its config usually have.
     pub usual: Vec<Usual>,
-    /// The interfaces that it imports: without versions, and without those that mean nothing. No word of its own.
+    /// The imported interfaces that confer rights, without versions. These are read from the component, not from
+    /// `describe`.
     pub imports: Vec<String>,
 }
 
@@ -56,12 +57,12 @@ pub struct Want {
     pub kind: String,
     /// In the notation of that kind.
     pub value: String,
-    /// Why.
+    /// The explanation for the operator.
     pub reason: String,
 }
 
 impl Want {
-    /// Whether the component can do without. By custom its reason begins so.
+    /// Whether the component works without it. By convention, the reason then starts with one of these phrases.
     pub fn is_optional(&self) -> bool {
         ["Optional", "Needed if"].iter().any(|word| self.reason.starts_with(word))
     }
@@ -121,7 +122,7 @@ pub(crate) async fn describe(
     let said = call(pre, &mut store, &host.ticker, bounds, ask).await.map_err(|Stop { reason, text }| {
         LoadError::Describe { source_text: handler.source.to_string(), reason, why: text }
     })?;
-    // It is kept with every pin, in one file for all handlers.
+    // Each pin stores it, in one lock file for all handlers.
     let wants = said.wants.iter().flat_map(|want| [&want.kind, &want.value, &want.reason]);
     let texts = [&said.name, &said.version, &said.summary].into_iter().chain(wants).chain(&imports);
     let size: usize = texts.map(String::len).sum();

@@ -1,9 +1,8 @@
-//! Links a component to what this host serves, also a component that was built for another version of it.
+//! Links a component against this host's interfaces, even if it was built for other versions of them.
 //!
-//! wasmtime takes versions for equal that differ only in what semver calls compatible. Two things are added here. Drafts
-//! of an interface are served under the name that the component uses, since drafts are never compatible by number. And
-//! a function that is newer than this host fails when it is called, not when the component is loaded: script engines
-//! import all functions of an interface, used or not.
+//! wasmtime matches semver-compatible versions, and this module adds two rules. A draft interface is served under the
+//! name that the component uses, because drafts are never compatible by version. A function that is newer than this
+//! host fails when called instead of when loaded, because script engines import every function of an interface.
 
 use std::sync::Arc;
 
@@ -78,7 +77,7 @@ enum Origin {
     Draft(LinkDraft),
     /// A compatible version of what is served under this name.
     Compatible(String),
-    /// Not served. With what to do about it.
+    /// Not served; the value is the remedy.
     Foreign(&'static str),
 }
 
@@ -109,7 +108,7 @@ fn origin(import: &str) -> Origin {
     }
 }
 
-/// What a component imports that is not served, as text; empty if the reason is another one.
+/// Describes the imports that this host does not serve; empty if there are none.
 fn foreign(component: &Component) -> String {
     let mut text = String::new();
     for (import, _) in component.component_type().imports(component.engine()) {
@@ -123,8 +122,8 @@ fn foreign(component: &Component) -> String {
     text
 }
 
-/// Adds what the component imports under names and with functions of its own to what is served. Answers with functions
-/// of the contract that this host does not have.
+/// Defines the component's draft interfaces, and stubs for the functions that this host lacks. Returns those of the
+/// latter that belong to the contract.
 fn widen(linker: &mut Linker<State>, component: &Component) -> wasmtime::Result<String> {
     let (engine, kind) = (component.engine(), component.component_type());
     let (mut newer, mut seen) = (String::new(), 0);
@@ -150,7 +149,7 @@ fn widen(linker: &mut Linker<State>, component: &Component) -> wasmtime::Result<
         let (mut served, import) = (linker.instance(&served)?, Arc::<str>::from(import));
         for (name, item) in instance.exports(engine) {
             let is_function = matches!(item.ty, ComponentItem::ComponentFunc(_));
-            // A function that is served is not replaced: that is an error, and nothing to do.
+            // Redefining an existing function fails, which leaves it in place.
             let is_newer = is_function && refuse(&mut served, &import, name).is_ok();
             if is_newer && import.starts_with("picored:") && newer.len() < LIST_BYTES {
                 newer += &format!("{}{name} of {import}", if newer.is_empty() { "" } else { ", " });

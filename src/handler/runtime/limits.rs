@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::handler::HttpLimits;
 
-/// What one run of a handler may use. Exceeding one ends that run alone, with a named reason.
+/// What one run of a handler may use. Exceeding a limit stops that run, with a named reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// CPU time of the run on the daemon's thread, host calls included. Default 2 s; 50 ms to 60 s.
@@ -52,7 +52,7 @@ impl Default for Limits {
     }
 }
 
-/// The largest component that is taken, in bytes. CPython's is 22 MB.
+/// The maximum size of a component. CPython's is 22 MB.
 pub const MAX_COMPONENT_BYTES: u64 = 64 << 20;
 
 /// What the compiler's process may use.
@@ -63,9 +63,9 @@ pub(crate) mod compiler {
     pub(crate) const MEMORY_BYTES: u64 = 1 << 30;
     /// CPU time. The largest guests known take 14 s in a release build.
     pub(crate) const CPU_SECONDS: u64 = 120;
-    /// From start to end. It gives way to all else, so that on a busy machine seconds of work take minutes.
+    /// Wall time. The compiler has the lowest priority, so seconds of work take minutes on a busy machine.
     pub(crate) const WALL: Duration = Duration::from_secs(3600);
-    /// What it may write. The largest guests known make 39 MB.
+    /// Size of the output. The largest known guests produce 39 MB.
     pub(crate) const OUTPUT_BYTES: u64 = 256 << 20;
     /// What an instance of one core module may take of the host beside its memories and tables, in bytes. The largest
     /// guests known take about 300 KiB; a run may have 64 instances.
@@ -76,13 +76,13 @@ pub(crate) mod compiler {
     /// What the daemon reads of the code before it can run any of it, on its one thread, in bytes. The largest guests
     /// known have 550 KiB.
     pub(crate) const INFO_BYTES: u64 = 2 << 20;
-    /// What a component may say about types, in bytes. All of it is read when the daemon maps the code, on its one
-    /// thread. The largest guests known have 19 KB.
+    /// Size of a component's type information, in bytes. The daemon's only thread reads all of it when it maps the
+    /// code. The largest known guests have 19 KB.
     pub(crate) const TYPE_BYTES: usize = 128 << 10;
 }
 
-/// Answers wasmtime's questions about growth for one store. Growth that was granted counts, also if it fails then:
-/// wasmtime tells of failures that it never asked about too, by which a guest could have all that it holds forgotten.
+/// Limits memory and table growth for one store. Allowed growth counts even if it then fails: wasmtime also reports
+/// failures that it never asked about, and a guest could use those to reset its total.
 #[derive(Debug)]
 pub(crate) struct Limiter {
     memory: Sum,
@@ -90,7 +90,7 @@ pub(crate) struct Limiter {
     instances: usize,
 }
 
-/// One quantity, summed over all that hold it.
+/// The total size of all memories, or of all tables.
 #[derive(Debug)]
 struct Sum {
     what: &'static str,
@@ -105,7 +105,7 @@ impl Sum {
     }
 
     fn grow(&mut self, current: usize, desired: usize, maximum: Option<usize>) -> bool {
-        // Its own maximum, at which the growth would fail.
+        // Growth beyond the declared maximum would fail anyway.
         if maximum.is_some_and(|most| desired > most) {
             return false;
         }

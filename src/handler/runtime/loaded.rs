@@ -1,6 +1,6 @@
-//! A handler that is ready: its code in the cache, mapped while it is busy and dropped after a while of quiet.
+//! A loaded handler. Its compiled code is mapped from the cache while it is busy, and unmapped when it is idle.
 //!
-//! Idle, a handler costs its config, an open file and what it keeps in `wasi:keyvalue`; any number can be installed.
+//! An idle handler costs only its config, an open file and its `wasi:keyvalue` data.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -51,7 +51,7 @@ struct Code {
     running: usize,
     /// How often it was used.
     uses: u64,
-    /// A task waits for it to be quiet.
+    /// Whether a task is waiting to unmap it.
     watched: bool,
 }
 
@@ -68,7 +68,7 @@ impl Loaded {
         let mut entry = entry(&host, handler, &wasm).await?;
         let mapped = match entry.map(&host.cache, &host.engine) {
             Ok(component) => component,
-            // Good by its MAC, and yet of no use to this engine: compiled again, once.
+            // The MAC is valid, but this engine cannot use the code: recompile once.
             Err(why) => {
                 host.cache.remove(&wasm.digest, &why);
                 entry = compiled(&host, handler, &wasm).await?;
@@ -103,7 +103,7 @@ impl Loaded {
         }))
     }
 
-    /// What the component says of itself.
+    /// The result of the component's `describe`.
     pub fn description(&self) -> &Description {
         &self.description
     }
@@ -123,7 +123,7 @@ impl Loaded {
         self.code().mapped.is_some()
     }
 
-    /// Unmaps the code, unless a run uses it. It happens by itself after a while of quiet; the next run maps it again.
+    /// Unmaps the code unless a run is using it. This also happens after an idle period; the next run maps it again.
     pub fn unmap(&self) {
         let mut code = self.code();
         if code.running == 0 && code.mapped.take().is_some() {
@@ -180,7 +180,7 @@ impl Loaded {
         self.description.wants.iter().filter(|want| !want.is_optional()).filter_map(missing).collect()
     }
 
-    /// The mapped code, kept while the answer lives. If the cache's file went bad it is compiled again, once.
+    /// Maps the code until the result is dropped. A corrupt cache entry is recompiled once.
     async fn using(self: &Arc<Self>) -> Result<Using, String> {
         let why = match self.map() {
             Ok(using) => return Ok(using),
@@ -212,7 +212,7 @@ impl Loaded {
         self.code.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Unmaps the code once it is quiet. One such task a handler at most.
+    /// Unmaps the code once it is idle. A handler has at most one such task.
     async fn watch(this: Weak<Self>, quiet: Duration) {
         let mut seen = None;
         loop {
@@ -239,7 +239,7 @@ impl Drop for Loaded {
     }
 }
 
-/// A run's hold on the code.
+/// Keeps the code mapped during a run.
 struct Using {
     pre: SandboxPre<State>,
     loaded: Arc<Loaded>,
@@ -257,7 +257,7 @@ impl Drop for Using {
     }
 }
 
-/// The component's code from the cache, or made now.
+/// The component's cache entry, compiled now if there is none.
 async fn entry(host: &Arc<Shared>, handler: &Handler, wasm: &Wasm) -> Result<Entry, LoadError> {
     let (shared, digest) = (host.clone(), wasm.digest);
     let found = blocking(move || shared.cache.find(&digest)).await.map_err(|fault| code_error(handler, fault))?;
@@ -287,7 +287,7 @@ fn code_error(handler: &Handler, why: String) -> LoadError {
     LoadError::Code { source_text: handler.source.to_string(), why }
 }
 
-/// Sees that it is a handler at all.
+/// Checks that the component exports the guest interface.
 fn check_exports(host: &Shared, handler: &Handler, component: &Component) -> Result<(), LoadError> {
     if link::is_handler(component) {
         return Ok(());
@@ -304,7 +304,7 @@ fn imports(host: &Shared, component: &Component) -> Vec<String> {
     kind.imports(&host.engine).filter_map(|(name, _)| lock::significant_import(name)).map(str::to_owned).collect()
 }
 
-/// Finds all that it imports and exports. Answers also with what it imports that only a newer picored has.
+/// Resolves the imports and exports. Also returns the imported functions that only a newer picored has.
 fn link(host: &Shared, handler: &Handler, component: &Component) -> Result<(SandboxPre<State>, String), LoadError> {
     let misfit = |why: String| LoadError::Misfit { source_text: handler.source.to_string(), why: clean(&why, SHORT) };
     let link::Linked { pre, newer } = link::link(&host.linker, component).map_err(misfit)?;
@@ -312,12 +312,12 @@ fn link(host: &Shared, handler: &Handler, component: &Component) -> Result<(Sand
     Ok((pre, newer))
 }
 
-/// Runs `work`, which reads files, beside the daemon's thread.
+/// Runs `work`, which reads files, on a blocking thread.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, String> {
     tokio::task::spawn_blocking(work).await.map_err(|fault| fault.to_string())
 }
 
-/// Gives back what is not needed, once no handler's code is mapped: after a burst that is most of what is left.
+/// Returns free memory to the system once no handler's code is mapped.
 fn trim(host: &Shared) {
     if host.mapped.load(Ordering::Relaxed) == 0 {
         crate::sys::memory::release();

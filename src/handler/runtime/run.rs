@@ -1,7 +1,7 @@
-//! One run: a fresh store, the call, and the one name for how it ended.
+//! One call into a guest, within its time limits, and the classification of its failure.
 //!
-//! A run is bounded in wall time by its deadline and in CPU time by what its task used of the daemon's thread. It is a
-//! task of its own, so that a fault in the host while it runs is its own end and nobody else's.
+//! Wall time is limited by the run's deadline, and CPU time by what its task uses of the daemon's thread. Each run is a
+//! separate task, so a panic in the host ends only that run.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -72,7 +72,7 @@ pub(crate) async fn call<T>(
     }
 }
 
-/// Runs `work` as a task of its own: a panic in it is the end of that run alone. Dropped, the task goes with it.
+/// Runs `work` as a separate task, so that a panic ends only this run. Dropping the future aborts the task.
 pub(crate) async fn contained<T: Send + 'static>(
     work: impl Future<Output = Result<T, Stop>> + Send + 'static,
 ) -> Result<T, Stop> {
@@ -85,8 +85,8 @@ pub(crate) async fn contained<T: Send + 'static>(
     }
 }
 
-/// Runs `work` until it has used `budget` of this thread's CPU time; `None` if it wants more. Time in which it waits,
-/// or in which the machine does something else, does not count. It must give way now and then: guests do at every tick.
+/// Runs `work` until it has used `budget` of this thread's CPU time; `None` if it needs more. Waiting and preemption do
+/// not count. `work` must yield regularly, as guests do at every tick.
 async fn metered<T>(work: impl Future<Output = T>, budget: Duration) -> Option<T> {
     let mut work = pin!(work);
     let mut used = Duration::ZERO;
@@ -107,8 +107,8 @@ fn thread_time() -> Duration {
     Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }
 
-/// The name of what went wrong. What the host itself refused comes first: a guest whose memory was refused traps a
-/// little later, of its own doing.
+/// Classifies an error. The host's own refusals come first, because a guest that was refused memory traps by itself a
+/// little later.
 fn stop(otherwise: StopReason, error: &wasmtime::Error, state: &State) -> Stop {
     let root = clean(&state.egress.secrets().scrub(&error.root_cause().to_string()), SHORT);
     if let Some(overrun) = error.downcast_ref::<Overrun>() {
@@ -139,7 +139,7 @@ fn stop(otherwise: StopReason, error: &wasmtime::Error, state: &State) -> Stop {
     Stop::new(otherwise, with_stderr(root, state))
 }
 
-/// A panic's message, a traceback: what a guest's author wants to see.
+/// Appends the end of stderr, which usually holds the panic message or traceback.
 fn with_stderr(root: String, state: &State) -> String {
     match clean(&state.capabilities.logging.stderr.text(state.egress.secrets()), SHORT).as_str() {
         "" => root,
@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_fault_in_the_host_is_the_end_of_that_run_alone() {
+    async fn a_panic_in_the_host_ends_only_that_run() {
         let end = contained::<()>(async { panic!("for the test") }).await.unwrap_err();
         assert_eq!(end.reason, StopReason::Host);
         assert!(end.text.contains("for the test"), "{}", end.text);

@@ -22,7 +22,7 @@ pub(crate) struct State {
     wasi: WasiCtx,
 }
 
-/// A guest went past a limit that the host counts itself. As a wasmtime error it ends the run.
+/// A guest exceeded a limit that the host counts itself. Returned to wasmtime, this error stops the run.
 #[derive(Debug, thiserror::Error)]
 #[error("wants more {what} than the {limit} of its limit")]
 pub(crate) struct Overrun {

@@ -1,4 +1,4 @@
-//! What this node knows of itself and its cluster. All owners read it; of them only `peers` and `cluster` change it.
+//! What this node knows of itself and its cluster. All owners read it, but only `peers` and `local` change it.
 
 mod evidence;
 mod published;

@@ -161,7 +161,8 @@ impl Ledger {
         !running().any(overlaps) && running().count() < MAX_CONCURRENT_RUNS
     }
 
-    /// Starts the next delivery that `may_start` lets through, if one is due. It runs until [`Ledger::finish`] or [`Ledger::hand_over`] ends it.
+    /// Starts the next delivery that `may_start` lets through, if one is due. It runs until [`Ledger::finish`] or
+    /// [`Ledger::hand_over`] ends it.
     pub fn start(&mut self, now: Instant, may_start: impl Fn(&ScopeKey) -> bool) -> Option<Delivery> {
         let waiting = self.lines.iter().filter_map(|(key, line)| {
             let (due, delivery) = line.waiting.as_ref().filter(|(due, _)| *due <= now)?;

@@ -51,7 +51,7 @@ impl WasiHttpHooks for Hooks {
         false
     }
 
-    /// What a request that waits for its turn holds of its body, in bytes.
+    /// How many bytes of its body a queued request may buffer.
     fn p2_outgoing_body_chunk_size(&mut self) -> usize {
         16 << 10
     }
@@ -71,8 +71,8 @@ impl WasiHttpHooks for Hooks {
     }
 }
 
-/// Bounds the texts of a request before the library keeps them: it takes a method or an authority of any length, and a
-/// guest can hold as many requests as there is room for resources.
+/// Limits a request's method, authority and path before the library stores them. The library accepts any length, and a
+/// guest can hold as many requests as the resource table has entries.
 pub(super) fn limit_request_fields(linker: &mut Linker<State>) -> wasmtime::Result<()> {
     type Asked = wasmtime::Result<(Result<(), ()>,)>;
     type Store<'a> = StoreContextMut<'a, State>;
@@ -116,7 +116,7 @@ async fn send(client: &Arc<Client>, request: hyper::Request<WasiBody>) -> Result
         let frame = frame.map_err(|error| {
             if error.is::<LengthLimitError>() { Error::HttpRequestBodySize(None) } else { Error::HttpProtocolError }
         })?;
-        // Put together at once: a guest may write byte by byte, and each frame takes many times as much.
+        // Concatenated immediately, because a guest may write single bytes and each frame costs far more than that.
         body.extend_from_slice(frame.data_ref().map_or(&[], |data| data));
     }
     let body = body.freeze();
@@ -132,7 +132,7 @@ async fn send(client: &Arc<Client>, request: hyper::Request<WasiBody>) -> Result
     Ok(message)
 }
 
-/// The host writes the length of the body that it sends. A guest's is taken away if it says the same, else refused.
+/// The host sets `content-length` itself. A guest's value is removed if it is correct, and refused otherwise.
 fn strip_content_length(headers: &mut HeaderMap, body: &Bytes) -> Result<(), EgressError> {
     let lengths: Vec<_> = headers.get_all(CONTENT_LENGTH).iter().map(|value| value.as_bytes().to_vec()).collect();
     if lengths.iter().any(|length| *length != body.len().to_string().into_bytes()) {
