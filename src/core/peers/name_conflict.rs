@@ -224,7 +224,7 @@ impl Peers {
         data: &[u8],
     ) -> bool {
         self.refuse(now.at, from.peer(), refusal);
-        if !matches!(refusal, Refusal::Dirty | Refusal::Replay) || known.is_leaving || self.is_old_news(now.at) {
+        if !matches!(refusal, Refusal::Stale | Refusal::Replay) || known.is_leaving || self.is_old_news(now.at) {
             return false;
         }
         let opened = self.contacts.open_outdated(&self.keys, data, envelope::MAX_FRAME);

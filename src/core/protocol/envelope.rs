@@ -126,7 +126,7 @@ pub enum Refusal {
     Replay,
     /// From an earlier boot of the sender.
     #[error("stale: from an earlier start of the sender")]
-    Dirty,
+    Stale,
     /// The seal is valid, but the message is not.
     #[error("malformed: sealed with the right key, but not a message of this version")]
     Malformed,
@@ -149,7 +149,7 @@ impl Refusal {
             Self::Name => "name",
             Self::Forged => "forged",
             Self::Replay => "replay",
-            Self::Dirty => "stale",
+            Self::Stale => "stale",
             Self::Malformed => "malformed",
             Self::Crowded => "crowded",
             Self::Silent => "silent",

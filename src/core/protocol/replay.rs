@@ -104,7 +104,7 @@ impl Contacts {
         let (name, boot, counter) = (envelope.sender.clone(), envelope.boot, envelope.counter);
         if let Some(contact) = self.known.get_mut(&name) {
             if boot < contact.boot {
-                return Err(Refusal::Dirty);
+                return Err(Refusal::Stale);
             }
             if boot == contact.boot {
                 if !contact.window.is_new(counter) {
@@ -383,7 +383,7 @@ mod tests {
         let mut scene = scene();
         let recording = scene.sealer(4).seal(b"old");
         scene.meet(5);
-        assert_eq!(scene.open(&recording), Err(Refusal::Dirty));
+        assert_eq!(scene.open(&recording), Err(Refusal::Stale));
     }
 
     #[test]
@@ -424,7 +424,7 @@ mod tests {
         assert!(scene.answer(6, nonce));
         scene.contacts.confirm(&(name(), 6), from()).unwrap();
         let late = old.seal(b"z");
-        assert_eq!(scene.open(&late), Err(Refusal::Dirty));
+        assert_eq!(scene.open(&late), Err(Refusal::Stale));
     }
 
     #[test]

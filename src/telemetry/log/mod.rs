@@ -380,7 +380,7 @@ mod tests {
     #[test]
     fn json_is_one_flat_object_a_line() {
         let text = logged(Format::Json, MinLevel::Info, true, || {
-            tracing::info!(member = "web2", took_ms = 12_u64, share = 0.5, done = true, said = HOSTILE, "member up");
+            tracing::info!(target: "picored::log::tests", member = "web2", took_ms = 12_u64, share = 0.5, done = true, said = HOSTILE, "member up");
             tracing::error!("second");
         });
         let lines: Vec<serde_json::Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();

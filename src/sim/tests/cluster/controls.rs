@@ -230,10 +230,10 @@ fn without_the_question_tcp_only_nodes_are_called_down() {
 }
 
 #[test]
-fn every_defence_has_its_test() {
+fn every_safeguard_has_its_test() {
     let text = include_str!("controls.rs");
     for safeguard in Safeguard::ALL {
-        assert!(text.contains(&format!("is_needed(Defence::{safeguard:?},")), "{safeguard:?}");
+        assert!(text.contains(&format!("is_needed(Safeguard::{safeguard:?},")), "{safeguard:?}");
     }
     assert!(nodes(1, 2).all_see_each_other());
 }
