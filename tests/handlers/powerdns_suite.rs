@@ -143,7 +143,7 @@ pub(crate) async fn a_zone_too_large_to_be_read_is_written_all_the_same(componen
     // Within the host's limit of 1 MiB the disabled record is seen, beyond it is not.
     for (others, name) in [
         (6_000, "disabled records that only the whole zone shows are kept too"),
-        (9_000, "a zone too large to be read is written all the same"),
+        (9_000, "a zone that is too large to read is still written"),
     ] {
         let whole = Reply { status: 200, headers: Vec::new(), body: zone(others) };
         passes(component, name, |case| case.http[1].answer.reply = Ok(whole)).await;
@@ -157,7 +157,7 @@ pub(crate) async fn the_longest_wait_is_the_longest_that_it_can_ask_for(componen
         case.http[0].answer.reply.as_mut().unwrap().headers[0].1 = "99999999999".into();
         case.end = RunEnd::RetryAfter(Duration::from_millis(longest), "*".into());
     };
-    passes(component, "a busy server is given the time that it asks for", busy).await;
+    passes(component, "retry-after is respected", busy).await;
 }
 
 pub(crate) async fn what_would_allow_a_refused_call_is_told_whole(component: Component) {
