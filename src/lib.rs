@@ -4,6 +4,7 @@
 //! the map.
 
 pub mod admin;
+pub mod apply;
 pub mod checks;
 pub mod cli;
 pub mod daemon;

@@ -3,6 +3,7 @@
 //! Standard output has the answer (with `run`, the log), standard error has errors and warnings. Verbs decide nothing:
 //! they read a config or ask a daemon, and call the part of the program that does the work.
 
+mod apply;
 mod beat;
 mod check;
 mod client;
@@ -90,6 +91,8 @@ enum Verb {
     /// Compile a component from standard input to standard output: the daemon's own child process
     #[command(hide = true)]
     CompileComponent,
+    #[command(hide = true)]
+    Apply(apply::Args),
 }
 
 /// The command line: every verb with its flags and their help.
@@ -144,6 +147,7 @@ fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
         Verb::Completions(args) => completions::run(&args, &mut command()),
         Verb::Man(man::Args {}) => man::run(command()),
         Verb::CompileComponent => Ok(crate::handler::load::compile::child_main()),
+        Verb::Apply(args) => apply::run(&args),
     }
 }
 

@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, reason = "clippy knows tests, not the functions that they share")]
 
+mod apply;
 mod check;
 mod handler;
 mod init;

@@ -3,6 +3,7 @@
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a test fails at an unexpected value")]
 
+mod alerts;
 mod dns_powerdns;
 mod generated;
 mod page;

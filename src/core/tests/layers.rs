@@ -39,6 +39,7 @@ const SHELL: &[Layer] = &[
     separate("network", "net"),
     separate("telemetry", "telemetry"),
     separate("storage", "storage"),
+    separate("privileged part", "apply"),
     separate("services", "admin checks handler registry"),
     separate("diagnostics", "diagnostics"),
     separate("status page", "web"),

@@ -1,0 +1,1 @@
+//! The privileged part: writes managed files and runs actions, as far as the config allows.

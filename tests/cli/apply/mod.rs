@@ -1,0 +1,1 @@
+//! `picored apply`: managed files and actions.

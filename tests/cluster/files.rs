@@ -1,0 +1,1 @@
+//! Handlers that write files and run actions on real nodes.

@@ -1,0 +1,1 @@
+//! Tags and cluster-wide values on real nodes.

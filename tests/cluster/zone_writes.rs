@@ -1,0 +1,1 @@
+//! Several handlers that write to one zone.

@@ -1,0 +1,1 @@
+//! The documented alert rules, tested with `promtool test rules`.
