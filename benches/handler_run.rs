@@ -217,6 +217,10 @@ fn fixture() -> Handler {
         timeout: Duration::from_secs(30),
         config: BTreeMap::new(),
         http: Vec::new(),
+        tags: Vec::new(),
+        values: Vec::new(),
+        files: Vec::new(),
+        actions: Vec::new(),
     }
 }
 

@@ -80,8 +80,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         }
     });
     let secrets = read_secrets(&config)?;
-    let Config { node, cluster, apps, handlers, governor, metrics: metrics_address, web, secrets: _, registries: _ } =
-        &config;
+    let Config { node, cluster, apps, handlers, governor, metrics: metrics_address, web, .. } = &config;
     let key = match &cluster.key_file {
         Some(path) => ClusterKey::new(state_dir::read_key(path)?),
         None => ClusterKey::none(),

@@ -13,6 +13,7 @@ use picored_core::config::{
 use picored_core::protocol::envelope::ClusterKey;
 use picored_core::types::event::EventKind;
 use picored_core::types::name::{AppName, ClusterName, HandlerName, NodeName};
+use picored_core::types::tag::Tags;
 
 use crate::provider::RUN_TIMEOUT;
 
@@ -81,6 +82,8 @@ impl Template {
             rise: 2,
             fall: 3,
             observe: None,
+            port: None,
+            tags: Tags::new(),
         };
         let handler = Handler {
             name: HandlerName::new("dns").expect("a name"),
@@ -93,6 +96,10 @@ impl Template {
             timeout: RUN_TIMEOUT,
             config: BTreeMap::new(),
             http: Vec::new(),
+            tags: Vec::new(),
+            values: Vec::new(),
+            files: Vec::new(),
+            actions: Vec::new(),
         };
         Self {
             cluster: ClusterName::new("simulated").expect("a name"),

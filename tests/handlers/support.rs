@@ -94,6 +94,10 @@ pub(crate) fn handler(source: PathBuf) -> Handler {
         timeout: CEILING,
         config: BTreeMap::new(),
         http: Vec::new(),
+        tags: Vec::new(),
+        values: Vec::new(),
+        files: Vec::new(),
+        actions: Vec::new(),
     }
 }
 

@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use picored_core::config::{CheckMethod, TcpCheck};
+use picored_core::types::tag::Tags;
 
 use super::http::BODY_LIMIT;
 use super::*;
@@ -28,6 +29,7 @@ pub(super) fn check(address: SocketAddr) -> HttpCheck {
         headers: Vec::new(),
         expect_status: vec![(200, 399)],
         expect_body: None,
+        stream: false,
         tls: None,
     }
 }
@@ -53,6 +55,8 @@ pub(super) fn app(check: Check, timeout: Duration) -> App {
         rise: 2,
         fall: 3,
         observe: None,
+        port: None,
+        tags: Tags::new(),
     }
 }
 

@@ -6,10 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::mem::discriminant;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::{App, Cluster, Config, GovernorRules, Handler, Node, SecretSource};
+use crate::config::{Action, App, Cluster, Config, GovernorRules, Handler, ManagedFile, Node, SecretSource};
 use crate::types::name::{HandlerName, SecretName};
 
 /// The effects of a reload.
@@ -17,8 +18,8 @@ use crate::types::name::{HandlerName, SecretName};
 pub struct Plan {
     /// The changed keys that need a restart, as `section.key`, in the order of the documentation.
     pub restart: Vec<String>,
-    /// The changes that a running node can apply: applications, handlers and secrets, each sorted by name, then the
-    /// cluster.
+    /// The changes that a running node can apply: applications, handlers, files, actions and secrets, each sorted by
+    /// name, then the node, the cluster and the governor.
     pub changes: Vec<Change>,
 }
 
@@ -27,7 +28,7 @@ pub struct Plan {
 pub struct Change {
     /// The kind of thing that changes.
     pub what: Subject,
-    /// Its name; `None` for the cluster and the governor, which exist once.
+    /// Its name; `None` for the node, the cluster and the governor, which exist once.
     pub name: Option<String>,
     /// What happens to it.
     pub change: Kind,
@@ -50,6 +51,12 @@ pub enum Subject {
     Cluster,
     /// `[governor]`.
     Governor,
+    /// A `[file.NAME]`.
+    File,
+    /// An `[action.NAME]`.
+    Action,
+    /// `[node]`, of which only the tags can change.
+    Node,
 }
 
 /// What happens to a thing.
@@ -75,6 +82,9 @@ impl Subject {
             Self::Secret => "secret",
             Self::Cluster => "cluster",
             Self::Governor => "governor",
+            Self::File => "file",
+            Self::Action => "action",
+            Self::Node => "node",
         }
     }
 }
@@ -134,7 +144,7 @@ impl fmt::Display for Change {
 pub fn diff(old: &Config, new: &Config, replaced: &BTreeSet<HandlerName>) -> Plan {
     // Here and below, the patterns have no `..`, so that a new key cannot be forgotten. Registries are left out,
     // because only the command line uses them, and it reads the file each time.
-    let Config { node, cluster, apps, handlers, governor, metrics, web, secrets, registries: _ } = old;
+    let Config { node, cluster, apps, handlers, files, actions, governor, metrics, web, secrets, registries: _ } = old;
     let mut restart = node_keys(node, &new.node);
     let (fixed, live) = cluster_keys(cluster, &new.cluster);
     restart.extend(fixed);
@@ -158,15 +168,17 @@ pub fn diff(old: &Config, new: &Config, replaced: &BTreeSet<HandlerName>) -> Pla
         change: Kind::Held,
         keys: vec!["component".to_owned()],
     }));
+    each(Subject::File, files, &new.files, |_, old, new| file_keys(old, new), &mut changes);
+    each(Subject::Action, actions, &new.actions, |_, old, new| action_keys(old, new), &mut changes);
     let source = |_: &SecretName, old: &SecretSource, new: &SecretSource| differing([("source", old != new)]);
     each(Subject::Secret, secrets, &new.secrets, source, &mut changes);
-    if !live.is_empty() {
-        changes.push(Change { what: Subject::Cluster, name: None, change: Kind::Changed, keys: live });
-    }
-    let rules = governor_keys(governor, &new.governor);
-    if !rules.is_empty() {
-        changes.push(Change { what: Subject::Governor, name: None, change: Kind::Changed, keys: rules });
-    }
+    let sections = [
+        (Subject::Node, differing([("tags", node.tags != new.node.tags)])),
+        (Subject::Cluster, live),
+        (Subject::Governor, governor_keys(governor, &new.governor)),
+    ];
+    let changed = sections.into_iter().filter(|(_, keys)| !keys.is_empty());
+    changes.extend(changed.map(|(what, keys)| Change { what, name: None, change: Kind::Changed, keys }));
     Plan { restart, changes }
 }
 
@@ -202,9 +214,9 @@ fn differing<const N: usize>(keys: [(&str, bool); N]) -> Vec<String> {
     keys.into_iter().filter(|(_, differs)| *differs).map(|(key, _)| key.to_owned()).collect()
 }
 
-/// The changed keys of `[node]`. All need a restart, because peers, sockets and state depend on them.
+/// The changed keys of `[node]` that need a restart: all but the tags, because peers, sockets and state depend on them.
 fn node_keys(old: &Node, new: &Node) -> Vec<String> {
-    let Node { name, bind, advertise, state_dir, admin_socket, drain, drain_on_term } = old;
+    let Node { name, bind, advertise, state_dir, admin_socket, drain, drain_on_term, tags: _ } = old;
     differing([
         ("node.name", *name != new.name),
         ("node.bind", *bind != new.bind),
@@ -244,33 +256,84 @@ fn governor_keys(old: &GovernorRules, new: &GovernorRules) -> Vec<String> {
 }
 
 fn app_keys(old: &App, new: &App) -> Vec<String> {
-    let App { name: _, publish, check, interval, timeout, retry_interval, rise, fall, observe } = old;
+    let App { name: _, publish, check, interval, timeout, retry_interval, rise, fall, observe, port, tags } = old;
     differing([
         ("check", *check != new.check),
         ("fall", *fall != new.fall),
         ("interval", *interval != new.interval),
         ("observe", *observe != new.observe),
+        ("port", *port != new.port),
         ("publish", *publish != new.publish),
         ("retry_interval", *retry_interval != new.retry_interval),
         ("rise", *rise != new.rise),
+        ("tags", *tags != new.tags),
         ("timeout", *timeout != new.timeout),
     ])
 }
 
+fn file_keys(old: &ManagedFile, new: &ManagedFile) -> Vec<String> {
+    let ManagedFile { path, content, addresses, allow_empty, block, owner, group, mode, check, reload, timeout } = old;
+    differing([
+        ("addresses", *addresses != new.addresses),
+        ("allow_empty", *allow_empty != new.allow_empty),
+        ("any_text", discriminant(content) != discriminant(&new.content)),
+        ("block", block.is_some() != new.block.is_some()),
+        ("check", *check != new.check),
+        ("comment", block.is_some() && new.block.is_some() && *block != new.block),
+        ("group", *group != new.group),
+        ("lines", *content != new.content),
+        ("mode", *mode != new.mode),
+        ("owner", *owner != new.owner),
+        ("path", *path != new.path),
+        ("reload", *reload != new.reload),
+        ("timeout", *timeout != new.timeout),
+    ])
+}
+
+fn action_keys(old: &Action, new: &Action) -> Vec<String> {
+    let Action { command, arguments, addresses, user, timeout } = old;
+    differing([
+        ("addresses", *addresses != new.addresses),
+        ("arguments", *arguments != new.arguments),
+        ("command", *command != new.command),
+        ("timeout", *timeout != new.timeout),
+        ("user", *user != new.user),
+    ])
+}
+
 fn handler_keys(old: &Handler, new: &Handler, has_other_bytes: bool) -> Vec<String> {
-    let Handler { name: _, source, watch, on, apps, run_on, reconcile_every, timeout, config, http } = old;
+    let Handler {
+        name: _,
+        source,
+        watch,
+        on,
+        apps,
+        run_on,
+        reconcile_every,
+        timeout,
+        config,
+        http,
+        tags,
+        values,
+        files,
+        actions,
+    } = old;
     let names: BTreeSet<&String> = config.keys().chain(new.config.keys()).collect();
     let settings = names.into_iter().filter(|name| config.get(*name) != new.config.get(*name));
     let mut keys: Vec<String> = settings.map(|name| format!("config.{name}")).collect();
     keys.extend(differing([
+        ("actions", *actions != new.actions),
         ("apps", *apps != new.apps),
         ("component", *source == new.source && has_other_bytes),
+        ("files", *files != new.files),
         ("http", *http != new.http),
         ("on", *on != new.on),
         ("reconcile_every", *reconcile_every != new.reconcile_every),
         ("run_on", *run_on != new.run_on),
         ("source", *source != new.source),
+        ("tags", *tags != new.tags),
         ("timeout", *timeout != new.timeout),
+        ("values", *values != new.values),
         ("watch", *watch != new.watch),
     ]));
     keys.sort();

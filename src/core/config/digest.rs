@@ -1,15 +1,18 @@
 //! A digest of a handler's config, so that nodes can see whether their handlers would do the same.
 //!
-//! It covers the settings that decide what a run writes and when it runs: `[handler.config]`, `on`, `apps`, `run_on`.
-//! It leaves out the component's source, because the component has its own digest. It also leaves out timings, grants
-//! and the sources of secrets, which may differ between machines: a handler without a grant fails, but writes nothing
-//! wrong. A node computes the digest for each record that it writes about itself.
+//! It covers the settings that decide what a run writes and when it runs: `[handler.config]`, `on`, `apps`, `run_on`,
+//! `tags`, `values`, `files` and `actions`. It leaves out the component's source, because the component has its own
+//! digest. It also leaves out timings, HTTP grants and the sources of secrets, which may differ between machines: a
+//! handler without a grant fails, but writes nothing wrong.
+//!
+//! A node computes the digest for each record that it writes about itself.
 
 use ring::digest::{Context, SHA256};
 
 use super::{Handler, Pattern};
 use crate::types::digest::Digest;
 use crate::types::event::EventKind;
+use crate::types::name::{ActionName, FileName, ValueKey};
 
 impl Handler {
     /// The SHA-256 of the settings that decide what a run writes. The order of lists in the file does not matter.
@@ -32,6 +35,18 @@ impl Handler {
         for (key, value) in &self.config {
             text(&mut context, key);
             text(&mut context, value);
+        }
+        // An empty list adds nothing, so that the digest equals that of a release without these keys.
+        let optional = [
+            ("tags", sorted(self.tags.iter().map(Pattern::as_str))),
+            ("values", sorted(self.values.iter().map(ValueKey::as_str))),
+            ("files", sorted(self.files.iter().map(FileName::as_str))),
+            ("actions", sorted(self.actions.iter().map(ActionName::as_str))),
+        ];
+        for (key, list) in optional.into_iter().filter(|(_, list)| !list.is_empty()) {
+            text(&mut context, key);
+            number(&mut context, list.len());
+            list.into_iter().for_each(|entry| text(&mut context, entry));
         }
         Digest::new(context.finish().as_ref().try_into().expect("SHA-256 has 32 bytes"))
     }

@@ -1,13 +1,14 @@
 //! The checked config, from which the rest of the program is built. Every value is in range and has its own type, so no
 //! caller checks it again.
 //!
-//! The text is read in two steps. `raw` gives the shape of the file, with the place of each value. `check` turns it
-//! into these types, or into errors that name line, column and remedy. All defaults are in `check`.
+//! The text is read in two steps. `raw` gives the shape of the file, with the place of each value. `validate` turns it
+//! into these types, or into errors that name line, column and remedy. All defaults are in `validate`.
 
 pub mod case;
 pub mod diff;
 mod digest;
 mod error;
+mod managed;
 mod pattern;
 mod raw;
 mod reference;
@@ -20,10 +21,14 @@ use std::time::Duration;
 
 use crate::permissions::policy::Grant;
 use crate::types::event::EventKind;
-use crate::types::name::{AppName, ClusterName, HandlerName, NodeName, SecretName};
+use crate::types::name::{
+    ActionName, AppName, ClusterName, FileName, HandlerName, NodeName, SecretName, TagKey, ValueKey,
+};
+use crate::types::tag::Tags;
 
 pub use self::validate::{CASE_SECTIONS, DEFAULT_ADMIN_SOCKET, MAX_FLAP_HOLD, SECTIONS, Spoken, parse_duration};
 pub use error::{ConfigError, ConfigErrors};
+pub use managed::{Action, Command, Content, MAX_ACTIONS, MAX_FILES, ManagedFile};
 pub use pattern::{Pattern, matches};
 pub use reference::{Reference, ReferenceError, Registry, SignatureScheme, Signers};
 
@@ -59,6 +64,10 @@ pub struct Config {
     pub apps: Vec<App>,
     /// `[[handler]]`, in the order of the file.
     pub handlers: Vec<Handler>,
+    /// `[file.NAME]`
+    pub files: BTreeMap<FileName, ManagedFile>,
+    /// `[action.NAME]`
+    pub actions: BTreeMap<ActionName, Action>,
     /// `[governor]`
     pub governor: GovernorRules,
     /// `[metrics]`: the TCP address that serves them, if there is one.
@@ -131,6 +140,8 @@ pub struct Node {
     pub drain: Drain,
     /// Whether SIGTERM drains the node too, instead of leaving at once.
     pub drain_on_term: bool,
+    /// The node's tags.
+    pub tags: Tags,
 }
 
 /// How long a node waits before it stops, so that visitors can move to other nodes.
@@ -250,9 +261,18 @@ pub struct App {
     pub fall: u32,
     /// How other nodes check it from outside, and this node checks it on theirs.
     pub observe: Option<Observe>,
+    /// The port that its clients connect to, if it is set.
+    pub port: Option<u16>,
+    /// Its own tags, which override those of the node.
+    pub tags: Tags,
 }
 
 impl App {
+    /// The port of its endpoints: `port`, or else the check's port; 0 if there is neither.
+    pub fn endpoint_port(&self) -> u16 {
+        self.port.unwrap_or_else(|| self.check.port())
+    }
+
     /// The time between the starts of two checks while the results contradict the state, unless the check itself takes
     /// longer.
     pub fn retry_interval(&self) -> Duration {
@@ -315,6 +335,8 @@ pub struct HttpCheck {
     pub expect_status: Vec<(u16, u16)>,
     /// A text that the first 64 KiB of the body must contain, if it is set.
     pub expect_body: Option<String>,
+    /// Whether the answer is a stream, whose body need not end.
+    pub stream: bool,
     /// The TLS rules, for https only.
     pub tls: Option<CheckTls>,
 }
@@ -415,9 +437,22 @@ pub struct Handler {
     pub config: BTreeMap<String, String>,
     /// What it may reach over HTTP.
     pub http: Vec<Grant>,
+    /// The tags that it may see. Empty: none.
+    pub tags: Vec<Pattern>,
+    /// The cluster-wide values that it may read.
+    pub values: Vec<ValueKey>,
+    /// The files that it may write. Each is in [`Config::files`].
+    pub files: Vec<FileName>,
+    /// The actions that it may run. Each is in [`Config::actions`].
+    pub actions: Vec<ActionName>,
 }
 
 impl Handler {
+    /// Whether this handler may see the tag `key`.
+    pub fn sees_tag(&self, key: &TagKey) -> bool {
+        self.tags.iter().any(|pattern| pattern.matches(key.as_str()))
+    }
+
     /// Whether this handler may see `app`.
     pub fn sees(&self, app: &AppName) -> bool {
         self.apps.is_empty() || self.apps.iter().any(|pattern| pattern.matches(app.as_str()))

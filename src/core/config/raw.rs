@@ -1,7 +1,7 @@
 //! The text as TOML, with the place of each value, and readers for values by key and type.
 //!
 //! A table is opened with the list of its valid keys, so unknown keys are always found. These readers only know types.
-//! The rules are in `check`, their only caller.
+//! The rules are in `validate`, their only caller.
 
 use std::ops::Range;
 
@@ -225,6 +225,18 @@ pub(super) fn as_text<'t>(
             Err(wrong_type(key, value, "text", &format!("put it in quotes: \"{}\"", quoted(number.as_str())), findings))
         }
         _ => Err(wrong_type(key, value, "text", "write text in double quotes", findings)),
+    }
+}
+
+/// A single value of any type as text; `None` for a list or a table.
+pub(super) fn as_scalar(value: &DeValue<'_>) -> Option<String> {
+    match value {
+        DeValue::String(text) => Some(text.as_ref().to_owned()),
+        DeValue::Integer(number) => Some(number.to_string()),
+        DeValue::Float(number) => Some(number.to_string()),
+        DeValue::Boolean(truth) => Some(truth.to_string()),
+        DeValue::Datetime(time) => Some(time.to_string()),
+        DeValue::Array(_) | DeValue::Table(_) => None,
     }
 }
 

@@ -211,6 +211,7 @@ mod tests {
     use super::*;
     use crate::config::TcpCheck;
     use crate::types::name::AppName;
+    use crate::types::tag::Tags;
     use rand::SeedableRng;
     use rand::rngs::StdRng;
 
@@ -225,6 +226,8 @@ mod tests {
             rise: 2,
             fall: 3,
             observe: None,
+            port: None,
+            tags: Tags::new(),
         }
     }
 

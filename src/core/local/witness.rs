@@ -19,6 +19,7 @@ use crate::node::boundary::{Notice, Output};
 use crate::protocol::node_state::AppState;
 use crate::types::name::AppName;
 use crate::types::status::WitnessStatus;
+use crate::types::tag::Tags;
 use crate::types::time::Instant;
 
 /// How often the witness is asked while it is needed.
@@ -57,6 +58,8 @@ impl Witness {
                 rise: 1,
                 fall: FALL,
                 observe: None,
+                port: None,
+                tags: Tags::new(),
             },
             asked: now,
             attested: None,

@@ -2,4 +2,5 @@
 
 pub mod lock;
 pub mod policy;
+pub mod shape;
 pub mod wants;

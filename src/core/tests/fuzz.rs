@@ -26,6 +26,7 @@ use picored_core::protocol::wire::{Later, Report};
 use picored_core::types::digest;
 use picored_core::types::event::{EventKind, RunEnd};
 use picored_core::types::name::{AppName, ClusterName, HandlerName, NodeName};
+use picored_core::types::tag::Tags;
 use picored_core::types::time::{Instant, Now, Wall};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -84,6 +85,8 @@ fn settings(text: &str, port: u16) -> Settings {
         rise: 1,
         fall: 1,
         observe: None,
+        port: None,
+        tags: Tags::new(),
     };
     let handler = Handler {
         name: HandlerName::new("dns").unwrap(),
@@ -96,6 +99,10 @@ fn settings(text: &str, port: u16) -> Settings {
         timeout: Duration::from_secs(10),
         config: BTreeMap::new(),
         http: Vec::new(),
+        tags: Vec::new(),
+        values: Vec::new(),
+        files: Vec::new(),
+        actions: Vec::new(),
     };
     Settings {
         name: name(text),

@@ -6,4 +6,5 @@ pub mod event;
 pub mod name;
 pub mod snapshot;
 pub mod status;
+pub mod tag;
 pub mod time;

@@ -1,4 +1,5 @@
-//! The names of nodes, applications, handlers, secrets and clusters. One rule for all of them.
+//! The names of nodes, applications, handlers, secrets, clusters, files and actions, and the keys of tags and values.
+//! One rule for all of them.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -192,6 +193,22 @@ name! {
 name! {
     /// A cluster's name. Datagrams of another cluster are refused.
     ClusterName(Arc<str>)
+}
+name! {
+    /// A managed file's name, as `[file.NAME]` gives it. Never its path.
+    FileName(Arc<str>)
+}
+name! {
+    /// An action's name, as `[action.NAME]` gives it.
+    ActionName(Arc<str>)
+}
+name! {
+    /// The key of a cluster-wide value.
+    ValueKey(Arc<str>)
+}
+name! {
+    /// The key of a tag.
+    TagKey(Arc<str>)
 }
 
 impl NodeName {

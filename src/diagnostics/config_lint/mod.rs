@@ -16,6 +16,7 @@ use picored_core::permissions::policy::closed_range;
 use picored_core::types::event::{Event, EventKind};
 use picored_core::types::name::AppName;
 use picored_core::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot};
+use picored_core::types::tag::Tags;
 use picored_core::types::time::Wall;
 
 use crate::checks::Prober;
@@ -80,6 +81,8 @@ async fn witness(config: &Config) -> Option<String> {
         rise: 1,
         fall: 1,
         observe: None,
+        port: None,
+        tags: Tags::new(),
     };
     let prober = Prober::new(std::slice::from_ref(&app), Arc::default()).ok()?;
     let why = prober.reach(&app).await.err()?;

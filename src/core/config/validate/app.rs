@@ -7,19 +7,32 @@ use std::time::Duration;
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text};
 use super::super::{App, Check, MAX_PUBLISH_PER_APP, Observe};
+use super::tags::TagReader;
 use super::value::{count, duration, name, not_dialable};
 use super::{app_check, at_most};
 use crate::permissions::policy::quoted;
 use crate::protocol::node_state::{AppReport, ROOM_FOR_APPS};
 
-pub(super) const KEYS: [&str; 10] =
-    ["name", "publish", "check", "interval", "timeout", "retry_interval", "rise", "fall", "observers", "observe"];
+pub(super) const KEYS: [&str; 12] = [
+    "name",
+    "publish",
+    "check",
+    "interval",
+    "timeout",
+    "retry_interval",
+    "rise",
+    "fall",
+    "observers",
+    "observe",
+    "port",
+    "tags",
+];
 /// The maximum number of observers of an application.
 const MAX_OBSERVERS: u32 = 16;
 
 /// Reads all apps, and checks that the node can tell the others about them.
-pub(super) fn apps(tables: &[Table<'_>], findings: &mut Findings) -> Result<Vec<App>, Reported> {
-    let apps = all(tables.iter().map(|table| app(table, findings)))?;
+pub(super) fn apps(tables: &[Table<'_>], tags: &mut TagReader, findings: &mut Findings) -> Result<Vec<App>, Reported> {
+    let apps = all(tables.iter().map(|table| app(table, tags, findings)))?;
     let mut total = 0;
     for (app, table) in apps.iter().zip(tables) {
         total += AppReport::new(app).size();
@@ -34,7 +47,7 @@ pub(super) fn apps(tables: &[Table<'_>], findings: &mut Findings) -> Result<Vec<
     Ok(apps)
 }
 
-fn app(table: &Table<'_>, findings: &mut Findings) -> Result<App, Reported> {
+fn app(table: &Table<'_>, tags: &mut TagReader, findings: &mut Findings) -> Result<App, Reported> {
     let seconds = Duration::from_secs;
     let millis = Duration::from_millis;
     let name = name(table, "name", "\"www\"", findings);
@@ -58,6 +71,8 @@ fn app(table: &Table<'_>, findings: &mut Findings) -> Result<App, Reported> {
     let rise = count(table, "rise", if speaks_itself { 1 } else { 2 }, 1..=100, findings);
     let fall = count(table, "fall", 3, 1..=100, findings);
     let observe = observe(table, findings);
+    let port = port(table, findings);
+    let tags = tags.read(table, findings);
     let keys = ["interval", "timeout", "retry_interval", "fall"];
     for key in keys.into_iter().filter(|key| speaks_itself && table.get(key).is_some()) {
         let help = "leave it out: the application is down as soon as a beat is late or reports a failure";
@@ -73,6 +88,16 @@ fn app(table: &Table<'_>, findings: &mut Findings) -> Result<App, Reported> {
         rise: rise?,
         fall: fall?,
         observe: observe?,
+        port: port?,
+        tags: tags?,
+    })
+}
+
+fn port(table: &Table<'_>, findings: &mut Findings) -> Result<Option<u16>, Reported> {
+    let Some(number) = table.integer("port", findings)? else { return Ok(None) };
+    u16::try_from(*number.get_ref()).ok().filter(|port| *port > 0).map(Some).ok_or_else(|| {
+        let help = "use 1 to 65535, or leave it out for the port of the check";
+        findings.report(number.span(), format!("`port` is out of range: {}", number.get_ref()), help)
     })
 }
 

@@ -17,7 +17,7 @@ use super::value::{is_resolvable, not_dialable, path, required_duration};
 use super::{at_most, exec_check};
 use crate::permissions::policy::{is_header_name, port_slip, quoted, url_help};
 
-pub(super) const KEYS: [&str; 12] = [
+pub(super) const KEYS: [&str; 13] = [
     "http",
     "tcp",
     "exec",
@@ -26,6 +26,7 @@ pub(super) const KEYS: [&str; 12] = [
     "headers",
     "expect_status",
     "expect_body",
+    "stream",
     "ca_file",
     "tls_skip_verify",
     "user",
@@ -35,7 +36,7 @@ pub(super) const KEYS: [&str; 12] = [
 const KINDS: [&str; 4] = ["http", "tcp", "exec", "ttl"];
 /// The other keys, and the kind that they belong to.
 const KEYS_OF: [(&str, &[&str]); 2] = [
-    ("http", &["method", "headers", "expect_status", "expect_body", "ca_file", "tls_skip_verify"]),
+    ("http", &["method", "headers", "expect_status", "expect_body", "stream", "ca_file", "tls_skip_verify"]),
     ("exec", &["user", "env"]),
 ];
 
@@ -162,10 +163,19 @@ fn http(table: &Table<'_>, findings: &mut Findings) -> Result<HttpCheck, Reporte
         let message = "`expect_body` needs a body, but answers to HEAD have none";
         findings.report(table.place_of("expect_body"), message, "use method = \"GET\", or leave expect_body out");
     }
+    let stream = table.truth("stream", findings);
     let trust = trust(table, url.as_ref().ok(), findings);
     let (url, headers, trust) = (url?, headers?, trust?);
     let tls = trust.map(|trust| CheckTls { server_name: server_name(&url, &headers), trust });
-    Ok(HttpCheck { url, method: method?, headers, expect_status: expect_status?, expect_body: expect_body?, tls })
+    Ok(HttpCheck {
+        url,
+        method: method?,
+        headers,
+        expect_status: expect_status?,
+        expect_body: expect_body?,
+        stream: stream?.unwrap_or(false),
+        tls,
+    })
 }
 
 /// The URL with which other nodes observe an application. The request is that of a check with only a URL.
@@ -174,7 +184,7 @@ pub(super) fn observe(text: &Text<'_>, findings: &mut Findings) -> Result<HttpCh
     let tls =
         (url.scheme() == "https").then(|| CheckTls { server_name: server_name(&url, &[]), trust: Trust::Platform });
     let (method, expect_status) = (CheckMethod::default(), vec![GOOD_STATUS]);
-    Ok(HttpCheck { url, method, headers: Vec::new(), expect_status, expect_body: None, tls })
+    Ok(HttpCheck { url, method, headers: Vec::new(), expect_status, expect_body: None, stream: false, tls })
 }
 
 fn url_of(key: &str, text: &Text<'_>, findings: &mut Findings) -> Result<Url, Reported> {

@@ -1,27 +1,39 @@
 //! `[[handler]]`: the component, its events and settings, and what it may reach.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 use std::time::Duration;
 
-use toml::de::DeValue;
-
 use super::super::error::{Findings, Reported, all};
-use super::super::raw::{Table, Text, did_you_mean, wrong_type};
+use super::super::raw::{Table, Text, as_scalar, did_you_mean, wrong_type};
 use super::super::{
     Handler, MAX_CONFIG_KEYS, MAX_CONFIG_VALUE_LEN, MAX_GRANTS, Pattern, ReferenceError, RunOn, Source,
 };
 use super::at_most;
 use super::secret::{Secrets, auth, proxy_login};
-use super::value::{duration, name, parse_path, path};
+use super::value::{duration, name, parse_name, parse_path, path};
 use crate::permissions::policy::{
     Cidr, Grant, GrantError, Host, HostPattern, Origin, Proxy, Scheme, closed_range, quoted,
 };
 use crate::types::event::EventKind;
-use crate::types::name::AppName;
+use crate::types::name::{AppName, NameError};
 
-pub(super) const KEYS: [&str; 10] =
-    ["name", "source", "watch", "on", "apps", "run_on", "reconcile_every", "timeout", "config", "http"];
+pub(super) const KEYS: [&str; 14] = [
+    "name",
+    "source",
+    "watch",
+    "on",
+    "apps",
+    "run_on",
+    "reconcile_every",
+    "timeout",
+    "config",
+    "http",
+    "tags",
+    "values",
+    "files",
+    "actions",
+];
 pub(super) const GRANT_KEYS: [&str; 8] =
     ["allow", "methods", "paths", "allow_private", "auth", "ca_file", "proxy", "proxy_auth"];
 
@@ -29,24 +41,45 @@ pub(super) const GRANT_KEYS: [&str; 8] =
 const MAX_CONFIG_KEY_LEN: usize = 128;
 /// The maximum length of the path in a `file:` source, in bytes.
 const MAX_SOURCE_PATH: usize = 4095;
+/// The maximum number of entries in each of `tags`, `values`, `files` and `actions`.
+const MAX_GRANTED: usize = 32;
+
+/// What the rest of the config defines for handlers to refer to. A list of names is `None` if it could not be read.
+pub(super) struct Defined<'a> {
+    pub(super) secrets: &'a Secrets<'a>,
+    pub(super) files: Option<&'a [&'a str]>,
+    pub(super) actions: Option<&'a [&'a str]>,
+}
 
 /// Reads one handler.
-pub(super) fn handler(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings) -> Result<Handler, Reported> {
+pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut Findings) -> Result<Handler, Reported> {
     let seconds = Duration::from_secs;
     let name = name(table, "name", "\"dns\"", findings);
     let source =
         table.required("source", "\"builtin:dns-powerdns\"", findings).and_then(|text| source(&text, findings));
     let watch = watch(table, source.as_ref().ok(), findings);
     let on = on(table, findings);
-    let apps = apps(table, findings);
-    let run_on = run_on(table, on.as_deref().unwrap_or(&EventKind::ALL), findings);
+    // The apps need not run on this node.
+    let apps = list(table, "apps", usize::MAX, findings, |text, findings| pattern("apps", text, findings));
+    let tags = list(table, "tags", MAX_GRANTED, findings, |text, findings| pattern("tags", text, findings));
+    let values = list(table, "values", MAX_GRANTED, findings, |text, findings| parse_name("values", text, findings));
+    let files = references(table, "file", defined.files, findings);
+    let actions = references(table, "action", defined.actions, findings);
+    // Files and actions belong to one machine, so each machine has to run the handler.
+    let is_local = files.as_ref().is_ok_and(|all| !all.is_empty()) || actions.as_ref().is_ok_and(|all| !all.is_empty());
+    let run_on = run_on(
+        table,
+        if is_local { RunOn::Every } else { RunOn::default() },
+        on.as_deref().unwrap_or(&EventKind::ALL),
+        findings,
+    );
     let reconcile_every = duration(table, "reconcile_every", seconds(300), seconds(10)..=seconds(86_400), findings);
     let limits = Duration::from_millis(100)..=seconds(600);
     let timeout = duration(table, "timeout", seconds(10), limits, findings);
     let config = pairs(table, "config", "[handler.config]", findings);
     let http = table.tables("http", "[[handler.http]]", &GRANT_KEYS, findings).and_then(|tables| {
         at_most(MAX_GRANTS, "[[handler.http]] of one handler", tables.iter().map(Table::place), findings)?;
-        all(tables.iter().map(|table| grant(table, secrets, findings)))
+        all(tables.iter().map(|table| grant(table, defined.secrets, findings)))
     });
     Ok(Handler {
         name: name?,
@@ -59,6 +92,10 @@ pub(super) fn handler(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut F
         timeout: timeout?,
         config: config?,
         http: http?,
+        tags: tags?,
+        values: values?,
+        files: files?,
+        actions: actions?,
     })
 }
 
@@ -115,19 +152,52 @@ fn on(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<EventKind>, Repo
     Ok(EventKind::ALL.into_iter().filter(wanted).collect())
 }
 
-/// Reads the apps that the handler may see, by name or prefix. They need not run on this node.
-fn apps(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<Pattern>, Reported> {
-    let texts = table.texts("apps", findings)?.unwrap_or_default();
-    let apps: Vec<Pattern> = all(texts.iter().map(|text| app_pattern(text, findings)))?;
-    for (index, app) in apps.iter().enumerate() {
-        if apps[..index].contains(app) {
-            findings.report(texts[index].span(), format!("`apps` has `{app}` twice"), "leave one of them out");
-        }
+/// The list at `key`, with at most `limit` entries and none of them twice.
+fn list<T>(
+    table: &Table<'_>,
+    key: &str,
+    limit: usize,
+    findings: &mut Findings,
+    read: impl Fn(&Text<'_>, &mut Findings) -> Result<T, Reported>,
+) -> Result<Vec<T>, Reported> {
+    let texts = table.texts(key, findings)?.unwrap_or_default();
+    at_most(limit, &format!("entries in `{key}`"), texts.iter().map(Text::span), findings)?;
+    let entries = all(texts.iter().map(|text| read(text, findings)))?;
+    let mut seen = BTreeSet::new();
+    for text in texts.iter().filter(|text| !seen.insert(*text.get_ref())) {
+        findings.report(text.span(), format!("`{key}` has `{}` twice", text.get_ref()), "leave one of them out");
     }
-    Ok(apps)
+    Ok(entries)
 }
 
-fn app_pattern(text: &Text<'_>, findings: &mut Findings) -> Result<Pattern, Reported> {
+/// The handler's files or actions, depending on `kind`. Each must be one of the sections that are `defined`.
+fn references<N: FromStr<Err = NameError>>(
+    table: &Table<'_>,
+    kind: &str,
+    defined: Option<&[&str]>,
+    findings: &mut Findings,
+) -> Result<Vec<N>, Reported> {
+    let key = format!("{kind}s");
+    list(table, &key, MAX_GRANTED, findings, |text, findings| {
+        let written = *text.get_ref();
+        if written.contains('/') {
+            let help = format!("put the path into a section [{kind}.NAME], and write that NAME here");
+            return Err(findings.report(text.span(), format!("`{key}` takes names, not paths"), help));
+        }
+        let name = parse_name(&key, text, findings)?;
+        let Some(defined) = defined.filter(|defined| !defined.contains(&written)) else { return Ok(name) };
+        let header =
+            if written.contains('.') { format!("[{kind}.\"{written}\"]") } else { format!("[{kind}.{written}]") };
+        let help = match defined {
+            [] => format!("add a section {header}"),
+            _ => format!("add a section {header}, or {}", did_you_mean(written, defined)),
+        };
+        Err(findings.report(text.span(), format!("there is no {kind} `{written}`"), help))
+    })
+}
+
+/// A name, or the start of names with a `*`.
+fn pattern(key: &str, text: &Text<'_>, findings: &mut Findings) -> Result<Pattern, Reported> {
     let written = *text.get_ref();
     let wrong = match written.strip_suffix('*') {
         Some("") => None,
@@ -140,14 +210,14 @@ fn app_pattern(text: &Text<'_>, findings: &mut Findings) -> Result<Pattern, Repo
         Some(error) => {
             let help =
                 "write a name such as \"www\", or how names begin such as \"shop-*\"; a `*` is only allowed at the end";
-            Err(findings.report(text.span(), format!("`apps` is not a valid name: {error}"), help))
+            Err(findings.report(text.span(), format!("`{key}` is not a valid name: {error}"), help))
         }
     }
 }
 
 /// Reads which nodes run the handler.
-fn run_on(table: &Table<'_>, on: &[EventKind], findings: &mut Findings) -> Result<RunOn, Reported> {
-    let Some(text) = table.text("run_on", findings)? else { return Ok(RunOn::default()) };
+fn run_on(table: &Table<'_>, default: RunOn, on: &[EventKind], findings: &mut Findings) -> Result<RunOn, Reported> {
+    let Some(text) = table.text("run_on", findings)? else { return Ok(default) };
     let Some(run_on) = RunOn::ALL.into_iter().find(|known| known.as_str() == *text.get_ref()) else {
         let message = format!("there is no `run_on` \"{}\"", quoted(text.get_ref()));
         return Err(findings.report(
@@ -185,16 +255,9 @@ pub(super) fn pairs(
             let message = format!("a key of {} has {} bytes", table.title(), name.len());
             return Err(findings.report(key.span(), message, format!("keys have 1 to {MAX_CONFIG_KEY_LEN} bytes")));
         }
-        let text = match value.get_ref() {
-            DeValue::String(text) => text.as_ref().to_owned(),
-            DeValue::Integer(number) => number.to_string(),
-            DeValue::Float(number) => number.to_string(),
-            DeValue::Boolean(truth) => truth.to_string(),
-            DeValue::Datetime(time) => time.to_string(),
-            DeValue::Array(_) | DeValue::Table(_) => {
-                let help = "handlers read text: put several values into one, such as \"a,b,c\"";
-                return Err(wrong_type(&quoted(name), value, "a single value", help, findings));
-            }
+        let Some(text) = as_scalar(value.get_ref()) else {
+            let help = "handlers read text: put several values into one, such as \"a,b,c\"";
+            return Err(wrong_type(&quoted(name), value, "a single value", help, findings));
         };
         if text.len() > MAX_CONFIG_VALUE_LEN {
             let message = format!("`{}` has {} bytes, the limit is {MAX_CONFIG_VALUE_LEN}", quoted(name), text.len());

@@ -6,10 +6,13 @@
 mod app;
 mod app_check;
 mod case;
+mod command;
 mod exec_check;
 mod handler;
+mod managed;
 mod registry;
 mod secret;
+mod tags;
 mod value;
 
 use std::collections::BTreeMap;
@@ -20,6 +23,7 @@ use std::time::Duration;
 
 pub use self::case::CASE_SECTIONS;
 pub(super) use self::case::cases;
+use self::tags::TagReader;
 pub use self::value::{Spoken, parse_duration};
 use self::value::{is_resolvable, not_dialable, parse_path, socket_address};
 use super::error::{Findings, Reported, all};
@@ -46,8 +50,9 @@ pub const DEFAULT_ADMIN_SOCKET: &str = "/run/picored/picored.sock";
 const MAX_SOCKET_PATH: usize = 107;
 
 /// Every section of a config with its keys. `app.check` is a table in `[[app]]`; in `secrets` the keys are those of each
-/// secret. `handler.config`, `app.check.headers` and `app.check.env` take any key and are not listed.
-pub const SECTIONS: [(&str, &[&str]); 12] = [
+/// secret. The same holds for `file` and `action`. `tags`, `handler.config`, `app.check.headers` and `app.check.env`
+/// take any key and are not listed.
+pub const SECTIONS: [(&str, &[&str]); 14] = [
     ("node", &NODE_KEYS),
     ("cluster", &CLUSTER_KEYS),
     ("governor", &GOVERNOR_KEYS),
@@ -56,6 +61,8 @@ pub const SECTIONS: [(&str, &[&str]); 12] = [
     ("handler", &handler::KEYS),
     ("handler.http", &handler::GRANT_KEYS),
     ("handler.http.auth", &secret::AUTH_KEYS),
+    ("file", &managed::FILE_KEYS),
+    ("action", &managed::ACTION_KEYS),
     ("registry", &registry::KEYS),
     ("metrics", &METRICS_KEYS),
     ("web", &WEB_KEYS),
@@ -74,7 +81,8 @@ pub(super) fn config(text: &str, findings: &mut Findings) -> Result<Config, Repo
 
     let node_table = section(&root, "node", "[node]", &NODE_KEYS, "name = \"web1\"", findings);
     let cluster_table = section(&root, "cluster", "[cluster]", &CLUSTER_KEYS, "name = \"example\"", findings);
-    let node = node_table.as_ref().map_err(|reported| *reported).and_then(|table| node(table, findings));
+    let mut tags = TagReader::default();
+    let node = node_table.as_ref().map_err(|reported| *reported).and_then(|table| node(table, &mut tags, findings));
     let cluster = cluster_table.as_ref().map_err(|reported| *reported).and_then(|table| cluster(table, findings));
     // If a key is unknown, a default may be in use where the operator meant to set a value.
     if let (Ok(node_table), Ok(node), Ok(cluster_table), Ok(cluster)) = (&node_table, &node, &cluster_table, &cluster)
@@ -88,13 +96,16 @@ pub(super) fn config(text: &str, findings: &mut Findings) -> Result<Config, Repo
     let apps = root.tables("app", "[[app]]", &app::KEYS, findings).and_then(|tables| {
         at_most(MAX_APPS, "[[app]]", tables.iter().map(Table::place), findings)?;
         unique("apps", &tables, findings);
-        app::apps(&tables, findings)
+        app::apps(&tables, &mut tags, findings)
     });
     let secrets = secret::secrets(&root, findings);
+    let (files, actions) = (managed::files(&root, findings), managed::actions(&root, findings));
+    let defined =
+        handler::Defined { secrets: &secrets, files: files.names.as_deref(), actions: actions.names.as_deref() };
     let handlers = handlers.and_then(|tables| {
         at_most(MAX_HANDLERS, "[[handler]]", tables.iter().map(Table::place), findings)?;
         unique("handlers", &tables, findings);
-        all(tables.iter().map(|table| handler::handler(table, &secrets, findings)))
+        all(tables.iter().map(|table| handler::handler(table, &defined, findings)))
     });
     let governor = governor(&root, findings);
     let metrics = metrics(&root, findings);
@@ -105,6 +116,8 @@ pub(super) fn config(text: &str, findings: &mut Findings) -> Result<Config, Repo
         cluster: cluster?,
         apps: apps?,
         handlers: handlers?,
+        files: files.read?,
+        actions: actions.read?,
         governor: governor?,
         metrics: metrics?,
         web: web?,
@@ -173,10 +186,10 @@ fn section<'t>(
     })
 }
 
-const NODE_KEYS: [&str; 8] =
-    ["name", "bind", "advertise", "state_dir", "admin_socket", "drain_timeout", "drain_wait", "drain_on_term"];
+const NODE_KEYS: [&str; 9] =
+    ["name", "bind", "advertise", "state_dir", "admin_socket", "drain_timeout", "drain_wait", "drain_on_term", "tags"];
 
-fn node(table: &Table<'_>, findings: &mut Findings) -> Result<Node, Reported> {
+fn node(table: &Table<'_>, tags: &mut TagReader, findings: &mut Findings) -> Result<Node, Reported> {
     let name = value::name(table, "name", "\"web1\"", findings);
     let bind = match table.text("bind", findings) {
         Ok(Some(text)) => bind(&text, findings),
@@ -199,6 +212,7 @@ fn node(table: &Table<'_>, findings: &mut Findings) -> Result<Node, Reported> {
         value::duration(table, "drain_timeout", Duration::from_secs(30), Duration::ZERO..=10 * minute, findings);
     let drain_wait = value::duration(table, "drain_wait", minute, Duration::ZERO..=hour, findings);
     let drain_on_term = table.truth("drain_on_term", findings);
+    let tags = tags.read(table, findings);
     Ok(Node {
         name: name?,
         bind: bind?,
@@ -207,6 +221,7 @@ fn node(table: &Table<'_>, findings: &mut Findings) -> Result<Node, Reported> {
         admin_socket: admin_socket?,
         drain: Drain { timeout: drain_timeout?, wait: drain_wait? },
         drain_on_term: drain_on_term?.unwrap_or(false),
+        tags: tags?,
     })
 }
 

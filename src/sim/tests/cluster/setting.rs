@@ -89,6 +89,7 @@ pub(crate) fn with_observers() -> Template {
         headers: Vec::new(),
         expect_status: vec![(200, 399)],
         expect_body: None,
+        stream: false,
         tls: None,
     };
     template.apps[0].observe = Some(Observe { observers: 3, check });

@@ -17,6 +17,7 @@ use crate::protocol::envelope::ClusterKey;
 use crate::types::digest::Digest;
 use crate::types::event::EventKind;
 use crate::types::name::{AppName, ClusterName, HandlerName, NodeName};
+use crate::types::tag::Tags;
 
 pub(crate) fn address(slot: usize) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, slot as u8 + 1], 7946))
@@ -35,6 +36,7 @@ fn observe(observers: u8) -> Observe {
         headers: Vec::new(),
         expect_status: vec![(200, 399)],
         expect_body: None,
+        stream: false,
         tls: None,
     };
     Observe { observers, check }
@@ -80,6 +82,8 @@ impl Net {
                 rise: 2,
                 fall: 3,
                 observe: (self.observers > 0).then(|| observe(self.observers)),
+                port: None,
+                tags: Tags::new(),
             }],
             maintained: self.maintained.get(&slot).cloned().unwrap_or_default().into_iter().collect(),
             held: self.held.get(&slot).cloned().unwrap_or_default().into_iter().collect(),
@@ -96,6 +100,10 @@ impl Net {
                 timeout: Duration::from_secs(10),
                 config: BTreeMap::new(),
                 http: Vec::new(),
+                tags: Vec::new(),
+                values: Vec::new(),
+                files: Vec::new(),
+                actions: Vec::new(),
             }],
             restart_note: None,
             letters: self.letters.get(&slot).into_iter().flat_map(BTreeMap::values).cloned().collect(),

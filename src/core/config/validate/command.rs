@@ -1,0 +1,72 @@
+//! Commands and the accounts that run them, for exec checks, managed files and actions.
+//!
+//! The result can be passed to the system as it is: an absolute path, and no zero bytes. Whether the program and the
+//! account exist is checked when the command runs.
+
+use super::super::Command;
+use super::super::error::{Findings, Reported, all};
+use super::super::raw::{Table, Text, wrong_type};
+use super::at_most;
+use super::value::{MAX_PATH, parse_path};
+use crate::permissions::policy::quoted;
+
+/// The maximum number of arguments, with the program.
+const MAX_ARGUMENTS: usize = 64;
+/// The maximum length of an argument or a variable's value, in bytes.
+const MAX_TEXT: usize = 4095;
+/// The maximum length of a user's or a group's name on Linux, in bytes.
+const MAX_ACCOUNT_LEN: usize = 32;
+
+/// The command at `key`: a list of the program and its arguments.
+pub(super) fn command(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Option<Command>, Reported> {
+    if let Some(value) = table.get(key)
+        && value.get_ref().is_str()
+    {
+        return Err(wrong_type(
+            key,
+            value,
+            "a list",
+            "write the program and each argument as an entry of a list",
+            findings,
+        ));
+    }
+    let Some(texts) = table.texts(key, findings)? else { return Ok(None) };
+    let [program, arguments @ ..] = &texts[..] else {
+        let help = format!("name the program and its arguments: {key} = [\"/path/to/program\", \"argument\"]");
+        return Err(findings.report(table.place_of(key), format!("`{key}` has no program"), help));
+    };
+    at_most(MAX_ARGUMENTS, &format!("texts in `{key}`"), texts.iter().map(Text::span), findings)?;
+    let path = parse_path(key, program, program.get_ref(), MAX_PATH, findings).and_then(|path| {
+        if program.get_ref().starts_with('/') {
+            return Ok(path);
+        }
+        let message = format!("`{key}` has a program without its full path: \"{}\"", quoted(program.get_ref()));
+        Err(findings.report(program.span(), message, "write the program's full path"))
+    });
+    let arguments = all(arguments.iter().map(|text| match problem(text.get_ref()) {
+        None => Ok((*text.get_ref()).to_owned()),
+        Some((what, help)) => Err(findings.report(text.span(), format!("`{key}` has an argument {what}"), help)),
+    }));
+    Ok(Some(Command { program: path?, arguments: arguments? }))
+}
+
+/// Why the system would refuse `text` as an argument or a variable's value, and the remedy.
+pub(super) fn problem(text: &str) -> Option<(String, &'static str)> {
+    if text.contains('\0') {
+        return Some(("with a zero byte".to_owned(), "leave it out: the text would end there"));
+    }
+    (text.len() > MAX_TEXT).then(|| (format!("of {} bytes, the limit is {MAX_TEXT}", text.len()), "put it into a file"))
+}
+
+/// The name of a group at the key `group`, or of a user at any other key.
+pub(super) fn account(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Option<String>, Reported> {
+    let Some(text) = table.text(key, findings)? else { return Ok(None) };
+    let name = *text.get_ref();
+    let is_valid = |byte: u8| byte.is_ascii_graphic() && byte != b':' && byte != b'/';
+    if (1..=MAX_ACCOUNT_LEN).contains(&name.len()) && name.bytes().all(is_valid) {
+        return Ok(Some(name.to_owned()));
+    }
+    let (kind, database) = if key == "group" { ("group", "/etc/group") } else { ("user", "/etc/passwd") };
+    let message = format!("`{key}` is not a valid {kind} name: \"{}\"", quoted(name));
+    Err(findings.report(text.span(), message, format!("write the {kind}'s name alone, as in {database}")))
+}
