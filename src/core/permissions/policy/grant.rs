@@ -10,9 +10,10 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use super::address_syntax::url_help;
-use super::target::{host_name_problem, split_scheme};
+use super::target::split_scheme;
 use super::{
-    Auth, CANONICAL_PLACEHOLDER, Cidr, Host, MAX_QUOTED, PLACEHOLDER, Proxy, Scheme, Target, closed_range, quoted,
+    Auth, CANONICAL_PLACEHOLDER, Cidr, Host, MAX_QUOTED, PLACEHOLDER, Proxy, Scheme, Target, closed_range, domain,
+    quoted,
 };
 
 use crate::types::name::SecretName;
@@ -110,8 +111,8 @@ impl Grant {
     }
 
     /// The grant for a handler with this config. It also allows other spellings of a domain name that is in both a path
-    /// and the config. `example.org`, `Example.ORG` and `example.org.` are one zone, and only the handler knows which
-    /// one an API wants.
+    /// and the config. `example.org`, `Example.ORG` and `example.org.` are one zone, as are a name in Unicode and its
+    /// Punycode, and only the handler knows which one an API wants.
     pub fn for_config(&self, config: &BTreeMap<String, String>) -> Self {
         let paths: BTreeSet<PathPrefix> = self.paths.iter().flat_map(|path| path.for_config(config)).collect();
         Self { paths: paths.into_iter().collect(), ..self.clone() }
@@ -279,15 +280,17 @@ impl FromStr for Method {
     }
 }
 
-/// `text` without its final dot, if it is a domain name of two labels or more.
-fn domain(text: &str) -> Option<&str> {
-    let name = text.strip_suffix('.').unwrap_or(text);
-    (name.contains('.') && host_name_problem(name).is_none()).then_some(name)
+/// `segment` as a canonical path has it, if it is a domain name in Unicode. Any other text is returned as it is.
+fn encode_domain(segment: &str) -> String {
+    if segment.is_ascii() || domain::canonical(segment).is_none() {
+        return segment.to_owned();
+    }
+    url::form_urlencoded::byte_serialize(segment.as_bytes()).collect()
 }
 
 /// A path and all paths below it: `/a/b` matches `/a/b`, `/a/b/` and `/a/b/c`, but not `/a/bc`. `/` matches all. It
 /// starts with `/`, does not end with `/` (except `/` itself), and is in canonical form, like the paths that it is
-/// compared with. Only the [placeholder](PLACEHOLDER) of a secret may be written plainly.
+/// compared with. Only the [placeholder](PLACEHOLDER) of a secret and domain names in Unicode may be written plainly.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PathPrefix(String);
 
@@ -314,22 +317,26 @@ impl PathPrefix {
     }
 
     /// This prefix, and its other spellings for domain names that are also in the config: as written there, and in
-    /// lower case with and without the final dot.
+    /// lower case and Punycode with and without the final dot.
     pub(crate) fn for_config(&self, config: &BTreeMap<String, String>) -> Vec<Self> {
-        let names: Vec<&str> =
-            config.values().map(|value| value.trim()).filter(|value| domain(value).is_some()).collect();
-        let is_same = |segment: &str, name: &str| {
-            domain(segment).zip(domain(name)).is_some_and(|(segment, name)| segment.eq_ignore_ascii_case(name))
-        };
-        let respelled = |spell: &dyn Fn(&str) -> String| {
-            let segments = self.0.split('/').map(|segment| match names.iter().find(|name| is_same(segment, name)) {
-                Some(name) => spell(name),
-                None => segment.to_owned(),
+        let values = config.values().map(|value| value.trim());
+        let names: Vec<(&str, String)> = values.filter_map(|value| Some((value, domain::canonical(value)?))).collect();
+        let respelled = |spell: fn(&str, &str) -> String| {
+            let segments = self.0.split('/').map(|segment| {
+                let own = domain::canonical(segment);
+                match names.iter().find(|(_, name)| Some(name) == own.as_ref()) {
+                    Some((written, name)) => spell(written, name),
+                    None => segment.to_owned(),
+                }
             });
             Self(segments.collect::<Vec<_>>().join("/"))
         };
-        let lower = |name: &str| domain(name).unwrap_or(name).to_ascii_lowercase();
-        vec![self.clone(), respelled(&str::to_owned), respelled(&lower), respelled(&|name| lower(name) + ".")]
+        vec![
+            self.clone(),
+            respelled(|written, _| encode_domain(written)),
+            respelled(|_, name| name.to_owned()),
+            respelled(|_, name| format!("{name}.")),
+        ]
     }
 
     /// The number of [placeholders](PLACEHOLDER) in it.
@@ -362,7 +369,8 @@ impl FromStr for PathPrefix {
             let help = format!("write \"{}\": it covers that path and all below it", quoted(stem));
             return wrong("ends in `/` or `*`", help);
         }
-        let canonical = text.replace(PLACEHOLDER, CANONICAL_PLACEHOLDER);
+        let segments: Vec<String> = text.split('/').map(encode_domain).collect();
+        let canonical = segments.join("/").replace(PLACEHOLDER, CANONICAL_PLACEHOLDER);
         match Target::canonical(&format!("http://host{text}")) {
             Ok(target) if target.path() == canonical => Ok(Self(canonical)),
             Ok(target) => wrong(

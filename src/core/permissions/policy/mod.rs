@@ -14,6 +14,7 @@
 mod address;
 mod address_syntax;
 mod auth;
+pub mod domain;
 mod grant;
 mod proxy;
 mod target;
