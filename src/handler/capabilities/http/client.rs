@@ -1,9 +1,10 @@
 //! The HTTP client of one run. Every request of a guest leaves through it, from `http.fetch` and from `wasi:http`.
 //!
-//! The order is fixed: count, canonical URL and grant, stub, resolve once, address filter, fence, dial exactly those
-//! addresses, TLS, fence, send, read within limits, redact. If the grant names a proxy, the proxy is dialled and resolves
-//! the name. A grant's secret is added after the grant is found, and is redacted from the response before the guest sees
-//! it. Redirects are not followed, and connections are not shared. [`picored_core::permissions::policy`] has the rules.
+//! The order is fixed: count, canonical URL and grant, stub, write lock, resolve once, address filter, fence, dial
+//! exactly those addresses, TLS, fence, send, read within limits, redact. If the grant names a proxy, the proxy is dialled
+//! and resolves the name. A grant's secret is added after the grant is found, and is redacted from the response before the
+//! guest sees it. Redirects are not followed, and connections are not shared. [`picored_core::permissions::policy`] has
+//! the rules.
 
 use std::io;
 use std::net::IpAddr;
@@ -17,7 +18,7 @@ use hyper::client::conn::http1;
 use hyper::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderName, HeaderValue};
 use hyper::{Method, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
-use picored_core::permissions::policy::{self, Grant, Host, RefusalKind, Scheme, Target};
+use picored_core::permissions::policy::{self, Grant, Host, Origin, RefusalKind, Scheme, Target};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::task::JoinSet;
@@ -25,6 +26,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::limits::HttpLimits;
 use super::stub::Stub;
+use super::write_lock;
 use crate::handler::capabilities::Run;
 use crate::handler::egress::secrets::{Known, auth};
 use crate::handler::egress::{Egress, EgressError, Kind};
@@ -155,8 +157,10 @@ impl Client {
         }
 
         self.stub.record_sent();
+        let until = self.egress.fence().until;
+        let _lock = if is_write { write_lock::acquire(Origin::of(&target), until).await } else { None };
         let limit = Instant::now() + self.limits.total;
-        let deadline = self.egress.fence().until.min(limit);
+        let deadline = until.min(limit);
         let work = async {
             let stream = self.connection(&target, grant).await?;
             match target.scheme() {
@@ -208,11 +212,16 @@ impl Client {
         let uri: Uri =
             target.path_and_query().parse().map_err(|_| invalid("the URL has no path that can be sent".into()))?;
         let method: Method = request.method.parse().map_err(|_| invalid("the method is malformed".into()))?;
+        let expects_body = matches!(method, Method::POST | Method::PUT | Method::PATCH);
         let mut message = hyper::Request::new(Full::new(request.body.clone()));
         *message.method_mut() = method;
         *message.uri_mut() = uri;
         let headers = message.headers_mut();
         headers.insert(HOST, HeaderValue::try_from(&host).map_err(|_| invalid("the host is malformed".into()))?);
+        // hyper omits the length of an empty body, and some servers answer that with 411.
+        if expects_body && request.body.is_empty() {
+            headers.insert(CONTENT_LENGTH, HeaderValue::from_static("0"));
+        }
         for (name, value) in request.headers {
             if policy::forbidden_request_header(&name) {
                 return Err(invalid(format!("the header {:?} is the host's to set", clip(&name))));

@@ -1,12 +1,14 @@
 //! Outgoing HTTP: `picored:handler/http.fetch` and `wasi:http`, within the grants of `[[handler.http]]`.
 //!
 //! Both interfaces end in `client`. `stub` has the replies and records of dry runs, and `case` those of test cases.
+//! `write_lock` keeps the writes of different handlers apart.
 
 mod case;
 mod client;
 pub(crate) mod limits;
 mod stub;
 mod wasi_http;
+mod write_lock;
 
 use std::sync::Arc;
 
