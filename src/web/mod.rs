@@ -43,8 +43,8 @@ const PAGE: &str = include_str!("page.html");
 const CONNECTIONS: usize = 32;
 /// Pages that are open at a time. Each holds one connection.
 const PAGES: usize = 16;
-/// Room for the head of a request.
-const HEAD_LIMIT: usize = 8 * 1024;
+/// The maximum size of a request's head. Browsers send the cookies of all applications on a host to each of its ports.
+const MAX_HEAD_BYTES: usize = 128 * 1024;
 /// From the connection's start to the end of its request's head.
 const HEAD_TIME: Duration = Duration::from_secs(5);
 /// How long an answer about the site is kept for other pages, if nothing happens meanwhile.
@@ -155,7 +155,7 @@ async fn connection(stream: TcpStream, sources: Sources, pages: Pages) {
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_TIME)
-        .max_buf_size(HEAD_LIMIT)
+        .max_buf_size(MAX_HEAD_BYTES)
         .keep_alive(false)
         .serve_connection(TokioIo::new(stream), service);
     tokio::pin!(served);
@@ -247,7 +247,10 @@ fn whole(content: &'static str, body: impl Into<Bytes>) -> Answer {
 }
 
 fn pieces(content: &'static str, body: EventBody) -> Answer {
-    with_headers(content, Either::Right(body))
+    let mut answer = with_headers(content, Either::Right(body));
+    // Without this, nginx holds events back until its buffer is full.
+    answer.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+    answer
 }
 
 fn with_headers(content: &'static str, body: Either<Full<Bytes>, EventBody>) -> Answer {

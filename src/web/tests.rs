@@ -92,6 +92,15 @@ async fn the_page_loads_nothing_and_changes_nothing() {
 }
 
 #[tokio::test]
+async fn large_cookies_of_other_applications_are_accepted() {
+    let (address, _) = page(&[]).await;
+    let cookies: Vec<String> = (0..25).map(|number| format!("session{number}={}", "x".repeat(4000))).collect();
+    let request = format!("GET / HTTP/1.1\r\nHost: localhost\r\nCookie: {}\r\n\r\n", cookies.join("; "));
+    let answer = ask(address, &request).await;
+    assert!(answer.starts_with("HTTP/1.1 200 "), "{answer}");
+}
+
+#[tokio::test]
 async fn an_open_page_hears_of_what_happens() {
     let (address, events) = page(&[]).await;
     let mut stream = TcpStream::connect(address).await.unwrap();
@@ -106,6 +115,7 @@ async fn an_open_page_hears_of_what_happens() {
         }
     };
     read("text/event-stream").await;
+    read("x-accel-buffering: no\r\n").await;
     events.note(&Notice::Joined { members: 3 }, Wall(0));
     read("data: {\"number\":1,").await;
     events.note(&Notice::Joined { members: 4 }, Wall(0));
