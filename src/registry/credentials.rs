@@ -16,6 +16,8 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 use tokio::time::timeout;
 
+use super::sudo;
+
 /// `host=user:password`.
 const VARIABLE: &str = "PICORED_REGISTRY_AUTH";
 /// Maximum size of a credentials file.
@@ -61,9 +63,10 @@ impl Found {
     pub(super) fn advice(&self, registry: &str) -> String {
         let refused = self.source.iter().map(|source| format!("; it refused the login from {source}"));
         let details: String = refused.chain(self.problems.iter().map(|problem| format!("; {problem}"))).collect();
+        let sudo = sudo::advice(&[VARIABLE], &[]).map(|advice| format!(" ({advice})")).unwrap_or_default();
         format!(
             "{details}: log in as this user with `podman login {registry}` or `docker login {registry}`, or set \
-             {VARIABLE}={registry}=USER:PASSWORD"
+             {VARIABLE}={registry}=USER:PASSWORD{sudo}"
         )
     }
 }

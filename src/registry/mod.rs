@@ -11,6 +11,7 @@ mod credentials;
 mod manifest;
 mod proxy;
 mod signature;
+mod sudo;
 mod transport;
 
 use std::fs::File;

@@ -9,6 +9,8 @@ use percent_encoding::percent_decode_str;
 use picored_core::permissions::policy::{Cidr, Host, Scheme, Target};
 use url::Url;
 
+use super::sudo;
+
 /// An HTTP proxy and its credentials.
 #[derive(Debug)]
 pub(super) struct Proxy {
@@ -49,6 +51,13 @@ pub(super) fn of(target: &Target) -> Result<Option<Proxy>, String> {
         return Ok(None);
     }
     read(proxy.trim()).map(Some)
+}
+
+/// Advice to append to the error when `target` cannot be reached, in case `sudo` has hidden the user's proxy.
+pub(super) fn advice(target: &Target) -> String {
+    let advice = sudo::advice(&["HTTPS_PROXY", "https_proxy"], &["NO_PROXY", "no_proxy"]);
+    let advice = advice.filter(|_| target.scheme() == Scheme::Https);
+    advice.map(|advice| format!("; if it needs a proxy: {advice}")).unwrap_or_default()
 }
 
 /// Parses a proxy URL. Errors never quote it, because it may contain a password.

@@ -9,10 +9,11 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use ed25519_dalek::{Digest as _, Sha512, VerifyingKey};
 use minisign_verify::{PublicKey, Signature};
 use picored_core::config::{SignatureScheme, Signers};
 use picored_core::types::digest::Digest;
-use ring::signature::{ECDSA_P256_SHA256_ASN1, ED25519, UnparsedPublicKey, VerificationAlgorithm};
+use ring::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use rustls::pki_types::SubjectPublicKeyInfoDer;
 use rustls::pki_types::pem::PemObject;
 
@@ -56,7 +57,33 @@ struct Key {
 
 enum Public {
     Minisign(PublicKey),
-    Cosign(UnparsedPublicKey<Vec<u8>>),
+    Cosign(CosignKey),
+}
+
+enum CosignKey {
+    P256(UnparsedPublicKey<Vec<u8>>),
+    Ed25519(VerifyingKey),
+}
+
+impl CosignKey {
+    /// Parses the DER form of a `PUBLIC KEY`.
+    fn parse(info: &[u8]) -> Option<Self> {
+        match info.strip_prefix(P256_PREFIX) {
+            Some(point) => Some(Self::P256(UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, point.to_vec()))),
+            None => VerifyingKey::try_from(info.strip_prefix(ED25519_PREFIX)?).ok().map(Self::Ed25519),
+        }
+    }
+
+    fn has_signed(&self, message: &[u8], signature: &[u8]) -> bool {
+        match self {
+            Self::P256(key) => key.verify(message, signature).is_ok(),
+            // Since version 2.6 cosign signs the message's SHA-512 (Ed25519ph), and before that the message itself.
+            Self::Ed25519(key) => ed25519_dalek::Signature::from_slice(signature).is_ok_and(|signature| {
+                key.verify_prehashed_strict(Sha512::new_with_prefix(message), None, &signature).is_ok()
+                    || key.verify_strict(message, &signature).is_ok()
+            }),
+        }
+    }
 }
 
 impl Keys {
@@ -97,7 +124,7 @@ impl Keys {
     /// Verifies a cosign signature, whose payload must name `manifest`, and returns the signer's name.
     pub(super) fn cosign(&self, signed: &Signed, manifest: &Digest) -> Result<String, SignatureError> {
         let is_by = |key: &&Key| match &key.public {
-            Public::Cosign(key) => signed.signatures.iter().any(|one| key.verify(signed.message(), one).is_ok()),
+            Public::Cosign(key) => signed.signatures.iter().any(|one| key.has_signed(signed.message(), one)),
             Public::Minisign(_) => false,
         };
         let signer = self.keys.iter().find(is_by).ok_or_else(|| self.foreign())?;
@@ -134,11 +161,8 @@ fn cosign_key(text: &str) -> Result<Key, String> {
     let wrong = "it is not a public key on P-256 or of Ed25519 from BEGIN PUBLIC KEY to END, as `cosign generate-key-pair` \
                  writes it";
     let info = SubjectPublicKeyInfoDer::from_pem_slice(text.as_bytes()).map_err(|_| wrong)?;
-    let kinds: [(&[u8], &'static dyn VerificationAlgorithm); 2] =
-        [(P256_PREFIX, &ECDSA_P256_SHA256_ASN1), (ED25519_PREFIX, &ED25519)];
-    let key = kinds.into_iter().find_map(|(front, kind)| Some((kind, info.strip_prefix(front)?.to_vec())));
-    let (kind, key) = key.ok_or(wrong)?;
+    let key = CosignKey::parse(&info).ok_or(wrong)?;
     let number = ring::digest::digest(&ring::digest::SHA256, &info);
     let number: String = number.as_ref().iter().take(8).map(|byte| format!("{byte:02x}")).collect();
-    Ok(Key { name: format!("cosign key {number}"), public: Public::Cosign(UnparsedPublicKey::new(kind, key)) })
+    Ok(Key { name: format!("cosign key {number}"), public: Public::Cosign(key) })
 }

@@ -89,7 +89,7 @@ pub(super) async fn send(
     };
     let answer =
         timeout(IDLE_TIMEOUT, answer).await.unwrap_or_else(|_| Err(format!("no answer within {IDLE_TIMEOUT:?}")));
-    answer.map_err(unreachable)
+    answer.map_err(|why| unreachable(why + &proxy::advice(&target)))
 }
 
 /// Connects to the server, directly or through a proxy tunnel.
