@@ -15,7 +15,7 @@ use crate::handler::runtime::store::State;
 /// What a handler exports. Any other 0.1.x does as well.
 pub(crate) const GUEST: &str = "picored:handler/guest@0.1.0";
 /// The versions that this host serves.
-const CONTRACT: &str = "0.1.0";
+const CONTRACT: &str = "0.1.1";
 const WASI: &str = "0.2.12";
 /// The packages of WASI that have that version.
 const WASI_PACKAGES: [&str; 7] = ["cli", "clocks", "filesystem", "http", "io", "random", "sockets"];

@@ -11,12 +11,12 @@ wasmtime::component::bindgen!({
         package picored:host;
 
         world sandbox {
-            import picored:handler/cluster@0.1.0;
-            import picored:handler/http@0.1.0;
+            import picored:handler/cluster@0.1.1;
+            import picored:handler/http@0.1.1;
             import wasi:config/store@0.2.0-rc.1;
             import wasi:keyvalue/store@0.2.0-draft;
             import wasi:logging/logging@0.1.0-draft;
-            export picored:handler/guest@0.1.0;
+            export picored:handler/guest@0.1.1;
         }
     ",
     imports: {

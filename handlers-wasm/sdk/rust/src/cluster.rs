@@ -1,11 +1,50 @@
 //! The state of the cluster. All calls of one run see the same snapshot.
 //!
-//! On top of the generated functions, this module selects the application to publish and parses its addresses.
+//! On top of the generated functions, this module reads tags, selects the application to publish and parses its
+//! addresses.
 
 pub use crate::bindings::picored::handler::cluster::{
     Endpoint, EndpointSet, Member, apps, endpoints, members, node, revision,
 };
 use crate::{Event, Failure, Outcome, config, record::Wanted};
+
+impl Member {
+    /// The member's tags that the handler is granted, as keys and values.
+    pub fn tags(&self) -> impl Iterator<Item = (&str, &str)> {
+        tags(&self.attributes)
+    }
+
+    /// The value of one of the [tags](Self::tags).
+    pub fn tag(&self, key: &str) -> Option<&str> {
+        tag(&self.attributes, key)
+    }
+}
+
+impl Endpoint {
+    /// The granted tags as keys and values: those of the member, overridden by those of the application on it.
+    pub fn tags(&self) -> impl Iterator<Item = (&str, &str)> {
+        tags(&self.attributes)
+    }
+
+    /// The value of one of the [tags](Self::tags).
+    pub fn tag(&self, key: &str) -> Option<&str> {
+        tag(&self.attributes, key)
+    }
+
+    /// Address and port as `192.0.2.1:80` or `[2001:db8::1]:80`, which is the form that the shape `{endpoint}` matches.
+    pub fn socket(&self) -> String {
+        let Self { address, port, .. } = self;
+        if address.contains(':') { format!("[{address}]:{port}") } else { format!("{address}:{port}") }
+    }
+}
+
+fn tags(attributes: &[(String, String)]) -> impl Iterator<Item = (&str, &str)> {
+    attributes.iter().filter_map(|(key, value)| Some((key.strip_prefix("tag:")?, value.as_str())))
+}
+
+fn tag<'a>(attributes: &'a [(String, String)], key: &str) -> Option<&'a str> {
+    tags(attributes).find(|(found, _)| *found == key).map(|(_, value)| value)
+}
 
 /// The application to publish: the value of the config key `key`, or else the only application that the handler sees.
 pub fn app(key: &str) -> Result<String, Failure> {
@@ -65,6 +104,24 @@ mod tests {
                 other => panic!("not permanent: {other:?}"),
             },
         )
+    }
+
+    fn endpoint(address: &str, attributes: &[(&str, &str)]) -> Endpoint {
+        let attributes = attributes.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
+        Endpoint { member: "web1".to_string(), address: address.to_string(), port: 80, attributes }
+    }
+
+    #[test]
+    fn only_tag_attributes_are_tags() {
+        let endpoint = endpoint("192.0.2.1", &[("rack", "7"), ("tag:zone", "fra")]);
+        assert_eq!(endpoint.tags().collect::<Vec<_>>(), [("zone", "fra")]);
+        assert_eq!((endpoint.tag("zone"), endpoint.tag("rack")), (Some("fra"), None));
+    }
+
+    #[test]
+    fn socket_has_brackets_for_ipv6() {
+        assert_eq!(endpoint("192.0.2.1", &[]).socket(), "192.0.2.1:80");
+        assert_eq!(endpoint("2001:db8::1", &[]).socket(), "[2001:db8::1]:80");
     }
 
     #[test]

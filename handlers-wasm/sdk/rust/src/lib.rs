@@ -1,15 +1,18 @@
 //! The Rust SDK for picored handlers: the types of the contract in `wit/handler.wit`, config, logging, an HTTP client
-//! whose errors convert to failures, and the computation of DNS changes ([`record`]).
+//! whose errors convert to failures, files and actions ([`local`]), cluster-wide [`values`], and the computation of DNS
+//! changes ([`record`]).
 //!
 //! A handler implements [`Handler`] and names its type in [`export!`]. This crate has no state.
 
 pub mod cluster;
 pub mod config;
 pub mod http;
+pub mod local;
 pub mod log;
 pub mod name;
 pub mod record;
 pub mod rrset;
+pub mod values;
 pub mod write;
 
 use std::net::IpAddr;
@@ -32,6 +35,13 @@ pub use bindings::export;
 pub use bindings::exports::picored::handler::guest::{
     Delay, Description, Event, Failure, Guest as Handler, Outcome, Want,
 };
+
+impl Event {
+    /// What changed, if the host says so for a `reconcile`. It is only a hint: read the state from the snapshot.
+    pub fn cause(&self) -> Option<&str> {
+        self.attributes.iter().find(|(key, _)| key == "cause").map(|(_, value)| value.as_str())
+    }
+}
 
 impl Outcome {
     /// The run changed something; `text` says what, in one line.
