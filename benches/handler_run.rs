@@ -198,7 +198,7 @@ allow_private = ["127.0.0.1/32"]
 
 async fn run(handler: &Arc<Loaded>, snapshot: &Arc<Snapshot>) -> Duration {
     let start = Instant::now();
-    let event = Event { id: "1".into(), kind: EventKind::Reconcile, app: None, member: None, time: Wall(0) };
+    let event = Event::new("1".into(), EventKind::Reconcile, None, None, Wall(0));
     let end = handler.run(event, 1, snapshot.clone()).await;
     assert!(matches!(end, RunEnd::Done { .. }), "{end:?}");
     start.elapsed()

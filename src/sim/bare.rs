@@ -110,5 +110,5 @@ impl Bare {
 
 fn event(wall: Wall, kind: EventKind, member: &Identity) -> Notice {
     let id = format!("{kind}/{}/{}", member.name, member.generation);
-    Notice::Event(Event { id, kind, app: None, member: Some(member.name.clone()), time: wall })
+    Notice::Event(Event::new(id, kind, None, Some(member.name.clone()), wall))
 }

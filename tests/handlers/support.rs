@@ -121,13 +121,13 @@ pub(crate) fn grant(origin: &str, methods: &[&str], paths: &[&str], private: &[&
 }
 
 pub(crate) fn event() -> Event {
-    Event {
-        id: "event-1".into(),
-        kind: EventKind::AppDown,
-        app: Some(AppName::new("web").unwrap()),
-        member: Some(NodeName::new("b").unwrap()),
-        time: Wall(1_700_000_000_123),
-    }
+    Event::new(
+        "event-1".into(),
+        EventKind::AppDown,
+        Some(AppName::new("web").unwrap()),
+        Some(NodeName::new("b").unwrap()),
+        Wall(1_700_000_000_123),
+    )
 }
 
 pub(crate) fn snapshot() -> Arc<Snapshot> {

@@ -240,7 +240,7 @@ fn member_event(wall: Wall, own: &NodeName, before: Option<&Member>, fact: &Fact
         _ => return None,
     };
     let id = format!("{kind}/{}/{}", fact.name, fact.generation);
-    Some(Event { id, kind, app: None, member: Some(fact.name.clone()), time: wall })
+    Some(Event::new(id, kind, None, Some(fact.name.clone()), wall))
 }
 
 fn apps_after(wall: Wall, before: Option<&Member>, fact: &Fact<'_>) -> BTreeMap<AppName, MemberApp> {
@@ -308,7 +308,7 @@ fn app_events(
                 }
                 (None, None) => format!("{kind}/{name}/{}/{}", fact.name, fact.generation),
             };
-            Event { id, kind, app: Some(name.clone()), member: Some(fact.name.clone()), time: wall }
+            Event::new(id, kind, Some(name.clone()), Some(fact.name.clone()), wall)
         })
         .collect()
 }

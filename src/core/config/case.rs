@@ -137,7 +137,7 @@ impl Case {
     /// The event, as the handler gets it.
     pub fn event(&self) -> Event {
         let (app, member) = (self.app.clone(), self.member.clone());
-        Event { id: "event-1".into(), kind: self.event, app, member, time: NOON }
+        Event::new("event-1".into(), self.event, app, member, NOON)
     }
 
     /// The cluster, as the handler sees it from `web1`.

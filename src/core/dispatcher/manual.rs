@@ -170,6 +170,6 @@ impl Dispatcher {
     fn manual_event(&mut self, known: &Known, now: Now, kind: EventKind, key: &ScopeKey) -> Event {
         self.next_local_event += 1;
         let id = format!("manual/{}/{}", known.settings.name, self.next_local_event);
-        Event { id, kind, app: key.app.clone(), member: None, time: now.wall }
+        Event::new(id, kind, key.app.clone(), None, now.wall)
     }
 }

@@ -95,7 +95,7 @@ impl Dispatcher {
         if wanted {
             self.next_local_event += 1;
             let id = format!("{}/{}/{}", EventKind::Reconcile, known.settings.name, self.next_local_event);
-            let event = Event { id, kind: EventKind::Reconcile, app: key.app.clone(), member: None, time: now.wall };
+            let event = Event::new(id, EventKind::Reconcile, key.app.clone(), None, now.wall);
             self.enqueue(now, key.clone(), event);
         }
     }

@@ -73,6 +73,6 @@ impl StoredDelivery {
     /// The event of the delivery.
     pub fn to_event(&self) -> Event {
         let (app, member) = (self.app.clone(), self.member.clone());
-        Event { id: self.event_id.clone(), kind: self.event, app, member, time: self.happened }
+        Event::new(self.event_id.clone(), self.event, app, member, self.happened)
     }
 }

@@ -173,6 +173,12 @@ impl Local {
         down.into_iter().map(|(app, member)| ShortDigest::of_sight(app, member)).take(MAX_SEES_DOWN).collect()
     }
 
+    /// The observed applications that this node has reached at least once.
+    pub(super) fn observed_health(&self) -> impl Iterator<Item = (&AppName, &NodeName, &Health)> {
+        let reached = self.observe.sights.iter().filter(|(_, sight)| sight.was_up);
+        reached.map(|((app, member), sight)| (app, member, &sight.health))
+    }
+
     /// What this node has found as an observer, for its next life.
     pub(crate) fn observed(&self) -> Vec<((AppName, NodeName), Checked)> {
         let reached = self.observe.sights.iter().filter(|(_, sight)| sight.was_up);

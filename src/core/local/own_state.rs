@@ -9,6 +9,7 @@ use crate::local::health::Health;
 use crate::node::boundary::{Notice, Output, SettingsError};
 use crate::node::effect::Effect;
 use crate::protocol::node_state::{AppReport, AppState, MAX_NODE_STATE, NodeState, Release};
+use crate::protocol::reasons::Reasons;
 use crate::protocol::restart::Checked;
 use crate::protocol::wire::{self, Report};
 use crate::types::time::Instant;
@@ -64,7 +65,23 @@ impl Local {
             holding: Self::holding_tags(known),
             sees_down: self.sees_down_tags(),
             release: Release::OWN,
+            is_stopping: self.draining.is_some(),
+            reasons: self.reasons(known),
             later: known.later.clone(),
+        }
+    }
+
+    fn reasons(&self, known: &Known) -> Reasons {
+        let own = known.settings.apps.iter().zip(&self.health).map(|(app, it)| (&app.name, &known.settings.name, it));
+        let failed = own.chain(self.observed_health()).filter(|(.., health)| health.state() == AppState::Down);
+        Reasons::new(failed.map(|(app, member, health)| (app, member, health.reason())))
+    }
+
+    /// Gossips the reasons of checks that still fail, but differently. Called at long intervals, because a reason may
+    /// change with every check.
+    pub(crate) fn refresh_reasons(&mut self, known: &Known) {
+        if known.node_states.get(&known.settings.name).is_some_and(|own| own.reasons != self.reasons(known)) {
+            self.out.push(Effect::Announce);
         }
     }
 

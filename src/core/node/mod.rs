@@ -202,6 +202,7 @@ impl Node {
                     self.peers(now, |it, known| it.exchange_with_somebody(known, now.at));
                     self.peers(now, |it, known| it.remember(known, now.at));
                     Local::forget_the_long_gone(&mut self.known, now.at);
+                    self.local(now, |it, known| it.refresh_reasons(known));
                     self.dispatcher(now, |it, _, _| it.expire_letters(now.wall));
                 }
                 Tick::LookAgain(key) => {

@@ -5,6 +5,7 @@ pub mod envelope;
 pub mod identity;
 pub mod message;
 pub mod node_state;
+pub mod reasons;
 pub mod receipt;
 pub mod replay;
 pub mod restart;

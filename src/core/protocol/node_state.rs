@@ -13,6 +13,7 @@ use ring::digest;
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::identity::Identity;
+use crate::protocol::reasons::Reasons;
 use crate::protocol::wire::Later;
 use crate::types::digest::Digest;
 use crate::types::name::{AppName, HandlerName, NodeName};
@@ -20,7 +21,7 @@ use crate::types::name::{AppName, HandlerName, NodeName};
 /// The maximum length of a broadcast in bytes, so that it fits into one datagram with foca's header.
 pub const MAX_BROADCAST: usize = 820;
 /// The maximum length of a whole record in bytes, so that it fits into one frame with everything around it.
-pub const MAX_NODE_STATE: usize = 15 << 10;
+pub const MAX_NODE_STATE: usize = (15 << 10) + 1 + Reasons::MAX_SIZE;
 /// The maximum number of failing scopes and handlers that a record names.
 pub const MAX_FAILING: usize = 8;
 /// The maximum number of applications and members that an operator can hold on one node.
@@ -117,6 +118,7 @@ const CONDITION: usize = crate::types::name::MAX_LEN
     + (4 * MAX_FAILING + 1)
     + (4 * MAX_HOLDING + 1)
     + (4 * MAX_SEES_DOWN + 1)
+    + (1 + Reasons::MAX_SIZE)
     + 30;
 
 const _: () = assert!(
@@ -264,6 +266,10 @@ pub struct NodeState {
     pub sees_down: Vec<ShortDigest>,
     /// The release that the owner runs.
     pub release: Release,
+    /// Whether the owner drains in order to stop, so that its applications are in maintenance for that reason.
+    pub is_stopping: bool,
+    /// Why the owner's checks fail, both of its own applications and of those that it observes.
+    pub reasons: Reasons,
     /// What only a later release can read.
     pub later: Later,
 }
@@ -283,6 +289,8 @@ impl NodeState {
             holding: Vec::new(),
             sees_down: Vec::new(),
             release: Release::OWN,
+            is_stopping: false,
+            reasons: Reasons::default(),
             later: Later::default(),
         }
     }

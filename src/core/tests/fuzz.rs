@@ -267,6 +267,8 @@ impl Fuzz {
             holding: vec![short],
             sees_down: vec![short],
             release: Release::OWN,
+            is_stopping: false,
+            reasons: Default::default(),
             later: Later::new(&vec![1; self.rng.random_range(0..3)]),
         };
         Report::from(&record).within(if self.rng.random() { 0 } else { MAX_DATAGRAM })

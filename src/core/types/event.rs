@@ -95,6 +95,16 @@ pub struct Event {
     /// When this node learned of it.
     #[serde(serialize_with = "rfc3339")]
     pub time: Wall,
+    /// Further facts for the handler, as `wit/handler.wit` documents them. They are not persisted.
+    #[serde(skip)]
+    pub attributes: Vec<(String, String)>,
+}
+
+impl Event {
+    /// An event without attributes.
+    pub const fn new(id: String, kind: EventKind, app: Option<AppName>, member: Option<NodeName>, time: Wall) -> Self {
+        Self { id, kind, app, member, time, attributes: Vec::new() }
+    }
 }
 
 fn rfc3339<S: Serializer>(wall: &Wall, serializer: S) -> Result<S::Ok, S::Error> {

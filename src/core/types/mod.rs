@@ -7,4 +7,5 @@ pub mod name;
 pub mod snapshot;
 pub mod status;
 pub mod tag;
+pub mod text;
 pub mod time;

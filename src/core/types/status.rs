@@ -102,12 +102,7 @@ impl LeaderStatus {
 
 /// `web1, web2 and web3`
 pub fn all(names: &[impl AsRef<str>]) -> String {
-    let names: Vec<_> = names.iter().map(AsRef::as_ref).collect();
-    match names.split_last() {
-        None => String::new(),
-        Some((last, [])) => (*last).to_owned(),
-        Some((last, others)) => format!("{} and {last}", others.join(", ")),
-    }
+    super::text::list(names, usize::MAX)
 }
 
 impl fmt::Display for LeaderStatus {

@@ -163,6 +163,6 @@ pub(crate) fn scene(config: &Config, handler: &Handler, apps: &BTreeSet<&AppName
     };
     let apps: BTreeMap<AppName, EndpointSet> = apps.iter().map(|app| (AppName::clone(app), set(app))).collect();
     let kind = if handler.on.contains(&EventKind::Reconcile) { EventKind::Reconcile } else { *handler.on.first()? };
-    let event = Event { id: "rehearsal".into(), kind, app: Some(app), member: Some(node.name.clone()), time: Wall(0) };
+    let event = Event::new("rehearsal".into(), kind, Some(app), Some(node.name.clone()), Wall(0));
     Some((event, Snapshot { members: vec![node.clone()], node, apps, revision: "rehearsal".into() }))
 }

@@ -36,7 +36,7 @@ pub(super) async fn invoke(
         time: event.time.rfc3339(),
         attempt,
         payload: Vec::new(),
-        attributes: Vec::new(),
+        attributes: event.attributes.clone(),
     };
     let handle = async |store: &mut Store<State>, instance: &Sandbox| {
         instance.picored_handler_guest().call_handle(store, &event).await

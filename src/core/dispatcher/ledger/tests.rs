@@ -10,7 +10,7 @@ fn key(scope: &str) -> ScopeKey {
     ScopeKey { handler: HandlerName::new("dns").unwrap(), app: Some(AppName::new(scope).unwrap()) }
 }
 fn event(kind: EventKind, id: &str) -> Event {
-    Event { id: id.into(), kind, app: None, member: None, time: Wall(0) }
+    Event::new(id.into(), kind, None, None, Wall(0))
 }
 fn at(ms: u64) -> Instant {
     Instant::from_origin(Duration::from_millis(ms))

@@ -87,6 +87,8 @@ fn any_standing(rng: &mut StdRng) -> Standing {
 fn any_record(rng: &mut StdRng) -> Report {
     let record = NodeState {
         release: Release::OWN,
+        is_stopping: false,
+        reasons: Default::default(),
         later: Later::default(),
         failing: vec![],
         holding: some(rng, |rng| ShortDigest::new(&rng.random())),

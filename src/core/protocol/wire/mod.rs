@@ -208,8 +208,22 @@ fn read_sized<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
     Some(inner)
 }
 
+/// Writes fields that may be missing, each encoded on its own. Empty ones at the end are left out unless `later`
+/// follows, so a value that uses none of them has the bytes of the release before.
+fn write_optional(to: &mut Vec<u8>, fields: &[Vec<u8>], later: &Later) {
+    let used = fields.iter().rposition(|field| field != &[0]).map_or(0, |last| last + 1);
+    let count = if later.0.is_empty() { used } else { fields.len() };
+    fields[..count].iter().for_each(|field| to.extend(field));
+    later.write(to);
+}
+
+/// Reads a field that [`write_optional`] may have left out.
+fn read_optional<T: Wire + Default>(from: &mut &[u8]) -> Option<T> {
+    if from.is_empty() { Some(T::default()) } else { T::read(from) }
+}
+
 /// The fields of a struct, in the order in which they travel. `fixed` structs never get another field; `growing` ones
-/// can.
+/// can. An `optional` field was added after a release; its default must be encoded as one zero byte.
 macro_rules! fields {
     (fixed $type:ident { $($field:ident),+ }) => {
         impl Wire for $type {
@@ -219,6 +233,25 @@ macro_rules! fields {
 
             fn read(from: &mut &[u8]) -> Option<Self> {
                 Some(Self { $($field: Wire::read(from)?),+ })
+            }
+        }
+    };
+    (growing $type:ident { $($field:ident),+; optional $($optional:ident),+; $later:ident }) => {
+        impl Wire for $type {
+            fn write(&self, to: &mut Vec<u8>) {
+                write_sized(to, |to| {
+                    $(self.$field.write(to);)+
+                    super::write_optional(to, &[$(super::bytes(&self.$optional)),+], &self.$later);
+                });
+            }
+
+            fn read(from: &mut &[u8]) -> Option<Self> {
+                let mut fields = read_sized(from)?;
+                Some(Self {
+                    $($field: Wire::read(&mut fields)?,)+
+                    $($optional: super::read_optional(&mut fields)?,)+
+                    $later: Wire::read(&mut fields)?,
+                })
             }
         }
     };

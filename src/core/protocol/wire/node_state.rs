@@ -9,6 +9,7 @@ use std::net::IpAddr;
 
 use super::{Later, Wire, bytes, fields, kinds, read_sized, short_hash, size, write_sized};
 use crate::protocol::node_state::{AppReport, AppState, HandlerTag, NodeState, Release, ShortDigest, Version};
+use crate::protocol::reasons::Reasons;
 use crate::types::name::{AppName, NodeName};
 
 /// What a node says of itself, as far as it travels.
@@ -27,6 +28,8 @@ pub struct Report {
     apps: List<Description>,
     handlers: List<HandlerTag>,
     release: Release,
+    is_stopping: bool,
+    reasons: Reasons,
     later: Later,
 }
 
@@ -49,12 +52,23 @@ struct Description {
 }
 
 fields!(growing Report {
-    node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release, later
+    node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
+    optional is_stopping, reasons; later
 });
 fields!(growing Description { name, port, publish, observers, later });
 fields!(fixed HandlerTag { name, config, component });
 fields!(fixed Release { major, minor, patch });
 kinds!(AppState { 0 Unknown, 1 Up, 2 Down, 3 Maintenance });
+
+impl Wire for Reasons {
+    fn write(&self, to: &mut Vec<u8>) {
+        self.0.write(to);
+    }
+
+    fn read(from: &mut &[u8]) -> Option<Self> {
+        Vec::read(from).map(Self).filter(|reasons| size(reasons) <= Self::MAX_SIZE)
+    }
+}
 
 impl<T: Wire> Wire for List<T> {
     fn write(&self, to: &mut Vec<u8>) {
@@ -131,6 +145,8 @@ impl From<&NodeState> for Report {
             apps,
             handlers,
             release,
+            is_stopping: record.is_stopping,
+            reasons: record.reasons.clone(),
             later,
         }
     }
@@ -184,6 +200,8 @@ impl Report {
             holding,
             sees_down,
             release,
+            is_stopping: self.is_stopping,
+            reasons: self.reasons,
             later,
         })
     }

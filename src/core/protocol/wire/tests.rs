@@ -9,6 +9,7 @@ use crate::protocol::node_state::{
     AppState, HandlerTag, MAX_BROADCAST, MAX_FAILING, MAX_HOLDING, MAX_NODE_STATE, MAX_SEES_DOWN, NodeState,
     ROOM_FOR_APPS, Release,
 };
+use crate::protocol::reasons::Reasons;
 use crate::protocol::vote::{
     Agreed, Ballot, LATEST, LeaderUpdate, MAX_AGREED, MAX_OUT, MAX_VOTERS, Out, Phase, State, VoteRequest,
     VoteResponse, Voters,
@@ -224,4 +225,15 @@ fn the_largest_config_fits() {
     let report = Report::from(&largest);
     let (whole, short) = (size(&report), size(&report.within(MAX_BROADCAST)));
     assert!(whole <= MAX_NODE_STATE && short < MAX_BROADCAST, "{whole}, {short}");
+}
+
+#[test]
+fn optional_fields_follow_the_released_bytes() {
+    let plain = record("web1", 1, 7, AppState::Down);
+    let reasons = Reasons::new([(&plain.apps[0].name, &plain.node, "status 502")].into_iter());
+    let said = NodeState { reasons, ..plain.clone() };
+    let (released, bytes) = (bytes(&Report::from(&plain)), bytes(&Report::from(&said)));
+    // The first byte is the length.
+    assert!(bytes[1..].starts_with(&released[1..]) && bytes.len() > released.len());
+    assert_eq!(Report::read(&mut &bytes[..]).unwrap().complete(None), Some(said));
 }

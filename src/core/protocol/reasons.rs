@@ -1,0 +1,69 @@
+//! Why a node's checks fail. The reasons are part of its node state, so they arrive together with the failure.
+
+use crate::protocol::node_state::ShortDigest;
+use crate::types::name::{AppName, NodeName};
+use crate::types::text::shorten;
+
+/// With more failed checks, the others have no reason.
+const MAX_CHECKS: usize = 12;
+/// With more different reasons, the others are left out, so that each keeps a useful length.
+const MAX_TEXTS: usize = 3;
+
+/// Each reason with the checks that fail for it. A check is named by [`ShortDigest::of_sight`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Reasons(pub(super) Vec<(String, Vec<ShortDigest>)>);
+
+impl Reasons {
+    /// The maximum size on the wire, in bytes.
+    pub(crate) const MAX_SIZE: usize = 210;
+
+    /// Groups and shortens the reasons of failed checks so that they fit into [`Self::MAX_SIZE`].
+    pub(crate) fn new<'a>(failed: impl Iterator<Item = (&'a AppName, &'a NodeName, &'a str)>) -> Self {
+        let mut groups: Vec<(String, Vec<ShortDigest>)> = Vec::new();
+        for (app, member, reason) in failed.filter(|(.., reason)| !reason.is_empty()).take(MAX_CHECKS) {
+            let check = ShortDigest::of_sight(app, member);
+            match groups.iter_mut().find(|(text, _)| text == reason) {
+                Some((_, checks)) => checks.push(check),
+                None => groups.push((reason.to_owned(), vec![check])),
+            }
+        }
+        groups.truncate(MAX_TEXTS);
+        // Short texts come first, and leave the rest of their share to the longer ones.
+        groups.sort_by_key(|(text, _)| text.len());
+        let overhead = 1 + groups.iter().map(|(_, checks)| 3 + 4 * checks.len()).sum::<usize>();
+        let (mut room, count) = (Self::MAX_SIZE - overhead, groups.len());
+        for (index, (text, _)) in groups.iter_mut().enumerate() {
+            *text = shorten(text, room / (count - index));
+            room -= text.len();
+        }
+        Self(groups)
+    }
+
+    /// Why the check of `app` on `member` fails.
+    pub(crate) fn of(&self, app: &AppName, member: &NodeName) -> Option<&str> {
+        let is_listed = |checks: &[ShortDigest]| checks.contains(&ShortDigest::of_sight(app, member));
+        self.0.iter().find(|(_, checks)| is_listed(checks)).map(|(text, _)| text.as_str())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::wire;
+
+    #[test]
+    fn reasons_share_their_room() {
+        let member = NodeName::new("web1").unwrap();
+        let apps: Vec<_> = (0..64).map(|number| AppName::new(&format!("app{number}")).unwrap()).collect();
+        let of = |texts: &[String]| {
+            let reasons = Reasons::new(apps.iter().zip(texts).map(|(app, text)| (app, &member, text.as_str())));
+            assert!(wire::size(&reasons) <= Reasons::MAX_SIZE, "{reasons:?}");
+            apps.iter().filter_map(|app| reasons.of(app, &member).map(str::to_owned)).collect::<Vec<_>>()
+        };
+        assert_eq!(of(&vec!["status 502".to_owned(); 64]), ["status 502"; MAX_CHECKS]);
+        let mixed = of(&["ä".repeat(500), "status 502".to_owned()]);
+        assert!(mixed[0].len() > 170 && mixed[1] == "status 502", "{mixed:?}");
+        let different: Vec<_> = (0..64).map(|number| format!("{number:x>999}")).collect();
+        assert_eq!(of(&different).len(), MAX_TEXTS);
+    }
+}

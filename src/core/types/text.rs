@@ -1,0 +1,44 @@
+//! Wording and shortening of texts that people read.
+
+/// `text` in at most `max` bytes. The middle of a longer one is left out, because an error usually starts with its
+/// context and ends with its cause.
+pub fn shorten(text: &str, max: usize) -> String {
+    if text.len() <= max {
+        return text.to_owned();
+    }
+    let Some(room) = max.checked_sub('…'.len_utf8()) else { return String::new() };
+    let head = text.floor_char_boundary(room / 3);
+    let tail = text.ceil_char_boundary(text.len() - (room - head));
+    format!("{}…{}", &text[..head], &text[tail..])
+}
+
+/// `a, b and c`, or `a, b, c and 7 more` if there are more than `max` names.
+pub fn list(names: &[impl AsRef<str>], max: usize) -> String {
+    let mut shown: Vec<_> = names.iter().take(max).map(AsRef::as_ref).collect();
+    let more = format!("{} more", names.len() - shown.len());
+    shown.extend((names.len() > max).then_some(more.as_str()));
+    match shown.split_last() {
+        None => String::new(),
+        Some((last, [])) => (*last).to_owned(),
+        Some((last, others)) => format!("{} and {last}", others.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shortened_text_keeps_both_ends_and_whole_characters() {
+        assert_eq!(shorten("GET https://a.example/long/path: status 401", 21), "GET ht…: status 401");
+        for max in 0..20 {
+            assert!(shorten("äöü€€€äöü", max).len() <= max);
+        }
+    }
+
+    #[test]
+    fn long_list_is_counted() {
+        let names = ["a", "b", "c"];
+        assert_eq!([list(&names[..1], 2), list(&names, 3), list(&names, 2)], ["a", "a, b and c", "a, b and 1 more"]);
+    }
+}
