@@ -27,7 +27,7 @@ fn assert_same(page: &str, what: &str, documented: &BTreeSet<String>, real: &BTr
 
 /// The rows of each section of the config, by the section's name in the code.
 fn config_tables() -> BTreeMap<String, Vec<Vec<String>>> {
-    let name = |title: &str| title.replace(['`', '[', ']'], "");
+    let name = |title: &str| title.replace(['`', '[', ']'], "").replace(".NAME", "");
     sections(&page("docs/config.md")).iter().map(|it| (name(&it.title), rows(&it.text))).collect()
 }
 

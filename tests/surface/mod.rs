@@ -71,7 +71,7 @@ pub(crate) fn metrics() -> BTreeSet<String> {
 /// A sound config with a section of each kind, in which the section `section` also has `lines`: `key = value`, with `; `
 /// between several.
 pub(crate) fn config_with(section: &str, lines: &str) -> Result<Config, String> {
-    const BASE: [(&str, &str, &str); 12] = [
+    const BASE: [(&str, &str, &str); 14] = [
         ("node", "[node]", "name = \"web1\"\nadvertise = \"203.0.113.5:7946\""),
         ("cluster", "[cluster]", "name = \"example\"\nkey_file = \"key\""),
         ("governor", "[governor]", ""),
@@ -79,6 +79,8 @@ pub(crate) fn config_with(section: &str, lines: &str) -> Result<Config, String> 
         ("web", "[web]", "listen = \"127.0.0.1:9947\""),
         ("secrets", "[secrets]", "key = { file = \"secret\" }"),
         ("registry", "[[registry]]", "prefix = \"127.0.0.1:5000\""),
+        ("file", "[file.backends]", "path = \"/etc/backends\"\nlines = [\"{ip}\"]"),
+        ("action", "[action.deploy]", "command = [\"/bin/true\"]"),
         ("app", "[[app]]", "name = \"www\"\npublish = [\"203.0.113.5\"]"),
         ("app.check", "[app.check]", "http = \"https://127.0.0.1/\""),
         ("handler", "[[handler]]", "name = \"dns\"\nsource = \"file:dns.wasm\""),

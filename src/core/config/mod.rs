@@ -519,6 +519,17 @@ pub enum Source {
     Oci(Reference),
 }
 
+impl Source {
+    /// The `timeout` of a handler whose section sets none.
+    pub fn default_timeout(&self) -> Duration {
+        match self {
+            // Hetzner takes up to 20 s to apply a change, and a run may have to wait for two in a row.
+            Self::Builtin(name) if name == "dns-hetzner" => Duration::from_secs(60),
+            _ => Duration::from_secs(10),
+        }
+    }
+}
+
 impl std::fmt::Display for Source {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {

@@ -70,7 +70,7 @@ fn app(table: &Table<'_>, tags: &mut TagReader, findings: &mut Findings) -> Resu
     // A single beat counts, because the next one may be far off.
     let rise = count(table, "rise", if speaks_itself { 1 } else { 2 }, 1..=100, findings);
     let fall = count(table, "fall", 3, 1..=100, findings);
-    let observe = observe(table, findings);
+    let observe = observe(table, matches!(&check, Ok(Check::Http(check)) if check.stream), findings);
     let port = port(table, findings);
     let tags = tags.read(table, findings);
     let keys = ["interval", "timeout", "retry_interval", "fall"];
@@ -101,10 +101,11 @@ fn port(table: &Table<'_>, findings: &mut Findings) -> Result<Option<u16>, Repor
     })
 }
 
-fn observe(table: &Table<'_>, findings: &mut Findings) -> Result<Option<Observe>, Reported> {
+/// `stream` is that of the application's own check: observers get the same answer.
+fn observe(table: &Table<'_>, stream: bool, findings: &mut Findings) -> Result<Option<Observe>, Reported> {
     let observers = count(table, "observers", 0, 0..=MAX_OBSERVERS, findings);
     let check = match table.text("observe", findings)? {
-        Some(text) => Some((app_check::observe(&text, findings)?, text)),
+        Some(text) => Some((app_check::observe(&text, stream, findings)?, text)),
         None => None,
     };
     match (u8::try_from(observers?).expect("a few"), check) {

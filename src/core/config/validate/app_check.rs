@@ -179,12 +179,12 @@ fn http(table: &Table<'_>, findings: &mut Findings) -> Result<HttpCheck, Reporte
 }
 
 /// The URL with which other nodes observe an application. The request is that of a check with only a URL.
-pub(super) fn observe(text: &Text<'_>, findings: &mut Findings) -> Result<HttpCheck, Reported> {
+pub(super) fn observe(text: &Text<'_>, stream: bool, findings: &mut Findings) -> Result<HttpCheck, Reported> {
     let url = url_of("observe", text, findings)?;
     let tls =
         (url.scheme() == "https").then(|| CheckTls { server_name: server_name(&url, &[]), trust: Trust::Platform });
     let (method, expect_status) = (CheckMethod::default(), vec![GOOD_STATUS]);
-    Ok(HttpCheck { url, method, headers: Vec::new(), expect_status, expect_body: None, stream: false, tls })
+    Ok(HttpCheck { url, method, headers: Vec::new(), expect_status, expect_body: None, stream, tls })
 }
 
 fn url_of(key: &str, text: &Text<'_>, findings: &mut Findings) -> Result<Url, Reported> {

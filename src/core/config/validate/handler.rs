@@ -75,7 +75,8 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
     );
     let reconcile_every = duration(table, "reconcile_every", seconds(300), seconds(10)..=seconds(86_400), findings);
     let limits = Duration::from_millis(100)..=seconds(600);
-    let timeout = duration(table, "timeout", seconds(10), limits, findings);
+    let default_timeout = source.as_ref().map_or(seconds(10), Source::default_timeout);
+    let timeout = duration(table, "timeout", default_timeout, limits, findings);
     let config = pairs(table, "config", "[handler.config]", findings);
     let http = table.tables("http", "[[handler.http]]", &GRANT_KEYS, findings).and_then(|tables| {
         at_most(MAX_GRANTS, "[[handler.http]] of one handler", tables.iter().map(Table::place), findings)?;

@@ -188,7 +188,7 @@ fn content(table: &Table<'_>, findings: &mut Findings) -> Result<Content, Report
     }
 }
 
-fn shapes(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Option<Vec<Shape>>, Reported> {
+pub(super) fn shapes(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Option<Vec<Shape>>, Reported> {
     let Some(texts) = table.texts(key, findings)? else { return Ok(None) };
     at_most(MAX_SHAPES, &format!("shapes in `{key}`"), texts.iter().map(Text::span), findings)?;
     let shapes = texts.iter().map(|text| {
