@@ -12,8 +12,9 @@ make_user() {
 }
 
 # A restart leaves DNS as it is. To stop and start the service would take this server out for a moment.
+# Its argument is the command that controls services.
 restart_after_upgrade() {
-    systemctl try-restart picored.service || echo "picored: the service did not restart, see: journalctl -u picored"
+    "$1" try-restart picored.service || echo "picored: the service did not restart, see: journalctl -u picored"
 }
 
 # What to type next. Its argument is empty on the first installation.
@@ -22,7 +23,8 @@ say_next() {
     if [ -f "$unit" ]; then
         echo "picored: $unit was installed by hand and hides the service of this package."
         echo "    To use the package's: move your changes of it to \`systemctl edit picored\`, and the config to"
-        echo "    /etc/picored.toml. Then: rm $unit && systemctl daemon-reload && systemctl restart picored"
+        echo "    /etc/picored.toml. Then: rm -f $unit ${unit%/*}/picored-apply*"
+        echo "    and: systemctl daemon-reload && systemctl reenable picored && systemctl restart picored"
     elif [ -e "$program" ]; then
         echo "picored: $program was installed by hand and hides the program of this package: rm $program"
     elif [ ! -e /etc/picored.toml ]; then

@@ -4,6 +4,7 @@ Version: %{number}
 Release: 1
 Summary: Keeps a site reachable when servers fail
 License: MIT OR Apache-2.0
+Requires: ca-certificates
 Requires(post): /usr/sbin/useradd systemd
 Requires(preun): systemd
 
@@ -23,6 +24,8 @@ cp -a %{tree}/. %{buildroot}/
 %files
 /usr/bin/picored
 /usr/lib/systemd/system/picored.service
+/usr/lib/systemd/system/picored-apply.socket
+/usr/lib/systemd/system/picored-apply@.service
 /usr/share/bash-completion/completions/picored
 /usr/share/zsh/site-functions/_picored
 /usr/share/fish/vendor_completions.d/picored.fish

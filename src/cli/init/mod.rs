@@ -152,7 +152,7 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
         done.push(format!("wrote the token to {}", dns.token_file.display()));
     }
     if let Some(service) = &service {
-        done.push(service.install(&mut files, &args.out)?);
+        done.extend(service.install(&mut files, &args.out)?);
     }
     // A handler's section may get secrets.
     files.write(&args.out, &text::config(&answers), 0o640)?;

@@ -1,4 +1,4 @@
-//! Makes picored a systemd service: the unit, the user that it runs as, and that user's right to read its files.
+//! Makes picored a systemd service: the units, the user that it runs as, and that user's right to read its files.
 //!
 //! `systemctl enable --now picored` is all that is left to do then. Nothing is started here.
 
@@ -12,9 +12,15 @@ use crate::checks::account;
 use crate::storage::config_file::USUAL;
 use crate::sys::small_file;
 
-const TEMPLATE: &str = include_str!("../../../contrib/picored.service");
+/// The name and template of each unit: the daemon, and the socket and service of its privileged part.
+const UNITS: [(&str, &str); 3] = [
+    (DAEMON_UNIT, include_str!("../../../contrib/picored.service")),
+    ("picored-apply.socket", include_str!("../../../contrib/picored-apply.socket")),
+    ("picored-apply@.service", include_str!("../../../contrib/picored-apply@.service")),
+];
+const DAEMON_UNIT: &str = "picored.service";
 /// Where systemd looks for an administrator's units.
-const UNIT: &str = "/etc/systemd/system/picored.service";
+const UNIT_DIRECTORY: &str = "/etc/systemd/system";
 /// The unit of the Debian package, and the program that it runs.
 const PACKAGED: (&str, &str) = ("/usr/lib/systemd/system/picored.service", "/usr/bin/picored");
 const USER: &str = "picored";
@@ -45,8 +51,8 @@ impl Service {
         if !is_root() {
             return Err("only root can install a service: run this with sudo".into());
         }
-        if !Path::new(UNIT).parent().is_some_and(Path::is_dir) {
-            return Err("there is no systemd on this machine: start `picored run` as its other services are".into());
+        if !Path::new(UNIT_DIRECTORY).is_dir() {
+            return Err("this server has no systemd: run `picored run` under its service manager".into());
         }
         let program = std::env::current_exe().map_err(|error| format!("cannot find this program's file: {error}"))?;
         let shown = program.display();
@@ -87,25 +93,32 @@ impl Service {
         }
     }
 
-    /// Writes the unit for this config. Answers with what became of it.
-    pub(super) fn install(&self, files: &mut NewFiles, config: &Path) -> anyhow::Result<String> {
+    /// Writes the missing units for this config. Returns one line for each unit.
+    pub(super) fn install(&self, files: &mut NewFiles, config: &Path) -> anyhow::Result<Vec<String>> {
         let config = std::path::absolute(config)?;
         if !is_plain(&config) {
             bail!("systemd cannot pass a config with this path: {}", config.display());
         }
-        if std::fs::read_link(UNIT).is_ok_and(|target| target == Path::new("/dev/null")) {
+        let daemon_unit = Path::new(UNIT_DIRECTORY).join(DAEMON_UNIT);
+        if std::fs::read_link(&daemon_unit).is_ok_and(|target| target == Path::new("/dev/null")) {
             bail!("the service is masked: run `systemctl unmask picored` first");
         }
         let (unit_of_package, program) = PACKAGED;
-        let is_packaged = is_free(Path::new(UNIT)) && !is_free(Path::new(unit_of_package));
+        let is_packaged = is_free(&daemon_unit) && !is_free(Path::new(unit_of_package));
         if is_packaged && self.program == Path::new(program) && config == Path::new(USUAL) {
-            return Ok(format!("the package's service runs it: {unit_of_package}"));
+            return Ok(vec![format!("the package's service runs it: {unit_of_package}")]);
         }
-        if !is_free(Path::new(UNIT)) {
-            return Ok(format!("{UNIT} is there already and stays as it is"));
+        let mut done = Vec::new();
+        for (name, template) in UNITS {
+            let path = Path::new(UNIT_DIRECTORY).join(name);
+            if is_free(&path) {
+                files.write(&path, &unit(template, &self.program, &config), 0o644)?;
+                done.push(format!("wrote {}", path.display()));
+            } else {
+                done.push(format!("{} already exists and was not changed", path.display()));
+            }
         }
-        files.write(Path::new(UNIT), &unit(&self.program, &config), 0o644)?;
-        Ok(format!("wrote {UNIT}"))
+        Ok(done)
     }
 }
 
@@ -121,11 +134,11 @@ pub(super) fn open_to_service(group: u32, files: &[&Path]) -> anyhow::Result<()>
     Ok(())
 }
 
-/// The unit for a program and a config that are elsewhere than usual.
-fn unit(program: &Path, config: &Path) -> String {
-    let at = TEMPLATE.find("[Unit]").unwrap_or_default();
+/// Fills in a unit's template with the paths of the program and the config.
+fn unit(template: &str, program: &Path, config: &Path) -> String {
+    let at = template.find("[Unit]").unwrap_or_default();
     let (program, named) = (program.to_string_lossy(), config.to_string_lossy());
-    let mut text = TEMPLATE[at..].replace("/usr/local/bin/picored", &program);
+    let mut text = template[at..].replace("/usr/local/bin/picored", &program);
     if config != Path::new(USUAL) {
         text = text.replace(USUAL, &named).replace(" reload\n", &format!(" reload --config {named}\n"));
     }
@@ -142,13 +155,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_unit_runs_this_program_with_this_config() {
-        let usual = unit(Path::new("/usr/local/bin/picored"), Path::new("/etc/picored.toml"));
-        assert!(TEMPLATE.ends_with(usual.split_once("\n\n").unwrap().1), "{usual}");
-        let other = unit(Path::new("/opt/bin/picored"), Path::new("/srv/a.toml"));
+    fn units_run_this_program_with_this_config() {
+        for (_, template) in UNITS {
+            let usual = unit(template, Path::new("/usr/local/bin/picored"), Path::new("/etc/picored.toml"));
+            assert!(template.ends_with(usual.split_once("\n\n").unwrap().1), "{usual}");
+        }
+        let other = UNITS.map(|(_, text)| unit(text, Path::new("/opt/bin/picored"), Path::new("/srv/a.toml"))).concat();
         for line in [
             "ExecStart=/opt/bin/picored run --config /srv/a.toml",
             "ExecReload=/opt/bin/picored reload --config /srv/a.toml",
+            "ExecStart=/opt/bin/picored apply --config /srv/a.toml",
         ] {
             assert!(other.lines().any(|found| found == line), "{line} in {other}");
         }
