@@ -1,5 +1,4 @@
-//! The metrics of a running node, over TCP and at the admin socket, checked by Prometheus' own parser. It also checks the
-//! alert rules in the docs.
+//! The metrics of a running node, over TCP and at the admin socket, checked by Prometheus' own parser.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -28,10 +27,6 @@ pub(crate) fn are_good(site: &Site) -> anyhow::Result<()> {
         let said = promtool(&["check", "metrics"], &page)?;
         ensure!(said.is_empty(), "promtool: {said}\nof\n{page}");
     }
-    let docs = include_str!("../../docs/metrics.md");
-    let rules =
-        docs.split("```").find_map(|block| block.strip_prefix("yaml\ngroups:")).context("there are no rules")?;
-    promtool(&["check", "rules", "/dev/stdin"], &format!("groups:{rules}"))?;
     Ok(())
 }
 

@@ -2,6 +2,10 @@
 //!
 //! Most values come from the node's status. Only durations and failed requests are collected here, by the driver and
 //! the handler host. The names are a stable interface, because dashboards rely on them.
+//!
+//! Every counter has its series from the start, at 0: Prometheus misses the increase of a series that appears with it.
+
+mod status;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,9 +28,9 @@ pub const PATH: &str = "/metrics";
 pub const CONTENT: HeaderValue = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
 /// Bounds of the buckets for the times of runs and checks, in seconds.
 const SECONDS: [f64; 9] = [0.0005, 0.001, 0.005, 0.02, 0.1, 0.5, 1.0, 5.0, 30.0];
-/// The states of a member and of an application. Each gets a series, even if its value is 0.
-const MEMBER_STATES: [&str; 5] = ["alive", "degraded", "suspect", "down", "left"];
-const APP_STATES: [&str; 4] = ["up", "down", "unknown", "maintenance"];
+/// The kinds of failed HTTP requests, as in `wit/handler.wit`.
+const HTTP_ERROR_KINDS: [&str; 9] =
+    ["denied", "invalid", "resolve", "connect", "tls", "timeout", "too-large", "protocol", "limit"];
 
 /// The collected metrics. Cheap to clone; all clones share the same counters.
 #[derive(Clone, Debug)]
@@ -90,9 +94,20 @@ impl Metrics {
 
     fn collectors(&self, status: &Status) -> impl Iterator<Item = Box<dyn Collector>> + use<> {
         let Collected { runs, waits, checks, http_errors } = &*self.collected;
+        // Looking a series up creates it.
+        for handler in &status.handlers {
+            runs.with_label_values(&[&handler.name]);
+            waits.with_label_values(&[&handler.name]);
+            for kind in HTTP_ERROR_KINDS {
+                http_errors.with_label_values(&[handler.name.as_str(), kind]);
+            }
+        }
+        for app in status::own_apps(status) {
+            checks.with_label_values(&[&app.name]);
+        }
         let collected: [Box<dyn Collector>; 4] =
             [Box::new(runs.clone()), Box::new(waits.clone()), Box::new(checks.clone()), Box::new(http_errors.clone())];
-        collected.into_iter().chain(of_status(status)).chain(of_process())
+        collected.into_iter().chain(status::metrics(status)).chain(of_process())
     }
 
     /// Returns every metric's name and label names, including metrics without samples.
@@ -130,90 +145,13 @@ impl HandlerMetrics {
 
     /// A request got no response; `kind` as in `wit/handler.wit`.
     pub fn http_error(&self, kind: &str) {
+        debug_assert!(HTTP_ERROR_KINDS.contains(&kind), "add {kind} to HTTP_ERROR_KINDS");
         self.metrics.collected.http_errors.with_label_values(&[&*self.handler, kind]).inc();
     }
 }
 
 fn gauge(name: &str, help: &str, labels: &[&str]) -> IntGaugeVec {
     IntGaugeVec::new(Opts::new(name, help), labels).expect("the names are sound")
-}
-
-fn counter(name: &str, help: &str, labels: &[&str]) -> IntCounterVec {
-    IntCounterVec::new(Opts::new(name, help), labels).expect("the names are sound")
-}
-
-/// The metrics derived from the node's status.
-fn of_status(status: &Status) -> Vec<Box<dyn Collector>> {
-    let joined = gauge("picored_joined", "1 if this node has joined its cluster", &[]);
-    joined.with_label_values::<&str>(&[]).set(matches!(status.state.as_str(), "joined" | "draining").into());
-    let quorum =
-        gauge("picored_quorum", "1 if this node sees a majority of its cluster; without one it changes nothing", &[]);
-    quorum.with_label_values::<&str>(&[]).set(status.quorum.into());
-    let witness = gauge("picored_witness_up", "1 if the witness answers; missing without a witness", &[]);
-    if let Some(status) = &status.witness {
-        witness.with_label_values::<&str>(&[]).set((status.state == "up").into());
-    }
-    let held = gauge(
-        "picored_held",
-        "Servers that stay in DNS though they fail, or out of DNS though they are healthy",
-        &["app", "reason"],
-    );
-    for hold in &status.holds {
-        held.with_label_values(&[&hold.app, &hold.reason]).inc();
-    }
-    let members = gauge("picored_members", "Known members, including this node, by state", &["state"]);
-    for state in MEMBER_STATES {
-        let count = status.members.iter().filter(|member| member.state == state).count();
-        members.with_label_values(&[state]).set(count.try_into().unwrap_or(i64::MAX));
-    }
-    let own = gauge("picored_app_state", "1 for the state that an application of this node is in", &["app", "state"]);
-    for app in status.members.iter().filter(|member| member.name == status.node).flat_map(|member| &member.apps) {
-        for state in APP_STATES {
-            own.with_label_values(&[app.name.as_str(), state]).set((app.state == state).into());
-        }
-    }
-    let apps = gauge("picored_apps", "Live members that have the application, by its state there", &["app", "state"]);
-    let alive =
-        status.members.iter().filter(|member| matches!(member.state.as_str(), "alive" | "degraded" | "suspect"));
-    for app in alive.flat_map(|member| &member.apps) {
-        apps.with_label_values(&[&app.name, &app.state]).inc();
-    }
-    let ready = gauge("picored_handler_ready", "1 if the handler can run", &["handler"]);
-    let pending = gauge("picored_deliveries_pending", "A handler's deliveries that run or wait", &["handler"]);
-    let dead = gauge("picored_deliveries_dead", "A handler's deliveries that were given up and are kept", &["handler"]);
-    let outcomes =
-        counter("picored_deliveries_total", "A handler's deliveries that ended, by outcome", &["handler", "outcome"]);
-    for handler in &status.handlers {
-        let name = handler.name.as_str();
-        ready.with_label_values(&[name]).set((handler.state == "ready").into());
-        pending.with_label_values(&[name]).set(handler.pending.try_into().unwrap_or(i64::MAX));
-        dead.with_label_values(&[name]).set(handler.dead.try_into().unwrap_or(i64::MAX));
-        for (outcome, count) in &handler.outcomes {
-            outcomes.with_label_values(&[name, outcome.as_str()]).inc_by(*count);
-        }
-    }
-    let datagrams = counter(
-        "picored_datagrams_total",
-        "Gossip messages by fate: sent, accepted, or why they were refused",
-        &["fate"],
-    );
-    for (fate, count) in &status.datagrams {
-        datagrams.with_label_values(&[fate]).inc_by(*count);
-    }
-    vec![
-        Box::new(joined),
-        Box::new(quorum),
-        Box::new(witness),
-        Box::new(held),
-        Box::new(members),
-        Box::new(own),
-        Box::new(apps),
-        Box::new(ready),
-        Box::new(pending),
-        Box::new(dead),
-        Box::new(outcomes),
-        Box::new(datagrams),
-    ]
 }
 
 /// The metrics about this process and build.
@@ -242,7 +180,7 @@ pub async fn serve(listener: TcpListener, metrics: Metrics, status: StatusReader
         async move { respond(&request, &metrics, &status).await }
     };
     if let Err(error) = crate::net::http::serve(&listener, respond).await {
-        tracing::error!(target: "picored::metrics", %error, "the metrics address takes no connections");
+        tracing::error!(target: "picored::metrics", %error, "the metrics address cannot accept connections");
     }
 }
 
@@ -324,6 +262,21 @@ mod tests {
         ] {
             let error = listen("metrics.listen", address.parse().unwrap()).await.unwrap_err().to_string();
             assert!(error.contains(&address) && error.ends_with(remedy), "{error}");
+        }
+    }
+
+    #[test]
+    fn counters_start_at_zero() {
+        let text = String::from_utf8(Metrics::default().text(&status())).unwrap();
+        for line in [
+            r#"picored_deliveries_total{handler="d\"ns",outcome="permanent"} 0"#,
+            r#"picored_datagrams_total{fate="key"} 0"#,
+            r#"picored_handler_http_errors_total{handler="d\"ns",kind="tls"} 0"#,
+            r#"picored_handler_run_seconds_count{handler="d\"ns"} 0"#,
+            r#"picored_delivery_wait_seconds_count{handler="d\"ns"} 0"#,
+            r#"picored_check_seconds_count{app="www"} 0"#,
+        ] {
+            assert!(text.lines().any(|found| found == line), "no {line} in\n{text}");
         }
     }
 

@@ -1,0 +1,140 @@
+//! The metrics that are derived from the node's status at each scrape.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use picored_core::types::status::{AppStatus, DeliveryStatus, HandlerStatus, Status};
+use prometheus::{IntCounterVec, Opts, core::Collector};
+
+use super::gauge;
+
+/// The states of a member and of an application. Each gets a series, even if its value is 0.
+const MEMBER_STATES: [&str; 5] = ["alive", "degraded", "suspect", "down", "left"];
+const APP_STATES: [&str; 4] = ["up", "down", "unknown", "maintenance"];
+/// The outcomes of deliveries and the fates of datagrams. The status lists only those that have occurred.
+const OUTCOMES: [&str; 7] = ["done", "retry", "dead", "permanent", "superseded", "handed-over", "cancelled"];
+const FATES: [&str; 14] = [
+    "sent",
+    "accepted",
+    "later",
+    "length",
+    "version",
+    "cluster",
+    "key",
+    "name",
+    "forged",
+    "replay",
+    "stale",
+    "malformed",
+    "crowded",
+    "silent",
+];
+
+fn counter(name: &str, help: &str, labels: &[&str]) -> IntCounterVec {
+    IntCounterVec::new(Opts::new(name, help), labels).expect("the names are sound")
+}
+
+/// Returns the applications of this node.
+pub(super) fn own_apps(status: &Status) -> impl Iterator<Item = &AppStatus> {
+    status.members.iter().filter(|member| member.name == status.node).flat_map(|member| &member.apps)
+}
+
+/// Returns the metrics with the values that they have in `status`.
+pub(super) fn metrics(status: &Status) -> Vec<Box<dyn Collector>> {
+    let joined = gauge("picored_joined", "1 if this server has joined its cluster", &[]);
+    joined.with_label_values::<&str>(&[]).set(matches!(status.state.as_str(), "joined" | "draining").into());
+    let quorum =
+        gauge("picored_quorum", "1 if this server sees a majority of its cluster; without one it changes nothing", &[]);
+    quorum.with_label_values::<&str>(&[]).set(status.quorum.into());
+    let witness = gauge("picored_witness_up", "1 if the witness answers; missing without a witness", &[]);
+    if let Some(status) = &status.witness {
+        witness.with_label_values::<&str>(&[]).set((status.state == "up").into());
+    }
+    let held = gauge(
+        "picored_held",
+        "Servers that stay in DNS though they fail, or out of DNS though they are healthy",
+        &["app", "reason"],
+    );
+    for hold in &status.holds {
+        held.with_label_values(&[&hold.app, &hold.reason]).inc();
+    }
+    let members = gauge("picored_members", "Known servers, including this one, by state", &["state"]);
+    for state in MEMBER_STATES {
+        let count = status.members.iter().filter(|member| member.state == state).count();
+        members.with_label_values(&[state]).set(count.try_into().unwrap_or(i64::MAX));
+    }
+    let own = gauge("picored_app_state", "1 for the state that an application of this server is in", &["app", "state"]);
+    for app in own_apps(status) {
+        for state in APP_STATES {
+            own.with_label_values(&[app.name.as_str(), state]).set((app.state == state).into());
+        }
+    }
+    let apps = gauge("picored_apps", "Live servers that have the application, by its state there", &["app", "state"]);
+    let alive =
+        status.members.iter().filter(|member| matches!(member.state.as_str(), "alive" | "degraded" | "suspect"));
+    for app in alive.flat_map(|member| &member.apps) {
+        apps.with_label_values(&[&app.name, &app.state]).inc();
+    }
+    let ready = gauge("picored_handler_ready", "1 if the handler can run", &["handler"]);
+    let pending = gauge("picored_deliveries_pending", "A handler's deliveries that run or wait", &["handler"]);
+    let dead = gauge("picored_deliveries_dead", "A handler's deliveries that were given up and are kept", &["handler"]);
+    let failing = gauge(
+        "picored_handler_failing",
+        "A handler's scopes whose last run on this server failed, unless another server has made up for it",
+        &["handler"],
+    );
+    let outcomes =
+        counter("picored_deliveries_total", "A handler's deliveries that ended, by outcome", &["handler", "outcome"]);
+    for handler in &status.handlers {
+        let name = handler.name.as_str();
+        ready.with_label_values(&[name]).set((handler.state == "ready").into());
+        pending.with_label_values(&[name]).set(handler.pending.try_into().unwrap_or(i64::MAX));
+        dead.with_label_values(&[name]).set(handler.dead.try_into().unwrap_or(i64::MAX));
+        failing.with_label_values(&[name]).set(unresolved(status, handler).try_into().unwrap_or(i64::MAX));
+        for (outcome, count) in with_zeros(&OUTCOMES, &handler.outcomes) {
+            outcomes.with_label_values(&[name, outcome]).inc_by(count);
+        }
+    }
+    let datagrams = counter(
+        "picored_datagrams_total",
+        "Gossip messages by fate: sent, accepted, or why they were refused",
+        &["fate"],
+    );
+    for (fate, count) in with_zeros(&FATES, &status.datagrams) {
+        datagrams.with_label_values(&[fate]).inc_by(count);
+    }
+    vec![
+        Box::new(joined),
+        Box::new(quorum),
+        Box::new(witness),
+        Box::new(held),
+        Box::new(members),
+        Box::new(own),
+        Box::new(apps),
+        Box::new(ready),
+        Box::new(failing),
+        Box::new(pending),
+        Box::new(dead),
+        Box::new(outcomes),
+        Box::new(datagrams),
+    ]
+}
+
+/// Returns a count of 0 for each of `labels`, followed by `counts`.
+fn with_zeros<'a>(labels: &'a [&str], counts: &'a BTreeMap<String, u64>) -> impl Iterator<Item = (&'a str, u64)> {
+    debug_assert!(counts.keys().all(|label| labels.contains(&label.as_str())), "{labels:?} lacks one of {counts:?}");
+    labels.iter().map(|label| (*label, 0)).chain(counts.iter().map(|(label, count)| (label.as_str(), *count)))
+}
+
+/// Counts the scopes of `handler` with a failed run and no later success.
+fn unresolved(status: &Status, handler: &HandlerStatus) -> usize {
+    let is_made_up_for = |letter: &DeliveryStatus| {
+        let mut receipts = status.receipts.iter().filter(|it| it.handler.as_ref() == Some(&handler.name));
+        let mut runs = handler.last.iter().filter(|run| run.outcome == "done");
+        receipts.any(|it| it.app == letter.scope && !it.revision.is_empty() && it.time > letter.time)
+            || runs.any(|run| run.scope == letter.scope && run.time > letter.time)
+    };
+    let retried = status.deliveries.iter().filter(|it| it.last.is_some()).cloned();
+    let given_up = status.dead.iter().map(|letter| DeliveryStatus::from(&**letter)).filter(|it| !is_made_up_for(it));
+    let failed = retried.chain(given_up).filter(|it| it.handler == handler.name);
+    failed.map(|it| it.scope).collect::<BTreeSet<_>>().len()
+}
