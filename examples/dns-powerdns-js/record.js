@@ -4,7 +4,7 @@
 // foreign and stay. An address is represented by 8 or 32 hexadecimal digits, so that addresses compare and sort as
 // strings. A record type in which the application has never had an address is not touched.
 
-import cluster from "picored:handler/cluster@0.1.0";
+import cluster from "picored:handler/cluster";
 import { permanent, retry } from "../../handlers-wasm/sdk/js/picored.js";
 
 /**

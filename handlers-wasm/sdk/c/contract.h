@@ -37,7 +37,7 @@ typedef struct picored_handler_cluster_member_t {
   contract_string_t   status;
   // The IP addresses that the member gossips from, as text.
   contract_list_string_t   addresses;
-  // None so far; ignore unknown ones.
+  // `tag:KEY` for each tag of the member that the handler's `tags` grant. Ignore unknown attributes.
   contract_list_tuple2_string_string_t   attributes;
 } picored_handler_cluster_member_t;
 
@@ -47,9 +47,10 @@ typedef struct picored_handler_cluster_endpoint_t {
   contract_string_t   member;
   // IP address, as text, without port or brackets.
   contract_string_t   address;
-  // The port of the application's check; 0 if the check has none.
+  // The application's `port` on that member, or else the port of its check; 0 if it has neither.
   uint16_t   port;
-  // None so far; ignore unknown ones.
+  // `tag:KEY` for each granted tag: those of the member, overridden by those of the application on it. Ignore
+  // unknown attributes.
   contract_list_tuple2_string_string_t   attributes;
 } picored_handler_cluster_endpoint_t;
 
@@ -126,6 +127,44 @@ typedef struct {
     picored_handler_http_error_t err;
   } val;
 } picored_handler_http_result_response_error_t;
+
+// Why a call failed.
+typedef struct picored_handler_local_error_t {
+  // `denied`: the name is not granted. `shape`: a line or an argument matches none of the allowed shapes. `check`:
+  // the file's check command rejected the text. `failed`, `timeout`: the write or a command failed, or took too
+  // long. `limit`: the run has made too many calls. Expect unknown values.
+  contract_string_t   kind;
+  // A human-readable message, with the output of the command that failed.
+  contract_string_t   reason;
+} picored_handler_local_error_t;
+
+typedef struct {
+  bool is_err;
+  union {
+    bool ok;
+    picored_handler_local_error_t err;
+  } val;
+} picored_handler_local_result_bool_error_t;
+
+typedef struct {
+  bool is_err;
+  union {
+    picored_handler_local_error_t err;
+  } val;
+} picored_handler_local_result_void_error_t;
+
+// A value that is set.
+typedef struct picored_handler_values_value_t {
+  // 1 to 256 letters, digits and `._:/+=@-`, never with `-` first.
+  contract_string_t   text;
+  // An opaque identifier. It changes with each `picored set`, even if the text does not.
+  contract_string_t   revision;
+} picored_handler_values_value_t;
+
+typedef struct {
+  bool is_some;
+  picored_handler_values_value_t val;
+} picored_handler_values_option_value_t;
 
 // An error type that encapsulates the different errors that can occur fetching configuration values.
 typedef struct wasi_config_store_error_t {
@@ -302,7 +341,8 @@ typedef struct exports_picored_handler_guest_event_t {
   // `member-up`, `member-down`, `member-left`, `app-up`, `app-down` or `reconcile`. Do nothing for an unknown kind.
   contract_string_t   kind;
   // The application concerned, if any. A member's event is delivered once for each of its applications. Only runs
-  // for the same application are serialised, so do not change anything that belongs to another one.
+  // for the same application are serialised, so do not change anything that belongs to another one. The runs of a
+  // handler that is granted files, actions or values never overlap on a node.
   contract_option_string_t   app;
   // The member concerned, if any.
   contract_option_string_t   member;
@@ -312,7 +352,8 @@ typedef struct exports_picored_handler_guest_event_t {
   uint32_t   attempt;
   // Empty so far.
   contract_list_u8_t   payload;
-  // None so far; ignore unknown ones.
+  // A `reconcile` may have a `cause`: `start`, `majority`, `values`, `endpoints`, `members` or `tags`. It is only a
+  // hint, because a newer event replaces a waiting one: read the state from the snapshot. Ignore unknown attributes.
   contract_list_tuple2_string_string_t   attributes;
 } exports_picored_handler_guest_event_t;
 
@@ -323,10 +364,17 @@ typedef struct exports_picored_handler_guest_outcome_t {
   // One line for the event log, which shows 1 KiB of it.
   contract_string_t   text;
   // Facts for the host, in order. A DNS handler sets these after every write or read of its record:
-  //
-  // - `dns-record`: the record's full name, such as `www.example.org`. Repeat it for several names.
+  // 
+  // - `dns-record`: the record's full name, such as `www.example.org`. Repeat it for several names. It is
+  //   empty if the run did not look at its record.
   // - `dns-foreign`: an IP address that stays in the preceding `dns-record` but is not `claimed`. Repeat it for each.
-  //
+  // - `dns-ttl`: the seconds that resolvers may hold the preceding `dns-record`: the larger of the TTL that was
+  //   read and the one that was written.
+  // - `dns-missing`: a published address that the preceding `dns-record` lacks because the zone's operator has
+  //   disabled it. Repeat it for each.
+  // - `dns-warning`: one line of at most 200 bytes about a lasting problem of the zone, with its remedy. Set it in
+  //   every run while the problem lasts.
+  // 
   // Other keys that start with `dns-` are reserved. The rest is free for the handler; the host ignores unknown keys.
   // It reads the first 256 attributes, and skips those whose key and value together exceed 512 bytes.
   contract_list_tuple2_string_string_t   attributes;
@@ -359,12 +407,13 @@ typedef struct exports_picored_handler_guest_failure_t {
 
 // A permission that a handler requests.
 typedef struct exports_picored_handler_guest_want_t {
-  // `event`, `http`, `config`, `secret`, `keyvalue` or `cluster`.
+  // `event`, `http`, `config`, `secret`, `keyvalue`, `cluster`, `file`, `action`, `value` or `tag`.
   contract_string_t   kind;
   // The format depends on the kind. `event`: a name or pattern (`app-*`). `http`: `METHOD URL`, for everything that
   // starts with the URL; `{key}` stands for a config value, and `{key=default}` for an optional one. `config`: the
   // key. `secret`: the scheme with which the host adds it to requests, such as `bearer`. `keyvalue`: `default`, the
-  // only bucket. `cluster`: the function.
+  // only bucket. `cluster`: the function. `file`, `action`: the name. `value`: the key. `tag`: the key or a pattern.
+  // In these four, `{key}` stands for a config value too; if it is not set, the operator may grant any name.
   contract_string_t   value;
   // Shown to the operator. For an optional key it starts with `Optional` or `Needed if`.
   contract_string_t   reason;
@@ -398,7 +447,7 @@ typedef struct {
   } val;
 } exports_picored_handler_guest_result_outcome_failure_t;
 
-// Imported Functions from `picored:handler/cluster@0.1.0`
+// Imported Functions from `picored:handler/cluster@0.1.1`
 // The node that runs the handler.
 extern void picored_handler_cluster_node(picored_handler_cluster_member_t *ret);
 // All known members, sorted by name.
@@ -411,54 +460,71 @@ extern bool picored_handler_cluster_endpoints(contract_string_t *app, picored_ha
 // An opaque identifier of the whole snapshot.
 extern void picored_handler_cluster_revision(contract_string_t *ret);
 
-// Imported Functions from `picored:handler/http@0.1.0`
+// Imported Functions from `picored:handler/http@0.1.1`
 // Sends the request and waits for the whole response, whatever its status. Redirects are not followed.
 extern bool picored_handler_http_fetch(picored_handler_http_request_t *request, picored_handler_http_response_t *ret, picored_handler_http_error_t *err);
 
+// Imported Functions from `picored:handler/local@0.1.1`
+// The sorted names of the files that this handler may write.
+extern void picored_handler_local_files(contract_list_string_t *ret);
+// The sorted names of the actions that this handler may run.
+extern void picored_handler_local_actions(contract_list_string_t *ret);
+// Replaces the text of a file (at most 256 KiB), then runs its check and reload commands. If one of them fails, the
+// old text is restored. Returns false if the file already had this text.
+extern bool picored_handler_local_put(contract_string_t *file, contract_string_t *text, bool *ret, picored_handler_local_error_t *err);
+// Runs an action with these arguments and waits until it ends. Its output goes to the event log.
+extern bool picored_handler_local_run(contract_string_t *action, contract_list_string_t *arguments, picored_handler_local_error_t *err);
+
+// Imported Functions from `picored:handler/values@0.1.1`
+// The sorted keys that this handler may read, whether they are set or not.
+extern void picored_handler_values_keys(contract_list_string_t *ret);
+// The value of a key; none if it is not set or not granted.
+extern bool picored_handler_values_get(contract_string_t *key, picored_handler_values_value_t *ret);
+
 // Imported Functions from `wasi:config/store@0.2.0-rc.1`
 // Gets a configuration value of type `string` associated with the `key`.
-//
+// 
 // The value is returned as an `option<string>`. If the key is not found,
 // `Ok(none)` is returned. If an error occurs, an `Err(error)` is returned.
 extern bool wasi_config_store_get(contract_string_t *key, contract_option_string_t *ret, wasi_config_store_error_t *err);
 // Gets a list of configuration key-value pairs of type `string`.
-//
+// 
 // If an error occurs, an `Err(error)` is returned.
 extern bool wasi_config_store_get_all(contract_list_tuple2_string_string_t *ret, wasi_config_store_error_t *err);
 
 // Imported Functions from `wasi:keyvalue/store@0.2.0-draft`
 // Get the bucket with the specified identifier.
-//
+// 
 // `identifier` must refer to a bucket provided by the host.
-//
+// 
 // `error::no-such-store` will be raised if the `identifier` is not recognized.
 extern bool wasi_keyvalue_store_open(contract_string_t *identifier, wasi_keyvalue_store_own_bucket_t *ret, wasi_keyvalue_store_error_t *err);
 // Get the value associated with the specified `key`
-//
+// 
 // The value is returned as an option. If the key-value pair exists in the
 // store, it returns `Ok(value)`. If the key does not exist in the
 // store, it returns `Ok(none)`.
-//
+// 
 // If any other error occurs, it returns an `Err(error)`.
 extern bool wasi_keyvalue_store_method_bucket_get(wasi_keyvalue_store_borrow_bucket_t self, contract_string_t *key, contract_option_list_u8_t *ret, wasi_keyvalue_store_error_t *err);
 // Set the value associated with the key in the store. If the key already
 // exists in the store, it overwrites the value.
-//
+// 
 // If the key does not exist in the store, it creates a new key-value pair.
-//
+// 
 // If any other error occurs, it returns an `Err(error)`.
 extern bool wasi_keyvalue_store_method_bucket_set(wasi_keyvalue_store_borrow_bucket_t self, contract_string_t *key, contract_list_u8_t *value, wasi_keyvalue_store_error_t *err);
 // Delete the key-value pair associated with the key in the store.
-//
+// 
 // If the key does not exist in the store, it does nothing.
-//
+// 
 // If any other error occurs, it returns an `Err(error)`.
 extern bool wasi_keyvalue_store_method_bucket_delete(wasi_keyvalue_store_borrow_bucket_t self, contract_string_t *key, wasi_keyvalue_store_error_t *err);
 // Check if the key exists in the store.
-//
+// 
 // If the key exists in the store, it returns `Ok(true)`. If the key does
 // not exist in the store, it returns `Ok(false)`.
-//
+// 
 // If any other error occurs, it returns an `Err(error)`.
 extern bool wasi_keyvalue_store_method_bucket_exists(wasi_keyvalue_store_borrow_bucket_t self, contract_string_t *key, bool *ret, wasi_keyvalue_store_error_t *err);
 // Get all the keys in the store with an optional cursor (for use in pagination). It
@@ -469,13 +535,13 @@ extern bool wasi_keyvalue_store_method_bucket_exists(wasi_keyvalue_store_borrow_
 // KB, while on a large machine this could be several MB). Any response should also return
 // a cursor that can be used to fetch the next page of keys. See the `key-response` record
 // for more information.
-//
+// 
 // Note that the keys are not guaranteed to be returned in any particular order.
-//
+// 
 // If the store is empty, it returns an empty list.
-//
+// 
 // MAY show an out-of-date list of keys if there are concurrent writes to the store.
-//
+// 
 // If any error occurs, it returns an `Err(error)`.
 extern bool wasi_keyvalue_store_method_bucket_list_keys(wasi_keyvalue_store_borrow_bucket_t self, uint64_t *maybe_cursor, wasi_keyvalue_store_key_response_t *ret, wasi_keyvalue_store_error_t *err);
 
@@ -485,50 +551,50 @@ extern void wasi_logging_logging_log(wasi_logging_logging_level_t level, contrac
 
 // Imported Functions from `wasi:clocks/wall-clock@0.2.12`
 // Read the current value of the clock.
-//
+// 
 // This clock is not monotonic, therefore calling this function repeatedly
 // will not necessarily produce a sequence of non-decreasing values.
-//
+// 
 // The returned timestamps represent the number of seconds since
 // 1970-01-01T00:00:00Z, also known as [POSIX's Seconds Since the Epoch],
 // also known as [Unix Time].
-//
+// 
 // The nanoseconds field of the output is always less than 1000000000.
-//
+// 
 // [POSIX's Seconds Since the Epoch]: https://pubs.opengroup.org/onlinepubs/9699919799/xrat/V4_xbd_chap04.html#tag_21_04_16
 // [Unix Time]: https://en.wikipedia.org/wiki/Unix_time
 extern void wasi_clocks_wall_clock_now(wasi_clocks_wall_clock_datetime_t *ret);
 // Query the resolution of the clock.
-//
+// 
 // The nanoseconds field of the output is always less than 1000000000.
 extern void wasi_clocks_wall_clock_resolution(wasi_clocks_wall_clock_datetime_t *ret);
 
 // Imported Functions from `wasi:io/poll@0.2.12`
 // Return the readiness of a pollable. This function never blocks.
-//
+// 
 // Returns `true` when the pollable is ready, and `false` otherwise.
 extern bool wasi_io_poll_method_pollable_ready(wasi_io_poll_borrow_pollable_t self);
 // `block` returns immediately if the pollable is ready, and otherwise
 // blocks until ready.
-//
+// 
 // This function is equivalent to calling `poll.poll` on a list
 // containing only this pollable.
 extern void wasi_io_poll_method_pollable_block(wasi_io_poll_borrow_pollable_t self);
 // Poll for completion on a set of pollables.
-//
+// 
 // This function takes a list of pollables, which identify I/O sources of
 // interest, and waits until one or more of the events is ready for I/O.
-//
+// 
 // The result `list<u32>` contains one or more indices of handles in the
 // argument list that is ready for I/O.
-//
+// 
 // This function traps if either:
 // - the list is empty, or:
 // - the list contains more elements than can be indexed with a `u32` value.
-//
+// 
 // A timeout can be implemented by adding a pollable from the
 // wasi-clocks API to the list.
-//
+// 
 // This function does not return a `result`; polling in itself does not
 // do any I/O so it doesn't fail. If any of the I/O sources identified by
 // the pollables has an error, it is indicated by marking the source as
@@ -537,10 +603,10 @@ extern void wasi_io_poll_poll(wasi_io_poll_list_borrow_pollable_t *in, contract_
 
 // Imported Functions from `wasi:clocks/monotonic-clock@0.2.12`
 // Read the current value of the clock.
-//
+// 
 // The clock is monotonic, therefore calling this function repeatedly will
 // produce a sequence of non-decreasing values.
-//
+// 
 // For completeness, this function traps if it's not possible to represent
 // the value of the clock in an `instant`. Consequently, implementations
 // should ensure that the starting time is low enough to avoid the
@@ -558,25 +624,25 @@ extern wasi_clocks_monotonic_clock_own_pollable_t wasi_clocks_monotonic_clock_su
 
 // Imported Functions from `wasi:random/random@0.2.12`
 // Return `len` cryptographically-secure random or pseudo-random bytes.
-//
+// 
 // This function must produce data at least as cryptographically secure and
 // fast as an adequately seeded cryptographically-secure pseudo-random
 // number generator (CSPRNG). It must not block, from the perspective of
 // the calling program, under any circumstances, including on the first
 // request and on requests for numbers of bytes. The returned data must
 // always be unpredictable.
-//
+// 
 // This function must always return fresh data. Deterministic environments
 // must omit this function, rather than implementing it with deterministic
 // data.
 extern void wasi_random_random_get_random_bytes(uint64_t len, contract_list_u8_t *ret);
 // Return a cryptographically-secure random or pseudo-random `u64` value.
-//
+// 
 // This function returns the same type of data as `get-random-bytes`,
 // represented as a `u64`.
 extern uint64_t wasi_random_random_get_random_u64(void);
 
-// Exported Functions from `picored:handler/guest@0.1.0`
+// Exported Functions from `picored:handler/guest@0.1.1`
 void exports_picored_handler_guest_describe(exports_picored_handler_guest_description_t *ret);
 bool exports_picored_handler_guest_handle(exports_picored_handler_guest_event_t *event, exports_picored_handler_guest_outcome_t *ret, exports_picored_handler_guest_failure_t *err);
 
@@ -609,6 +675,16 @@ void picored_handler_http_response_free(picored_handler_http_response_t *ptr);
 void picored_handler_http_error_free(picored_handler_http_error_t *ptr);
 
 void picored_handler_http_result_response_error_free(picored_handler_http_result_response_error_t *ptr);
+
+void picored_handler_local_error_free(picored_handler_local_error_t *ptr);
+
+void picored_handler_local_result_bool_error_free(picored_handler_local_result_bool_error_t *ptr);
+
+void picored_handler_local_result_void_error_free(picored_handler_local_result_void_error_t *ptr);
+
+void picored_handler_values_value_free(picored_handler_values_value_t *ptr);
+
+void picored_handler_values_option_value_free(picored_handler_values_option_value_t *ptr);
 
 void wasi_config_store_error_free(wasi_config_store_error_t *ptr);
 

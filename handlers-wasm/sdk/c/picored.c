@@ -15,7 +15,7 @@ enum { MAX_QUOTE = 200 }; // the maximum number of characters that a failure quo
 
 /** Why the run fails. */
 static exports_picored_handler_guest_failure_t failure = {.tag = EXPORTS_PICORED_HANDLER_GUEST_FAILURE_RETRY};
-/** The kind of the host's HTTP error, if that was the cause. */
+/** The kind of the host's error, if that was the cause. */
 static const char *failure_kind = "";
 /** The attributes of the outcome. */
 static contract_list_tuple2_string_string_t attributes;
@@ -156,6 +156,7 @@ bool exports_picored_handler_guest_handle(exports_picored_handler_guest_event_t 
         .attempt = given->attempt,
         .payload = given->payload.ptr,
         .payload_length = given->payload.len,
+        .attributes = given->attributes,
     };
     struct picored_outcome outcome = {0};
     if (!picored_handle(&event, &outcome)) {
@@ -230,10 +231,71 @@ bool picored_endpoints(const char *app, picored_handler_cluster_endpoint_set_t *
     return set->endpoints.len > 0 || picored_retry("there is no endpoint to publish: the record stays as it is");
 }
 
-static const char *header(const picored_handler_http_response_t *response, const char *name) {
-    for (size_t i = 0; i < response->headers.len; i++)
-        if (strcmp(picored_text(response->headers.ptr[i].f0), name) == 0) return picored_text(response->headers.ptr[i].f1);
+const char *picored_lookup(contract_list_tuple2_string_string_t pairs, const char *key) {
+    for (size_t i = 0; i < pairs.len; i++)
+        if (strcmp(picored_text(pairs.ptr[i].f0), key) == 0) return picored_text(pairs.ptr[i].f1);
     return NULL;
+}
+
+const char *picored_tag(contract_list_tuple2_string_string_t pairs, const char *key) {
+    return picored_lookup(pairs, picored_format("tag:%s", key));
+}
+
+const char *picored_socket(const picored_handler_cluster_endpoint_t *endpoint) {
+    const char *address = picored_text(endpoint->address);
+    return picored_format(strchr(address, ':') != NULL ? "[%s]:%u" : "%s:%u", address, (unsigned)endpoint->port);
+}
+
+const char *picored_value(const char *key, const char **revision) {
+    contract_string_t name = string(key);
+    picored_handler_values_value_t value;
+    if (!picored_handler_values_get(&name, &value)) return NULL;
+    if (revision != NULL) *revision = picored_text(value.revision);
+    return picored_text(value.text);
+}
+
+/** `list` is the key of the handler's section that has the names which `read` returns. */
+static const char *chosen(const char *list, const char *key, void (*read)(contract_list_string_t *)) {
+    const char *wanted;
+    if (!picored_optional(key, NULL, &wanted)) return NULL;
+    contract_list_string_t granted;
+    read(&granted);
+    for (size_t i = 0; wanted != NULL && i < granted.len; i++)
+        if (strcmp(picored_text(granted.ptr[i]), wanted) == 0) return wanted;
+    if (wanted != NULL) return picored_invalid(key, "`%s` is not in this handler's `%s`", wanted, list);
+    if (granted.len == 0) return picored_permanent("this handler has no %s: add %s = [\"NAME\"] to its section", list, list);
+    if (granted.len > 1) return picored_invalid(key, "is needed, since this handler has several %s", list);
+    return picored_text(granted.ptr[0]);
+}
+
+const char *picored_file(const char *key) { return chosen("files", key, picored_handler_local_files); }
+
+const char *picored_action(const char *key) { return chosen("actions", key, picored_handler_local_actions); }
+
+static bool failed_locally(const char *what, const char *name, picored_handler_local_error_t error) {
+    const char *kind = picored_text(error.kind);
+    bool would_recur = strcmp(kind, "denied") == 0 || strcmp(kind, "shape") == 0;
+    (would_recur ? picored_permanent : picored_retry)("%s `%s`: %s: %s", what, name, kind, picored_text(error.reason));
+    failure_kind = kind;
+    return false;
+}
+
+bool picored_put(const char *file, const char *text, bool *changed) {
+    contract_string_t name = string(file), content = string(text);
+    picored_handler_local_error_t error;
+    bool ignored;
+    if (picored_handler_local_put(&name, &content, changed != NULL ? changed : &ignored, &error)) return true;
+    return failed_locally("file", file, error);
+}
+
+bool picored_run(const char *action, const char *const *arguments) {
+    contract_list_string_t list = {0};
+    while (arguments != NULL && arguments[list.len] != NULL) list.len++;
+    list.ptr = picored_allocate(list.len, sizeof *list.ptr);
+    for (size_t i = 0; i < list.len; i++) list.ptr[i] = string(arguments[i]);
+    contract_string_t name = string(action);
+    picored_handler_local_error_t error;
+    return picored_handler_local_run(&name, &list, &error) || failed_locally("action", action, error);
 }
 
 const char *picored_send(struct picored_request request) {
@@ -275,7 +337,8 @@ const char *picored_send(struct picored_request request) {
     unsigned status = response.status;
     if (status >= 200 && status < 300) return picored_text((contract_string_t){response.body.ptr, response.body.len});
     const char *message = picored_one_line(response.body.ptr, response.body.len);
-    const char *target = header(&response, "location"), *seconds = header(&response, "retry-after");
+    const char *target = picored_lookup(response.headers, "location");
+    const char *seconds = picored_lookup(response.headers, "retry-after");
     const char *reason = picored_format("%s: status %u%s%s", subject, status, *message == 0 ? "" : ": ", message);
     if (status >= 300 && status < 400 && target != NULL) {
         target = picored_one_line(target, strlen(target));

@@ -1,5 +1,5 @@
-// The C SDK for picored handlers: outcomes, failures, config, strings and HTTP. It needs picored.c, and contract.h and
-// contract.c, which are generated from the contract.
+// The C SDK for picored handlers: outcomes, failures, config, files and actions, tags and values, strings and HTTP. It
+// needs picored.c, and contract.h and contract.c, which are generated from the contract.
 //
 // Each run has its own instance, so memory need not be freed. Strings are NUL-terminated UTF-8. A function that fails
 // records the reason and returns NULL or false; its caller should return the same.
@@ -24,6 +24,7 @@ struct picored_event {
     uint32_t attempt;
     const uint8_t *payload;
     size_t payload_length;
+    contract_list_tuple2_string_string_t attributes;
 };
 
 /** The result of a successful run: whether it changed anything, and a line for the event log. */
@@ -67,6 +68,23 @@ const char *picored_app(const char *key);
 /** The endpoints to publish. Fails if there are none. */
 bool picored_endpoints(const char *app, picored_handler_cluster_endpoint_set_t *set);
 
+/** The first value of `key` in the attributes of an event, a member or an endpoint, or NULL. */
+const char *picored_lookup(contract_list_tuple2_string_string_t pairs, const char *key);
+/** The text of a granted tag in the attributes of a member or an endpoint, or NULL. */
+const char *picored_tag(contract_list_tuple2_string_string_t pairs, const char *key);
+/** An endpoint as `192.0.2.1:80` or `[2001:db8::1]:80`, which is the form that the shape `{endpoint}` matches. */
+const char *picored_socket(const picored_handler_cluster_endpoint_t *endpoint);
+/** The text of a cluster-wide value, or NULL if it is not set or not granted. That is no failure. `revision` may be NULL. */
+const char *picored_value(const char *key, const char **revision);
+
+/** The file to write, or the action to run: the value of the config key, or else the only one that is granted. */
+const char *picored_file(const char *key);
+const char *picored_action(const char *key);
+/** Replaces the text of a file, then runs its check and reload commands. `changed` may be NULL. */
+bool picored_put(const char *file, const char *text, bool *changed);
+/** Runs an action and waits until it ends. The list of `arguments` ends with NULL, or is NULL. */
+bool picored_run(const char *action, const char *const *arguments);
+
 /** A request. Only `method` and `url` are required. */
 struct picored_request {
     const char *method, *url, *body;
@@ -78,7 +96,7 @@ struct picored_request {
 
 /** Sends a request, and returns the text of a 2xx response. Anything else records the matching failure. */
 const char *picored_send(struct picored_request request);
-/** Whether the last failure was an HTTP error of that kind, such as `too-large`. */
+/** Whether the last failure was the host's error of that kind, such as `too-large` or `check`. */
 bool picored_failed_by(const char *kind);
 
 /** Percent-encodes a path segment or a query value. */

@@ -1,11 +1,14 @@
-// The JavaScript SDK for picored handlers: outcomes, failures, config, UTF-8, and JSON over HTTP. It has no dependencies.
+// The JavaScript SDK for picored handlers: outcomes, failures, config, files and actions, tags and values, UTF-8, and JSON
+// over HTTP. It has no dependencies.
 //
 // It never retries, because the host does, and it never follows redirects. QuickJS has no TextEncoder, URL, console or
 // timers. Host functions throw an `Error` with the contract's error in `payload`. An `Error` that escapes from the
 // component ends the run as a trap.
 
-import cluster from "picored:handler/cluster@0.1.0";
-import http from "picored:handler/http@0.1.0";
+import cluster from "picored:handler/cluster";
+import http from "picored:handler/http";
+import local from "picored:handler/local";
+import values from "picored:handler/values";
 import store from "wasi:config/store@0.2.0-rc.1";
 import logging from "wasi:logging/logging@0.1.0-draft";
 
@@ -108,9 +111,9 @@ export function optional(key) {
  * @param {string} key
  */
 export function required(key) {
-  const value = optional(key);
-  if (value === undefined) throw permanent(`config key \`${key}\` is missing: set it in the handler's config`);
-  return value;
+  const text = optional(key);
+  if (text === undefined) throw permanent(`config key \`${key}\` is missing: set it in the handler's config`);
+  return text;
 }
 
 /**
@@ -121,10 +124,10 @@ export function required(key) {
  * @param {number} most
  */
 export function number(key, otherwise, least, most) {
-  const value = optional(key);
-  if (value === undefined) return otherwise;
-  const found = /^\d+$/.test(value.trim()) ? Number(value) : NaN;
-  if (!(found >= least && found <= most)) throw invalid(key, `\`${value}\` is not a number from ${least} to ${most}`);
+  const text = optional(key);
+  if (text === undefined) return otherwise;
+  const found = /^\d+$/.test(text.trim()) ? Number(text) : NaN;
+  if (!(found >= least && found <= most)) throw invalid(key, `\`${text}\` is not a number from ${least} to ${most}`);
   return found;
 }
 
@@ -142,6 +145,82 @@ export function app(key) {
   if (seen.length === 0) throw permanent("this handler sees no application: grant it one");
   if (seen.length > 1) throw invalid(key, `is needed, since this handler sees ${list}`);
   return seen[0];
+}
+
+/**
+ * The granted tags of a member or an endpoint.
+ * @type {(holder: { attributes: Pairs }) => Map<string, string>}
+ */
+export const tags = ({ attributes }) =>
+  new Map(attributes.filter(([key]) => key.startsWith("tag:")).map(([key, text]) => [key.slice("tag:".length), text]));
+
+/**
+ * An endpoint as `192.0.2.1:80` or `[2001:db8::1]:80`, which is the form that the shape `{endpoint}` matches.
+ * @type {(endpoint: { address: string, port: number }) => string}
+ */
+export const socket = ({ address, port }) => (address.includes(":") ? `[${address}]:${port}` : `${address}:${port}`);
+
+/**
+ * A cluster-wide value, or undefined if it is not set or not granted.
+ * @type {(key: string) => { text: string, revision: string } | undefined}
+ */
+export const value = (key) => values.get(key) ?? undefined;
+
+/**
+ * The file to write: the value of the config key, or else the only file that this handler is granted.
+ * @type {(key: string) => string}
+ */
+export const file = (key) => chosen("files", key, local.files());
+
+/**
+ * The action to run: the value of the config key, or else the only action that this handler is granted.
+ * @type {(key: string) => string}
+ */
+export const action = (key) => chosen("actions", key, local.actions());
+
+/**
+ * @param {string} list the key of the handler's section that has the granted names
+ * @param {string} key
+ * @param {string[]} granted
+ */
+function chosen(list, key, granted) {
+  const wanted = optional(key);
+  if (wanted !== undefined) {
+    if (granted.includes(wanted)) return wanted;
+    throw invalid(key, `\`${wanted}\` is not in this handler's \`${list}\``);
+  }
+  if (granted.length === 0) throw permanent(`this handler has no ${list}: add ${list} = ["NAME"] to its section`);
+  if (granted.length > 1) throw invalid(key, `is needed, since this handler has several ${list}`);
+  return granted[0];
+}
+
+/**
+ * Replaces the text of a file, then runs its check and reload commands. Returns false if it already had this text. An
+ * error throws the matching failure, which has the `kind` of the host's error.
+ * @type {(name: string, text: string) => boolean}
+ */
+export const put = (name, text) => locally(`file \`${name}\``, () => local.put(name, text));
+
+/**
+ * Runs an action and waits until it ends. It fails as `put` does.
+ * @type {(name: string, args?: string[]) => void}
+ */
+export const run = (name, args = []) => locally(`action \`${name}\``, () => local.run(name, args));
+
+/**
+ * @template T
+ * @param {string} subject
+ * @param {() => T} call
+ */
+function locally(subject, call) {
+  try {
+    return call();
+  } catch (error) {
+    if (error.payload === undefined) throw error;
+    const { kind, reason } = error.payload;
+    const failure = ["denied", "shape"].includes(kind) ? permanent : retry;
+    throw { ...failure(`${subject}: ${kind}: ${reason}`), kind };
+  }
 }
 
 /**

@@ -1,4 +1,5 @@
-"""The Python SDK for picored handlers: outcomes, failures, config, and JSON over HTTP. It has no dependencies.
+"""The Python SDK for picored handlers: outcomes, failures, config, files and actions, tags and values, and JSON over
+HTTP. It has no dependencies.
 
 It never retries, because the host does, and it never follows redirects. componentize-py generates `wit_world` from the
 contract. Host functions raise an `Err` with the contract's error in `value`. An exception that escapes from the
@@ -23,7 +24,7 @@ from wit_world.exports.guest import (
     Outcome,
     Want,
 )
-from wit_world.imports import cluster, http, logging
+from wit_world.imports import cluster, http, local, logging, values
 from wit_world.imports import wasi_config_store as store
 
 LINE = 200  # the maximum number of characters that a failure quotes from untrusted text
@@ -37,7 +38,7 @@ ENCODER = JSONEncoder(ensure_ascii=False, separators=(",", ":"))
 
 
 class Failure(Exception):
-    """Why a run failed. `kind` is the kind of the host's HTTP error, if that was the cause."""
+    """Why a run failed. `kind` is the kind of the host's error, if that was the cause."""
 
     kind: str | None = None
 
@@ -122,6 +123,12 @@ def rehearse(
         (cluster, "apps", lambda: ["www"]),
         (cluster, "endpoints", lambda app: endpoints),
         (http, "fetch", lambda request: http.Response(200, [], body)),
+        (local, "files", lambda: [config.get("file", "file")]),
+        (local, "actions", lambda: [config.get("action", "action")]),
+        (local, "put", lambda file, text: True),
+        (local, "run", lambda action, arguments: None),
+        (values, "keys", list),
+        (values, "get", lambda key: None),
     ]
     originals = [(module, name, getattr(module, name)) for module, name, _ in stubs]
     try:
@@ -151,20 +158,20 @@ def optional(key: str) -> str | None:
 
 def required(key: str) -> str:
     """A config value that must be set."""
-    value = optional(key)
-    if value is None:
+    text = optional(key)
+    if text is None:
         raise Permanent(f"config key `{key}` is missing: set it in the handler's config")
-    return value
+    return text
 
 
 def number(key: str, otherwise: int, least: int, most: int) -> int:
     """An integer from the config, from `least` to `most`. The default is `otherwise`."""
-    value = optional(key)
-    if value is None:
+    text = optional(key)
+    if text is None:
         return otherwise
-    if DIGITS.fullmatch(value.strip()) and least <= int(value) <= most:
-        return int(value)
-    raise invalid(key, f"`{value}` is not a number from {least} to {most}")
+    if DIGITS.fullmatch(text.strip()) and least <= int(text) <= most:
+        return int(text)
+    raise invalid(key, f"`{text}` is not a number from {least} to {most}")
 
 
 def app(key: str) -> str:
@@ -180,6 +187,68 @@ def app(key: str) -> str:
     if len(seen) > 1:
         raise invalid(key, f"is needed, since this handler sees {names}")
     return seen[0]
+
+
+def tags(holder: cluster.Member | cluster.Endpoint) -> dict[str, str]:
+    """The granted tags of a member or an endpoint."""
+    return {key.removeprefix("tag:"): text for key, text in holder.attributes if key.startswith("tag:")}
+
+
+def socket(endpoint: cluster.Endpoint) -> str:
+    """An endpoint as `192.0.2.1:80` or `[2001:db8::1]:80`, which is the form that the shape `{endpoint}` matches."""
+    host = f"[{endpoint.address}]" if ":" in endpoint.address else endpoint.address
+    return f"{host}:{endpoint.port}"
+
+
+def value(key: str) -> values.Value | None:
+    """A cluster-wide value with its `text` and `revision`, or None if it is not set or not granted."""
+    return values.get(key)
+
+
+def file(key: str) -> str:
+    """The file to write: the value of the config key, or else the only file that this handler is granted."""
+    return _chosen("files", key, local.files())
+
+
+def action(key: str) -> str:
+    """The action to run: the value of the config key, or else the only action that this handler is granted."""
+    return _chosen("actions", key, local.actions())
+
+
+def _chosen(grant: str, key: str, granted: list[str]) -> str:
+    wanted = optional(key)
+    if wanted is not None:
+        if wanted in granted:
+            return wanted
+        raise invalid(key, f"`{wanted}` is not in this handler's `{grant}`")
+    if not granted:
+        raise Permanent(f'this handler has no {grant}: add {grant} = ["NAME"] to its section')
+    if len(granted) > 1:
+        raise invalid(key, f"is needed, since this handler has several {grant}")
+    return granted[0]
+
+
+def put(name: str, text: str) -> bool:
+    """Replaces the text of a file, then runs its check and reload commands. Returns False if it already had this text.
+    An error raises the matching failure, which has the `kind` of the host's error."""
+    try:
+        return local.put(name, text)
+    except Err as error:
+        raise _local_failure(f"file `{name}`", error.value) from None
+
+
+def run(name: str, arguments: Iterable[str] = ()) -> None:
+    """Runs an action and waits until it ends. It fails as `put` does."""
+    try:
+        local.run(name, list(arguments))
+    except Err as error:
+        raise _local_failure(f"action `{name}`", error.value) from None
+
+
+def _local_failure(subject: str, error: local.Error) -> Failure:
+    failure = (Permanent if error.kind in ("denied", "shape") else Retry)(f"{subject}: {error.kind}: {error.reason}")
+    failure.kind = error.kind
+    return failure
 
 
 def send(method: str, url: str, headers: Iterable[tuple[str, str]] = (), json: object = None) -> str:

@@ -1,6 +1,6 @@
 // Posts the number of an application's published addresses to a URL.
 
-import cluster from "picored:handler/cluster@0.1.0";
+import cluster from "picored:handler/cluster";
 import { app, guest as exported, outcome, required, send } from "./picored.js";
 
 /** Describes the handler and the permissions that it requests. It runs without any. */
