@@ -50,6 +50,8 @@ struct found {
 /** The body of the PATCH (NULL if nothing changes), and a line for the event log. */
 struct update {
     const char *patch, *text;
+    /** Why a dead address has to stay, or NULL. */
+    const char *problem;
 };
 
 /** A domain name in lower case and with the final dot. */
@@ -181,7 +183,7 @@ static void compare(const struct target *target, const struct found found[2], co
                     struct update *update) {
     struct picored_buffer text = {0}, rrsets = {0};
     picored_append(&text, "%s", target->record);
-    const char *separator = " ";
+    const char *separator = " ", *problem = NULL;
     for (int i = 0; i < 2; i++) {
         const struct family *family = &FAMILIES[i];
         struct address *off = picored_allocate(found[i].disabled_count, sizeof *off);
@@ -194,6 +196,11 @@ static void compare(const struct target *target, const struct found found[2], co
         if (withheld.count > 0 && left.count == 0) {
             // Writing the remaining addresses would empty the record.
             picored_append(&text, "%s%s: left unchanged, because all healthy addresses are disabled", separator, family->type);
+            struct addresses live = found[i].live.values;
+            struct addresses dead = addresses_without(live, addresses_foreign(wanted, family, live));
+            if (dead.count > 0 && problem == NULL)
+                problem = picored_format("the %s record keeps %s, because all healthy addresses are disabled: enable %s in PowerDNS",
+                                         family->type, addresses_text(dead), addresses_text(withheld));
         } else if (plan_make(wanted, family, found[i].live, ttl, withheld, &plan)) {
             picored_append(&text, "%s%s", separator, plan.text);
             if (withheld.count > 0) picored_append(&text, ", left disabled %s", addresses_text(withheld));
@@ -204,7 +211,7 @@ static void compare(const struct target *target, const struct found found[2], co
         separator = ", ";
     }
     const char *patch = rrsets.length == 0 ? NULL : picored_format("{\"rrsets\":[%s]}", rrsets.text);
-    *update = (struct update){patch, text.text};
+    *update = (struct update){patch, text.text, problem};
 }
 
 bool picored_handle(const struct picored_event *event, struct picored_outcome *outcome) {
@@ -212,6 +219,7 @@ bool picored_handle(const struct picored_event *event, struct picored_outcome *o
     if (app == NULL) return false;
     if (event->app != NULL && strcmp(event->app, app) != 0) {
         // Only runs for the same application are serialised, so this run could undo a newer write.
+        picored_dns_record("");
         *outcome = (struct picored_outcome){.text = picored_format("this handler only publishes `%s`", app)};
         return true;
     }
@@ -243,6 +251,7 @@ bool picored_handle(const struct picored_event *event, struct picored_outcome *o
         }
     }
     if (update.patch != NULL && picored_send((struct picored_request){"PATCH", url, update.patch}) == NULL) return false;
+    if (update.problem != NULL) return picored_permanent("%s", update.problem);
     picored_dns_record(target.record);
     for (int i = 0; i < 2; i++) {
         struct addresses foreign = addresses_foreign(&wanted, &FAMILIES[i], found[i].live.values);

@@ -47,7 +47,9 @@ function describe() {
 function handle(event) {
   const published = app("app");
   // Only runs for the same application are serialised, so this run could undo a newer write.
-  if ((event.app ?? published) !== published) return outcome(false, `this handler only publishes \`${published}\``);
+  if ((event.app ?? published) !== published) {
+    return outcome(false, `this handler only publishes \`${published}\``, dnsRecord("", []));
+  }
 
   const [zone, record] = [canonical(required("zone")), canonical(required("record"))];
   if (/[\x80-\uffff]/.test(record)) throw invalid("record", `\`${record}\` is not ASCII: write it in Punycode (xn--...)`);
@@ -66,6 +68,7 @@ function handle(event) {
   }
   const changed = update.rrsets.length > 0;
   if (changed) send("PATCH", url, { json: { rrsets: update.rrsets } });
+  checkDisabled(found, target);
   const foreign = FAMILIES.flatMap((family) => foreignIn(target, family, found[family.type].values));
   return outcome(changed, update.text, dnsRecord(record, foreign.map(show)));
 }
@@ -188,4 +191,22 @@ function compare(record, found, wanted, ttl) {
     rrsets.push({ name: record, type: family.type, ...change, records });
   }
   return { rrsets, text: `${record} ${words.join(", ")}` };
+}
+
+/**
+ * Fails if a dead address had to stay, because all healthy ones are disabled.
+ * @param {Found} found
+ * @param {Wanted} wanted
+ */
+function checkDisabled(found, wanted) {
+  for (const family of FAMILIES) {
+    const { values, disabled } = found[family.type];
+    const off = disabled.map((entry) => parse(entry.content));
+    const published = wanted.published.filter((address) => address.length === family.digits);
+    const dead = values.filter((address) => wanted.claimed.includes(address));
+    if (published.length > 0 && dead.length > 0 && published.every((address) => off.includes(address))) {
+      const problem = `the ${family.type} record keeps ${list(dead)}, because all healthy addresses are disabled`;
+      throw permanent(`${problem}: enable ${list(published)} in PowerDNS`);
+    }
+  }
 }

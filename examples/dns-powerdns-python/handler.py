@@ -66,7 +66,7 @@ def handle(event: Event) -> Outcome:
     published = app("app")
     if event.app not in (None, published):
         # Only runs for the same application are serialised, so this run could undo a newer write.
-        return outcome(False, f"this handler only publishes `{published}`")
+        return outcome(False, f"this handler only publishes `{published}`", dns_record("", []))
 
     zone, record = canonical(required("zone")), canonical(required("record"))
     if not record.isascii():
@@ -84,6 +84,7 @@ def handle(event: Event) -> Outcome:
         rrsets, text = compare(record, found, target, ttl)
     if rrsets:
         send("PATCH", url, json={"rrsets": rrsets})
+    check_disabled(found, target)
     foreign = foreign_in(target, (address for each in found.values() for address in each.live.values))
     return outcome(bool(rrsets), text, dns_record(record, foreign))
 
@@ -175,6 +176,15 @@ def compare(record: str, found: dict[str, Found], wanted: Wanted, ttl: int) -> t
         change = {"changetype": "REPLACE", "ttl": planned.ttl} if records else {"changetype": "DELETE"}
         rrsets.append({"name": record, "type": family, **change, "records": records})
     return rrsets, f"{record} {', '.join(words)}"
+
+
+def check_disabled(found: dict[str, Found], wanted: Wanted) -> None:
+    """Fails if a dead address had to stay, because all healthy ones are disabled."""
+    for family, (live, disabled) in found.items():
+        published, dead = among(wanted.published, family), live.values & wanted.claimed
+        if published and dead and published <= {parse(entry["content"]) for entry in disabled}:
+            problem = f"the {family} record keeps {listed(dead)}, because all healthy addresses are disabled"
+            raise Permanent(f"{problem}: enable {listed(published)} in PowerDNS")
 
 
 def zone(content: str) -> str:
