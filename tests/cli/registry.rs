@@ -8,6 +8,7 @@ use std::process::Output;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use ed25519_dalek::{Digest as _, Sha512, Signature, Signer as _, SigningKey};
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::json;
@@ -41,7 +42,9 @@ impl Server {
         let config = site.config(&(site.good() + &self.section(rules)));
         let mut command = command(&["handler", "verify", &self.reference(reference), "--config", &config]);
         command.env("TMPDIR", temp.path()).env("HOME", temp.path()).env("XDG_RUNTIME_DIR", temp.path());
-        for name in ["DOCKER_CONFIG", "REGISTRY_AUTH_FILE", "XDG_CONFIG_HOME", "HTTPS_PROXY", "https_proxy"] {
+        for name in
+            ["DOCKER_CONFIG", "REGISTRY_AUTH_FILE", "XDG_CONFIG_HOME", "HTTPS_PROXY", "https_proxy", "SUDO_USER"]
+        {
             command.env_remove(name);
         }
         let output = command.envs(environment.iter().copied()).output().unwrap();
@@ -227,6 +230,9 @@ fn minisign_has_to_have_signed_the_bytes() {
     assert!(signed(b"nonsense").refuses(":1.0", &rules("acme")).contains("its signature cannot be read"));
 }
 
+/// Signs a message.
+type Sign<'a> = &'a dyn Fn(&[u8]) -> Vec<u8>;
+
 #[test]
 fn cosign_has_to_have_signed_this_very_artifact() {
     let random = SystemRandom::new();
@@ -234,14 +240,36 @@ fn cosign_has_to_have_signed_this_very_artifact() {
         let pkcs8 = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, &random).unwrap();
         EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, pkcs8.as_ref(), &random).unwrap()
     };
+    let sign = |key: &EcdsaKeyPair, message: &[u8]| key.sign(&random, message).unwrap().as_ref().to_vec();
     let (acme, other) = (key(), key());
+    check_cosign(&pem(acme.public_key().as_ref()), &|message| sign(&acme, message), &|message| sign(&other, message));
+}
+
+#[test]
+fn cosign_ed25519_signatures_are_plain_or_prehashed() {
+    let (acme, other) = (SigningKey::from_bytes(&[1; 32]), SigningKey::from_bytes(&[2; 32]));
+    let info =
+        [b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00".as_slice(), acme.verifying_key().as_bytes()].concat();
+    let public = format!("-----BEGIN PUBLIC KEY-----\n{}\n-----END PUBLIC KEY-----\n", BASE64_STANDARD.encode(info));
+    let forms: [fn(&SigningKey, &[u8]) -> Signature; 2] = [
+        |key, message| key.sign(message),
+        |key, message| key.sign_prehashed(Sha512::new_with_prefix(message), None).unwrap(),
+    ];
+    for sign in forms {
+        let sign = |key: &SigningKey, message: &[u8]| sign(key, message).to_bytes().to_vec();
+        check_cosign(&public, &|message| sign(&acme, message), &|message| sign(&other, message));
+    }
+}
+
+/// In both of cosign's formats, only a signature of this artifact by `acme`, the owner of `public_key`, is accepted.
+fn check_cosign(public_key: &str, acme: Sign<'_>, other: Sign<'_>) {
     let folder = tempfile::tempdir().unwrap();
     let public = folder.path().join("cosign.pub");
-    fs::write(&public, pem(acme.public_key().as_ref())).unwrap();
+    fs::write(&public, public_key).unwrap();
     let rules = format!("require = \"cosign\"\nkeys = [{public:?}]");
     // Which signer signed which artifact, and beside which one; by cosign's version 2 or 3.
-    let signed = |version: u32, key: &EcdsaKeyPair, of: Option<&str>| {
-        let sign = |message: &[u8]| BASE64_STANDARD.encode(key.sign(&random, message).unwrap());
+    let signed = |version: u32, key: Sign<'_>, of: Option<&str>| {
+        let sign = |message: &[u8]| BASE64_STANDARD.encode(key(message));
         let mut shelf = Shelf::new();
         let artifact = shelf.artifact("1.0", WASM_CONFIG, "application/wasm", COMPONENT, &json!({}));
         let (of, tag) = (of.unwrap_or(&artifact), artifact.replace(':', "-"));
@@ -288,9 +316,9 @@ fn cosign_has_to_have_signed_this_very_artifact() {
         Server::of(shelf)
     };
     for version in [2, 3] {
-        assert!(signed(version, &acme, None).takes(":1.0", &rules).contains("signed by  cosign key "));
-        assert!(signed(version, &other, None).refuses(":1.0", &rules).contains("signed by none of the keys"));
-        let another = signed(version, &acme, Some(&digest(b"another"))).refuses(":1.0", &rules);
+        assert!(signed(version, acme, None).takes(":1.0", &rules).contains("signed by  cosign key "));
+        assert!(signed(version, other, None).refuses(":1.0", &rules).contains("signed by none of the keys"));
+        let another = signed(version, acme, Some(&digest(b"another"))).refuses(":1.0", &rules);
         assert!(another.contains("a good one, but of something else: sha256:"), "{another}");
     }
     assert!(Server::of(Shelf::new()).refuses(":1.0", &rules).contains("it is not signed"));

@@ -49,6 +49,25 @@ fn the_advice_works_as_typed() {
 }
 
 #[test]
+fn errors_under_sudo_say_how_to_pass_the_missing_variable() {
+    let error = |registry: &Server, environment: &[(&str, &str)]| {
+        String::from_utf8(registry.verify(":1.0", "", environment).stderr).unwrap()
+    };
+    let sudo = ("SUDO_USER", "me");
+    let hangs_up = Server::start(|_| Reply::Once(Vec::new()));
+    for (registry, name, value) in [
+        (with_password(), "PICORED_REGISTRY_AUTH", "r.example=me:wrong"),
+        (hangs_up, "HTTPS_PROXY", "socks5://127.0.0.1"),
+    ] {
+        let dropped = error(&registry, &[sudo]);
+        assert!(dropped.contains(&format!("`sudo --preserve-env={name}")), "{dropped}");
+        for other in [error(&registry, &[]), error(&registry, &[sudo, (name, value)])] {
+            assert!(!other.is_empty() && !other.contains("sudo"), "{other}");
+        }
+    }
+}
+
+#[test]
 fn podmans_logins_are_found() {
     let registry = with_password();
     let folder = tempfile::tempdir().unwrap();

@@ -59,6 +59,17 @@ async fn a_granted_request_is_sent_once_and_answered() {
 }
 
 #[tokio::test]
+async fn empty_body_has_a_length_if_the_method_expects_a_body() {
+    for (method, has_length) in [("POST", true), ("PUT", true), ("PATCH", true), ("GET", false), ("DELETE", false)] {
+        let server = Server::start("").await;
+        let grants = [grant(&server.origin(), &[method], &["/"], LOOPBACK)];
+        ask(&[("url", &format!("{}/hello", server.origin())), ("method", method)], &grants).await;
+        let lengths: Vec<_> = server.seen().iter().map(|head| head.contains("\r\ncontent-length: 0\r\n")).collect();
+        assert_eq!(lengths, [has_length; 2], "{method}");
+    }
+}
+
+#[tokio::test]
 async fn a_node_without_majority_sends_no_requests() {
     for fixture in ["fetch", "fetch-wasi"] {
         let server = Server::start("").await;
