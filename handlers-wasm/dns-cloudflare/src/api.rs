@@ -71,9 +71,11 @@ impl Api {
         let id = match config::optional("zone_id")? {
             Some(id) => checked(id)?,
             None => {
-                let url = format!("{api}/zones?name={}", encoded(zone.trim_end_matches('.')));
+                // Cloudflare names zones in Unicode, but records in Punycode.
+                let unicode = canonical(config::optional("unicode:zone")?.as_deref().unwrap_or(zone));
+                let url = format!("{api}/zones?name={}", encoded(unicode.trim_end_matches('.')));
                 let found: Vec<Zone> = call(Request::new("GET", &url))?.0;
-                only(zone, found)?
+                only([&unicode, zone], found)?
             }
         };
         Ok(Self { records: format!("{api}/zones/{}/dns_records", encoded(&id)) })
@@ -130,9 +132,9 @@ fn checked(id: String) -> Result<String, Failure> {
     Err(config::invalid("zone_id", format_args!("`{id}` is not 32 hexadecimal digits: leave it out to use `zone`")))
 }
 
-/// The id of the only zone of that name.
-fn only(zone: &str, found: Vec<Zone>) -> Result<String, Failure> {
-    let mut found = found.into_iter().filter(|found| canonical(&found.name) == zone);
+/// The id of the only zone with one of these spellings of a name.
+fn only(spellings @ [zone, _]: [&str; 2], found: Vec<Zone>) -> Result<String, Failure> {
+    let mut found = found.into_iter().filter(|found| spellings.contains(&canonical(&found.name).as_str()));
     match (found.next(), found.next()) {
         (Some(zone), None) => checked(zone.id),
         (None, _) => Err(config::invalid("zone", format_args!("the API token sees no zone `{zone}`"))),

@@ -63,13 +63,18 @@ impl Handler for Cloudflare {
 
 /// Updates the records that differ from the published addresses of `app`.
 fn publish(app: &str) -> Result<Outcome, Failure> {
-    let (zone, record) = name::in_zone(&config::required("zone")?, &config::required("record")?)?;
+    let (zone, record) = name::configured()?;
     let settings = Settings { ttl: config::ttl(60, TTLS)?, proxied: config::boolean("proxied")? };
     let wanted = cluster::wanted(app)?;
 
     let api = Api::new(&zone)?;
     let found = api.list(&record)?;
     let step = |extent| records::compare(&record, &found, &wanted, settings, extent);
-    let outcome = write::write("Cloudflare", step, |batch| api.write(&record, batch))?;
-    Ok(outcome.with_dns_record(&record, wanted.foreign(found.iter().filter_map(Entry::address))))
+    let mut ttl = records::max_ttl(&found, &wanted);
+    let outcome = write::write("Cloudflare", step, |batch| {
+        api.write(&record, batch)?;
+        ttl = ttl.max(batch.max_ttl());
+        Ok(())
+    })?;
+    Ok(outcome.with_dns_record(&record, wanted.foreign(found.iter().filter_map(Entry::address))).with_dns_ttl(ttl))
 }

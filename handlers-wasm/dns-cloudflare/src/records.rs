@@ -11,6 +11,9 @@ use picored_handler::record::{Family, Record, Wanted, beside_alias, list};
 use picored_handler::write::{Extent, Step, plan};
 use serde::{Deserialize, Serialize};
 
+/// The seconds that Cloudflare's automatic TTL, written as 1, stands for.
+const AUTOMATIC_TTL: u32 = 300;
+
 /// A record as Cloudflare lists it. Types other than A, AAAA and CNAME may lack some fields.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Entry {
@@ -96,9 +99,25 @@ impl Batch {
         patched.chain(self.posts.iter().map(|post| post.content))
     }
 
+    /// The largest TTL that it writes, in seconds.
+    pub(crate) fn max_ttl(&self) -> u32 {
+        let patched = self.patches.iter().filter_map(|patch| patch.ttl);
+        patched.chain(self.posts.iter().map(|post| post.ttl)).map(seconds).fold(0, u32::max)
+    }
+
     fn is_empty(&self) -> bool {
         self.deletes.is_empty() && self.patches.is_empty() && self.posts.is_empty()
     }
+}
+
+/// The largest TTL among the records of the types that the application uses, in seconds.
+pub(crate) fn max_ttl(found: &[Entry], wanted: &Wanted) -> u32 {
+    let is_used = |entry: &&Entry| Family::ALL.iter().any(|it| it.name() == entry.r#type && wanted.concerns(*it));
+    found.iter().filter(is_used).map(|entry| seconds(entry.ttl)).fold(0, u32::max)
+}
+
+fn seconds(ttl: u32) -> u32 {
+    if ttl == 1 { AUTOMATIC_TTL } else { ttl }
 }
 
 /// Compares the records of the name `record` with the wanted ones, and returns the batch for `extent`.

@@ -1,16 +1,14 @@
-//! Hetzner's API: zone URLs, pagination, errors, and asynchronous actions.
-//!
-//! It decides nothing about records. A change counts only once Hetzner reports that its action succeeded.
+//! Hetzner's API: zone URLs, pagination and errors. It decides nothing about records, and waits for no action.
 
-use std::thread::sleep;
-use std::time::Duration;
+use std::fmt::{self, Display};
 
-use picored_handler::http::{Explained, Failed, Request, Response, encoded, json};
+use picored_handler::http::{Explain, Explained, Failed, Request, Response, encoded, json};
 use picored_handler::rrset::Target;
-use picored_handler::{Delay, Failure, config};
+use picored_handler::{Failure, config, log};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
+use crate::actions::Action;
 use crate::rrsets::{Rrset, Write, relative};
 
 const DEFAULT: &str = "https://api.hetzner.cloud/v1";
@@ -21,11 +19,6 @@ const MAX_PAGES: u32 = 20;
 
 /// Error codes that are transient, although their status blames the request.
 const TRANSIENT: [&str; 5] = ["conflict", "locked", "maintenance", "resource_unavailable", "uniqueness_error"];
-
-/// The delays between polls of an action, in milliseconds. Most actions take less than a second.
-const PAUSES: [u64; 6] = [100, 200, 400, 800, 1600, 3200];
-/// The delay before the run is retried if an action takes longer, in milliseconds.
-const LATER: u32 = 10_000;
 
 /// The records of one name.
 pub(crate) struct Api {
@@ -56,10 +49,8 @@ struct Started {
 }
 
 #[derive(Deserialize)]
-struct Action {
-    id: u64,
-    status: String,
-    error: Option<Complaint>,
+struct Actions {
+    actions: Vec<Action>,
 }
 
 #[derive(Deserialize)]
@@ -68,9 +59,15 @@ struct Refusal {
 }
 
 #[derive(Deserialize)]
-struct Complaint {
-    code: String,
+pub(crate) struct Complaint {
+    pub(crate) code: String,
     message: String,
+}
+
+impl Display for Complaint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({})", self.message, self.code)
+    }
 }
 
 impl Api {
@@ -97,73 +94,61 @@ impl Api {
         Err(Failure::Permanent(format!("the name has more than {MAX_PAGES} pages of records")))
     }
 
-    /// Sends a change, and waits until it is applied.
-    pub(crate) fn write(&self, write: &Write) -> Result<(), Failed> {
+    /// Sends a change, and returns the action that applies it. A dry run has none.
+    pub(crate) fn write(&self, write: &Write) -> Result<Option<Action>, Failed> {
         let request = Request::new("POST", &format!("{}{}", self.rrsets, write.path)).json(&write.body)?;
-        let answer = send(request)?;
+        let answer = send(request, explain_write)?;
         if answer.is_silent() {
-            return Ok(());
+            return Ok(None);
         }
-        let mut action = json::<Started>(&answer.body, "Hetzner")?.action;
-        let mut pauses = PAUSES.into_iter();
-        while !is_over(&action)? {
-            let Some(pause) = pauses.next() else {
-                let reason = "Hetzner is still applying the change: the record will be checked again".to_string();
-                return Err(Failure::RetryAfter(Delay { milliseconds: LATER, reason }).into());
-            };
-            sleep(Duration::from_millis(pause));
-            action = call::<Started>(Request::new("GET", &format!("{}/actions/{}", self.zones, action.id)))?.action;
-        }
-        Ok(())
+        Ok(Some(json::<Started>(&answer.body, "Hetzner")?.action))
     }
-}
 
-/// Whether the action has succeeded; one that failed is an error.
-fn is_over(action: &Action) -> Result<bool, Failure> {
-    match (action.status.as_str(), &action.error) {
-        ("success", _) => Ok(true),
-        ("running", _) => Ok(false),
-        (_, Some(error)) => Err(Failure::Retry(format!("Hetzner did not carry out the change: {}", in_words(error)))),
-        (status, None) => Err(Failure::Retry(format!("Hetzner did not carry out the change: status {status}"))),
+    /// The current state of an action.
+    pub(crate) fn action(&self, id: u64) -> Result<Action, Failure> {
+        Ok(call::<Started>(Request::new("GET", &format!("{}/actions/{id}", self.zones)))?.action)
+    }
+
+    /// The newest running actions of all zones in the project. If Hetzner will not list them, a correct record must not
+    /// count as failed for good, so there are none.
+    pub(crate) fn running_actions(&self) -> Result<Vec<Action>, Failure> {
+        let url = format!("{}/actions?status=running&sort=id:desc&per_page=50", self.zones);
+        match call(Request::new("GET", &url)) {
+            Ok(Actions { actions }) => Ok(actions),
+            Err(Failure::Permanent(reason)) => {
+                log::warn(&format!("cannot tell whether an earlier change is still being applied: {reason}"));
+                Ok(Vec::new())
+            }
+            Err(failure) => Err(failure),
+        }
     }
 }
 
 fn call<T: DeserializeOwned>(request: Request) -> Result<T, Failure> {
-    json(&send(request)?.body, "Hetzner")
+    json(&send(request, explain)?.body, "Hetzner")
 }
 
-fn send(request: Request) -> Result<Response, Failed> {
+fn send(request: Request, explain: Explain) -> Result<Response, Failed> {
     request.header("accept", "application/json").explained_by(explain).send()
 }
 
 fn explain(answer: &[u8]) -> Option<Explained> {
-    let Refusal { error } = json(answer, "Hetzner").ok()?;
-    Some(Explained { text: in_words(&error), passing: TRANSIENT.contains(&error.code.as_str()) })
+    explain_with(answer, |code| TRANSIENT.contains(&code))
 }
 
-fn in_words(Complaint { code, message }: &Complaint) -> String {
-    format!("{message} ({code})")
+/// A write only names sets that were just listed, so one that is not found was deleted concurrently.
+fn explain_write(answer: &[u8]) -> Option<Explained> {
+    explain_with(answer, |code| TRANSIENT.contains(&code) || code == "not_found")
+}
+
+fn explain_with(answer: &[u8], is_transient: fn(&str) -> bool) -> Option<Explained> {
+    let Refusal { error } = json(answer, "Hetzner").ok()?;
+    Some(Explained { text: error.to_string(), passing: is_transient(&error.code) })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn action(answer: &str) -> Result<bool, Failure> {
-        is_over(&json::<Started>(answer.as_bytes(), "Hetzner").unwrap().action)
-    }
-
-    #[test]
-    fn action_is_finished_when_it_succeeds() {
-        let answer = |status: &str, error: &str| {
-            format!(r#"{{"action":{{"id":1,"command":"set_rrset_records","status":"{status}","error":{error}}}}}"#)
-        };
-        assert!(action(&answer("success", "null")).unwrap());
-        assert!(!action(&answer("running", "null")).unwrap());
-        let error = r#"{"code":"action_failed","message":"Action failed"}"#;
-        let Err(Failure::Retry(reason)) = action(&answer("error", error)) else { panic!("it failed") };
-        assert_eq!(reason, "Hetzner did not carry out the change: Action failed (action_failed)");
-    }
 
     #[test]
     fn errors_are_parsed_and_some_are_transient() {

@@ -6,9 +6,12 @@
 use picored_handler::Failure;
 use picored_handler::http::encoded;
 use picored_handler::name::below;
-use picored_handler::record::{Change, Plan};
+use picored_handler::record::{Change, Family, Plan};
 use picored_handler::rrset::{Found, Target};
 use serde::{Deserialize, Serialize};
+
+/// The TTL of a new zone, in seconds. It stands in for the zone's real one, which the handler may not read.
+const DEFAULT_ZONE_TTL: u32 = 3600;
 
 /// The records of one name and type.
 #[derive(Debug, Deserialize)]
@@ -18,6 +21,8 @@ pub(crate) struct Rrset {
     /// `None` means the zone's TTL.
     ttl: Option<u32>,
     records: Vec<Entry>,
+    /// The zone's id.
+    pub(crate) zone: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -33,6 +38,8 @@ pub(crate) struct Write {
     /// The path, relative to the zone's sets.
     pub(crate) path: String,
     pub(crate) body: Body,
+    /// Whether the earlier requests must have been applied first.
+    pub(crate) waits: bool,
 }
 
 /// Each kind of request uses some of these fields.
@@ -53,6 +60,12 @@ impl Write {
     pub(crate) fn place(&self) -> (&str, Option<&str>) {
         (&self.path, self.body.r#type)
     }
+
+    /// The TTL that the request gives its set, if it sets one.
+    fn ttl(&self) -> Option<u32> {
+        let creates = self.body.name.is_some();
+        self.body.ttl.or(creates.then_some(DEFAULT_ZONE_TTL))
+    }
 }
 
 /// The name relative to the zone.
@@ -61,6 +74,18 @@ pub(crate) fn relative(target: &Target) -> &str {
         "" => "@",
         name => name,
     }
+}
+
+/// The name as a path segment. Hetzner does not decode it, so `@` and `*` must stay as they are.
+fn segment(name: &str) -> String {
+    encoded(name).replace("%40", "@").replace("%2A", "*")
+}
+
+/// The largest TTL among the application's sets, before and after `written`.
+pub(crate) fn max_ttl(target: &Target, found: &[Rrset], written: &[Write]) -> u32 {
+    let is_used = |kind: &str| Family::ALL.iter().any(|it| it.name() == kind && target.wanted.concerns(*it));
+    let own = found.iter().filter(|set| set.name == relative(target) && is_used(&set.r#type));
+    own.map(|set| set.ttl.unwrap_or(DEFAULT_ZONE_TTL)).chain(written.iter().filter_map(Write::ttl)).fold(0, u32::max)
 }
 
 /// The addresses among the sets that were listed.
@@ -76,23 +101,33 @@ pub(crate) fn read(target: &Target, found: &[Rrset]) -> Result<Found, Failure> {
 }
 
 /// The requests for all sets, in order. A set that only loses addresses comes last, so that the name keeps its
-/// addresses if an earlier request is refused.
+/// addresses if an earlier request is refused. It waits for the others if the name has no healthy address yet.
 pub(crate) fn all_writes(target: &Target, found: &[Rrset], plans: &[Plan]) -> Vec<Write> {
     let (losing, gaining): (Vec<_>, Vec<_>) = plans.iter().partition(|plan| plan.published.is_empty());
-    gaining.into_iter().chain(losing).flat_map(|plan| writes(target, found, plan)).collect()
+    let is_healthy = |entry: &Entry| {
+        entry
+            .value
+            .parse()
+            .is_ok_and(|address| Family::ALL.iter().any(|it| target.wanted.published(*it).contains(&address)))
+    };
+    let waits = !found.iter().filter(|set| set.name == relative(target)).flat_map(|set| &set.records).any(is_healthy);
+    let gaining = gaining.into_iter().flat_map(|plan| writes(target, found, plan));
+    let losing = losing.into_iter().flat_map(|plan| writes(target, found, plan));
+    gaining.chain(losing.map(|write| Write { waits, ..write })).collect()
 }
 
 /// The requests for one set. Values come first, because a dead address does more harm than a wrong TTL.
 pub(crate) fn writes(target: &Target, found: &[Rrset], plan: &Plan) -> Vec<Write> {
     let (name, kind) = (relative(target), plan.family.name());
-    let action = |action: &str, body| Write { path: format!("/{}/{kind}/actions/{action}", encoded(name)), body };
+    let write = |path, body| Write { path, body, waits: false };
+    let action = |action: &str, body| write(format!("/{}/{kind}/actions/{action}", segment(name)), body);
     let entry = |value: String| Entry { value, comment: None };
     let Some(set) = found.iter().find(|set| set.name == name && set.r#type == kind) else {
         let records = Some(plan.values.iter().map(|address| entry(address.to_string())).collect());
         // 0 means the zone's TTL, copied from the other record.
         let ttl = Some(plan.ttl).filter(|ttl| *ttl > 0);
         let body = Body { name: Some(name.to_string()), r#type: Some(kind), ttl, records };
-        return vec![Write { path: String::new(), body }];
+        return vec![write(String::new(), body)];
     };
     if plan.change == Change::Delete {
         let records = Some(set.records.iter().map(|old| entry(old.value.clone())).collect());

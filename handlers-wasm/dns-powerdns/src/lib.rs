@@ -11,7 +11,7 @@ use picored_handler::http::{Failed, Request, encoded};
 use picored_handler::write::{self, Extent};
 use picored_handler::{Delay, Description, Event, Failure, Handler, Outcome, cluster, config, log, record};
 
-use crate::zone::{Found, Target};
+use crate::zone::{Found, Patch, Target};
 
 /// The maximum number of search results. No name has that many records.
 const MAX_HITS: usize = 1000;
@@ -55,7 +55,7 @@ impl Handler for Powerdns {
 
 /// Updates the records that differ from the published addresses of `app`.
 fn publish(app: &str) -> Result<Outcome, Failure> {
-    let target = Target::new(&config::required("zone")?, &config::required("record")?)?;
+    let target = Target::new(&config::domain("zone")?, &config::domain("record")?)?;
     let ttl = config::ttl(60, TTLS)?;
     let server = server()?;
     let url = format!("{server}/zones/{}", encoded(target.zone()));
@@ -65,7 +65,7 @@ fn publish(app: &str) -> Result<Outcome, Failure> {
     let found = match request("GET", &query).send() {
         Ok(answer) => {
             let found = target.read(&answer.body)?;
-            match target.compare(&found, &wanted, ttl, Extent::Whole)?.change {
+            match target.compare(&found, &wanted, ttl, Extent::Whole).change {
                 Some(_) => whole(&target, &url)?.unwrap_or(found),
                 None => found,
             }
@@ -74,17 +74,24 @@ fn publish(app: &str) -> Result<Outcome, Failure> {
         Err(failed) => return Err(failed.into()),
     };
 
-    let mut is_serial_new = false;
-    let step = |extent| target.compare(&found, &wanted, ttl, extent);
-    let mut outcome = write::write("PowerDNS", step, |patch: &Vec<u8>| {
-        let answer = request("PATCH", &url).body("application/json", patch.clone()).send()?;
+    let (mut is_serial_new, mut max_ttl) = (false, found.max_ttl(&wanted));
+    let step = |extent| Ok(target.compare(&found, &wanted, ttl, extent));
+    let mut outcome = write::write("PowerDNS", step, |patch: &Patch<'_>| {
+        let answer = request("PATCH", &url).json(patch)?.send()?;
         is_serial_new = answer.header("x-pdns-new-serial").is_some();
+        max_ttl = max_ttl.max(patch.max_ttl());
         Ok(())
     })?;
-    if outcome.changed {
-        outcome.text += &secondaries(&target, &url, &found, is_serial_new);
+    outcome = outcome.with_dns_record(target.record(), wanted.foreign(found.addresses())).with_dns_ttl(max_ttl);
+    // Old servers do not list the setting, so only a write shows that the serial stays.
+    let is_serial_fixed = found.soa_edit_api.as_ref().map_or(found.is_primary && outcome.changed, String::is_empty);
+    if is_serial_fixed && !is_serial_new {
+        outcome = warn_of_serial(&target, outcome);
     }
-    Ok(outcome.with_dns_record(target.record(), wanted.foreign(found.addresses())))
+    if outcome.changed && found.is_primary {
+        outcome.text += &notify_secondaries(&url);
+    }
+    Ok(outcome.with_dns_missing(found.withheld(&wanted)?))
 }
 
 /// Reads the zone without a filter. PowerDNS before 5.0 omits disabled records from a filtered answer, and a write
@@ -105,8 +112,9 @@ fn whole(target: &Target, url: &str) -> Result<Option<Found>, Failure> {
 /// Finds the records by a search. Before 4.6 PowerDNS has no filter for a name and sends the whole zone, which may be more
 /// than a handler can read.
 fn searched(target: &Target, server: &str) -> Result<Found, Failure> {
-    let name = target.record().trim_end_matches('.');
-    let url = format!("{server}/search-data?q={}&max={MAX_HITS}&object_type=record", encoded(name));
+    // In a search, `*` would match every name in the zone. `?` matches one character.
+    let name = target.record().trim_end_matches('.').replace('*', "?");
+    let url = format!("{server}/search-data?q={}&max={MAX_HITS}&object_type=record", encoded(&name));
     let found = request("GET", &url).send().map_err(Failure::from);
     found.and_then(|answer| target.read_hits(&answer.body, MAX_HITS)).map_err(|failure| {
         let why = |reason| {
@@ -123,34 +131,34 @@ fn searched(target: &Target, server: &str) -> Result<Found, Failure> {
     })
 }
 
-/// Notifies the zone's secondaries of a change. Returns notes for the operator, to append to the outcome.
-fn secondaries(target: &Target, url: &str, found: &Found, is_serial_new: bool) -> String {
-    let mut notes = String::new();
-    let is_serial_fixed = found.soa_edit_api.as_ref().map_or(found.is_primary, String::is_empty);
-    if is_serial_fixed && !is_serial_new {
-        let zone = target.zone().trim_end_matches('.');
-        let note = format!(
-            "the zone's serial does not move, so that secondaries keep the old record: run `pdnsutil set-meta {zone} \
-             SOA-EDIT-API DEFAULT` on the PowerDNS server"
-        );
-        log::warn(&note);
-        notes = format!("; {note}");
+/// Adds the warning that changes do not raise the zone's serial.
+fn warn_of_serial(target: &Target, mut outcome: Outcome) -> Outcome {
+    let zone = target.zone().trim_end_matches('.');
+    let warning = format!(
+        "the zone's serial does not move, so that secondaries keep the old record: run `pdnsutil set-meta {zone} \
+         SOA-EDIT-API DEFAULT` on the PowerDNS server"
+    );
+    if outcome.changed {
+        log::warn(&warning);
+        outcome.text += &format!("; {warning}");
     }
-    if found.is_primary {
-        notes += &match request("PUT", &format!("{url}/notify")).send() {
-            Ok(_) => "; secondaries notified".to_string(),
-            Err(failed) if failed.kind == "denied" => {
-                "; secondaries see it within a minute: to notify them at once, add \"PUT\" to the methods of the \
-                 handler's grant"
-                    .to_string()
-            }
-            Err(Failed { failure: Failure::Permanent(reason) | Failure::Retry(reason), .. }) => {
-                format!("; secondaries were not notified: {reason}")
-            }
-            Err(_) => "; secondaries were not notified: PowerDNS is busy".to_string(),
-        };
+    outcome.with_dns_warning(&warning)
+}
+
+/// Notifies the zone's secondaries of a change. Returns a note for the operator, to append to the outcome.
+fn notify_secondaries(url: &str) -> String {
+    match request("PUT", &format!("{url}/notify")).send() {
+        Ok(_) => "; secondaries notified".to_string(),
+        Err(failed) if failed.kind == "denied" => {
+            "; secondaries see it within a minute: to notify them at once, add \"PUT\" to the methods of the \
+             handler's grant"
+                .to_string()
+        }
+        Err(Failed { failure: Failure::Permanent(reason) | Failure::Retry(reason), .. }) => {
+            format!("; secondaries were not notified: {reason}")
+        }
+        Err(_) => "; secondaries were not notified: PowerDNS is busy".to_string(),
     }
-    notes
 }
 
 /// The server's URL in the API.

@@ -64,19 +64,20 @@ struct Rrset {
     records: Vec<Entry>,
 }
 
-#[derive(Clone, Debug, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 struct Entry {
     content: String,
     #[serde(default)]
     disabled: bool,
 }
 
-#[derive(Serialize)]
-struct Patch<'a> {
+/// The body of a PATCH.
+#[derive(Debug, PartialEq, Serialize)]
+pub(crate) struct Patch<'a> {
     rrsets: Vec<RrsetChange<'a>>,
 }
 
-#[derive(Serialize)]
+#[derive(Debug, PartialEq, Serialize)]
 struct RrsetChange<'a> {
     name: &'a str,
     r#type: &'a str,
@@ -86,9 +87,18 @@ struct RrsetChange<'a> {
     records: Vec<Entry>,
 }
 
+impl Patch<'_> {
+    /// The largest TTL that it writes.
+    pub(crate) fn max_ttl(&self) -> u32 {
+        self.rrsets.iter().filter_map(|rrset| rrset.ttl).fold(0, u32::max)
+    }
+}
+
 impl Set {
-    fn disabled_addresses(&self) -> BTreeSet<IpAddr> {
-        self.disabled.iter().filter_map(|entry| entry.content.parse().ok()).collect()
+    /// The addresses among `published` that the zone's operator has disabled.
+    fn withheld(&self, published: &BTreeSet<IpAddr>) -> BTreeSet<IpAddr> {
+        let disabled = self.disabled.iter().filter_map(|entry| entry.content.parse().ok());
+        disabled.filter(|address| published.contains(address)).collect()
     }
 }
 
@@ -96,6 +106,31 @@ impl Found {
     /// The addresses of all enabled records.
     pub(crate) fn addresses(&self) -> impl Iterator<Item = IpAddr> {
         self.sets.iter().flat_map(|(_, set)| set.live.values.iter().copied())
+    }
+
+    /// The largest TTL among the records of the types that the application uses.
+    pub(crate) fn max_ttl(&self, wanted: &Wanted) -> u32 {
+        self.sets.iter().filter(|(family, _)| wanted.concerns(*family)).map(|(_, set)| set.live.ttl).fold(0, u32::max)
+    }
+
+    /// The healthy addresses that are disabled. It is an error if they keep a dead address in its record.
+    pub(crate) fn withheld(&self, wanted: &Wanted) -> Result<BTreeSet<IpAddr>, Failure> {
+        let mut all = BTreeSet::new();
+        for (family, set) in &self.sets {
+            let published = wanted.published(*family);
+            let withheld = set.withheld(&published);
+            let dead = &set.live.values - &wanted.foreign(set.live.values.iter().copied());
+            if !withheld.is_empty() && withheld == published && !dead.is_empty() {
+                return Err(Failure::Permanent(format!(
+                    "the {} record keeps {}, because all healthy addresses are disabled: enable {} in PowerDNS",
+                    family.name(),
+                    list(&dead),
+                    list(&withheld)
+                )));
+            }
+            all.extend(withheld);
+        }
+        Ok(all)
     }
 
     /// Adds the records of one type, if it is A or AAAA.
@@ -162,21 +197,15 @@ impl Target {
         Ok(found)
     }
 
-    /// Compares the current records with the wanted ones, and returns the body of the PATCH for `extent`.
-    pub(crate) fn compare(
-        &self,
-        found: &Found,
-        wanted: &Wanted,
-        ttl: u32,
-        extent: Extent,
-    ) -> Result<Step<Vec<u8>>, Failure> {
+    /// Compares the current records with the wanted ones, and returns the change for `extent`.
+    pub(crate) fn compare(&self, found: &Found, wanted: &Wanted, ttl: u32, extent: Extent) -> Step<Patch<'_>> {
         let none = Set::default();
         let (mut rrsets, mut words) = (Vec::new(), Vec::new());
         let set_of = |family| found.sets.iter().find(|(of, _)| *of == family).map_or(&none, |(_, set)| set);
         let [a, aaaa] = Family::ALL.map(set_of);
         for (family, set, other) in [(Family::A, a, aaaa), (Family::Aaaa, aaaa, a)] {
             let published = wanted.published(family);
-            let withheld = &published & &set.disabled_addresses();
+            let withheld = set.withheld(&published);
             if !withheld.is_empty() && withheld == published {
                 // Writing the remaining addresses would empty the record.
                 words.push(format!("{}: left unchanged, because all healthy addresses are disabled", family.name()));
@@ -190,9 +219,8 @@ impl Target {
                 words.push(format!("left disabled {}", list(&withheld)));
             }
         }
-        let change = (!rrsets.is_empty()).then(|| serde_json::to_vec(&Patch { rrsets })).transpose();
-        let change = change.map_err(|error| Failure::Permanent(format!("the change could not be written: {error}")))?;
-        Ok(Step { change, text: format!("{} {}", self.record, words.join(", ")) })
+        let change = (!rrsets.is_empty()).then_some(Patch { rrsets });
+        Step { change, text: format!("{} {}", self.record, words.join(", ")) }
     }
 
     fn change<'a>(&'a self, plan: &Plan, set: &Set) -> Option<RrsetChange<'a>> {

@@ -17,7 +17,10 @@ const PER_PAGE: u32 = 20;
 const MAX_PAGES: u32 = 20;
 
 /// Error codes that are transient, although their status blames the request: a concurrent change, or throttling.
-const TRANSIENT: [&str; 4] = ["InvalidChangeBatch", "PriorRequestNotComplete", "Throttling", "ThrottlingException"];
+const TRANSIENT: [&str; 4] = ["ConcurrentModification", "PriorRequestNotComplete", "Throttling", "ThrottlingException"];
+/// The messages of `InvalidChangeBatch` for a set that changed after it was read. All others are permanent.
+const CHANGED_MEANWHILE: [&str; 3] =
+    ["but it already exists", "but it was not found", "do not match the current values"];
 
 /// The records of one hosted zone.
 pub(crate) struct Api {
@@ -84,8 +87,11 @@ fn explain(answer: &[u8]) -> Option<Explained> {
     };
     let code = texts("Code").next().unwrap_or(document.root_element().tag_name().name());
     let messages: Vec<&str> = texts("Message").collect();
-    (!messages.is_empty())
-        .then(|| Explained { text: format!("{} ({code})", messages.join("; ")), passing: TRANSIENT.contains(&code) })
+    let text = messages.join("; ");
+    // One such message is enough, because the other complaints are then about an outdated batch.
+    let lost_race = code == "InvalidChangeBatch" && CHANGED_MEANWHILE.iter().any(|words| text.contains(words));
+    let passing = lost_race || TRANSIENT.contains(&code);
+    (!messages.is_empty()).then(|| Explained { text: format!("{text} ({code})"), passing })
 }
 
 #[cfg(test)]
@@ -108,9 +114,29 @@ mod tests {
             "<InvalidChangeBatch {space}><Messages><Message>a</Message><Message>b &amp; c</Message></Messages>\
              </InvalidChangeBatch>"
         );
-        assert_eq!(explained(&batch), Some(("a; b & c (InvalidChangeBatch)".to_string(), true)));
+        assert_eq!(explained(&batch), Some(("a; b & c (InvalidChangeBatch)".to_string(), false)));
         assert_eq!(explained("<html/>"), None);
         assert_eq!(explained("busy"), None);
+    }
+
+    #[test]
+    fn invalid_batch_is_transient_only_after_a_concurrent_change() {
+        let set = "resource record set [name='www.example.org.', type='A']";
+        for (message, passing) in [
+            (format!("Tried to create {set} but it already exists"), true),
+            (format!("Tried to delete {set} but it was not found"), true),
+            (format!("Tried to delete {set} but the values provided do not match the current values"), true),
+            ("RRSet with DNS name www.example.org. is not permitted in zone example.net.".to_string(), false),
+            (
+                "RRSet of type A is not permitted because a conflicting RRSet of type CNAME already exists".to_string(),
+                false,
+            ),
+            ("Number of records limit of 10000 exceeded".to_string(), false),
+        ] {
+            let answer =
+                format!("<InvalidChangeBatch><Messages><Message>{message}</Message></Messages></InvalidChangeBatch>");
+            assert_eq!(explain(answer.as_bytes()).unwrap().passing, passing, "{message}");
+        }
     }
 
     #[test]

@@ -74,7 +74,7 @@ fn zone_id_is_validated() {
 #[test]
 fn zone_lookup_needs_exactly_one_match() {
     let zone = |id: u32, name: &str| Zone { id: format!("{id:032x}"), name: name.to_string() };
-    let found = only("example.org.", vec![zone(1, "sub.example.org"), zone(2, "Example.org")]);
+    let found = only(["example.org."; 2], vec![zone(1, "sub.example.org"), zone(2, "Example.org")]);
     assert_eq!(found.unwrap(), format!("{:032x}", 2));
     for (found, problem) in [
         (vec![zone(1, "sub.example.org")], "the API token sees no zone `example.org.`"),
@@ -83,7 +83,7 @@ fn zone_lookup_needs_exactly_one_match() {
             "the API token sees several zones `example.org.`: set `zone_id`",
         ),
     ] {
-        let Err(Failure::Permanent(reason)) = only("example.org.", found) else { panic!("found one") };
+        let Err(Failure::Permanent(reason)) = only(["example.org."; 2], found) else { panic!("found one") };
         assert_eq!(reason, format!("config key `zone`: {problem}"));
     }
 }

@@ -43,8 +43,9 @@ fn disabled(content: &str) -> Value {
 /// The change (null if there is none) and its description.
 fn update(rrsets: Value, wanted: &Wanted) -> (Value, String) {
     let found = target().read(&zone(rrsets)).unwrap();
-    let update = target().compare(&found, wanted, 60, Extent::Whole).unwrap();
-    (update.change.map_or(Value::Null, |patch| serde_json::from_slice(&patch).unwrap()), update.text)
+    let target = target();
+    let update = target.compare(&found, wanted, 60, Extent::Whole);
+    (update.change.map_or(Value::Null, |patch| serde_json::to_value(patch).unwrap()), update.text)
 }
 
 fn refusal(answer: &[u8]) -> Failure {
@@ -166,9 +167,10 @@ fn search_ignores_other_names() {
     ])
     .to_string();
     let found = target().read_hits(hits.as_bytes(), 6).unwrap();
-    let update = target().compare(&found, &wanted(&["192.0.2.4"], &["192.0.2.1"]), 60, Extent::Whole).unwrap();
-    let patch: Value = serde_json::from_slice(&update.change.unwrap()).unwrap();
+    let target = target();
+    let update = target.compare(&found, &wanted(&["192.0.2.4"], &["192.0.2.1"]), 60, Extent::Whole);
+    let patch = serde_json::to_value(update.change.unwrap()).unwrap();
     assert_eq!(patch["rrsets"][0]["records"], json!([live("192.0.2.4"), disabled("192.0.2.2")]));
-    let Failure::Permanent(reason) = target().read_hits(hits.as_bytes(), 5).unwrap_err() else { panic!("retried") };
+    let Failure::Permanent(reason) = target.read_hits(hits.as_bytes(), 5).unwrap_err() else { panic!("retried") };
     assert_eq!(reason, "the search for `www.example.org.` has more than 5 results");
 }

@@ -60,7 +60,10 @@ pub fn publish(
 ) -> Result<Outcome, Failure> {
     let app = app(key)?;
     match &event.app {
-        Some(other) if *other != app => Ok(Outcome::unchanged(format!("this handler only publishes `{app}`"))),
+        Some(other) if *other != app => {
+            // An empty name tells the host that this run confirms no record.
+            Ok(Outcome::unchanged(format!("this handler only publishes `{app}`")).with_dns_record("", []))
+        }
         _ => publish(&app),
     }
 }

@@ -25,6 +25,12 @@ pub fn required(key: &str) -> Result<String, Failure> {
         .ok_or_else(|| Failure::Permanent(format!("config key `{key}` is missing: set it in the handler's config")))
 }
 
+/// The domain name under `key`, which must be set. The host converts a name in Unicode to Punycode; a value that it
+/// cannot convert is returned as it is.
+pub fn domain(key: &str) -> Result<String, Failure> {
+    optional(&format!("ascii:{key}"))?.map_or_else(|| required(key), Ok)
+}
+
 /// The number under `key`, or `default` if there is none.
 pub fn number(key: &str, default: u32, range: RangeInclusive<u32>) -> Result<u32, Failure> {
     optional(key)?.map_or(Ok(default), |value| number_in(key, &value, range))

@@ -7,6 +7,11 @@ pub fn canonical(name: &str) -> String {
     format!("{}.", name.trim().trim_end_matches('.').to_ascii_lowercase())
 }
 
+/// [`in_zone`] for the config keys `zone` and `record`, which may be written in Unicode.
+pub fn configured() -> Result<(String, String), Failure> {
+    in_zone(&config::domain("zone")?, &config::domain("record")?)
+}
+
 /// The zone and the full name of a record in it, both [canonical]. A single label such as `www` is a name in the zone, and
 /// `@` is the zone itself. A name elsewhere is refused, since many providers would add their zone's name to it.
 pub fn in_zone(zone: &str, record: &str) -> Result<(String, String), Failure> {
@@ -21,6 +26,10 @@ pub fn in_zone(zone: &str, record: &str) -> Result<(String, String), Failure> {
     };
     if !record.is_ascii() {
         return Err(config::invalid("record", format_args!("`{record}` is not ASCII: write it in Punycode (xn--...)")));
+    }
+    if record.contains(|character: char| character.is_whitespace() || matches!(character, ',' | ';')) {
+        let problem = format!("`{record}` is not a single name: use one [[handler]] for each name");
+        return Err(config::invalid("record", problem));
     }
     let inside = record.strip_suffix(zone.as_str()).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'));
     if zone == "." || !inside {
@@ -80,6 +89,14 @@ mod tests {
         let Err(Failure::Permanent(reason)) = in_zone("exämple.org", "www.exämple.org") else { panic!("taken") };
         let words = "`www.exämple.org.` is not ASCII: write it in Punycode (xn--...)";
         assert_eq!(reason, format!("config key `record`: {words}"));
+    }
+
+    #[test]
+    fn list_of_names_is_refused() {
+        for record in ["example.org,www.example.org", "example.org www.example.org", "www;api", "www, api"] {
+            let Err(Failure::Permanent(reason)) = in_zone("example.org", record) else { panic!("took {record}") };
+            assert!(reason.ends_with("is not a single name: use one [[handler]] for each name"), "{reason}");
+        }
     }
 
     #[test]

@@ -41,7 +41,7 @@ impl Target {
     /// Reads `zone`, `record` and `ttl` from the config, and the addresses of `app`. `ttl` is the default, and `ttls`
     /// the range that the provider [usually accepts](config::ttl).
     pub fn configured(app: &str, ttl: u32, ttls: RangeInclusive<u32>) -> Result<Self, Failure> {
-        let (zone, record) = name::in_zone(&config::required("zone")?, &config::required("record")?)?;
+        let (zone, record) = name::configured()?;
         let ttl = config::ttl(ttl, ttls)?;
         Ok(Self { zone, record, ttl, wanted: cluster::wanted(app)? })
     }
@@ -83,9 +83,15 @@ impl Target {
             let Update { changes, text } = self.compare_for(extent, found);
             Ok(Step { change: (!changes.is_empty()).then_some(changes), text })
         };
-        let outcome = write(provider, step, |changes: &Vec<Plan>| send(changes))?;
+        let used = Family::ALL.into_iter().filter(|family| self.wanted.concerns(*family));
+        let mut ttl = used.map(|family| found.0[family as usize].ttl).fold(0, u32::max);
+        let outcome = write(provider, step, |changes: &Vec<Plan>| {
+            send(changes)?;
+            ttl = changes.iter().map(|plan| plan.ttl).fold(ttl, u32::max);
+            Ok(())
+        })?;
         let values = found.0.iter().flat_map(|record| record.values.iter().copied());
-        Ok(outcome.with_dns_record(&self.record, self.wanted.foreign(values)))
+        Ok(outcome.with_dns_record(&self.record, self.wanted.foreign(values)).with_dns_ttl(ttl))
     }
 
     fn compare_for(&self, extent: Extent, Found([a, aaaa]): &Found) -> Update {

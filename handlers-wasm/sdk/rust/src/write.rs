@@ -5,6 +5,8 @@
 //! record separately, then only the removal of dead addresses. The outcome says what was refused. The handler computes
 //! the change for each [`Extent`].
 
+use std::net::IpAddr;
+
 use crate::http::Failed;
 use crate::record::{Family, Plan, Record, Wanted};
 use crate::{Failure, Outcome, log};
@@ -29,6 +31,33 @@ pub struct Step<C> {
     pub change: Option<C>,
     /// For the event log.
     pub text: String,
+}
+
+/// Details of the record that [`Outcome::with_dns_record`] named last.
+impl Outcome {
+    /// Reports that resolvers may hold the record for `seconds`. Pass the TTL that was read and the one that was written:
+    /// the largest counts.
+    pub fn with_dns_ttl(mut self, seconds: u32) -> Self {
+        // It directly follows its record, because the host reads only the first attributes.
+        let place = self.attributes.iter().rposition(|(key, _)| key == "dns-record").map_or(0, |record| record + 1);
+        match self.attributes.get_mut(place).filter(|(key, _)| key == "dns-ttl") {
+            Some((_, value)) => *value = seconds.max(value.parse().unwrap_or_default()).to_string(),
+            None => self.attributes.insert(place, ("dns-ttl".to_string(), seconds.to_string())),
+        }
+        self
+    }
+
+    /// Reports published addresses that the record lacks because the zone's operator has disabled them.
+    pub fn with_dns_missing(mut self, addresses: impl IntoIterator<Item = IpAddr>) -> Self {
+        self.attributes.extend(addresses.into_iter().map(|address| ("dns-missing".to_string(), address.to_string())));
+        self
+    }
+
+    /// Reports a lasting problem of the zone, in one line with its remedy. Repeat it in every run until it is fixed.
+    pub fn with_dns_warning(mut self, text: &str) -> Self {
+        self.attributes.push(("dns-warning".to_string(), text.to_string()));
+        self
+    }
 }
 
 /// Sends the whole change that `step` computes. If `provider` refuses it permanently, falls back to the next extent.
@@ -204,6 +233,18 @@ mod tests {
             }
             assert_eq!(sent, requests, "{steps}, {taken}");
         }
+    }
+
+    #[test]
+    fn each_record_is_followed_by_its_largest_ttl() {
+        let outcome = Outcome::changed("").with_dns_record("a.example.", ["192.0.2.9".parse().unwrap()]);
+        let outcome = outcome.with_dns_ttl(60).with_dns_ttl(300).with_dns_ttl(30);
+        let outcome = outcome.with_dns_record("b.example.", []).with_dns_ttl(5);
+        let found: Vec<_> = outcome.attributes.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        assert_eq!(
+            found.join(" "),
+            "dns-record=a.example dns-ttl=300 dns-foreign=192.0.2.9 dns-record=b.example dns-ttl=5"
+        );
     }
 
     #[test]
