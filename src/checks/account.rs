@@ -35,8 +35,8 @@ fn judge(passwd: &str, user: &str, own: u32) -> Result<Option<Account>, String> 
         Some(account) if account.user == own => Ok(None),
         Some(account) if own == 0 => Ok(Some(account)),
         Some(_) => Err(format!(
-            "this runs as user id {own}, and only root can run a command as somebody else; leave `user` out, or run picored \
-             as root"
+            "picored runs as user id {own}, and only root can run a command as another user; leave `user` out, or run \
+             picored as root"
         )),
     }
 }
@@ -52,7 +52,7 @@ mod tests {
         let account = Account { user: 998, group: 997 };
         assert_eq!(judge(passwd, "nagios", 0), Ok(Some(account)));
         assert_eq!(judge(passwd, "nagios", 998), Ok(None), "it is itself");
-        assert!(judge(passwd, "nagios", 5).unwrap_err().starts_with("this runs as user id 5, and only root"));
+        assert!(judge(passwd, "nagios", 5).unwrap_err().starts_with("picored runs as user id 5, and only root"));
         assert_eq!(judge(passwd, "root", 0), Ok(None));
         for none in ["nagio", "bad", "x", ""] {
             assert_eq!(judge(passwd, none, 0), Err("/etc/passwd has no such user".into()), "{none}");

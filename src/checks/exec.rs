@@ -49,13 +49,13 @@ impl Runs {
 
     /// Runs the command once. The caller enforces the timeout: dropping this future kills the run.
     pub(super) async fn ask(&self, check: &ExecCheck, doing: &mut &'static str) -> Verdict {
-        *doing = "waiting for the end of the run before, which was killed";
-        let turn = self.turn.clone().acquire_owned().await.expect("nobody closes it");
+        *doing = "waiting for the previous run to exit after it was killed";
+        let turn = self.turn.clone().acquire_owned().await.expect("the semaphore is never closed");
         *doing = "running the command";
         let (asker, verdict) = oneshot::channel();
         tokio::spawn(run(command(check, self.account), turn, asker));
         // The channel closes without a result only if the runtime is shutting down.
-        verdict.await.unwrap_or_else(|_| Err("the run was given up".into()))
+        verdict.await.unwrap_or_else(|_| Err("the run was cancelled".into()))
     }
 }
 
@@ -76,7 +76,7 @@ async fn run(command: Command, turn: OwnedSemaphorePermit, mut asker: oneshot::S
     let verdict = follow(command, &mut asker).await.unwrap_or_else(|error| {
         let what = match error.kind() {
             io::ErrorKind::NotFound if std::path::Path::new(&program).exists() => {
-                "what its first line or its header names as interpreter is not there".to_owned()
+                "its interpreter (`#!` line or ELF loader) does not exist".to_owned()
             }
             _ => error.to_string(),
         };
@@ -120,7 +120,7 @@ fn verdict(status: ExitStatus, line: &str) -> Verdict {
     let how = match (status.code(), status.signal()) {
         (Some(0), _) => return Ok(()),
         (Some(code), _) => format!("exited with {code}"),
-        (None, Some(9)) => "ended by signal 9, as the kernel does when memory runs out".to_owned(),
+        (None, Some(9)) => "ended by signal 9 (possibly out of memory)".to_owned(),
         (None, Some(signal)) => format!("ended by signal {signal}"),
         (None, None) => status.to_string(),
     };

@@ -63,7 +63,7 @@ pub enum CheckError {
         why: String,
     },
     /// TLS cannot be initialized.
-    #[error("the check of app {app} cannot speak TLS: {why}")]
+    #[error("cannot set up TLS for the check of app {app}: {why}")]
     Tls {
         /// The application's name.
         app: String,
@@ -183,9 +183,9 @@ impl Prober {
                 }
                 Check::Exec(check) => match self.commands.get(&app.name) {
                     Some(runs) => runs.ask(check, &mut doing).await,
-                    None => Err("its command was not looked at".into()),
+                    None => Err("the command is not part of the loaded config".into()),
                 },
-                Check::Ttl(_) => Err("it is not asked, it says itself how it is".into()),
+                Check::Ttl(_) => Err("TTL checks are passive and cannot be probed".into()),
             }
         };
         let verdict = timeout_at(deadline, work).await;
@@ -234,9 +234,9 @@ impl Prober {
         http::ask(check, config, stream, doing).await
     }
 
-    /// Like [`Self::probe`], but probes another member's application from outside, at any of its published addresses.
+    /// Like [`Self::probe`], but probes another server's application from outside, at any of its published addresses.
     pub async fn observe(&self, app: &App) -> Result<(), String> {
-        let Check::Http(check) = &app.check else { return Err("it is not asked by a URL".into()) };
+        let Check::Http(check) = &app.check else { return Err("only HTTP checks can be observed".into()) };
         let config = self.tls(app).await?;
         let (port, limit) = (http::port(check)?, app.timeout);
         let mut asked = JoinSet::new();
@@ -251,7 +251,7 @@ impl Prober {
                 timeout(limit, work).await.unwrap_or_else(|_| Err(format!("timed out after {limit:?} {doing}")))
             });
         }
-        let mut verdict = Err("nothing is published".to_owned());
+        let mut verdict = Err("the server publishes no address".to_owned());
         while let Some(Ok(other)) = asked.join_next().await {
             verdict = other;
             if verdict.is_ok() {
@@ -300,7 +300,7 @@ impl Prober {
 fn runs(app: &App, check: &ExecCheck) -> Result<Runs, CheckError> {
     let why = match check.program.metadata() {
         Err(error) => Some(error.to_string()),
-        Ok(found) if !found.is_file() => Some("it is no file".to_owned()),
+        Ok(found) if !found.is_file() => Some("it is not a file".to_owned()),
         Ok(found) if found.permissions().mode() & 0o111 == 0 => Some("it is not executable (see chmod)".to_owned()),
         Ok(_) => None,
     };
@@ -320,7 +320,7 @@ async fn in_turn<T: Send + 'static>(
     lookup: impl Future<Output = io::Result<T>> + Send + 'static,
     doing: &mut &'static str,
 ) -> io::Result<T> {
-    *doing = "waiting for the resolver, which still owes the answers to the checks before";
+    *doing = "waiting for earlier DNS lookups";
     let turn = turn.acquire_owned().await.map_err(io::Error::other)?;
     *doing = "resolving the name";
     // Use a separate task, which continues if the caller is cancelled.
@@ -371,7 +371,7 @@ async fn dial(addresses: &[SocketAddr], deadline: Instant) -> Result<TcpStream, 
 /// that is down, and closes them as soon as it finds out. A real server either waits for the client, or sends a
 /// greeting before it closes.
 async fn is_served(mut stream: TcpStream, deadline: Instant, doing: &mut &'static str) -> Result<(), String> {
-    *doing = "looking whether the connection stays open";
+    *doing = "checking that the connection stays open";
     let now = Instant::now();
     let until = now + RELAY.min(deadline.saturating_duration_since(now) / 2);
     let ended = match timeout_at(until, stream.read(&mut [0])).await {
@@ -379,7 +379,7 @@ async fn is_served(mut stream: TcpStream, deadline: Instant, doing: &mut &'stati
         Ok(Ok(0)) => "connection closed".to_owned(),
         Ok(Err(error)) => io_reason(&error),
     };
-    Err(format!("{ended} at once, before a word was said: is anything running behind this port?"))
+    Err(format!("{ended} immediately, without data: is a service running behind this port?"))
 }
 
 fn is_own_end(stream: &TcpStream) -> bool {

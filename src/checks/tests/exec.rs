@@ -85,7 +85,7 @@ async fn the_exit_status_decides_and_the_first_line_is_the_reason() {
         ("exit 2", "exited with 2"),
         ("echo; echo '  DISK CRITICAL '; echo more; exit 2", "exited with 2: DISK CRITICAL"),
         ("echo no table >&2; exit 255", "exited with 255: no table"),
-        ("kill -KILL $$", "ended by signal 9, as the kernel does when memory runs out"),
+        ("kill -KILL $$", "ended by signal 9 (possibly out of memory)"),
         ("echo dying; kill -SEGV $$", "ended by signal 11: dying"),
         (r"printf 'a\033[2J\007b\n'; exit 1", r"exited with 1: a\u{1b}[2J\u{7}b"),
         (r"printf 'a\377b'; exit 1", "exited with 1: a\u{fffd}b"),
@@ -156,7 +156,7 @@ async fn cancelled_check_kills_its_command() {
     // The next run waits until the first is gone, because only one runs at a time.
     let first = pids(&file).unwrap();
     app.timeout = SHORT;
-    let waiting = format!("timed out after {SHORT:?} waiting for the end of the run before, which was killed");
+    let waiting = format!("timed out after {SHORT:?} waiting for the previous run to exit after it was killed");
     assert_eq!(prober.probe(&app).await, Err(waiting));
     assert_eq!(pids(&file), Some(first.clone()), "none has begun");
     probe.abort();
@@ -227,7 +227,7 @@ async fn unusable_program_is_reported_at_load_and_at_run() {
         |why: &str| format!("the exec check of app www has a program that cannot be run: {}: {why}", link.display());
     assert_eq!(of_config(program.clone()), before("No such file or directory (os error 2)"));
     symlink("/", &link).unwrap();
-    assert_eq!(of_config(program.clone()), before("it is no file"));
+    assert_eq!(of_config(program.clone()), before("it is not a file"));
     fs::remove_file(&link).unwrap();
     fs::write(&link, "echo").unwrap();
     fs::set_permissions(&link, fs::Permissions::from_mode(0o644)).unwrap();
@@ -250,7 +250,7 @@ async fn unusable_program_is_reported_at_load_and_at_run() {
     assert!(Command::new("/bin/sh").args(["-c", &write]).status().unwrap().success());
     fs::remove_file(&link).unwrap();
     symlink(&script, &link).unwrap();
-    let interpreter = "what its first line or its header names as interpreter is not there";
+    let interpreter = "its interpreter (`#!` line or ELF loader) does not exist";
     assert_eq!(prober.probe(&app).await, after(interpreter));
 }
 

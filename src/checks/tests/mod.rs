@@ -1,6 +1,7 @@
 //! Tests probes over real sockets against servers that are healthy, failing, slow, silent, endless or absent.
 
 mod exec;
+mod response;
 mod tls;
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -14,7 +15,7 @@ use tokio::task::JoinHandle;
 use picored_core::config::{CheckMethod, TcpCheck};
 use picored_core::types::tag::Tags;
 
-use super::http::BODY_LIMIT;
+use super::http::MAX_BODY_BYTES;
 use super::*;
 
 /// A timeout long enough for any server that responds at all.
@@ -141,6 +142,7 @@ async fn good_response_passes_and_the_request_identifies_picored() {
         "get /health?deep=1 http/1.1\r\n".to_owned(),
         format!("host: 127.0.0.1:{port}\r\n"),
         format!("user-agent: picored/{}\r\n", env!("CARGO_PKG_VERSION")),
+        "accept: */*\r\n".to_owned(),
         "connection: close\r\n".to_owned(),
     ] {
         assert!(head.contains(&line), "{line:?} in {head:?}");
@@ -189,14 +191,14 @@ async fn body_must_contain_what_is_expected() {
 #[tokio::test]
 async fn big_bodies_are_read_to_the_limit_and_no_further() {
     let head = "HTTP/1.1 200 OK\r\n\r\n";
-    let at_the_end = head.to_owned() + &"x".repeat(BODY_LIMIT - 2) + "OK";
-    let too_late = head.to_owned() + &"x".repeat(BODY_LIMIT - 1) + "OK";
+    let at_the_end = head.to_owned() + &"x".repeat(MAX_BODY_BYTES - 2) + "OK";
+    let too_late = head.to_owned() + &"x".repeat(MAX_BODY_BYTES - 1) + "OK";
     let expect = |check: &mut HttpCheck| check.expect_body = Some("OK".into());
     assert_eq!(verdict(&at_the_end, expect).await, Ok(()));
     let refusal = Err("the first 64 KiB of the body do not contain \"OK\"".into());
     assert_eq!(verdict(&too_late, expect).await, refusal);
     assert_eq!(endless(head, "xxxxxxxxxxxxxxxx", Some("OK")).await, refusal);
-    assert_eq!(endless(head, "xxxxxxxxxxxxxxxx", None).await, Ok(()), "nobody asked for the body");
+    assert_eq!(endless(head, "xxxxxxxxxxxxxxxx", None).await, Ok(()), "64 KiB are enough");
     assert_eq!(endless(head, "xxxxxxxOKxxxxxxx", Some("OK")).await, Ok(()), "no need to wait for the end");
 }
 
@@ -315,7 +317,7 @@ async fn closing_server(greeting: &'static [u8]) -> SocketAddr {
 #[tokio::test]
 async fn a_port_that_closes_at_once_is_bad_unless_it_greets() {
     let port = closing_server(b"").await.port();
-    let reason = "connection closed at once, before a word was said: is anything running behind this port?";
+    let reason = "connection closed immediately, without data: is a service running behind this port?";
     assert_eq!(probe_tcp("127.0.0.1", port, PATIENT).await, Err(reason.into()));
     let witness = app(Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port }), PATIENT);
     let prober = Prober::new(&[], Arc::default()).unwrap();
@@ -331,6 +333,15 @@ async fn response_counts_even_if_the_request_was_not_read() {
         let check = HttpCheck { expect_body: Some("OK".into()), ..check(address) };
         assert_eq!(probe(&check, PATIENT).await, Ok(()));
     }
+    // Closing with an unread request resets the connection, which here is also the end of the body.
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let unframed = check(listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        stream.readable().await.unwrap();
+        stream.write_all(b"HTTP/1.0 200 OK\r\n\r\nOK").await.unwrap();
+    });
+    assert_eq!(probe(&unframed, PATIENT).await, Ok(()));
     let address = closing_server(b"HTTP/1.1 500 Broken\r\nContent-Length: 0\r\n\r\n").await;
     assert_eq!(probe(&check(address), PATIENT).await, Err("status 500, expected 200-399".into()));
 }
@@ -359,8 +370,7 @@ async fn abandoned_lookups_block_new_ones_until_one_finishes() {
     let lookup = std::future::pending::<io::Result<()>>();
     assert!(timeout(SHORT, in_turn(prober.lookups_of(&app.name), lookup, &mut doing)).await.is_err());
 
-    let reason =
-        "timed out after 200ms waiting for the resolver, which still owes the answers to the checks before".to_owned();
+    let reason = "timed out after 200ms waiting for earlier DNS lookups".to_owned();
     assert_eq!(prober.probe(&app).await, Err(reason));
     let other = App { name: AppName::new("other").unwrap(), timeout: PATIENT, ..app.clone() };
     assert_eq!(prober.probe(&other).await, Ok(()), "it is held up by its own alone");
@@ -371,18 +381,23 @@ async fn abandoned_lookups_block_new_ones_until_one_finishes() {
 #[tokio::test]
 async fn method_and_headers_are_sent_as_configured() {
     for method in CheckMethod::ALL {
-        let (mut check, task) = server("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n", None).await;
+        let (mut check, task) = server("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello", None).await;
         check.method = method;
-        check.headers = [("host", "www.example.org"), ("user-agent", "probe/1"), ("x-check", "a b")]
-            .map(|(name, value)| (name.to_owned(), value.to_owned()))
-            .to_vec();
+        check.headers =
+            [("host", "www.example.org"), ("user-agent", "probe/1"), ("accept", "text/html"), ("x-check", "a b")]
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                .to_vec();
         assert_eq!(probe(&check, PATIENT).await, Ok(()), "{method:?}");
         let head = task.await.unwrap();
         assert!(head.starts_with(&format!("{} /health?deep=1 HTTP/1.1\r\n", method.as_str())), "{head}");
         let head = head.to_ascii_lowercase();
-        for line in
-            ["host: www.example.org\r\n", "user-agent: probe/1\r\n", "x-check: a b\r\n", "connection: close\r\n"]
-        {
+        for line in [
+            "host: www.example.org\r\n",
+            "user-agent: probe/1\r\n",
+            "accept: text/html\r\n",
+            "x-check: a b\r\n",
+            "connection: close\r\n",
+        ] {
             let name = &line[..=line.find(':').unwrap()];
             assert_eq!((head.matches(line).count(), head.matches(name).count()), (1, 1), "{line:?} in {head:?}");
         }
@@ -400,7 +415,7 @@ async fn body_limit_applies_to_chunked_responses() {
         )
     };
     let expect = |check: &mut HttpCheck| check.expect_body = Some("OK".into());
-    assert_eq!(verdict(&answer(BODY_LIMIT - 2), expect).await, Ok(()));
+    assert_eq!(verdict(&answer(MAX_BODY_BYTES - 2), expect).await, Ok(()));
     let refusal = Err("the first 64 KiB of the body do not contain \"OK\"".into());
-    assert_eq!(verdict(&answer(BODY_LIMIT - 1), expect).await, refusal);
+    assert_eq!(verdict(&answer(MAX_BODY_BYTES - 1), expect).await, refusal);
 }

@@ -19,7 +19,7 @@ use tokio_rustls::TlsAcceptor;
 use url::Host;
 
 use super::{PATIENT, SHORT, read_head};
-use crate::checks::http::BODY_LIMIT;
+use crate::checks::http::MAX_BODY_BYTES;
 use crate::checks::{CheckError, Prober};
 
 const GOOD: &str = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nOK";
@@ -32,13 +32,7 @@ fn trusting(name: &str) -> Trust {
     Trust::CaFile(file(name))
 }
 
-/// Serves one connection with that certificate: sends `answer` and then repeats `again` until the client closes. The
-/// task returns the request head if the handshake completed.
-async fn server(
-    certificate: &str,
-    answer: &'static str,
-    again: Option<&'static str>,
-) -> (SocketAddr, JoinHandle<Option<String>>) {
+fn acceptor(certificate: &str) -> TlsAcceptor {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
@@ -49,11 +43,22 @@ async fn server(
             PrivateKeyDer::from_pem_file(file("key.pem")).unwrap(),
         )
         .unwrap();
+    TlsAcceptor::from(Arc::new(config))
+}
+
+/// Serves one connection with that certificate: sends `answer` and then repeats `again` until the client closes. The
+/// task returns the request head if the handshake completed.
+async fn server(
+    certificate: &str,
+    answer: &'static str,
+    again: Option<&'static str>,
+) -> (SocketAddr, JoinHandle<Option<String>>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let address = listener.local_addr().unwrap();
+    let acceptor = acceptor(certificate);
     let task = tokio::spawn(async move {
         let (stream, _) = listener.accept().await.unwrap();
-        let mut stream = TlsAcceptor::from(Arc::new(config)).accept(stream).await.ok()?;
+        let mut stream = acceptor.accept(stream).await.ok()?;
         let head = read_head(&mut stream).await;
         stream.write_all(answer.as_bytes()).await.unwrap();
         while let Some(more) = again {
@@ -174,9 +179,31 @@ async fn wrong_answers_over_tls_are_judged_as_over_tcp() {
     let (address, task) = server("cert.pem", "HTTP/1.1 200 OK\r\n\r\n", Some("xxxxxxxxxxxxxxxx")).await;
     let mut check = check(address, "localhost", trusting("ca.pem"));
     check.expect_body = Some("OK".into());
-    let refusal = format!("the first {} KiB of the body do not contain \"OK\"", BODY_LIMIT / 1024);
+    let refusal = format!("the first {} KiB of the body do not contain \"OK\"", MAX_BODY_BYTES / 1024);
     assert_eq!(probe(&check, PATIENT).await, Err(refusal));
     task.await.unwrap();
+}
+
+#[tokio::test]
+async fn missing_close_notify_fails_only_an_incomplete_body() {
+    let cut = Err("connection closed before the response was complete".to_owned());
+    for (answer, expected) in [
+        (GOOD, Ok(())),
+        ("HTTP/1.0 200 OK\r\n\r\nOK", Ok(())),
+        ("HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nOK", cut.clone()),
+        ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nOK\r\n", cut),
+    ] {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let check = check(listener.local_addr().unwrap(), "localhost", trusting("ca.pem"));
+        tokio::spawn(async move {
+            let (stream, _) = listener.accept().await.unwrap();
+            let mut stream = acceptor("cert.pem").accept(stream).await.unwrap();
+            read_head(&mut stream).await;
+            stream.write_all(answer.as_bytes()).await.unwrap();
+            stream.flush().await.unwrap();
+        });
+        assert_eq!(probe(&check, PATIENT).await, expected, "{answer:?}");
+    }
 }
 
 #[tokio::test]

@@ -1,0 +1,132 @@
+//! Searches a body for `expect_body` while it arrives, and decompresses gzip and deflate for that.
+//!
+//! Decompression stops at the first match or after [`MAX_BODY_BYTES`], so a small body that expands enormously is as
+//! cheap as any other. The body itself is not stored. Called by the HTTP probe.
+
+use std::io::{self, Write};
+
+use flate2::write::{DeflateDecoder, GzDecoder, ZlibDecoder};
+
+use super::MAX_BODY_BYTES;
+
+/// How much of `expect_body`, or of a compression's name, a reason quotes, in characters.
+const MAX_QUOTED: usize = 40;
+
+/// The search in one body.
+pub(super) struct Search<'a> {
+    expected: &'a str,
+    /// As the response's headers name it; empty if there is none.
+    compression: String,
+    /// Created for the first bytes of the body.
+    decoder: Option<Box<Decoder<'a>>>,
+}
+
+impl<'a> Search<'a> {
+    /// `expected` must not be empty.
+    pub(super) fn new(expected: &'a str, compression: String) -> Self {
+        Self { expected, compression, decoder: None }
+    }
+
+    /// Searches the next bytes of the body, and returns whether the text was found. An error is the reason why it can
+    /// no longer be found.
+    pub(super) fn feed(&mut self, data: &[u8]) -> Result<bool, String> {
+        let Some(&first) = data.first() else { return Ok(false) };
+        let matcher = Matcher { expected: self.expected.as_bytes(), tail: Vec::new(), searched: 0, is_found: false };
+        let decoder = self.decoder.get_or_insert_with(|| Box::new(Decoder::new(&self.compression, first, matcher)));
+        let decoded = decoder.decode(data);
+        match (decoder.matcher(), decoded) {
+            (Matcher { is_found: true, .. }, _) => Ok(true),
+            (Matcher { searched: MAX_BODY_BYTES, .. }, _) => Err(self.not_found(false)),
+            (_, Ok(())) => Ok(false),
+            (_, Err(_)) => Err(format!("the body is not valid {}", self.compression)),
+        }
+    }
+
+    /// The reason for a body without the text. `is_complete` says whether the whole body was searched.
+    pub(super) fn not_found(&self, is_complete: bool) -> String {
+        let expected = shortened(self.expected);
+        if matches!(self.decoder.as_deref(), Some(Decoder::Plain(_))) && !self.compression.is_empty() {
+            let compression = shortened(&self.compression);
+            format!("cannot search the body: its compression {compression:?} is neither gzip nor deflate")
+        } else if is_complete {
+            format!("body does not contain {expected:?}")
+        } else {
+            format!("the first {} KiB of the body do not contain {expected:?}", MAX_BODY_BYTES / 1024)
+        }
+    }
+}
+
+fn shortened(text: &str) -> String {
+    text.char_indices().nth(MAX_QUOTED).map_or_else(|| text.to_owned(), |(end, _)| format!("{}...", &text[..end]))
+}
+
+enum Decoder<'a> {
+    /// Also used for unknown encodings: some servers put a charset into `Content-Encoding`, which browsers ignore.
+    Plain(Matcher<'a>),
+    Gzip(GzDecoder<Matcher<'a>>),
+    Zlib(ZlibDecoder<Matcher<'a>>),
+    RawDeflate(DeflateDecoder<Matcher<'a>>),
+}
+
+impl<'a> Decoder<'a> {
+    fn new(compression: &str, first_byte: u8, matcher: Matcher<'a>) -> Self {
+        match compression {
+            "gzip" | "x-gzip" => Self::Gzip(GzDecoder::new(matcher)),
+            // `deflate` means zlib, whose header starts with the method 8 (RFC 1950). Some servers omit that header.
+            "deflate" if first_byte & 0x0f == 8 => Self::Zlib(ZlibDecoder::new(matcher)),
+            "deflate" => Self::RawDeflate(DeflateDecoder::new(matcher)),
+            _ => Self::Plain(matcher),
+        }
+    }
+
+    /// Passes everything that can be decoded so far to the matcher.
+    fn decode(&mut self, data: &[u8]) -> io::Result<()> {
+        let writer: &mut dyn Write = match self {
+            Self::Plain(matcher) => matcher,
+            Self::Gzip(decoder) => decoder,
+            Self::Zlib(decoder) => decoder,
+            Self::RawDeflate(decoder) => decoder,
+        };
+        match writer.write_all(data) {
+            // `WriteZero` means that bytes follow the end of the compressed data. Browsers ignore them.
+            Err(error) if error.kind() != io::ErrorKind::WriteZero => Err(error),
+            _ => writer.flush(),
+        }
+    }
+
+    fn matcher(&self) -> &Matcher<'a> {
+        match self {
+            Self::Plain(matcher) => matcher,
+            Self::Gzip(decoder) => decoder.get_ref(),
+            Self::Zlib(decoder) => decoder.get_ref(),
+            Self::RawDeflate(decoder) => decoder.get_ref(),
+        }
+    }
+}
+
+/// Searches the bytes that are written to it. Writes fail once the search is over, which stops the decoder.
+struct Matcher<'a> {
+    expected: &'a [u8],
+    /// The last searched bytes, with which a match may start.
+    tail: Vec<u8>,
+    searched: usize,
+    is_found: bool,
+}
+
+impl Write for Matcher<'_> {
+    fn write(&mut self, data: &[u8]) -> io::Result<usize> {
+        if self.is_found || self.searched == MAX_BODY_BYTES {
+            return Err(io::ErrorKind::BrokenPipe.into());
+        }
+        let count = data.len().min(MAX_BODY_BYTES - self.searched);
+        self.searched += count;
+        self.tail.extend_from_slice(&data[..count]);
+        self.is_found = self.tail.windows(self.expected.len()).any(|window| window == self.expected);
+        self.tail.drain(..self.tail.len().saturating_sub(self.expected.len() - 1));
+        Ok(count)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
