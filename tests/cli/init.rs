@@ -17,6 +17,9 @@ use crate::terminal::{Ended, Terminal};
 use crate::{command, names};
 
 const KEY: &str = "a key for this test";
+const ZONE: &str = r#"{"name": "example.org.", "kind": "Native", "serial": 1, "rrsets": [
+    {"name": "www.example.org.", "type": "A", "ttl": 86400, "records": [{"content": "203.0.113.5", "disabled": false}]}
+]}"#;
 const FILES: [&str; 5] = ["init", "--out", "p.toml", "--key", "etc/key"];
 
 /// A website, and at the same address the API of a PowerDNS that has the zone example.org and this [`KEY`].
@@ -40,7 +43,7 @@ impl Server {
                 let has_key = request.iter().any(|line| line.to_lowercase() == format!("x-api-key: {KEY}"));
                 let (status, body) = match first.contains("/api/") {
                     true if !has_key => ("401 Unauthorized", r#"{"error": "Unauthorized"}"#),
-                    true => ("200 OK", r#"{"name": "example.org.", "kind": "Native", "serial": 1, "rrsets": []}"#),
+                    true => ("200 OK", ZONE),
                     false => ("200 OK", "well"),
                 };
                 let head = format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\nconnection: close\r\n\r\n", body.len());
@@ -136,7 +139,7 @@ fn flags_answer_and_a_later_node_makes_no_key() {
     let flags = ["--yes", "--name", "web1", "--publish", "2001:db8::5", "--seed", "2001:db8::6", "--seed", "web3"];
     let output = init(dir.path(), "", &[&flags[..], &["--check", "127.0.0.1:80"]].concat());
     assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
-    assert!(String::from_utf8_lossy(&output.stdout).contains("copy that of another node"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("copy that of another server"), "{output:?}");
     assert_eq!(names(&dir.path().join("etc")), Vec::<std::ffi::OsString>::new(), "the key is to be copied there");
     let text = fs::read_to_string(dir.path().join("p.toml")).unwrap();
     has_lines(&text, &["bind = \"[::]:7946\"", "seeds = [\"[2001:db8::6]:7946\", \"web3:7946\"]"]);
@@ -164,6 +167,12 @@ fn a_wrong_answer_is_an_error_and_nothing_is_written() {
         ("", dns(&["--record", "www"]), "--record: `www` is not a full domain name"),
         ("", dns(&["--record", "www.example.org", "--zone", "example.net"]), "--zone: www.example.org is not in"),
         ("", [&good[..], &["--dns", "bind"]].concat(), "--dns: `bind` is not one of: powerdns, cloudflare"),
+        ("", [&good[..], &["--chat", "irc"]].concat(), "--chat: the service must be one of: slack"),
+        ("", [&good[..], &["--chat", "slack"]].concat(), "--chat-url is missing"),
+        ("", [&good[..], &["--chat=slack", "--chat-url=hunter2"]].concat(), "--chat-url: this is not the URL"),
+        ("web1\n203.0.113.5\n\npostgres://me:hunter2@db\n", vec![], "--check: a user name or password"),
+        ("", vec!["--yes", "--publish=203.0.113.5", "--check=http://me:hunter2/@db/"], "--check: a user name or"),
+        ("", dns(&["--record=www.example.org", "--dns-api=https://me:hunter2@api"]), "--dns-api: a user name or"),
         ("", [&good[..], &["--out", "missing/p.toml"]].concat(), "cannot write missing/p.toml"),
     ] {
         let dir = tempfile::tempdir().unwrap();
@@ -176,6 +185,7 @@ fn a_wrong_answer_is_an_error_and_nothing_is_written() {
         fs::remove_file(input).unwrap();
         assert_eq!(output.status.code(), Some(1), "{output:?}");
         assert!(String::from_utf8_lossy(&output.stderr).contains(reason), "{reason} in {output:?}");
+        assert!(!String::from_utf8_lossy(&output.stderr).contains("hunter2"), "{output:?}");
         assert_eq!(names(dir.path()), Vec::<std::ffi::OsString>::new(), "{reason}");
     }
 }
@@ -206,8 +216,8 @@ fn a_terminal_is_asked_again_after_a_wrong_answer() {
         dir.path(),
         &["--publish", "203.0.113.5"],
         &[
-            ("This node's name", "web 1"),
-            ("This node's name", "web1"),
+            ("This server's name", "web 1"),
+            ("This server's name", "web1"),
             ("runs picored already", "::1:7946"),
             ("runs picored already", "No"),
             ("runs picored already", ""),
@@ -218,6 +228,7 @@ fn a_terminal_is_asked_again_after_a_wrong_answer() {
             ("How many servers", ""),
             ("DNS provider", ""),
             ("status page", ""),
+            ("chat for notices", ""),
         ],
     );
     assert_eq!(ended.code, Some(0), "{}", ended.shown);
@@ -233,18 +244,26 @@ fn a_terminal_is_asked_again_after_a_wrong_answer() {
 }
 
 #[test]
-fn two_servers_get_a_third_node_or_a_witness() {
+fn two_servers_get_a_third_server_or_a_witness() {
     let (server, (silent, _port)) = (Server::start(), silent());
-    let flags =
-        ["--name=web1", "--publish=203.0.113.5", "--seed=none", "--dns=none", "--web=no", "--check", &server.address];
+    let flags = [
+        "--name=web1",
+        "--publish=203.0.113.5",
+        "--seed=none",
+        "--dns=none",
+        "--web=no",
+        "--chat=none",
+        "--check",
+        &server.address,
+    ];
     let dir = tempfile::tempdir().unwrap();
-    let third = talk(dir.path(), &flags, &[("How many servers", "2"), ("third node", "")]);
+    let third = talk(dir.path(), &flags, &[("How many servers", "2"), ("third server", "")]);
     assert_eq!((third.code, written(dir.path()).cluster.expect), (Some(0), 3), "{}", third.shown);
-    assert!(third.result.contains("on the third node") && third.result.contains("--check none"), "{}", third.result);
+    assert!(third.result.contains("on the third server") && third.result.contains("--check none"), "{}", third.result);
 
     let dir = tempfile::tempdir().unwrap();
     let answers =
-        [("How many", "2"), ("third node [", "no"), ("The witness", &silent), ("The witness", &server.address)];
+        [("How many", "2"), ("third server [", "no"), ("The witness", &silent), ("The witness", &server.address)];
     let witness = talk(dir.path(), &flags, &answers);
     assert!(witness.code == Some(0) && witness.shown.contains("does not answer now"), "{}", witness.shown);
     let risk = "If only the link between the two servers breaks, each may take the other out of DNS.";
@@ -274,6 +293,7 @@ fn a_token_is_tried_before_it_is_kept() {
             ("Paste it here", KEY),
             ("Try it now", ""),
             ("status page for browsers, which every user of this machine can read", "yes"),
+            ("chat for notices", "none"),
         ],
     );
     assert_eq!(ended.code, Some(0), "{}", ended.shown);
@@ -284,6 +304,7 @@ fn a_token_is_tried_before_it_is_kept() {
     assert!(!ended.shown.contains(KEY) && !ended.shown.contains("not the key"), "typed in secret: {}", ended.shown);
     let asked = server.asked_of_api();
     assert!(asked.len() >= 2 && asked.iter().all(|method| method == "GET"), "it changes nothing: {asked:?}");
+    assert!(ended.result.contains("old record of www.example.org for up to 86400 s (24 hours)"), "{}", ended.result);
     let token = dir.path().join("etc/pdns.key");
     assert_eq!(fs::read_to_string(&token).unwrap(), format!("{KEY}\n"));
     assert_eq!(fs::metadata(&token).unwrap().mode() & 0o7777, 0o600);
@@ -315,5 +336,82 @@ fn a_token_can_come_later() {
     let said = String::from_utf8(output.stdout).unwrap();
     assert!(output.status.success() && said.contains("/dev/stdin etc/aws-secret-access-key\n"), "{said}");
     assert!(said.contains("--dns route53 --record www.example.org --zone example.org --zone-id Z1D6"), "{said}");
+    assert!(said.contains("may still cache it for as long as its old TTL (look it up at Amazon"), "{said}");
     assert_eq!(names(&dir.path().join("etc")), ["key"]);
+}
+
+/// Answers for everything but the chat. Nothing is contacted.
+const ALL_BUT_CHAT: [&str; 8] = [
+    "--try=no",
+    "--name=web1",
+    "--publish=203.0.113.5",
+    "--seed=none",
+    "--check=127.0.0.1:80",
+    "--expect=3",
+    "--web=no",
+    "--record=www.example.org",
+];
+
+#[test]
+fn webhook_secret_goes_only_into_its_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let run = |secret: &str| {
+        let url = format!("--chat-url=https://hooks.slack.com/services/T0/B0/{secret}");
+        init(dir.path(), "", &[&ALL_BUT_CHAT[..], &["--yes", "--dns=hetzner", "--chat=slack", &url]].concat())
+    };
+    let output = run("hunter222");
+    let said = String::from_utf8_lossy(&output.stdout);
+    has_lines(&said, &["then send a test message to the chat: picored notify test --config p.toml"]);
+    assert!(said.contains(" --chat slack --chat-url 'https://hooks.slack.com/services/T0/B0/{secret}' "), "{said}");
+    assert!(said.lines().any(|line| line.contains("scp -p") && line.contains("/etc/slack-webhook ")), "{said}");
+    let (config, file) = (dir.path().join("p.toml"), dir.path().join("etc/slack-webhook"));
+    assert!(!said.contains("hunter") && !fs::read_to_string(&config).unwrap().contains("hunter"), "{said}");
+    assert_eq!(fs::metadata(&file).unwrap().mode() & 0o7777, 0o600);
+    let first = written(dir.path());
+    assert_eq!((first.handlers.len(), first.secrets.len()), (2, 2));
+
+    // As on a server to which the file was copied.
+    for secret in ["{secret}", "hunter222"] {
+        fs::remove_file(&config).unwrap();
+        assert!(run(secret).status.success());
+        assert_eq!(written(dir.path()).handlers, first.handlers);
+    }
+    fs::remove_file(&config).unwrap();
+    let refused = run("different");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("holds a different secret"), "{refused:?}");
+    assert_eq!((config.exists(), fs::read_to_string(&file).unwrap().as_str()), (false, "hunter222\n"));
+}
+
+#[test]
+fn chat_secret_can_come_later() {
+    let dir = tempfile::tempdir().unwrap();
+    let chat = ["--yes", "--chat=ntfy", "--chat-url=http://10.0.0.5/servers", "--chat-secret-file=token"];
+    let said = String::from_utf8(init(dir.path(), "", &[&ALL_BUT_CHAT[..], &chat].concat()).stdout).unwrap();
+    has_lines(&said, &["  install -m 600 /dev/stdin token"]);
+    assert!(said.contains("note: http://10.0.0.5") && said.contains(" --chat-secret-file /"), "{said}");
+    assert_eq!(written(dir.path()).handlers[0].http[0].allow_private[0].to_string(), "10.0.0.5/32");
+}
+
+#[test]
+fn terminal_asks_for_the_chat_and_hides_its_secret() {
+    let discord = [
+        ("chat for notices", "Discord"),
+        ("webhook's URL", "hunter222"),
+        ("webhook's URL", "https://discord.com/api/webhooks/1/hunter222"),
+    ];
+    let ntfy = |token: &'static str| {
+        [("chat for notices", "ntfy"), ("topic's URL", "https://ntfy.sh/servers"), ("access token", token)]
+    };
+    for (answers, file) in
+        [(discord, Some("discord-webhook")), (ntfy("hunter222"), Some("ntfy-token")), (ntfy(""), None)]
+    {
+        let dir = tempfile::tempdir().unwrap();
+        let ended = talk(dir.path(), &[&ALL_BUT_CHAT[..], &["--dns=none"]].concat(), &answers);
+        let all = ended.shown + &ended.result;
+        assert!(ended.code == Some(0) && all.contains("picored notify test") && !all.contains("hunter"), "{all}");
+        assert_eq!(written(dir.path()).handlers[0].http[0].auth.is_some(), file.is_some(), "{all}");
+        if let Some(file) = file {
+            assert_eq!(fs::read_to_string(dir.path().join("etc").join(file)).unwrap(), "hunter222\n");
+        }
+    }
 }

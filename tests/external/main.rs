@@ -6,6 +6,7 @@
 mod alerts;
 mod dns_powerdns;
 mod generated;
+mod init;
 mod page;
 mod registry;
 mod route53;

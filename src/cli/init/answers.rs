@@ -4,11 +4,12 @@
 //! that `picored check` would refuse gets past its question.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use picored_core::config::Config;
 use picored_core::permissions::policy::{port_slip, url_help};
 
+use super::chat::Chat;
 use super::dns::Dns;
 use super::text;
 
@@ -44,6 +45,8 @@ pub(super) struct Answers {
     pub(super) dns: Option<Dns>,
     /// Whether there is a status page, if that was said.
     pub(super) page: Option<bool>,
+    /// The chat that gets notices.
+    pub(super) chat: Option<Chat>,
 }
 
 impl Answers {
@@ -56,6 +59,13 @@ impl Answers {
             let errors = errors.iter().map(|error| format!("{}: {}", error.message, error.help));
             errors.collect::<Vec<_>>().join("\n")
         })
+    }
+
+    /// The files of all secrets in the config, each with a description of its content.
+    pub(super) fn secret_files(&self) -> Vec<(&'static str, &Path)> {
+        let token = self.dns.as_ref().map(|dns| ("the provider's token", dns.token_file.as_path()));
+        let chat = self.chat.as_ref().and_then(|chat| Some(("the chat's secret", chat.secret_file.as_deref()?)));
+        token.into_iter().chain(chat).collect()
     }
 
     /// The answers with this change, if they still make a config.
@@ -84,7 +94,7 @@ pub(super) fn seeds(text: &str) -> Result<Vec<String>, String> {
         return Ok(Vec::new());
     }
     if ["y", "yes", "n", "no"].contains(&&*text.to_lowercase()) {
-        return Err(format!("`{text}` is no server: give its address, or `{NONE}` if this is the first server"));
+        return Err(format!("`{text}` is not a server: give its address, or `{NONE}` if this is the first server"));
     }
     text.split_whitespace().map(with_port).collect()
 }
@@ -118,6 +128,17 @@ pub(super) fn check(text: &str) -> Result<Option<String>, String> {
 /// Whether the text is meant as a URL.
 pub(super) fn is_url(text: &str) -> bool {
     text.starts_with("http://") || text.starts_with("https://")
+}
+
+/// Whether the text looks like a URL or an address with a password, even one that no URL parser would accept.
+pub(super) fn has_credentials(text: &str) -> bool {
+    let Some((front, _)) = text.rsplit_once('@').filter(|(front, _)| front.contains(':')) else { return false };
+    let front = front.split_once("://").map_or(front, |(_, rest)| rest);
+    // After `host:port/`, an `@` belongs to the path. After `user:text/`, the slash belongs to the password.
+    let Some((authority, _)) = front.split_once(['/', '?', '#']) else { return true };
+    let after_ipv6 =
+        authority.strip_prefix('[').and_then(|rest| rest.split_once(']')).map_or(authority, |(_, rest)| rest);
+    authority.contains('@') || after_ipv6.split_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_err())
 }
 
 /// HOST:PORT. `usual` is the port to propose.
@@ -158,5 +179,18 @@ mod tests {
         assert_eq!(addresses("203.0.113.5, 2001:db8::5").unwrap().len(), 2);
         assert!(addresses("203.0.113").unwrap_err().contains("`203.0.113` is not an IP address"));
         assert!(addresses(" ").is_err());
+    }
+
+    #[test]
+    fn credentials_are_told_from_an_at_sign_in_the_path() {
+        for text in
+            ["http://me:pw@host/", "me:pw@host:5432", "https://token@host/@a", "http://me:p/w#@host", "a://:p w@b"]
+        {
+            assert!(has_credentials(text), "{text}");
+        }
+        for text in ["http://host/@me", "http://host:80/a:b@c", "http://[::1]/?to=a@b", "http://[::1]:80/@", "@", "a:1"]
+        {
+            assert!(!has_credentials(text), "{text}");
+        }
     }
 }

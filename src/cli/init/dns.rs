@@ -4,8 +4,9 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use picored_core::permissions::policy::{Cidr, Grant, Host, Origin, Scheme, Target};
+use picored_core::permissions::policy::{Origin, Target};
 
+use super::access::Access;
 use super::text::quoted;
 
 /// One provider.
@@ -185,21 +186,10 @@ impl Dns {
             value.as_ref().map(|value| format!("{key} = {}\n", quoted(value))).unwrap_or_default()
         };
         let api = Some(api.clone()).filter(|api| provider.has_own_api || api != provider.api);
-        let ranges = self.private_ranges();
-        let private = if ranges.is_empty() {
-            String::new()
-        } else {
-            let ranges: Vec<_> = ranges.iter().map(|range| quoted(&range.to_string())).collect();
-            format!("# This API is not on the internet.\nallow_private = [{}]\n", ranges.join(", "))
-        };
-        let (plain, plaintext) = if self.is_unencrypted() {
-            ("# `allow_plaintext`: the secret goes there unencrypted.\n", ", allow_plaintext = true")
-        } else {
-            ("", "")
-        };
+        let access = self.access().lines(Some(&format!("{auth}, secret = \"{secret}\"{signed_for}")));
         format!(
             "\
-# Keeps the record at {title} equal to the addresses that are up. A second server needs the same section.
+# Keeps the record at {title} equal to the addresses that are up. Every server needs the same section.
 [[handler]]
 name = \"dns\"
 source = \"builtin:dns-{name}\"
@@ -215,8 +205,7 @@ ttl = {ttl}
 allow = {origin}
 methods = [{methods}]
 paths = [{paths}]
-{private}{plain}auth = {{ {auth}, secret = \"{secret}\"{signed_for}{plaintext} }}
-
+{access}
 [secrets]
 {secret} = {{ file = {file} }}
 ",
@@ -230,45 +219,35 @@ paths = [{paths}]
         )
     }
 
-    /// What has to be opened because the API is not on the internet.
-    fn private_ranges(&self) -> Vec<Cidr> {
-        match self.target.host() {
-            Host::Name(_) if is_this_machine(self.target.host()) => ["127.0.0.1", "::1"]
-                .map(|address| Cidr::single(address.parse().expect("an address of this machine")))
-                .into(),
-            Host::Name(_) => self.private.iter().copied().map(Cidr::single).collect(),
-            host @ Host::Address(_) => Grant::private_ranges(host),
-        }
+    pub(super) fn access(&self) -> Access<'_> {
+        Access { target: &self.target, private: &self.private, sends_secret: !self.provider.has_key_id }
     }
 
-    /// Whether the secret is sent over a network without encryption. A signature gives no secret away.
-    fn is_unencrypted(&self) -> bool {
-        let Self { provider, target, .. } = self;
-        target.scheme() == Scheme::Http && !provider.has_key_id && !is_this_machine(target.host())
+    /// Says how long resolvers may cache the existing record, whose TTL is `old_ttl` if a trial has shown it.
+    pub(super) fn cache_warning(&self, old_ttl: Option<u32>) -> String {
+        let (record, ttl) = (&self.record, self.provider.ttl);
+        let Some(old) = old_ttl else {
+            return format!(
+                "picored sets the TTL of {record} to {ttl} s. If that record exists, resolvers may still cache it for as \
+                 long as its old TTL (look it up at {}), and their visitors miss a failover until then",
+                self.provider.title
+            );
+        };
+        let rounded = match old {
+            0..120 => String::new(),
+            120..7200 => format!(" ({} minutes)", old.div_ceil(60)),
+            _ => format!(" ({} hours)", old.div_ceil(3600)),
+        };
+        format!(
+            "resolvers may still cache the old record of {record} for up to {old} s{rounded} after picored sets its TTL \
+             to {ttl} s, and their visitors miss a failover until then"
+        )
     }
+}
 
-    /// Whether everyone on the internet between here and the API could read the secret.
-    pub(super) fn is_exposed(&self) -> bool {
-        self.is_unencrypted() && self.private_ranges().is_empty()
-    }
-
-    /// What the config allows for this API and for no other, in one line. None for an API on this machine, and for one
-    /// that needs nothing.
-    pub(super) fn allowance(&self) -> Option<String> {
-        let origin = Origin::of(&self.target);
-        let is_private = !self.private_ranges().is_empty() && !is_this_machine(self.target.host());
-        Some(match (is_private, self.is_unencrypted()) {
-            (false, false) => return None,
-            (true, false) => format!("{origin} has a private address. The config allows requests to it"),
-            (true, true) => format!(
-                "{origin} has a private address and no encryption. The config allows both. Everyone on that network can read \
-                 the API's key"
-            ),
-            (false, true) => format!(
-                "{origin} has no encryption: everyone on the way can read the API's key. Use https://, unless a VPN protects it"
-            ),
-        })
-    }
+/// The longest TTL that a DNS handler would replace, from the notes such as `ttl 3600 to 60` in its report.
+pub(super) fn old_ttl(report: &str) -> Option<u32> {
+    report.split("ttl ").skip(1).filter_map(|note| note.split_once(" to ")?.0.parse().ok()).max()
 }
 
 /// A URL of an API, without a slash at its end.
@@ -278,24 +257,17 @@ pub(super) fn api(text: &str) -> Result<(String, Target), String> {
     Ok((text.to_owned(), target))
 }
 
-/// Whether requests to this host stay on this machine.
-fn is_this_machine(host: &Host) -> bool {
-    match host {
-        Host::Address(address) => address.is_loopback(),
-        Host::Name(name) => name == "localhost" || name.ends_with(".localhost"),
-    }
-}
-
-/// A domain name in ASCII, without the final dot.
+/// A domain name or a wildcard in ASCII (Punycode), without the final dot.
 pub(super) fn domain(text: &str) -> Result<String, String> {
-    let name = text.trim_end_matches('.').to_lowercase();
+    let name = match url::Host::parse(text.trim_end_matches('.')) {
+        Ok(url::Host::Domain(name)) => name,
+        _ => String::new(),
+    };
     let is_label = |label: &str| {
         (1..=63).contains(&label.len()) && label.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
     };
-    if !name.is_ascii() {
-        return Err(format!("`{text}` has letters outside ASCII: write it in Punycode, as xn--..."));
-    }
-    if !name.contains('.') || !name.split('.').all(is_label) {
+    let labels = name.strip_prefix("*.").unwrap_or(&name);
+    if !labels.contains('.') || !labels.split('.').all(is_label) {
         return Err(format!("`{text}` is not a full domain name, such as www.example.org"));
     }
     Ok(name)
@@ -353,7 +325,7 @@ mod tests {
                 private: Vec::new(),
                 token_file: provider.token_file(Path::new("/etc/picored/key")),
             };
-            assert_eq!(dns.allowance(), None, "{name}");
+            assert_eq!(dns.access().allowance(), None, "{name}");
             let text = format!(
                 "node = {{ name = \"a\", bind = \"127.0.0.1:0\" }}\ncluster = {{ name = \"a\" }}\n{}",
                 dns.section()
@@ -368,10 +340,11 @@ mod tests {
     #[test]
     fn names_are_read_as_people_type_them() {
         assert_eq!(domain("WWW.Example.org.").as_deref(), Ok("www.example.org"));
-        for wrong in ["www", "", "a..b", "www.example.org/", "w w.example.org"] {
+        for wrong in ["www", "", "a..b", "www.example.org/", "w w.example.org", "a.*.example.org", "*.org"] {
             assert!(domain(wrong).unwrap_err().contains("is not a full domain name"), "{wrong}");
         }
-        assert!(domain("www.stra\u{df}e.example").unwrap_err().contains("Punycode"));
+        assert_eq!(domain("www.B\u{fc}cher.example").as_deref(), Ok("www.xn--bcher-kva.example"));
+        assert_eq!(domain("*.example.org").as_deref(), Ok("*.example.org"));
         for (record, zone) in [("www.example.org", "example.org"), ("example.org", "example.org")] {
             assert_eq!(likely_zone(record), zone);
         }
@@ -381,6 +354,18 @@ mod tests {
         assert!(id("a b").is_err());
         assert!(Provider::find("Route 53").is_ok_and(|provider| provider.name == "route53"));
         assert!(Provider::find("bind").unwrap_err().contains("is not one of: powerdns, cloudflare"));
+    }
+
+    #[test]
+    fn old_ttl_is_the_longest_in_the_report() {
+        for (report, expected) in [
+            ("www A: 192.0.2.1 (added 192.0.2.1; ttl 300 to 60), AAAA: 2001:db8::1 (ttl 86400 to 60)", Some(86400)),
+            ("www A: 192.0.2.1 (ttl 60), AAAA: 2001:db8::1 (ttl 300 to 60)", Some(300)),
+            ("www A: 192.0.2.1 (set ttl or proxying of 192.0.2.1)", None),
+            ("www A: 192.0.2.1 (unchanged)", None),
+        ] {
+            assert_eq!(old_ttl(report), expected, "{report}");
+        }
     }
 
     /// The grant that an API needs, and no more than that.
@@ -421,9 +406,13 @@ mod tests {
                 (ranges.into(), plaintext),
                 "{url}"
             );
-            assert!(dns.allowance().unwrap_or_default().contains(remark), "{url}: {:?}", dns.allowance());
-            assert_eq!(dns.allowance().is_some(), !remark.is_empty(), "{url}");
-            assert_eq!(dns.is_exposed(), remark == "has no encryption", "{url}");
+            assert!(
+                dns.access().allowance().unwrap_or_default().contains(remark),
+                "{url}: {:?}",
+                dns.access().allowance()
+            );
+            assert_eq!(dns.access().allowance().is_some(), !remark.is_empty(), "{url}");
+            assert_eq!(dns.access().is_exposed(), remark == "has no encryption", "{url}");
         }
     }
 }

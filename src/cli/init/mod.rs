@@ -3,10 +3,14 @@
 //! Every question has a flag. Nothing is written before the last answer, and then all files or none. A file that is
 //! there already is never overwritten.
 
+mod access;
 mod answers;
+mod chat;
+mod chat_questions;
 mod dns;
 mod files;
 mod next;
+mod own_address;
 mod prompt;
 mod questions;
 mod service;
@@ -36,10 +40,10 @@ const CLUSTER: &str = "site";
 
 /// Set up a server: its config, the cluster's key, its DNS record, its service
 ///
-/// Asks for this node's name, its public addresses, another server that runs picored, and what to check. These four may
-/// also be answered by a pipe, a line each. At a terminal it also asks for the size of the site, the DNS provider, the
-/// systemd service and the status page, and tries each answer at once. An empty line takes the default. What a flag says
-/// is not asked. Never overwrites a file.
+/// Asks for this server's name, its public addresses, another server that runs picored, and what to check. These four
+/// may also be answered by a pipe, a line each. At a terminal it also asks for the size of the site, the DNS provider,
+/// the systemd service, the status page and a chat for notices, and tries each answer at once. An empty line takes the
+/// default. A question that a flag answers is not asked. Never overwrites a file.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  sudo picored init\n  picored init --yes --publish 203.0.113.5 --seed 203.0.113.6 --check \
@@ -50,38 +54,38 @@ pub(super) struct Args {
     /// Where the config goes
     #[arg(long, value_name = "FILE", default_value = crate::storage::config_file::USUAL)]
     out: PathBuf,
-    /// Where the cluster's key is, or goes if there is none and this is the first node
+    /// Where the cluster's key is, or goes if there is none and this is the first server
     #[arg(long, value_name = "FILE", default_value = KEY)]
     key: PathBuf,
-    /// The cluster's name, the same on every node
+    /// The cluster's name, the same on every server
     #[arg(long, value_name = "NAME", default_value = CLUSTER)]
     cluster: String,
     /// Ask nothing: take the default of each question that no flag answers
     #[arg(long, short)]
     yes: bool,
-    /// Whether to contact what the answers name, to see whether it works: the check, the other nodes, the witness, and the
+    /// Whether to contact what the answers name, to see whether it works: the check, the other servers, the witness, and the
     /// DNS provider, where the record is read [default: yes at a terminal; else only the check and the witness]
     #[arg(long, value_name = "WHETHER", num_args = 0..=1, default_missing_value = "yes")]
     r#try: Option<Choice>,
-    /// This node's name, unique in the cluster [default: the host's name]
+    /// This server's name, unique in the cluster [default: the host's name]
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// A public address of this machine, which visitors use; may be repeated [default: those of the default routes, if
-    /// they are public]
+    /// A public address of this machine, which visitors use; may be repeated [default: the stable public
+    /// addresses of the default routes' interfaces]
     #[arg(long, value_name = "ADDRESS")]
     publish: Vec<String>,
-    /// Another node's address or name, with a port if it is not 7946; may be repeated [default: none, which makes this
-    /// the first node]
+    /// Another server's address or name, with a port if it is not 7946; may be repeated [default: none, which makes this
+    /// the first server]
     #[arg(long, value_name = "HOST")]
     seed: Vec<String>,
-    /// What tells whether the website works: a URL, HOST:PORT for a TCP connection, or none for a node without the website
+    /// What tells whether the website works: a URL, HOST:PORT for a TCP connection, or none for a server without the website
     /// [default: http://127.0.0.1:80/]
     #[arg(long, value_name = "CHECK")]
     check: Option<String>,
-    /// How many nodes there will be: DNS changes only while more than half of them see each other
+    /// How many servers there will be: DNS changes only while more than half of them see each other
     #[arg(long, value_name = "NUMBER")]
     expect: Option<u16>,
-    /// For two nodes without a third: an address that each reaches on its own way, or none
+    /// For two servers without a third: an address that each reaches on its own way, or none
     #[arg(long, value_name = "HOST:PORT")]
     witness: Option<String>,
     /// Make it a systemd service that starts at boot, with a user of its own [default: asked at a terminal, else no]
@@ -112,6 +116,16 @@ pub(super) struct Args {
     /// Where the provider's token is, or will be [default: beside the key]
     #[arg(long, value_name = "FILE", help_heading = "DNS record")]
     token_file: Option<PathBuf>,
+    /// The chat that gets notices: slack, discord, ntfy, or none [default: asked at a terminal, else none]
+    #[arg(long, value_name = "SERVICE", help_heading = "Chat")]
+    chat: Option<String>,
+    /// The URL of the webhook or of the ntfy topic. A webhook's last part is its secret, which goes into a file; write
+    /// {secret} in its place to keep it off the command line
+    #[arg(long, value_name = "URL", help_heading = "Chat", requires = "chat")]
+    chat_url: Option<String>,
+    /// Where the webhook's secret or ntfy's access token is, or will be [default: beside the key; for ntfy, no token]
+    #[arg(long, value_name = "FILE", help_heading = "Chat", requires = "chat")]
+    chat_secret_file: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -142,41 +156,45 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     let token = questions.token(&answers)?;
     let service = if flagged.is_some() { flagged } else { wanted_service(&args, &ask)? };
     answers.page = questions.page()?;
+    let (answers, chat_secret) = questions.chat(answers)?;
 
     let group = service.as_ref().map(Service::group).transpose()?;
     let mut files = NewFiles::of_group(group);
     let mut done = vec![format!("wrote {}", args.out.display()), key(&args, &answers, has_key, &mut files)?];
-    if let (Some(dns), Some(token)) = (&answers.dns, &token) {
-        files.folder_of(&dns.token_file)?;
-        files.secret(&dns.token_file, &format!("{}\n", token.as_str()))?;
-        done.push(format!("wrote the token to {}", dns.token_file.display()));
+    let token_file = answers.dns.as_ref().map(|dns| &dns.token_file);
+    let chat_file = answers.chat.as_ref().and_then(|chat| chat.secret_file.as_ref());
+    for (what, file, secret) in
+        [("the token", token_file, &token.typed), ("the chat's secret", chat_file, &chat_secret)]
+    {
+        let (Some(file), Some(secret)) = (file, secret) else { continue };
+        files.folder_of(file)?;
+        files.secret(file, &format!("{}\n", secret.as_str()))?;
+        done.push(format!("wrote {what} to {}", file.display()));
     }
     if let Some(service) = &service {
         done.extend(service.install(&mut files, &args.out)?);
     }
     // A handler's section may get secrets.
     files.write(&args.out, &text::config(&answers), 0o640)?;
-    let token_file = answers.dns.as_ref().map(|dns| dns.token_file.as_path());
     if let Some(group) = group {
-        let kept: Vec<&Path> = [Some(args.key.as_path()), token_file].into_iter().flatten().collect();
+        let secrets = answers.secret_files().into_iter().map(|(_, file)| file);
+        let kept: Vec<&Path> = secrets.chain([args.key.as_path()]).collect();
         service::open_to_service(group, &kept)?;
     }
     files.keep();
 
     let here = next::Here {
         has_service: service.is_some(),
-        has_token: token_file.is_none_or(Path::exists),
         user: std::env::var("SUDO_USER").ok().filter(|user| !user.is_empty() && user != "root"),
     };
     let config = answers.config().map_err(anyhow::Error::msg)?;
-    // A terminal has seen it.
-    let allowance = answers.dns.as_ref().filter(|_| !ask.talks()).and_then(|dns| dns.allowance());
-    let notes = notes(&args, &config).into_iter().chain(allowance);
+    let notes = notes(&args, &config).into_iter().chain(warnings(&answers, &ask, token.old_ttl));
     let mut said: String = notes.map(|note| format!("note: {note}\n")).collect();
     said += &(done.join("\n") + "\n");
     said += &next::here(&args, &answers, &here);
     // Scripts that know none of the later questions read what they always did.
-    if answers.seeds.is_empty() && (ask.talks() || here.has_service || answers.dns.is_some()) {
+    if answers.seeds.is_empty() && (ask.talks() || here.has_service || answers.dns.is_some() || answers.chat.is_some())
+    {
         let program = std::env::current_exe().context("cannot find this program's own file")?;
         said += &next::others(&args, &answers, &program, &here);
     }
@@ -209,6 +227,21 @@ fn notes(args: &Args, config: &Config) -> Vec<String> {
     super::handler::doubts(&Config { handlers: Vec::new(), ..config.clone() })
 }
 
+/// Warnings about the answers that `picored check` does not repeat. `old_ttl` is that of the existing record, if known.
+fn warnings(answers: &Answers, ask: &Asker, old_ttl: Option<u32>) -> impl Iterator<Item = String> + use<> {
+    let (dns, chat) = (answers.dns.as_ref(), answers.chat.as_ref());
+    [
+        own_address::warning(&answers.publish),
+        // A terminal has already shown this one.
+        dns.filter(|_| !ask.talks()).and_then(|dns| dns.access().allowance()),
+        chat.and_then(|chat| chat.access().allowance()),
+        // Later servers usually find the record that the first one wrote.
+        dns.filter(|_| answers.seeds.is_empty() || old_ttl.is_some()).map(|dns| dns.cache_warning(old_ttl)),
+    ]
+    .into_iter()
+    .flatten()
+}
+
 /// Makes the cluster's key if this is its first node. Says what to do about it.
 fn key(args: &Args, answers: &Answers, has_key: bool, files: &mut NewFiles) -> anyhow::Result<String> {
     let path = args.key.display();
@@ -220,11 +253,11 @@ fn key(args: &Args, answers: &Answers, has_key: bool, files: &mut NewFiles) -> a
         // If the folder cannot be made, the copy of the key will need it first.
         // A key made here would cut this node off from the others, which have theirs.
         return Ok(format!(
-            "there is no key {path} yet: copy that of another node to it (mode 0600), or, if there is none on any, make \
+            "there is no key {path} yet: copy that of another server to it (mode 0600), or, if there is none on any, make \
              one with `picored keygen --out {path}` and copy it to each"
         ));
     }
     folder?;
     files.secret(&args.key, &(state_dir::encode_key(&state_dir::new_key()) + "\n"))?;
-    Ok(format!("made the cluster's key {path}: copy it to every other node, and to nobody else"))
+    Ok(format!("made the cluster's key {path}: copy it to every other server, and keep it secret"))
 }

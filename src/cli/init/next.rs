@@ -1,8 +1,10 @@
 //! What is left to do, as lines to type: on this server, and on the others.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use super::answers::{Answers, NONE, PAGE};
+use super::chat::ChatService;
 use super::{Args, KEY};
 use crate::storage::config_file::USUAL;
 
@@ -10,8 +12,6 @@ use crate::storage::config_file::USUAL;
 pub(super) struct Here {
     /// As a service.
     pub(super) has_service: bool,
-    /// The token's file is there.
-    pub(super) has_token: bool,
     /// The user who is root only by `sudo`.
     pub(super) user: Option<String>,
 }
@@ -35,12 +35,22 @@ pub(super) fn here(args: &Args, answers: &Answers, here: &Here) -> String {
         true => format!("{sudo}systemctl enable --now picored && {sudo}picored status"),
         false => format!("{sudo}picored check --config {config} && {sudo}picored run --config {config}"),
     };
-    let Some(dns) = answers.dns.as_ref().filter(|_| !here.has_token) else { return format!("next: {start}\n") };
-    let (file, rights) = (shell_word(&dns.token_file), if here.has_service { "-m 640 -g picored" } else { "-m 600" });
-    format!(
-        "next, write the provider's token to its file (paste it, then press Enter and Ctrl-D), and start:\n  {sudo}install \
-         {rights} /dev/stdin {file}\n  {start}\n"
-    )
+    let (missing, files): (Vec<&str>, Vec<&Path>) =
+        answers.secret_files().into_iter().filter(|(_, file)| !file.exists()).unzip();
+    let mut text = if missing.is_empty() {
+        format!("next: {start}\n")
+    } else {
+        let rights = if here.has_service { "-m 640 -g picored" } else { "-m 600" };
+        let install = |file: &&Path| format!("  {sudo}install {rights} /dev/stdin {}\n", shell_word(file));
+        let place = if files.len() == 1 { "its file (paste it" } else { "their files (paste each" };
+        let (missing, installs) = (missing.join(" and "), files.iter().map(install).collect::<Vec<_>>().concat());
+        format!("next, write {missing} to {place}, then press Enter and Ctrl-D), and start:\n{installs}  {start}\n")
+    };
+    if answers.chat.is_some() {
+        let config = if args.out == Path::new(USUAL) { String::new() } else { format!(" --config {config}") };
+        text += &format!("then send a test message to the chat: {sudo}picored notify test{config}\n");
+    }
+    text
 }
 
 /// The lines for the other servers, which have the cluster's key from this one.
@@ -49,8 +59,14 @@ pub(super) fn others(args: &Args, answers: &Answers, program: &Path, here: &Here
     let host = if own.is_ipv6() { format!("root@[{own}]") } else { format!("root@{own}") };
     let from = |file: &Path| shell_word(Path::new(&format!("{host}:{}", absolute(file))));
     let folder = |file: &Path| file.parent().map_or_else(|| "/".to_owned(), |folder| shell_word(folder) + "/");
-    let key = Path::new(&absolute(&args.key)).to_owned();
-    let token = answers.dns.as_ref().map(|dns| format!(" {}", from(&dns.token_file))).unwrap_or_default();
+    let secrets: Vec<&Path> = answers.secret_files().into_iter().map(|(_, file)| file).collect();
+    let mut by_folder: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for file in [args.key.as_path()].into_iter().chain(secrets.iter().copied()) {
+        by_folder.entry(folder(&PathBuf::from(absolute(file)))).or_default().push(from(file));
+    }
+    let copies =
+        by_folder.iter().map(|(folder, files)| format!("  mkdir -p {folder}\n  scp -p {} {folder}\n", files.join(" ")));
+    let copies = copies.collect::<Vec<_>>().concat();
     let start = if here.has_service { "\n  systemctl enable --now picored" } else { "" };
     let command = |answers: &Answers| {
         let mut flags = flags(args, answers);
@@ -58,22 +74,23 @@ pub(super) fn others(args: &Args, answers: &Answers, program: &Path, here: &Here
         flags.extend(answers.page.map(|page| if page { "--web" } else { "--web=no" }.to_owned()));
         flags.join(" ")
     };
-    let what = if token.is_empty() { "the program and the key" } else { "the program, the key and the token" };
+    let what = match (secrets.len(), &answers.dns) {
+        (0, _) => "the program and the key",
+        (1, Some(_)) => "the program, the key and the token",
+        _ => "the program, the key and the secrets",
+    };
     let root = if here.user.is_some() { "as root (`sudo -i`)" } else { "as root" };
     let mut text = format!(
-        "\non each other server, {root}, copy {what} from here, then answer what differs:\n  scp {} {}\n  mkdir -p {}\n  scp -p \
-         {}{token} {}\n  picored init {}{start}\n",
+        "\non each other server, {root}, copy {what} from here, then answer what differs:\n  scp {} {}\n{copies}  \
+         picored init {}{start}\n",
         from(program),
         folder(program),
-        folder(&key),
-        from(&key),
-        folder(&key),
         command(answers),
     );
     if answers.has_small_node {
         let small = Answers { check: None, dns: None, ..answers.clone() };
         text += &format!(
-            "on the third node, which has no website, the same without the token, and\n  picored init {}{start}\n",
+            "on the third server, which has no website, the same without the provider's token, and\n  picored init {}{start}\n",
             command(&small)
         );
     }
@@ -82,8 +99,8 @@ pub(super) fn others(args: &Args, answers: &Answers, program: &Path, here: &Here
 
 /// How to copy the files if the servers cannot log in to each other, which is usual.
 fn by_way_of_another(args: &Args, answers: &Answers, program: &Path, here: &Here) -> String {
-    let token = answers.dns.as_ref().map(|dns| dns.token_file.as_path());
-    let files = [Some(program), Some(args.key.as_path()), token].into_iter().flatten();
+    let secrets = answers.secret_files().into_iter().map(|(_, file)| file);
+    let files = [program, args.key.as_path()].into_iter().chain(secrets);
     let files = files.map(|file| shell_word(Path::new(absolute(file).trim_start_matches('/'))));
     let (sudo, login) = (here.sudo(), here.login(answers));
     let pack = format!("{sudo}tar c -C / {}", files.collect::<Vec<_>>().join(" "));
@@ -127,6 +144,15 @@ fn flags(args: &Args, answers: &Answers) -> Vec<String> {
         add("--witness", witness);
     }
     add("--check", answers.check.as_deref().unwrap_or(NONE));
+    add("--chat", answers.chat.as_ref().map_or(NONE, |chat| chat.service.name()));
+    if let Some(chat) = &answers.chat {
+        add("--chat-url", &chat.url);
+        // For ntfy the flag also says that the topic needs a token.
+        let is_implied = |file: &Path| chat.service != ChatService::Ntfy && file == chat.service.secret_file(&args.key);
+        if let Some(file) = chat.secret_file.as_deref().filter(|file| !is_implied(file)) {
+            add("--chat-secret-file", &absolute(file));
+        }
+    }
     match &answers.dns {
         None => add("--dns", NONE),
         Some(dns) => {
@@ -142,7 +168,7 @@ fn flags(args: &Args, answers: &Answers) -> Vec<String> {
                 }
             }
             if dns.token_file != dns.provider.token_file(&args.key) {
-                add("--token-file", &dns.token_file.to_string_lossy());
+                add("--token-file", &absolute(&dns.token_file));
             }
         }
     }

@@ -9,6 +9,7 @@ use anyhow::{Context, bail};
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 use zeroize::Zeroizing;
 
+use super::answers::has_credentials;
 use crate::telemetry::log::printable;
 
 /// Longest secret that can be pasted, in bytes: more than any that is accepted.
@@ -55,6 +56,11 @@ impl Asker {
     ) -> anyhow::Result<T> {
         let Question { flag, text, mut default, given } = question;
         let wrong = |why: String| anyhow::anyhow!("{flag}: {why}");
+        // Errors quote the answer, and no answer may have a password, so refuse one before anything can print it.
+        let read = |answer: &str| match has_credentials(answer) {
+            true => Err("a user name or password is not supported here: leave out the part up to `@`".to_owned()),
+            false => read(answer),
+        };
         if let Some(given) = given {
             let value = read(&given).map_err(wrong)?;
             if self.talks()
@@ -65,7 +71,7 @@ impl Asker {
             return Ok(value);
         }
         if self.yes {
-            let default = default.with_context(|| format!("there is no default for this: give {flag}"))?;
+            let default = default.with_context(|| format!("{flag} is missing, and has no default on this machine"))?;
             return read(&default).map_err(wrong);
         }
         let mut doubted = None;
@@ -121,6 +127,16 @@ impl Asker {
             writeln!(out, "  {}", printable(line))?;
         }
         Ok(())
+    }
+
+    /// A line that the caller validates, for a terminal.
+    pub(super) fn line(&self, text: &str) -> anyhow::Result<String> {
+        prompt(&format!("{text}: "))?;
+        let mut line = String::new();
+        if io::stdin().lock().read_line(&mut line)? == 0 {
+            bail!("interrupted: nothing was written");
+        }
+        Ok(line.trim().to_owned())
     }
 
     /// A line that is not shown while it is typed, for a terminal.

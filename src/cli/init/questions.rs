@@ -1,15 +1,14 @@
 //! The questions in their order. The first four may also be answered by a pipe; the others are asked only at a terminal.
 
-use std::net::{IpAddr, UdpSocket};
+use std::net::IpAddr;
 
-use picored_core::permissions::policy::closed_range;
 use picored_core::types::name::NodeName;
 use zeroize::Zeroizing;
 
 use super::answers::{Answers, NONE, addresses, check, place, seeds};
 use super::dns::{self, Dns, PROVIDERS, Provider};
 use super::prompt::{Asker, Question};
-use super::{Args, Choice, trial};
+use super::{Args, Choice, own_address, trial};
 
 /// How many nodes a site should have: one may fail, and the others are still a majority.
 const GOOD_SIZE: u16 = 3;
@@ -18,6 +17,15 @@ const GOOD_SIZE: u16 = 3;
 pub(super) struct Questions<'a> {
     pub(super) args: &'a Args,
     pub(super) ask: &'a Asker,
+}
+
+/// The result of the questions about the provider's token.
+#[derive(Default)]
+pub(super) struct Token {
+    /// The token, if it was typed now.
+    pub(super) typed: Option<Zeroizing<String>>,
+    /// The TTL of the existing record, if a trial has shown it.
+    pub(super) old_ttl: Option<u32>,
 }
 
 impl Questions<'_> {
@@ -36,6 +44,7 @@ impl Questions<'_> {
             has_small_node: false,
             dns: None,
             page: None,
+            chat: None,
         };
         start.config().map_err(|why| anyhow::anyhow!("the flags make no good config: {why}"))?;
         let answers = self.name(&start)?;
@@ -47,14 +56,14 @@ impl Questions<'_> {
     }
 
     /// Whether what an answer names may be contacted.
-    fn tries(&self) -> bool {
+    pub(super) fn tries(&self) -> bool {
         self.args.r#try != Some(Choice::No)
     }
 
     fn name(&self, answers: &Answers) -> anyhow::Result<Answers> {
         let question = Question {
             flag: "--name",
-            text: "This node's name, unique in the cluster",
+            text: "This server's name, unique in the cluster",
             default: Some(answers.name.clone()),
             given: self.args.name.clone(),
         };
@@ -67,9 +76,12 @@ impl Questions<'_> {
 
     fn publish(&self, answers: &Answers) -> anyhow::Result<Answers> {
         let given = joined(&self.args.publish);
-        let own = if given.is_none() { own_addresses() } else { String::new() };
+        let own = if given.is_none() { own_address::public() } else { Vec::new() };
+        let own = own.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(" ");
         if own.is_empty() && given.is_none() && self.ask.talks() {
-            self.ask.say("This machine has no public address of its own. Give the one by which visitors reach it.")?;
+            self.ask.say(
+                "This machine has no stable public address of its own. Give the one by which visitors reach it.",
+            )?;
         }
         let question = Question {
             flag: "--publish",
@@ -143,15 +155,15 @@ impl Questions<'_> {
     fn third_node(&self) -> anyhow::Result<bool> {
         self.ask.say(
             "When one of two servers is silent, the other cannot tell whether it is dead or only the link is cut,\n\
-             and leaves it in DNS. A small third node decides: any machine in another place, without the website.",
+             and leaves it in DNS. A small third server decides: any machine elsewhere, without the website.",
         )?;
-        self.ask.confirm("--expect", "Will there be a third node", true)
+        self.ask.confirm("--expect", "Will there be a third server", true)
     }
 
     fn witness(&self, answers: &Answers) -> anyhow::Result<Answers> {
         if self.ask.talks() {
             self.ask.say(
-                "Without a third node, a witness can decide: an address that each server reaches on its own way,\n\
+                "Without a third server, a witness can decide: an address that each server reaches on its own way,\n\
                  such as the provider's gateway, and that accepts TCP connections.\n\
                  If only the link between the two servers breaks, each may take the other out of DNS.",
             )?;
@@ -214,11 +226,11 @@ impl Questions<'_> {
         let text = format!("The URL of {}'s API", provider.title);
         let api = Question { flag: "--dns-api", text: &text, default: usual, given };
         let answers = self.tried(api, with_dns, |answers| match &answers.dns {
-            Some(dns) if dns.is_exposed() => dns.allowance().map_or(Ok(()), Err),
+            Some(dns) if dns.access().is_exposed() => dns.access().allowance().map_or(Ok(()), Err),
             _ => Ok(()),
         })?;
-        if let Some(dns) = answers.dns.as_ref().filter(|dns| self.ask.talks() && !dns.is_exposed())
-            && let Some(allowance) = dns.allowance()
+        if let Some(dns) = answers.dns.as_ref().filter(|dns| self.ask.talks() && !dns.access().is_exposed())
+            && let Some(allowance) = dns.access().allowance()
         {
             self.ask.say(&(allowance + "."))?;
         }
@@ -259,15 +271,17 @@ impl Questions<'_> {
     }
 
     /// The provider's token, if the operator gives it now, after a trial if that is wanted.
-    pub(super) fn token(&self, answers: &Answers) -> anyhow::Result<Option<Zeroizing<String>>> {
-        let Some(dns) = &answers.dns else { return Ok(None) };
+    pub(super) fn token(&self, answers: &Answers) -> anyhow::Result<Token> {
+        let Some(dns) = &answers.dns else { return Ok(Token::default()) };
         let (file, title) = (dns.token_file.display(), dns.provider.title);
         let is_there = dns.token_file.exists();
         if !self.ask.talks() {
-            if self.args.r#try == Some(Choice::Yes) {
-                trial::dns(answers, None)?.map_err(|why| anyhow::anyhow!("the trial at {title} failed: {why}"))?;
+            if self.args.r#try != Some(Choice::Yes) {
+                return Ok(Token::default());
             }
-            return Ok(None);
+            let report =
+                trial::dns(answers, None)?.map_err(|why| anyhow::anyhow!("the trial at {title} failed: {why}"))?;
+            return Ok(Token { typed: None, old_ttl: dns::old_ttl(&report) });
         }
         let place = if is_there { "Its file is there already:" } else { "It is kept in" };
         self.ask.say(&format!("{title} needs {}\n{place} {file}", dns.provider.token))?;
@@ -278,7 +292,7 @@ impl Questions<'_> {
                 let typed =
                     self.ask.secret("Paste it here (it is not shown), or press Enter to write that file later")?;
                 if typed.is_empty() {
-                    return Ok(None);
+                    return Ok(Token::default());
                 }
                 if let Err(why) = trial::token(answers, &typed)? {
                     self.ask.say(&why)?;
@@ -291,18 +305,18 @@ impl Questions<'_> {
                 None => self.ask.confirm("--try", "Try it now? It reads the record and changes nothing", true)?,
             };
             if !wanted {
-                return Ok(token);
+                return Ok(Token { typed: token, old_ttl: None });
             }
             self.ask.say("trying it, which takes some seconds ...")?;
             match trial::dns(answers, token.as_ref().map(|token| token.as_str()))? {
                 Ok(said) => {
                     self.ask.say(&format!("it works. The first run would report: {said}"))?;
-                    return Ok(token);
+                    return Ok(Token { typed: token, old_ttl: dns::old_ttl(&said) });
                 }
                 Err(why) => self.ask.say(&format!("it does not work: {why}"))?,
             }
             if is_there || self.ask.confirm("--try", "Keep it all the same", false)? {
-                return Ok(token);
+                return Ok(Token { typed: token, old_ttl: None });
             }
         }
     }
@@ -323,16 +337,4 @@ fn host_name() -> String {
     let host = system.nodename().to_string_lossy();
     let first = host.split('.').next().unwrap_or_default();
     NodeName::new(first).map_or_else(|_| "web1".into(), |name| name.to_string())
-}
-
-/// The public addresses from which this machine would reach others. Nothing is sent. Other addresses than public ones
-/// are for an operator to give: they would end up in the site's DNS.
-fn own_addresses() -> String {
-    let own = |bind: &str, public: &str| {
-        let socket = UdpSocket::bind(bind).ok()?;
-        socket.connect(public).ok()?;
-        Some(socket.local_addr().ok()?.ip()).filter(|address| closed_range(*address).is_none())
-    };
-    let found = [own("0.0.0.0:0", "192.0.2.1:9"), own("[::]:0", "[2001:db8::1]:9")];
-    found.into_iter().flatten().map(|address| address.to_string()).collect::<Vec<_>>().join(" ")
 }

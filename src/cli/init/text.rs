@@ -13,7 +13,8 @@ pub(super) fn config(answers: &Answers) -> String {
     let name = &answers.name;
     let head =
         format!("# picored on {name}. After a change: `picored check` finds mistakes, `picored reload` applies it.\n");
-    [head, node(answers), cluster(answers), app, page(answers), dns].join("\n")
+    let chat = answers.chat.as_ref().map(|chat| format!("\n{}", chat.section())).unwrap_or_default();
+    [head, node(answers), cluster(answers), app, page(answers), dns + &chat].join("\n")
 }
 
 fn node(Answers { name, publish, dns, .. }: &Answers) -> String {
@@ -31,7 +32,7 @@ fn node(Answers { name, publish, dns, .. }: &Answers) -> String {
 [node]
 # Unique in the cluster.
 name = {}
-# Where this node listens for the others, over UDP and TCP, and the address that they use.
+# Where this server listens for the others, over UDP and TCP, and the address that they use.
 bind = \"{}\"
 advertise = \"{}\"
 {drain}# state_dir = \"/var/lib/picored\"
@@ -60,13 +61,13 @@ fn cluster(Answers { seeds, cluster, key, expect, witness, .. }: &Answers) -> St
     format!(
         "\
 [cluster]
-# The same on every node.
+# The same on every server.
 name = {}
-# Some of the other nodes. This node learns of the rest from them.
+# Some of the other servers. This server learns of the rest from them.
 seeds = [{}]
-# The same file on every node. `picored keygen` makes one.
+# The same file on every server. `picored keygen` makes one.
 key_file = {}
-# How many nodes there will be. DNS changes only while more than half of them see each other.
+# How many servers there will be. DNS changes only while more than half of them see each other.
 {expect}
 {witness}# For servers in different places: slower to act, more patient. Others: \"lan\" (the default), \"local\", \"fast\".
 # profile = \"wan\"
