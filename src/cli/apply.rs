@@ -1,11 +1,32 @@
 //! `picored apply`: serves one request to write a managed file or to run an action.
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Serve one request of the daemon on standard input and output
-#[derive(clap::Args)]
-pub(super) struct Args {}
+use crate::apply::{self, Settings};
+use crate::storage::config_file;
 
-pub(super) fn run(_: &Args) -> anyhow::Result<ExitCode> {
-    anyhow::bail!("this build has no managed files or actions")
+/// Serve one request of the daemon on standard input and output
+///
+/// systemd starts this as root for each connection to picored-apply.socket. Without systemd, the daemon starts it with
+/// its own rights.
+#[derive(clap::Args)]
+pub(super) struct Args {
+    /// The config that defines the files and actions
+    #[arg(long, value_name = "FILE", default_value = config_file::USUAL)]
+    config: PathBuf,
+    /// The daemon's user, which may send requests besides root
+    #[arg(long, value_name = "NAME", default_value = "picored")]
+    user: String,
+    /// The directory for the locks that all requests share
+    #[arg(long, value_name = "DIR", default_value = "/run/picored-apply")]
+    lock_dir: PathBuf,
+}
+
+/// A request that fails is reported in the response and not by the exit code, so that systemd sees no failed unit.
+pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
+    let settings =
+        Settings { config_file: args.config.clone(), daemon_user: args.user.clone(), lock_dir: args.lock_dir.clone() };
+    super::print(&apply::serve(&settings))?;
+    Ok(ExitCode::SUCCESS)
 }

@@ -1,5 +1,6 @@
 //! The operating system: processes, memory, signals, clocks, small files and the service manager.
 
+pub(crate) mod accounts;
 pub(crate) mod children;
 pub(crate) mod file_stamp;
 pub mod memory;

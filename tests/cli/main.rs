@@ -21,6 +21,8 @@ mod sim;
 mod status;
 mod terminal;
 mod usage;
+#[path = "../wait/mod.rs"]
+mod wait;
 
 use std::fs;
 use std::path::Path;

@@ -1,0 +1,300 @@
+//! Changes a managed file: back up, replace, check, reload, and roll back on failure.
+//!
+//! The backup is also the only record that recovery needs. It is durable before the file changes, and is removed once
+//! the service has loaded the file that is on disk. So a backup that exists means that a reload is owed, and a file that
+//! differs from its backup may be unchecked. Called by `server`, which has matched the text against the shapes.
+
+use picored_core::config::{Command, Config, ManagedFile};
+use picored_core::permissions::shape::MAX_FILE_LEN;
+use picored_core::types::name::FileName;
+
+use super::block::{self, Damaged, Markers};
+use super::command::{Runnable, find_user};
+use super::directory::{Directory, Version};
+use super::lock::Lock;
+use super::trust::{self, Trust, WRITABLE_BY_OTHERS};
+use super::{Error, ErrorKind};
+use crate::sys::accounts;
+
+/// A managed file whose directory and commands are safe to use.
+#[derive(Debug)]
+pub(super) struct Target<'c> {
+    config: &'c ManagedFile,
+    /// The user that sent the request.
+    caller: u32,
+    directory: Directory,
+    names: Names,
+    markers: Option<Markers>,
+    check: Option<Runnable<'c>>,
+    reload: Option<Runnable<'c>>,
+}
+
+/// The file and its companions. Their leading dot hides them from `include dir/*`, and their suffix from `*.conf`.
+#[derive(Debug)]
+struct Names {
+    file: String,
+    temporary: String,
+    backup: String,
+    /// An empty file that stands in for the backup if the file did not exist.
+    absent: String,
+}
+
+/// The last state of a file that the service accepted. `None` means that the file did not exist.
+struct Backup(Option<Version>);
+
+/// The step of a change that failed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Step {
+    Write,
+    Check,
+    Reload,
+}
+
+/// Makes every owed reload. Interrupted writes come first, because the check of another file may read them.
+pub(super) fn recover(config: &Config, caller: u32, lock: &Lock) -> Result<(), Error> {
+    let mut targets: Vec<_> = config.files.iter().map(|(name, file)| Target::open(name, file, caller)).collect();
+    targets.sort_by_cached_key(|target| !target.as_ref().is_ok_and(Target::is_interrupted));
+    let errors = targets.into_iter().filter_map(|target| target.and_then(|target| target.recover(lock)).err());
+    errors.reduce(|first, next| Error::new(first.kind, format!("{first}\n{next}"))).map_or(Ok(()), Err)
+}
+
+/// Completes the interrupted writes of all files except `name`, whose check or reload could read an unchecked text.
+pub(super) fn settle_others(config: &Config, name: &FileName, caller: u32, lock: &Lock) {
+    let others = config.files.iter().filter(|(other, _)| *other != name);
+    for target in others.flat_map(|(name, file)| Target::open(name, file, caller)).filter(Target::is_interrupted) {
+        // A failure belongs to that file, whose handler repeats its unanswered request.
+        let _ = target.recover(lock);
+    }
+}
+
+impl<'c> Target<'c> {
+    pub(super) fn open(name: &FileName, config: &'c ManagedFile, caller: u32) -> Result<Self, Error> {
+        let (Some(parent), Some(file)) = (config.path.parent(), config.path.file_name()) else {
+            return Err(Error::denied(format!("{} names no file: correct the path", config.path.display())));
+        };
+        let file = file.to_string_lossy().into_owned();
+        let companion = |suffix: &str| format!(".{file}.{name}.picored-{suffix}");
+        let verify = |command: &'c Option<Command>| {
+            command.as_ref().map(|command| Runnable::verify(command, None, config.timeout)).transpose()
+        };
+        Ok(Self {
+            config,
+            caller,
+            directory: Directory::open(parent)?,
+            names: Names { temporary: companion("new"), backup: companion("old"), absent: companion("none"), file },
+            markers: config.block.as_deref().map(|comment| Markers::new(comment, name.as_str())),
+            check: verify(&config.check)?,
+            reload: verify(&config.reload)?,
+        })
+    }
+
+    /// Returns the managed text, which is empty if there is none.
+    pub(super) fn read(&self) -> Result<String, Error> {
+        let current = self.current()?;
+        let text = self.managed_text(current.as_ref())?.unwrap_or_default();
+        if text.len() > MAX_FILE_LEN + 1 {
+            let path = self.config.path.display();
+            return Err(Error::failed(format!("cannot show {path}: its text exceeds {} KiB", MAX_FILE_LEN >> 10)));
+        }
+        Ok(String::from_utf8_lossy(text).into_owned())
+    }
+
+    /// Gives the file this text. Returns false if the text is unchanged and no reload was owed.
+    pub(super) fn put(&self, text: String, lock: &Lock) -> Result<bool, Error> {
+        self.directory.discard(&self.names.temporary);
+        let current = self.current()?;
+        let new = self.render(current.as_ref(), text)?;
+        let is_changed = current.as_ref().is_none_or(|current| current.bytes != new.bytes);
+        let write = || if current.as_ref() == Some(&new) { Ok(()) } else { self.write(&self.names.file, &new) };
+        let has_commands = self.check.is_some() || self.reload.is_some();
+        let (backup, was_owed) = match self.backup()? {
+            Some(backup) => (backup, true),
+            None if is_changed && has_commands => (self.back_up(current.clone())?, false),
+            // An unchanged text may still need another owner or mode.
+            None => return write().map(|()| is_changed),
+        };
+        let outcome = write().map_err(|error| (Step::Write, error)).and_then(|()| self.activate(lock));
+        self.conclude(outcome, &backup, was_owed, lock).map(|()| true)
+    }
+
+    fn recover(&self, lock: &Lock) -> Result<(), Error> {
+        self.directory.discard(&self.names.temporary);
+        let Some(backup) = self.backup()? else { return Ok(()) };
+        // No command may see a file that has become unsafe.
+        self.current()?;
+        self.conclude(self.activate(lock), &backup, true, lock)
+    }
+
+    /// Checks the file that is on disk, and reloads the service.
+    fn activate(&self, lock: &Lock) -> Result<(), (Step, Error)> {
+        if let Some(check) = &self.check {
+            check.run(&[], lock).map_err(|error| match error.kind {
+                ErrorKind::Timeout => (Step::Check, error),
+                _ => (Step::Check, Error::new(ErrorKind::Check, error)),
+            })?;
+        }
+        self.reload(lock).map_err(|error| (Step::Reload, error))
+    }
+
+    fn reload(&self, lock: &Lock) -> Result<(), Error> {
+        self.reload.as_ref().map_or(Ok(()), |reload| reload.run(&[], lock).map(drop))
+    }
+
+    /// Commits a change that succeeded, or rolls it back. The backup stays if the service may not have the file on disk.
+    fn conclude(
+        &self,
+        outcome: Result<(), (Step, Error)>,
+        backup: &Backup,
+        was_owed: bool,
+        lock: &Lock,
+    ) -> Result<(), Error> {
+        let Err((step, error)) = outcome else { return self.remove_backup() };
+        let failure = format!("the {} of {} failed", step.as_str(), self.config.path.display());
+        if let Err(second) = self.restore(backup) {
+            return Err(error.context(&format!("{failure}, and the old file could not be restored ({second})")));
+        }
+        let reloaded = match step {
+            Step::Reload => self.reload(lock),
+            // The service may have loaded the text of an interrupted write.
+            Step::Write | Step::Check if was_owed => self.activate(lock).map_err(|(_, error)| error),
+            Step::Write | Step::Check => Ok(()),
+        };
+        let rollback = if backup.0.is_some() { "the old file was restored" } else { "the new file was removed" };
+        Err(error.context(&match reloaded.and_then(|()| self.remove_backup()) {
+            Ok(()) => format!("{failure}, so {rollback}"),
+            Err(_) => format!("{failure}, so {rollback}, but the service could not be reloaded after that either"),
+        }))
+    }
+
+    /// Reads the file, and refuses it if users that the config does not name can write to it.
+    fn current(&self) -> Result<Option<Version>, Error> {
+        let current = self.directory.read(&self.names.file)?;
+        if let Some(version) = &current {
+            if version.mode & WRITABLE_BY_OTHERS & !self.config.mode.unwrap_or(0) != 0 {
+                return Err(trust::writable_refused(&self.config.path, version.mode));
+            }
+            self.verify_owner(version)?;
+        }
+        Ok(current)
+    }
+
+    /// A less privileged caller that owned the file could bypass the shapes.
+    fn verify_owner(&self, version: &Version) -> Result<(), Error> {
+        if version.uid != Some(self.caller) || Trust::own().includes(self.caller) {
+            return Ok(());
+        }
+        let path = self.config.path.display();
+        Err(Error::denied(format!(
+            "{path} must not belong to the daemon's user: run `chown root {path}`, and name no such `owner` in the config"
+        )))
+    }
+
+    /// Builds the version that has `text`, and the owner and mode from the config or else from the current file.
+    fn render(&self, current: Option<&Version>, mut text: String) -> Result<Version, Error> {
+        if !text.is_empty() && !text.ends_with('\n') {
+            text.push('\n');
+        }
+        let mut new = current.cloned().unwrap_or_default();
+        new.bytes = match &self.markers {
+            None => text.into_bytes(),
+            Some(markers) => {
+                if let Some(index) = text.lines().position(block::is_marker) {
+                    return Err(Error::new(ErrorKind::Shape, format!("line {} looks like a block marker", index + 1)));
+                }
+                markers.set(&new.bytes, Some(text.as_bytes())).map_err(|damaged| self.damaged(&damaged))?
+            }
+        };
+        new.uid = self.config.owner.as_deref().map(find_uid).transpose()?.or(new.uid);
+        new.gid = self.config.group.as_deref().map(find_gid).transpose()?.or(new.gid);
+        new.mode = self.config.mode.unwrap_or(new.mode);
+        self.verify_owner(&new)?;
+        Ok(new)
+    }
+
+    /// The whole file, or its block.
+    fn managed_text<'v>(&self, version: Option<&'v Version>) -> Result<Option<&'v [u8]>, Error> {
+        match (version, &self.markers) {
+            (Some(version), Some(markers)) => markers.get(&version.bytes).map_err(|damaged| self.damaged(&damaged)),
+            _ => Ok(version.map(|version| version.bytes.as_slice())),
+        }
+    }
+
+    /// Whether a write was neither committed nor rolled back.
+    fn is_interrupted(&self) -> bool {
+        let Ok(Some(Backup(old))) = self.backup() else { return false };
+        self.current().is_ok_and(|current| self.managed_text(current.as_ref()) != self.managed_text(old.as_ref()))
+    }
+
+    fn backup(&self) -> Result<Option<Backup>, Error> {
+        Ok(match self.directory.read(&self.names.backup)? {
+            Some(old) => Some(Backup(Some(old))),
+            None => self.directory.read(&self.names.absent)?.map(|_| Backup(None)),
+        })
+    }
+
+    fn back_up(&self, current: Option<Version>) -> Result<Backup, Error> {
+        match &current {
+            None => self.write(&self.names.absent, &Version::default())?,
+            Some(_) if self.directory.link(&self.names.file, &self.names.backup).is_ok() => {}
+            // Mount points and some file systems allow no hard link.
+            Some(version) => self.write(&self.names.backup, version)?,
+        }
+        Ok(Backup(current))
+    }
+
+    fn remove_backup(&self) -> Result<(), Error> {
+        self.directory.remove(&self.names.backup)?;
+        self.directory.remove(&self.names.absent)
+    }
+
+    /// Puts the old file back. If the text outside the block has changed since, only the block is put back.
+    fn restore(&self, Backup(old): &Backup) -> Result<(), Error> {
+        let current = self.directory.read(&self.names.file)?;
+        if current == *old {
+            return Ok(());
+        }
+        if let (Some(markers), Some(mut current)) = (&self.markers, current) {
+            let old_bytes = old.as_ref().map_or(&[][..], |old| &old.bytes);
+            let as_written = markers.set(old_bytes, self.managed_text(Some(&current))?);
+            if as_written.as_ref() != Ok(&current.bytes) {
+                let restored = markers.set(&current.bytes, self.managed_text(old.as_ref())?);
+                current.bytes = restored.map_err(|damaged| self.damaged(&damaged))?;
+                return self.write(&self.names.file, &current);
+            }
+        }
+        match old {
+            Some(old) => self.write(&self.names.file, old),
+            None => self.directory.remove(&self.names.file),
+        }
+    }
+
+    fn write(&self, name: &str, version: &Version) -> Result<(), Error> {
+        self.directory.replace(name, &self.names.temporary, version)
+    }
+
+    fn damaged(&self, damaged: &Damaged) -> Error {
+        Error::failed(format!("{}: {damaged}", self.config.path.display()))
+    }
+}
+
+impl Step {
+    fn as_str(self) -> &'static str {
+        match self {
+            Self::Write => "write",
+            Self::Check => "check",
+            Self::Reload => "reload",
+        }
+    }
+}
+
+fn find_uid(owner: &str) -> Result<u32, Error> {
+    owner.parse().or_else(|_| Ok(find_user(owner)?.uid))
+}
+
+fn find_gid(name: &str) -> Result<u32, Error> {
+    name.parse().or_else(|_| {
+        let group = accounts::groups().map_err(Error::failed)?.into_iter().find(|group| group.name == name);
+        let missing = || Error::failed(format!("/etc/group has no group {name}: create it, or correct the config"));
+        group.map(|group| group.gid).ok_or_else(missing)
+    })
+}

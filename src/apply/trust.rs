@@ -1,0 +1,155 @@
+//! Refuses paths that an untrusted user could write or replace.
+//!
+//! A path is walked from the root, one descriptor at a time, and the kernel follows no symlink. Once every step has
+//! passed, only trusted users can change where the path leads, so it is safe to use by name as well. Called for the
+//! config, the lock directory, commands and the directories of managed files.
+
+use std::ffi::{OsStr, OsString};
+use std::os::fd::OwnedFd;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{CWD, FileType, Mode, OFlags, Stat, fstat, openat, readlinkat};
+use rustix::io::Errno;
+use rustix::process::geteuid;
+
+use super::Error;
+
+/// The kernel's own limit for one path.
+const MAX_SYMLINKS: usize = 40;
+/// The write permissions of the group and of all other users. An ACL that grants more shows in the group's bit.
+pub(super) const WRITABLE_BY_OTHERS: u32 = 0o022;
+const STICKY: u32 = 0o1000;
+
+/// The users that may control a path: root, this process's user, and the user that a command runs as.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Trust {
+    uids: [u32; 3],
+}
+
+/// Whether a path may lead through symlinks that trusted users own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Symlinks {
+    Follow,
+    Refuse,
+}
+
+/// One step of a walk.
+struct Entry {
+    fd: OwnedFd,
+    stat: Stat,
+    /// The path without symlinks, for messages.
+    path: PathBuf,
+}
+
+impl Trust {
+    pub(super) fn own() -> Self {
+        Self::with(0)
+    }
+
+    pub(super) fn with(uid: u32) -> Self {
+        Self { uids: [0, geteuid().as_raw(), uid] }
+    }
+
+    pub(super) fn includes(self, uid: u32) -> bool {
+        self.uids.contains(&uid)
+    }
+
+    /// Verifies that `path` leads to a regular file that only trusted users can write or replace.
+    pub(super) fn verify_file(self, path: &Path) -> Result<(), Error> {
+        let entry = self.walk(path, Symlinks::Follow)?;
+        match entry.file_type() {
+            FileType::RegularFile => Ok(()),
+            _ => Err(Error::denied(format!("{} is not a regular file: correct the path", entry.path.display()))),
+        }
+    }
+
+    /// Opens a directory in which only trusted users can create files.
+    pub(super) fn open_directory(self, path: &Path, symlinks: Symlinks) -> Result<OwnedFd, Error> {
+        let entry = self.walk(path, symlinks)?;
+        if entry.stat.st_mode & WRITABLE_BY_OTHERS != 0 {
+            let shown = entry.path.display();
+            return Err(Error::denied(format!("other users can create files in {shown}: use a subdirectory of it")));
+        }
+        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
+        openat(&entry.fd, ".", flags, Mode::empty()).map_err(|error| Error::io("open the directory", path, error))
+    }
+
+    fn walk(self, path: &Path, symlinks: Symlinks) -> Result<Entry, Error> {
+        let path = std::path::absolute(path).map_err(|error| Error::io("resolve", path, error))?;
+        // The next component is last. A component `/` restarts the walk at the root.
+        let mut pending: Vec<OsString> = path.iter().rev().map(Into::into).collect();
+        let mut current: Option<Entry> = None;
+        let mut followed = 0;
+        while let Some(name) = pending.pop() {
+            let entry = Entry::open(current.as_ref(), &name)?;
+            let is_symlink = entry.file_type() == FileType::Symlink;
+            if is_symlink && symlinks == Symlinks::Refuse {
+                return Err(symlink_refused(&entry.path));
+            }
+            self.verify(&entry)?;
+            if !is_symlink {
+                current = Some(entry);
+                continue;
+            }
+            followed += 1;
+            let target = if followed > MAX_SYMLINKS { Err(Errno::LOOP) } else { readlinkat(&entry.fd, "", Vec::new()) };
+            let target = target.map_err(|error| Error::io("follow", &entry.path, error))?;
+            pending.extend(Path::new(OsStr::from_bytes(target.as_bytes())).iter().rev().map(Into::into));
+        }
+        Ok(current.expect("an absolute path starts with the root"))
+    }
+
+    fn verify(self, entry: &Entry) -> Result<(), Error> {
+        let (path, owner, mode) = (entry.path.display(), entry.stat.st_uid, entry.stat.st_mode);
+        if !self.includes(owner) {
+            return Err(Error::denied(format!(
+                "{path} belongs to user id {owner}, who could change it: run `chown -h root {path}`, or use another path"
+            )));
+        }
+        let is_protected = match entry.file_type() {
+            // The permissions of a symlink mean nothing.
+            FileType::Symlink => true,
+            // In a sticky directory only the owner can replace an entry, and the next step verifies that owner.
+            FileType::Directory if mode & STICKY != 0 => true,
+            _ => mode & WRITABLE_BY_OTHERS == 0,
+        };
+        if is_protected { Ok(()) } else { Err(writable_refused(&entry.path, mode)) }
+    }
+}
+
+impl Entry {
+    fn open(parent: Option<&Self>, name: &OsStr) -> Result<Self, Error> {
+        let mut path = parent.map(|parent| parent.path.clone()).unwrap_or_default();
+        if name == ".." {
+            path.pop();
+        } else {
+            path.push(name);
+        }
+        let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        let opened = match parent {
+            Some(parent) => openat(&parent.fd, name, flags, Mode::empty()),
+            None => openat(CWD, name, flags, Mode::empty()),
+        };
+        match opened.and_then(|fd| Ok((fstat(&fd)?, fd))) {
+            Ok((stat, fd)) => Ok(Self { fd, stat, path }),
+            Err(Errno::NOENT) => {
+                Err(Error::failed(format!("{} does not exist: create it, or correct the path", path.display())))
+            }
+            Err(error) => Err(Error::io("open", &path, error)),
+        }
+    }
+
+    fn file_type(&self) -> FileType {
+        FileType::from_raw_mode(self.stat.st_mode)
+    }
+}
+
+pub(super) fn symlink_refused(path: &Path) -> Error {
+    Error::denied(format!("{} is a symlink: put the path that it points to into the config", path.display()))
+}
+
+pub(super) fn writable_refused(path: &Path, mode: u32) -> Error {
+    let (path, mode) = (path.display(), mode & 0o7777);
+    Error::denied(format!("other users can write to {path} (mode {mode:04o}): run `chmod go-w {path}`"))
+}

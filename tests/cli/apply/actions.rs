@@ -1,0 +1,108 @@
+//! Actions: their environment, user, output and timeout, and that two runs never overlap.
+
+use std::collections::BTreeSet;
+use std::os::unix::net::UnixStream;
+use std::process::Command;
+
+use picored::apply::ErrorKind::{Denied, Failed, Timeout};
+
+use super::{Host, PAUSE, Server, action, is_root, process_state, run};
+use crate::wait::{CEILING, until_done};
+
+#[test]
+fn action_gets_its_arguments_without_a_shell_and_inherits_nothing() {
+    let host = Host::new(
+        r#"[action.echo]
+        command = ["/bin/echo", "$HOME;", "*"]
+        arguments = ["{word}", "--port={number}"]
+        [action.env]
+        command = ["/usr/bin/env"]
+        [action.context]
+        command = ["/bin/sh", "-c", "pwd; umask; readlink /proc/self/fd/0; ls /proc/self/fd"]
+        "#,
+    );
+    assert_eq!(host.ok(&run("echo", &["v2", "--port=80"])), "$HOME; * v2 --port=80");
+    let (direct, mut wrapped) = (host.command(), Command::new("/bin/sh"));
+    wrapped.args(["-c", "umask 077; exec \"$@\" 7< /dev/null", "sh"]).arg(direct.get_program()).args(direct.get_args());
+    let mut server = Server::spawn(wrapped, UnixStream::pair().unwrap());
+    server.send(run("context", &[]).to_string().as_bytes());
+    // Descriptor 3 is the directory that `ls` reads.
+    assert_eq!(server.response().unwrap(), "/\n0022\n/dev/null\n0\n1\n2\n3");
+    let env = host.ok(&run("env", &[]));
+    let names: BTreeSet<_> = env.as_str().unwrap().lines().map(|line| line.split_once('=').unwrap().0).collect();
+    assert!(names.contains("PATH") && names.is_subset(&["HOME", "LANG", "LOGNAME", "PATH", "USER"].into()), "{env}");
+}
+
+#[test]
+fn action_runs_as_its_user_with_that_users_groups() {
+    let as_user = |user: &str| action("a", "id -u; id -G; echo $HOME $USER") + &format!("user = \"{user}\"\n");
+    let mut host = Host::new(&as_user("no-such-user"));
+    host.fails(&run("a", &[]), Failed, &["/etc/passwd has no user no-such-user"]);
+    if !is_root() {
+        host.configure(&as_user("root"));
+        return host.fails(&run("a", &[]), Denied, &["cannot run a command as root", "remove `user`"]);
+    }
+    host.configure(&as_user("deploy"));
+    host.write("passwd", "deploy:x:1234:2000::/srv/deploy:/bin/false\n");
+    host.write("group", "deploy:x:2000:\nwww:x:2001:ci,deploy\nother:x:2002:deploy2\n");
+    if host.bind_mount("passwd", "/etc/passwd") && host.bind_mount("group", "/etc/group") {
+        assert_eq!(host.ok(&run("a", &[])), "1234\n2000 2001\n/srv/deploy deploy");
+    }
+}
+
+#[test]
+fn failure_has_the_printable_end_of_the_output() {
+    let flood = action("flood", r"yes | head -c 1000000; printf 'last \033[2J' >&2; exit 3");
+    let host = Host::new(&(flood + &action("signal", "kill -TERM $$")));
+    let error = host.start(&run("flood", &[])).response().unwrap_err();
+    assert_eq!(error.kind, Failed);
+    assert!(error.reason.starts_with("/bin/sh exited with 3: ...y\ny\n"), "{error}");
+    assert!(error.reason.ends_with("y\nlast \\u{1b}[2J") && error.reason.len() < 4200, "{error}");
+    host.fails(&run("signal", &[]), Failed, &["was ended by signal 15"]);
+}
+
+#[test]
+fn timeout_kills_the_process_group() {
+    let host = Host::new(&(action("a", "trap '' TERM; sleep 600 & echo $!; wait") + "timeout = \"2s\"\n"));
+    let error = host.start(&run("a", &[])).response().unwrap_err();
+    assert_eq!(error.kind, Timeout, "{error}");
+    let background: u32 = error.reason.rsplit(' ').next().unwrap().parse().unwrap();
+    until_done(CEILING, "the background process ends", || process_state(background).is_none());
+}
+
+#[test]
+fn background_process_neither_delays_a_run_nor_is_killed() {
+    let host = Host::new(&action("a", &format!("({PAUSE}; : > survived) & echo done")));
+    assert_eq!(host.ok(&run("a", &[])), "done");
+    assert_eq!(host.ok(&run("a", &[])), "done");
+    host.write("go", "");
+    host.wait_for("survived");
+}
+
+#[test]
+fn second_run_waits_for_the_first_even_if_its_server_is_killed() {
+    for is_killed in [false, true] {
+        let slow = action("a", &format!("echo start-$1 >> log; {PAUSE}; echo end-$1 >> log"));
+        let host = Host::new(&(slow + "arguments = [\"{number}\"]\n" + &action("other", "echo other >> log")));
+        let mut first = host.start(&run("a", &["1"]));
+        host.wait_for("started");
+        if is_killed {
+            first.child.kill().unwrap();
+        }
+        let second = host.start(&run("a", &["2"]));
+        host.wait_until_blocked(&second);
+        host.ok(&run("other", &[]));
+        host.write("go", "");
+        second.response().unwrap();
+        assert_eq!(host.take_log(), "start-1 other end-1 start-2 end-2", "killed: {is_killed}");
+    }
+}
+
+#[test]
+fn next_request_enforces_the_timeout_of_an_orphaned_run() {
+    let script = "[ -e pid ] && exit; echo $$ > pid; kill -9 $PPID; exec sleep 600";
+    let host = Host::new(&(action("a", script) + "timeout = \"2s\"\n"));
+    host.start(&run("a", &[])).child.wait().unwrap();
+    host.ok(&run("a", &[]));
+    assert_eq!(process_state(host.read("pid").trim().parse().unwrap()), None);
+}
