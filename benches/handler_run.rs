@@ -229,6 +229,14 @@ fn snapshot(apps: BTreeMap<AppName, EndpointSet>) -> Arc<Snapshot> {
         name: NodeName::new("a").expect("a name"),
         state: MemberState::Alive,
         address: std::net::Ipv4Addr::LOCALHOST.into(),
+        tags: BTreeMap::new(),
     };
-    Arc::new(Snapshot { members: vec![node.clone()], node, apps, revision: "1".into() })
+    Arc::new(Snapshot {
+        members: vec![node.clone()],
+        node,
+        apps,
+        app_tags: BTreeMap::new(),
+        values: BTreeMap::new(),
+        revision: "1".into(),
+    })
 }

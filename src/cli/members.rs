@@ -3,51 +3,72 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
+use picored_core::types::name::TagKey;
 use picored_core::types::status::{AppStatus, MemberStatus, Status};
+use picored_core::types::tag::{Tags, Text};
 
 use super::client::Daemon;
 use crate::admin::client;
 use crate::diagnostics::explain;
 use crate::telemetry::log::printable;
 
-/// List the members that a running node knows
+/// List the servers of the cluster
 ///
 /// STATE is `alive`, `degraded` (answers over TCP alone), `suspect` (has just stopped answering), `down` or `left`. APPS
-/// are the applications of a member that is there, each with its health and the addresses that it publishes. With
-/// --verbose also why a member is suspected or down: which members it did not answer, and since when.
+/// are the applications of a running server, each with its health and the addresses that it publishes. With
+/// --verbose also why a server is suspected or down: which servers it did not answer, and since when.
 ///
-/// While a new release is being installed, RELEASE shows what each member runs.
+/// While a new release is being installed, RELEASE shows what each server runs. TAGS appears if a server has tags; those
+/// of an application follow it in brackets.
 ///
-/// With --json: an array of objects with `name`, `address`, `state`, `generation`, `release`, `protocol`, `apps` (each
-/// with `name`, `state`, `publish`, `unreached_by`, `observed_down` and, if known, `since`, when it came up or went
-/// down), and `evidence` if a member is suspected or down.
+/// With --json: an array of objects with `name`, `address`, `state`, `generation`, `release`, `protocol`, `tags`, `apps`
+/// (each with `name`, `state`, `publish`, `port`, `tags`, `unreached_by`, `observed_down` and, if known, `since`, when it
+/// came up or went down), and `evidence` if a server is suspected or down.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Examples:\n  picored members\n  picored members --verbose\n  picored members --json | jq -r '.[] | select(.state == \
+    after_help = "Examples:\n  picored members\n  picored members --verbose\n  picored members --tag zone=fra\n  picored members --json | jq -r '.[] | select(.state == \
                         \"alive\") | .name'\n  curl --unix-socket /run/picored/picored.sock http://picored/v1/members"
 )]
 pub(super) struct Args {
-    /// Say why members are suspected or down
+    /// Say why servers are suspected or down
     #[arg(long, short)]
     verbose: bool,
+    /// List only servers that have this tag, themselves or on an application; if repeated, all must match
+    #[arg(long = "tag", value_name = "KEY=VALUE", value_parser = parse_tag)]
+    tags: Vec<(TagKey, Text)>,
     #[command(flatten)]
     daemon: Daemon,
 }
 
+fn parse_tag(tag: &str) -> Result<(TagKey, Text), String> {
+    let (key, text) = tag.split_once('=').ok_or("write a tag as KEY=VALUE, such as zone=fra")?;
+    Ok((TagKey::new(key).map_err(|error| error.to_string())?, Text::new(text).map_err(|error| error.to_string())?))
+}
+
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     if args.daemon.json {
-        super::print_json(&args.daemon.ask(async |socket| client::members(&socket).await)?)?;
+        let members = args.daemon.ask(async |socket| client::members(&socket).await)?;
+        super::print_json(&with_tags(&members, &args.tags))?;
     } else {
         let status = args.daemon.ask(async |socket| client::status(&socket).await)?.status;
-        super::print(&text(&status, args.verbose))?;
+        super::print(&text(&status, args))?;
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn text(status: &Status, verbose: bool) -> String {
-    let mut text = table(&status.members);
-    if verbose {
-        text += &reasons(&status.members);
+/// The members that have all `wanted` tags, each on the member itself or on one of its applications.
+fn with_tags(members: &[MemberStatus], wanted: &[(TagKey, Text)]) -> Vec<MemberStatus> {
+    let has = |member: &MemberStatus, (key, text): &(TagKey, Text)| {
+        member.apps.iter().map(|app| &app.tags).chain([&member.tags]).any(|tags| tags.get(key) == Some(text))
+    };
+    members.iter().filter(|member| wanted.iter().all(|tag| has(member, tag))).cloned().collect()
+}
+
+fn text(status: &Status, args: &Args) -> String {
+    let members = with_tags(&status.members, &args.tags);
+    let mut text = table(&members);
+    if args.verbose {
+        text += &reasons(&members);
     }
     if let Some(cut_off) = explain::cut_off(status) {
         text += &format!("\n{}\n", printable(&cut_off));
@@ -58,18 +79,20 @@ fn text(status: &Status, verbose: bool) -> String {
 fn table(members: &[MemberStatus]) -> String {
     let releases: BTreeSet<_> =
         members.iter().filter(|member| is_there(member)).filter_map(|it| it.release.as_ref()).collect();
+    let has_tags = members.iter().any(|member| !member.tags.is_empty());
+    let header = ["NAME", "ADDRESS", "STATE", "RELEASE", "GENERATION", "APPS", "TAGS"];
+    let is_shown = [true, true, true, releases.len() > 1, true, true, has_tags];
     let rows = members.iter().map(|member| {
         // What a member said before it went is no news of its applications.
         let apps = member.apps.iter().filter(|_| is_there(member)).map(app).collect::<Vec<_>>().join(", ");
-        [member.name.clone(), member.address.clone(), member.state.clone(), member.generation.to_string(), apps]
+        let MemberStatus { name, address, state, release, generation, .. } = member.clone();
+        [name, address, state, release.unwrap_or_default(), generation.to_string(), apps, tags(&member.tags)]
     });
-    if releases.len() < 2 {
-        return super::table(["NAME", "ADDRESS", "STATE", "GENERATION", "APPS"], rows);
-    }
-    let with_release = rows.zip(members).map(|([name, address, state, generation, apps], member)| {
-        [name, address, state, member.release.clone().unwrap_or_default(), generation, apps]
-    });
-    super::table(["NAME", "ADDRESS", "STATE", "RELEASE", "GENERATION", "APPS"], with_release)
+    super::table_with_columns(header, is_shown, rows)
+}
+
+fn tags(tags: &Tags) -> String {
+    tags.iter().map(|(key, text)| format!("{key}={text}")).collect::<Vec<_>>().join(",")
 }
 
 fn is_there(member: &MemberStatus) -> bool {
@@ -85,12 +108,34 @@ fn reasons(members: &[MemberStatus]) -> String {
 fn app(app: &AppStatus) -> String {
     let publish: Vec<_> = app.publish.iter().map(ToString::to_string).collect();
     let observed = if app.observed_down { ", observed-down" } else { "" };
-    format!("{} {}{observed} ({})", app.name, app.state, publish.join(" "))
+    let tags = if app.tags.is_empty() { String::new() } else { format!(" [{}]", tags(&app.tags)) };
+    format!("{} {}{observed} ({}){tags}", app.name, app.state, publish.join(" "))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn tags_are_shown_and_select_servers() {
+        let list = |tags: &[&str]| tags.iter().map(|tag| parse_tag(tag).unwrap()).collect::<Vec<_>>();
+        let member = |name: &str, own: &[&str], of_app: &[&str]| MemberStatus {
+            name: name.into(),
+            tags: list(own).into_iter().collect(),
+            apps: vec![AppStatus { tags: list(of_app).into_iter().collect(), ..AppStatus::default() }],
+            ..MemberStatus::default()
+        };
+        let members = [member("web1", &["zone=fra", "key=YQ=="], &["weight=5"]), member("web2", &["zone=ams"], &[])];
+        let names = |tags: &[&str]| with_tags(&members, &list(tags)).into_iter().map(|it| it.name).collect::<Vec<_>>();
+        assert_eq!(names(&[]), ["web1", "web2"]);
+        assert_eq!(names(&["zone=ams"]), ["web2"]);
+        assert_eq!(names(&["key=YQ==", "weight=5"]), ["web1"]);
+        assert_eq!(names(&["zone=ams", "weight=5"]), [""; 0]);
+        assert!(["zone", "=fra", "zone=", "zone=a b"].iter().all(|tag| parse_tag(tag).is_err()));
+        let text = table(&members);
+        assert!(text.contains("TAGS") && text.contains("() [weight=5]  key=YQ==,zone=fra\n"), "{text}");
+        assert!(!table(&[member("web3", &[], &[])]).contains("TAGS"));
+    }
 
     #[test]
     fn releases_are_shown_while_they_differ() {

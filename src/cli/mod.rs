@@ -195,10 +195,23 @@ fn short(version: &str) -> &str {
 /// A table without borders, its columns two spaces apart. Cells may hold text from the network, so each is made
 /// printable.
 fn table<const N: usize>(header: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
+    table_with_columns(header, [true; N], rows)
+}
+
+/// A [`table`] with only those columns for which `is_shown` is set.
+fn table_with_columns<const N: usize>(
+    header: [&str; N],
+    is_shown: [bool; N],
+    rows: impl IntoIterator<Item = [String; N]>,
+) -> String {
+    let cells = |row: [String; N]| {
+        let shown = row.into_iter().zip(is_shown).filter(|(_, is_shown)| *is_shown);
+        shown.map(|(cell, _)| printable(&cell).into_owned()).collect::<Vec<_>>()
+    };
     let mut table = comfy_table::Table::new();
-    table.load_style(comfy_table::presets::NOTHING).set_header(header);
+    table.load_style(comfy_table::presets::NOTHING).set_header(cells(header.map(str::to_owned)));
     for row in rows {
-        table.add_row(row.map(|cell| printable(&cell).into_owned()));
+        table.add_row(cells(row));
     }
     for column in table.column_iter_mut() {
         column.set_padding((0, 2));

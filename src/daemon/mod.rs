@@ -158,6 +158,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         two_node: cluster.two_node,
         witness: cluster.witness.clone(),
         governor: *governor,
+        tags: node.tags.clone(),
         apps: apps.clone(),
         maintained: maintenance.ends,
         maintained_by_clock: maintenance.by_clock,

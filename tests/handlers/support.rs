@@ -135,6 +135,7 @@ pub(crate) fn snapshot() -> Arc<Snapshot> {
         name: NodeName::new(name).unwrap(),
         state,
         address: address.parse().unwrap(),
+        tags: BTreeMap::new(),
     };
     let (first, second) = ("192.0.2.1".parse::<IpAddr>().unwrap(), "2001:db8::2".parse::<IpAddr>().unwrap());
     let web = EndpointSet {
@@ -147,6 +148,8 @@ pub(crate) fn snapshot() -> Arc<Snapshot> {
         node: member("a", MemberState::Alive, "127.0.0.1"),
         members: vec![member("a", MemberState::Alive, "127.0.0.1"), member("b", MemberState::Down, "127.0.0.2")],
         apps: apps.into_iter().map(|(name, set)| (AppName::new(name).unwrap(), set)).collect(),
+        app_tags: BTreeMap::new(),
+        values: BTreeMap::new(),
         revision: "s1".into(),
     })
 }

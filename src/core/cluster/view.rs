@@ -12,7 +12,7 @@ use crate::cluster::dirty::Dirty;
 use crate::protocol::node_state::{AppState, HandlerTag, NodeState, ShortDigest, Version};
 use crate::types::event::{Event, EventKind};
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::{Endpoint, MemberInfo, MemberState};
+use crate::types::snapshot::{Endpoint, MemberState};
 use crate::types::time::Wall;
 
 /// What is known about one member now.
@@ -78,7 +78,7 @@ pub struct MemberApp {
     pub up: bool,
     /// When `up` last changed; unknown if that was before this node first saw the application.
     pub since: Option<Wall>,
-    /// The port of its check.
+    /// The port of its endpoints.
     pub port: u16,
     /// The addresses to publish while it is up.
     pub publish: Vec<IpAddr>,
@@ -121,16 +121,6 @@ impl View {
         can_run
             .flat_map(|(name, member)| member.handlers.iter().flatten().map(|tag| (name.clone(), tag.name)))
             .collect()
-    }
-
-    /// The members as handlers see them.
-    pub fn infos(&self) -> Vec<MemberInfo> {
-        let info = |(name, member): (&NodeName, &Member)| MemberInfo {
-            name: name.clone(),
-            state: member.state,
-            address: member.address.ip(),
-        };
-        self.members.iter().map(info).collect()
     }
 
     /// All applications that any member ever had.

@@ -174,7 +174,14 @@ impl Case {
         let node = members.iter().find(|member| member.name.as_str() == "web1").expect("it is there").clone();
         let app = self.app.clone().unwrap_or_else(default_app);
         let others = self.apps.iter().map(|app| (app.clone(), EndpointSet::default()));
-        Snapshot { node, members, apps: others.chain([(app, own)]).collect(), revision: "revision-1".into() }
+        Snapshot {
+            node,
+            members,
+            apps: others.chain([(app, own)]).collect(),
+            app_tags: BTreeMap::new(),
+            values: BTreeMap::new(),
+            revision: "revision-1".into(),
+        }
     }
 }
 
@@ -184,5 +191,10 @@ pub(super) fn default_app() -> AppName {
 }
 
 fn member(name: &str, address: IpAddr) -> MemberInfo {
-    MemberInfo { name: NodeName::new(name).expect("it is a name"), state: MemberState::Alive, address }
+    MemberInfo {
+        name: NodeName::new(name).expect("it is a name"),
+        state: MemberState::Alive,
+        address,
+        tags: BTreeMap::new(),
+    }
 }

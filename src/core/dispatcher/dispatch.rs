@@ -1,6 +1,6 @@
 //! Starting the runs that are due, and what follows from their ends.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,12 +8,9 @@ use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::{Handler, RunOn};
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
-use crate::dispatcher::rendezvous;
 use crate::node::boundary::{Invocation, Notice, Output};
 use crate::types::digest::Digest;
 use crate::types::event::{DeliveryId, EventKind, Outcome, RunEnd};
-use crate::types::name::AppName;
-use crate::types::snapshot::{EndpointSet, MemberInfo, MemberState, Snapshot};
 use crate::types::status::LastRun;
 use crate::types::time::{Instant, Now};
 
@@ -54,29 +51,6 @@ impl Dispatcher {
             let queued = now.at.since(delivery.since);
             self.out.output(Output::Invoke(Box::new(Invocation { delivery, snapshot, queued })));
         }
-    }
-
-    /// What a run of `handler` reads: the applications that it sees, and the one that the run is about even if no
-    /// member has it any more.
-    pub(crate) fn snapshot(known: &Known, facts: &Facts<'_>, handler: &Handler, about: Option<&AppName>) -> Snapshot {
-        let gone = about.filter(|about| !known.view.apps().any(|app| app == *about));
-        let sets = known.view.apps().chain(gone).filter(|app| handler.sees(app)).filter_map(|app| {
-            let endpoints = facts.governor.wanted(app)?.to_vec();
-            let revision = rendezvous::revision(&endpoints);
-            Some((app.clone(), EndpointSet { revision, endpoints, claimed: known.claimed(known.seen.at, app) }))
-        });
-        let apps: BTreeMap<_, _> = sets.collect();
-        let members = known.view.infos();
-        let mut text = String::new();
-        for (app, set) in &apps {
-            text.extend([app.as_str(), " ", &set.revision, "\n"]);
-        }
-        for member in &members {
-            text.extend([member.name.as_str(), " ", member.state.as_str(), "\n"]);
-        }
-        let own = known.membership.identity();
-        let node = MemberInfo { name: own.name.clone(), state: MemberState::Alive, address: own.address.ip() };
-        Snapshot { node, members, apps, revision: rendezvous::short_hash(text.as_bytes()) }
     }
 
     pub(crate) fn on_run_done(

@@ -19,6 +19,7 @@ mod reconcile;
 pub mod rendezvous;
 mod replace;
 mod runner;
+mod snapshot;
 mod stand_in;
 mod status;
 pub mod stored_delivery;

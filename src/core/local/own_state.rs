@@ -65,6 +65,7 @@ impl Local {
             holding: Self::holding_tags(known),
             sees_down: self.sees_down_tags(),
             release: Release::OWN,
+            tags: known.settings.tags.clone(),
             is_stopping: self.draining.is_some(),
             reasons: self.reasons(known),
             later: known.later.clone(),
@@ -136,5 +137,6 @@ pub(crate) fn state_fits(record: &NodeState) -> Result<(), SettingsError> {
 
 /// Whether the application's check has changed, so that earlier results say nothing about it.
 fn is_checked_otherwise(before: &App, after: &App) -> bool {
-    App { publish: before.publish.clone(), observe: before.observe.clone(), ..after.clone() } != *before
+    let App { publish, port, tags, observe, .. } = before.clone();
+    App { publish, port, tags, observe, ..after.clone() } != *before
 }

@@ -28,6 +28,7 @@ use crate::types::snapshot::Snapshot;
 use crate::types::status::{
     Evidence, HeldStatus, LeaderStatus, MissingAsk, NameClaimStatus, PinStatus, ProblemStatus, RenewedStatus,
 };
+use crate::types::tag::Tags;
 use crate::types::time::Wall;
 
 use super::{Held, Maintained};
@@ -68,6 +69,8 @@ pub struct Settings {
     pub witness: Option<TcpCheck>,
     /// How careful removals are.
     pub governor: GovernorRules,
+    /// This node's tags.
+    pub tags: Tags,
     /// This node's applications.
     pub apps: Vec<App>,
     /// Applications in maintenance, and when that ends by itself, as [`Output::Maintain`] gave them.

@@ -1,4 +1,4 @@
-//! Taking another config while the node runs, all at once: applications, handlers and seeds.
+//! Taking another config while the node runs, all at once: tags, applications, handlers and seeds.
 //!
 //! What stays is found by its name, never by its position: an application keeps its verdict, and a handler keeps its
 //! queue. An application that goes counts as removed by the operator. The node state no longer has it, and all members
@@ -11,12 +11,15 @@ use crate::cluster::dirty::Dirty;
 use crate::config::{App, GovernorRules, Handler, Seed, TcpCheck, TwoNode};
 use crate::local::state_fits;
 use crate::protocol::node_state::{AppReport, HandlerTag, NodeState};
+use crate::types::tag::Tags;
 use crate::types::time::Now;
 
 /// The settings that a node can change while it runs.
 #[derive(Clone, Debug)]
 pub struct Reconfiguration {
-    /// All of this node's applications.
+    /// This node's tags.
+    pub tags: Tags,
+    /// All of its applications.
     pub apps: Vec<App>,
     /// All of its handlers.
     pub handlers: Vec<Handler>,
@@ -42,10 +45,12 @@ impl Node {
         if self.known.is_leaving {
             return Err(SettingsError::Leaving);
         }
-        let Reconfiguration { apps, handlers, seeds, expect, two_node, witness, governor } = new;
+        let Reconfiguration { tags, apps, handlers, seeds, expect, two_node, witness, governor } = new;
         let handler_tags = handlers.iter().map(|handler| HandlerTag::new(handler, None)).collect();
         let apps_said = apps.iter().map(AppReport::new).collect();
-        state_fits(&NodeState { apps: apps_said, handlers: handler_tags, ..self.own_state(u64::MAX) })?;
+        let state = NodeState { tags, apps: apps_said, handlers: handler_tags, ..self.own_state(u64::MAX) };
+        state_fits(&state)?;
+        self.known.settings.tags = state.tags;
         self.local(now, |it, known| it.replace_apps(known, now.at, apps));
         let old = std::mem::replace(&mut self.known.settings.handlers, handlers);
         self.dispatcher(now, |it, known, facts| it.replace_handlers(known, facts, now, &old));

@@ -32,6 +32,7 @@ impl Node {
             round_trip_us: self.known.membership.round_trip(name).and_then(|took| u64::try_from(took.as_micros()).ok()),
             evidence: self.known.evidence(self.known.seen, name).filter(|_| member.state != MemberState::Left),
             agreed: self.election.agreed_on(&self.known, name, member),
+            tags: self.known.node_states.get(name).map(|record| record.tags.clone()).unwrap_or_default(),
             apps: member.apps.keys().map(|app| self.app_status(name, member, app)).collect(),
         });
         let holds = self.known.view.all_apps().flat_map(|app| {
@@ -79,10 +80,13 @@ impl Node {
         let says_so = |it: &Member| it.state.is_active() && it.sees_down.contains(&tag);
         let unreached_by = self.known.view.members().iter().filter(|(_, it)| says_so(it));
         let seen = &state.apps[app];
+        let report = self.known.node_states.get(member).and_then(|record| record.app(app));
         AppStatus {
             name: app.to_string(),
             state: seen.state.as_str().into(),
             publish: seen.publish.clone(),
+            port: Some(seen.port).filter(|port| *port != 0),
+            tags: report.map(|report| report.tags.clone()).unwrap_or_default(),
             unreached_by: unreached_by.map(|(name, _)| name.to_string()).collect(),
             observed_down: seen.observed.is_some(),
             since: self.app_since(member, seen, app).map(Wall::rfc3339),

@@ -14,9 +14,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::protocol::identity::Identity;
 use crate::protocol::reasons::Reasons;
-use crate::protocol::wire::Later;
+use crate::protocol::wire::{self, Later};
 use crate::types::digest::Digest;
 use crate::types::name::{AppName, HandlerName, NodeName};
+use crate::types::tag::Tags;
 
 /// The maximum length of a broadcast in bytes, so that it fits into one datagram with foca's header.
 pub const MAX_BROADCAST: usize = 820;
@@ -69,12 +70,14 @@ pub struct AppReport {
     pub state: AppState,
     /// The record's sequence when the state last changed: part of the event's id.
     pub changed: u64,
-    /// The port of its check; 0 if the check uses none.
+    /// The port of its endpoints; 0 if there is none.
     pub port: u16,
     /// The addresses to publish while it is up.
     pub publish: Vec<IpAddr>,
     /// How many other members must observe it.
     pub observers: u8,
+    /// Its tags.
+    pub tags: Tags,
     /// What only a later release can read.
     pub later: Later,
 }
@@ -86,9 +89,10 @@ impl AppReport {
             name: app.name.clone(),
             state: AppState::Unknown,
             changed: 0,
-            port: app.check.port(),
+            port: app.endpoint_port(),
             publish: app.publish.clone(),
             observers: app.observe.as_ref().map_or(0, |observe| observe.observers),
+            tags: app.tags.clone(),
             later: Later::default(),
         }
     }
@@ -100,7 +104,8 @@ impl AppReport {
         const PORT_AND_OBSERVERS: usize = 4;
         const LENGTHS: usize = 3;
         let addresses = self.publish.iter().map(|address| if address.is_ipv4() { 5 } else { 17 }).sum::<usize>();
-        NAME + self.name.as_str().len() + STATE_AND_CHANGED + PORT_AND_OBSERVERS + LENGTHS + addresses
+        let tags = if self.tags.is_empty() { 0 } else { wire::size(&self.tags) };
+        NAME + self.name.as_str().len() + STATE_AND_CHANGED + PORT_AND_OBSERVERS + LENGTHS + addresses + tags
     }
 }
 
@@ -266,6 +271,8 @@ pub struct NodeState {
     pub sees_down: Vec<ShortDigest>,
     /// The release that the owner runs.
     pub release: Release,
+    /// The owner's tags.
+    pub tags: Tags,
     /// Whether the owner drains in order to stop, so that its applications are in maintenance for that reason.
     pub is_stopping: bool,
     /// Why the owner's checks fail, both of its own applications and of those that it observes.
@@ -289,6 +296,7 @@ impl NodeState {
             holding: Vec::new(),
             sees_down: Vec::new(),
             release: Release::OWN,
+            tags: Tags::new(),
             is_stopping: false,
             reasons: Reasons::default(),
             later: Later::default(),
@@ -303,6 +311,11 @@ impl NodeState {
     /// Whether the owner wrote it in the process that has this generation: the boot itself or a renewal of it.
     pub fn is_of_life(&self, generation: u64) -> bool {
         (self.boot..=self.boot.saturating_add(RENEWALS)).contains(&generation)
+    }
+
+    /// The entry of the application with this name.
+    pub fn app(&self, name: &AppName) -> Option<&AppReport> {
+        self.apps.iter().find(|app| app.name == *name)
     }
 
     /// The entry of the handler with this name.
@@ -376,6 +389,7 @@ pub(crate) mod tests {
             port: 80,
             publish: vec!["192.0.2.1".parse().unwrap()],
             observers: 0,
+            tags: Tags::new(),
             later: Later::default(),
         };
         NodeState { sequence, apps: vec![app], ..NodeState::nothing(NodeName::new(node).unwrap(), boot) }

@@ -119,6 +119,7 @@ fn settings(text: &str, port: u16) -> Settings {
         two_node: TwoNode::Hold,
         witness: None,
         governor: GovernorRules::default(),
+        tags: BTreeMap::new(),
         apps: vec![app],
         maintained: BTreeMap::new(),
         held: BTreeMap::new(),
@@ -250,6 +251,7 @@ impl Fuzz {
             port: 80,
             publish: vec![[192, 0, 2, 9].into(); self.rng.random_range(0..8)],
             observers: self.rng.random_range(0..3),
+            tags: BTreeMap::new(),
             later: Later::default(),
         };
         let short = ShortDigest::new(&self.rng.random());
@@ -267,6 +269,7 @@ impl Fuzz {
             holding: vec![short],
             sees_down: vec![short],
             release: Release::OWN,
+            tags: [("zone".parse().unwrap(), "fra".parse().unwrap())].into(),
             is_stopping: false,
             reasons: Default::default(),
             later: Later::new(&vec![1; self.rng.random_range(0..3)]),

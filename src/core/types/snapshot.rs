@@ -6,7 +6,8 @@ use std::net::IpAddr;
 
 use serde::Serialize;
 
-use crate::types::name::{AppName, NodeName};
+use crate::types::name::{AppName, NodeName, ValueKey};
+use crate::types::tag::{Tags, Text};
 
 /// A member's state, as this node sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
@@ -57,6 +58,8 @@ pub struct MemberInfo {
     pub state: MemberState,
     /// The address at which it gossips.
     pub address: IpAddr,
+    /// Its tags, as far as the handler is granted them.
+    pub tags: Tags,
 }
 
 /// One address of an application on a member.
@@ -66,7 +69,7 @@ pub struct Endpoint {
     pub member: NodeName,
     /// The address to publish.
     pub address: IpAddr,
-    /// The port of the application's check.
+    /// The application's `port`, or else the port of its check.
     pub port: u16,
 }
 
@@ -82,6 +85,15 @@ pub struct EndpointSet {
     pub claimed: Vec<IpAddr>,
 }
 
+/// A cluster-wide value, as handlers see it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Value {
+    /// Its text.
+    pub text: Text,
+    /// Changes with each `picored set`, even if the text does not. It is the same on every node.
+    pub revision: String,
+}
+
 /// Everything that a run can read about the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Snapshot {
@@ -91,6 +103,10 @@ pub struct Snapshot {
     pub members: Vec<MemberInfo>,
     /// The applications that the handler may see.
     pub apps: BTreeMap<AppName, EndpointSet>,
+    /// The granted tags of those applications on their published members, without the members' own tags.
+    pub app_tags: BTreeMap<(AppName, NodeName), Tags>,
+    /// The granted values that are set.
+    pub values: BTreeMap<ValueKey, Value>,
     /// The revision of the whole snapshot.
     pub revision: String,
 }

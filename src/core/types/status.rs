@@ -9,6 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
+use crate::types::tag::Tags;
 
 /// The whole answer.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -309,6 +310,9 @@ pub struct MemberStatus {
     /// How long its last answer to a probe of this node took, in microseconds. None before the first answer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub round_trip_us: Option<u64>,
+    /// Its tags.
+    #[serde(default, skip_serializing_if = "Tags::is_empty")]
+    pub tags: Tags,
     /// Its applications, by name.
     pub apps: Vec<AppStatus>,
     /// Why it is suspected or down; none while it is alive or has left.
@@ -403,6 +407,12 @@ pub struct AppStatus {
     pub state: String,
     /// What it publishes while it is up.
     pub publish: Vec<IpAddr>,
+    /// Its `port`, or else the port of its check. None if it has neither.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port: Option<u16>,
+    /// Its tags, without those of its member.
+    #[serde(default, skip_serializing_if = "Tags::is_empty")]
+    pub tags: Tags,
     /// Its observers that can no longer reach it.
     #[serde(default)]
     pub unreached_by: Vec<String>,

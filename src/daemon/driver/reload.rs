@@ -169,6 +169,7 @@ impl Driver {
             return Err(conflict(format!("an upgrade or rollback of {name} is under way, or just over: reload again")));
         }
         let new = Reconfiguration {
+            tags: config.node.tags.clone(),
             apps: config.apps.clone(),
             handlers: config.handlers.clone(),
             seeds: config.cluster.seeds.clone(),

@@ -153,6 +153,7 @@ pub(crate) fn scene(config: &Config, handler: &Handler, apps: &BTreeSet<&AppName
         name: config.node.name.clone(),
         state: MemberState::Alive,
         address: config.node.advertise.unwrap_or(config.node.bind).ip(),
+        tags: BTreeMap::new(),
     };
     let set = |name: &AppName| {
         let own = config.apps.iter().find(|app| app.name == *name);
@@ -164,5 +165,15 @@ pub(crate) fn scene(config: &Config, handler: &Handler, apps: &BTreeSet<&AppName
     let apps: BTreeMap<AppName, EndpointSet> = apps.iter().map(|app| (AppName::clone(app), set(app))).collect();
     let kind = if handler.on.contains(&EventKind::Reconcile) { EventKind::Reconcile } else { *handler.on.first()? };
     let event = Event::new("rehearsal".into(), kind, Some(app), Some(node.name.clone()), Wall(0));
-    Some((event, Snapshot { members: vec![node.clone()], node, apps, revision: "rehearsal".into() }))
+    Some((
+        event,
+        Snapshot {
+            members: vec![node.clone()],
+            node,
+            apps,
+            app_tags: BTreeMap::new(),
+            values: BTreeMap::new(),
+            revision: "rehearsal".into(),
+        },
+    ))
 }

@@ -53,6 +53,7 @@ impl Simulation {
             two_node: self.template.two_node,
             witness: self.template.witness.clone(),
             governor: self.template.governor,
+            tags: Default::default(),
             apps: self.template.apps_of(machine),
             maintained: Default::default(),
             maintained_by_clock: false,

@@ -20,6 +20,7 @@ fn beating(seed: u64) -> Net {
     (app.check, app.rise) = (Check::Ttl(TTL), 1);
     let (handlers, seeds, governor) = (settings.handlers, settings.seeds, settings.governor);
     let new = Reconfiguration {
+        tags: settings.tags,
         apps: vec![app],
         handlers,
         seeds,

@@ -87,6 +87,7 @@ fn any_standing(rng: &mut StdRng) -> Standing {
 fn any_record(rng: &mut StdRng) -> Report {
     let record = NodeState {
         release: Release::OWN,
+        tags: Default::default(),
         is_stopping: false,
         reasons: Default::default(),
         later: Later::default(),

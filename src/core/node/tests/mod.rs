@@ -23,6 +23,7 @@ mod runner;
 pub(crate) mod seeds;
 mod stand_in;
 mod stream;
+mod tags;
 mod tcp;
 mod trouble;
 mod upgrade;

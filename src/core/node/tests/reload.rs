@@ -21,6 +21,7 @@ pub(super) fn as_started(net: &mut Net, slot: usize) -> Reconfiguration {
     let settings = net.settings(slot);
     let (apps, handlers, seeds) = (settings.apps, settings.handlers, settings.seeds);
     Reconfiguration {
+        tags: settings.tags,
         apps,
         handlers,
         seeds,

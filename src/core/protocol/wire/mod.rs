@@ -16,7 +16,7 @@ mod message;
 mod node_state;
 mod vote;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -26,7 +26,8 @@ use serde::de::DeserializeOwned;
 
 pub use self::node_state::Report;
 use crate::protocol::node_state::ShortDigest;
-use crate::types::name::{AppName, NodeName};
+use crate::types::name::{AppName, NodeName, TagKey};
+use crate::types::tag::Text;
 
 /// A value that travels.
 pub(crate) trait Wire: Sized {
@@ -114,7 +115,7 @@ macro_rules! plain {
     )+};
 }
 
-plain!(bool, u16, u64, String, IpAddr, SocketAddr, NodeName, AppName, ShortDigest);
+plain!(bool, u16, u64, String, IpAddr, SocketAddr, NodeName, AppName, ShortDigest, TagKey, Text);
 
 impl Wire for u8 {
     fn write(&self, to: &mut Vec<u8>) {
@@ -167,6 +168,20 @@ impl<T: Wire + Ord> Wire for BTreeSet<T> {
 
     fn read(from: &mut &[u8]) -> Option<Self> {
         Vec::read(from).map(|items| items.into_iter().collect())
+    }
+}
+
+impl<K: Wire + Ord, V: Wire> Wire for BTreeMap<K, V> {
+    fn write(&self, to: &mut Vec<u8>) {
+        (self.len() as u64).write(to);
+        for (key, value) in self {
+            key.write(to);
+            value.write(to);
+        }
+    }
+
+    fn read(from: &mut &[u8]) -> Option<Self> {
+        Vec::<(K, V)>::read(from).map(|entries| entries.into_iter().collect())
     }
 }
 

@@ -4,6 +4,9 @@
 //! descriptions of its applications and handlers rarely change, but can be long. If everything together does not fit,
 //! the longer of these two lists is replaced by its digest. A node that already has that list needs nothing more;
 //! another one asks for the whole state over TCP.
+//!
+//! A node's tags travel with its first application, because 0.2.0 can shorten no other part of a state that it passes on.
+//! A node without applications has room for its tags in the datagram.
 
 use std::net::IpAddr;
 
@@ -11,6 +14,7 @@ use super::{Later, Wire, bytes, fields, kinds, read_sized, short_hash, size, wri
 use crate::protocol::node_state::{AppReport, AppState, HandlerTag, NodeState, Release, ShortDigest, Version};
 use crate::protocol::reasons::Reasons;
 use crate::types::name::{AppName, NodeName};
+use crate::types::tag::Tags;
 
 /// What a node says of itself, as far as it travels.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +34,8 @@ pub struct Report {
     release: Release,
     is_stopping: bool,
     reasons: Reasons,
+    /// The node's tags, if it has no applications.
+    tags: Tags,
     later: Later,
 }
 
@@ -48,14 +54,17 @@ struct Description {
     port: u16,
     publish: Vec<IpAddr>,
     observers: u8,
+    tags: Tags,
+    /// The node's tags, in its first application.
+    node_tags: Tags,
     later: Later,
 }
 
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
-    optional is_stopping, reasons; later
+    optional is_stopping, reasons, tags; later
 });
-fields!(growing Description { name, port, publish, observers, later });
+fields!(growing Description { name, port, publish, observers; optional tags, node_tags; later });
 fields!(fixed HandlerTag { name, config, component });
 fields!(fixed Release { major, minor, patch });
 kinds!(AppState { 0 Unknown, 1 Up, 2 Down, 3 Maintenance });
@@ -114,14 +123,18 @@ fn digest<T: Wire>(items: &Vec<T>) -> u64 {
     short_hash(&bytes(items))
 }
 
-impl From<&AppReport> for Description {
-    fn from(AppReport { name, port, publish, observers, later, .. }: &AppReport) -> Self {
-        Self { name: name.clone(), port: *port, publish: publish.clone(), observers: *observers, later: later.clone() }
-    }
-}
-
-fn descriptions(apps: &[AppReport]) -> Vec<Description> {
-    apps.iter().map(Description::from).collect()
+fn descriptions(record: &NodeState) -> Vec<Description> {
+    let mut node_tags = record.tags.clone();
+    let describe = |AppReport { name, port, publish, observers, tags, later, .. }| Description {
+        name,
+        port,
+        publish,
+        observers,
+        tags,
+        node_tags: std::mem::take(&mut node_tags),
+        later,
+    };
+    record.apps.iter().cloned().map(describe).collect()
 }
 
 impl From<&NodeState> for Report {
@@ -130,7 +143,7 @@ impl From<&NodeState> for Report {
         let NodeState { node, boot, sequence, leaving, ready, failing, holding, sees_down, release, later, .. } =
             record.clone();
         let health = record.apps.iter().map(|app| (app.state, app.changed)).collect();
-        let apps = List::Whole(descriptions(&record.apps));
+        let apps = List::Whole(descriptions(record));
         let handlers = List::Whole(record.handlers.clone());
         Self {
             node,
@@ -147,6 +160,7 @@ impl From<&NodeState> for Report {
             release,
             is_stopping: record.is_stopping,
             reasons: record.reasons.clone(),
+            tags: if record.apps.is_empty() { record.tags.clone() } else { Tags::new() },
             later,
         }
     }
@@ -181,11 +195,12 @@ impl Report {
     /// others.
     pub fn complete(self, known: Option<&NodeState>) -> Option<NodeState> {
         let Self { node, boot, sequence, leaving, ready, failing, holding, sees_down, release, later, .. } = self;
-        let apps = self.apps.complete(|| known.map(|known| descriptions(&known.apps)))?;
+        let apps = self.apps.complete(|| known.map(descriptions))?;
         let handlers = self.handlers.complete(|| known.map(|known| known.handlers.clone()))?;
+        let tags = apps.first().map_or(self.tags, |first| first.node_tags.clone());
         let apps = apps.into_iter().zip(self.health).map(|(app, (state, changed))| {
-            let Description { name, port, publish, observers, later } = app;
-            AppReport { name, state, changed, port, publish, observers, later }
+            let Description { name, port, publish, observers, tags, later, .. } = app;
+            AppReport { name, state, changed, port, publish, observers, tags, later }
         });
         let apps = apps.collect();
         Some(NodeState {
@@ -202,6 +217,7 @@ impl Report {
             release,
             is_stopping: self.is_stopping,
             reasons: self.reasons,
+            tags,
             later,
         })
     }

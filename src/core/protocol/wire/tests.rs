@@ -237,3 +237,21 @@ fn optional_fields_follow_the_released_bytes() {
     assert!(bytes[1..].starts_with(&released[1..]) && bytes.len() > released.len());
     assert_eq!(Report::read(&mut &bytes[..]).unwrap().complete(None), Some(said));
 }
+
+#[test]
+fn the_most_tags_fit_into_a_datagram_with_or_without_applications() {
+    use crate::types::tag::{MAX_TAG_BYTES, MAX_TAGS};
+    let text = Text::new(&"x".repeat(MAX_TAG_BYTES / MAX_TAGS - 2)).unwrap();
+    for apps in [0, 1, MAX_APPS] {
+        let mut state = NodeState { node: NodeName::new(&"x".repeat(63)).unwrap(), ..large(apps) };
+        state.tags = (10..10 + MAX_TAGS).map(|key| (key.to_string().parse().unwrap(), text.clone())).collect();
+        for app in &mut state.apps {
+            (app.changed, app.tags) = (1 << 27, [("weight".parse().unwrap(), "5".parse().unwrap())].into());
+        }
+        let travel = |report: Report| Report::read(&mut &bytes(&report)[..]).unwrap();
+        assert_eq!(travel(Report::from(&state)).complete(None).as_ref(), Some(&state));
+        let short = travel(Report::from(&state).within(MAX_BROADCAST - 1));
+        assert!(size(&short) < MAX_BROADCAST, "{apps}: {}", size(&short));
+        assert_eq!(short.complete(Some(&state)), Some(state));
+    }
+}

@@ -72,6 +72,7 @@ impl Net {
             two_node: self.two_node,
             witness: self.has_witness.then(|| TcpCheck { host: "192.0.2.254".into(), port: 443 }),
             governor: GovernorRules::default(),
+            tags: BTreeMap::new(),
             apps: vec![App {
                 name: www(),
                 publish: vec![SocketAddr::from(([192, 0, 2, slot as u8 + 1], 80)).ip()],

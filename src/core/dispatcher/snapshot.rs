@@ -1,0 +1,81 @@
+//! Builds the snapshot that a run reads. It has only the applications, tags and values that the handler is granted.
+
+use std::collections::BTreeMap;
+
+use super::{Dispatcher, Facts, rendezvous};
+use crate::cluster::known::Known;
+use crate::cluster::view::Member;
+use crate::config::Handler;
+use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::{EndpointSet, MemberInfo, MemberState, Snapshot};
+use crate::types::tag::Tags;
+
+impl Dispatcher {
+    /// What a run of `handler` reads: the applications that it sees, and the one that the run is about even if no
+    /// member has it any more.
+    pub(crate) fn snapshot(known: &Known, facts: &Facts<'_>, handler: &Handler, about: Option<&AppName>) -> Snapshot {
+        let gone = about.filter(|about| !known.view.apps().any(|app| app == *about));
+        let sets = known.view.apps().chain(gone).filter(|app| handler.sees(app)).filter_map(|app| {
+            let endpoints = facts.governor.wanted(app)?.to_vec();
+            let revision = rendezvous::revision(&endpoints);
+            Some((app.clone(), EndpointSet { revision, endpoints, claimed: known.claimed(known.seen.at, app) }))
+        });
+        let apps: BTreeMap<_, _> = sets.collect();
+        let tags = |name: &NodeName| granted(handler, known.node_states.get(name).map(|record| &record.tags));
+        let info = |(name, member): (&NodeName, &Member)| MemberInfo {
+            name: name.clone(),
+            state: member.state,
+            address: member.address.ip(),
+            tags: tags(name),
+        };
+        let members = known.view.members().iter().map(info).collect();
+        let own = known.membership.identity();
+        let (name, address) = (own.name.clone(), own.address.ip());
+        let node = MemberInfo { tags: tags(&name), name, state: MemberState::Alive, address };
+        let app_tags = app_tags(known, handler, &apps);
+        let values = BTreeMap::new();
+        with_revision(Snapshot { node, members, apps, app_tags, values, revision: String::new() })
+    }
+}
+
+fn granted(handler: &Handler, tags: Option<&Tags>) -> Tags {
+    let tags = tags.into_iter().flatten().filter(|(key, _)| handler.sees_tag(key));
+    tags.map(|(key, text)| (key.clone(), text.clone())).collect()
+}
+
+fn app_tags(
+    known: &Known,
+    handler: &Handler,
+    apps: &BTreeMap<AppName, EndpointSet>,
+) -> BTreeMap<(AppName, NodeName), Tags> {
+    let published = apps.iter().flat_map(|(app, set)| set.endpoints.iter().map(move |it| (app, &it.member)));
+    let tags = published.filter_map(|(app, member)| {
+        let report = known.node_states.get(member)?.app(app)?;
+        let tags = granted(handler, Some(&report.tags));
+        (!tags.is_empty()).then(|| ((app.clone(), member.clone()), tags))
+    });
+    tags.collect()
+}
+
+/// Sets the revision to a hash of the snapshot's content.
+pub(super) fn with_revision(snapshot: Snapshot) -> Snapshot {
+    let mut text = String::new();
+    let mut line = |words: [&str; 2], tags: &Tags| {
+        text.extend([words[0], " ", words[1]]);
+        text.extend(tags.iter().flat_map(|(key, text)| [" ", key.as_str(), "=", text.as_str()]));
+        text.push('\n');
+    };
+    for (app, set) in &snapshot.apps {
+        line([app.as_str(), &set.revision], &Tags::new());
+    }
+    for member in &snapshot.members {
+        line([member.name.as_str(), member.state.as_str()], &member.tags);
+    }
+    for ((app, member), tags) in &snapshot.app_tags {
+        line([app.as_str(), member.as_str()], tags);
+    }
+    for (key, value) in &snapshot.values {
+        line([key.as_str(), &value.revision], &Tags::new());
+    }
+    Snapshot { revision: rendezvous::short_hash(text.as_bytes()), ..snapshot }
+}
