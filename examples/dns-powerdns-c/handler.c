@@ -18,7 +18,7 @@ const struct picored_description picored_description = {
     .summary = "Keeps a name's A and AAAA records in PowerDNS equal to the addresses that are up",
     .wants =
         (const struct picored_want[]){
-            {"event", "member-*", "Updates the record when a member joins, fails or leaves"},
+            {"event", "member-*", "Updates the record when a server joins, fails or leaves"},
             {"event", "app-*", "Updates the record when an application goes up or down"},
             {"event", "reconcile", "Repairs a record that somebody else changed"},
             {"cluster", "endpoints", "The addresses to publish"},

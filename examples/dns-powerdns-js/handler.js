@@ -17,7 +17,7 @@ import { FAMILIES, foreignIn, list, parse, plan, show, value, wanted } from "./r
 
 const ZONE_URL = "{api}/api/v1/servers/{server}/zones/{zone}";
 const WANTS = [
-  ["event", "member-*", "Updates the record when a member joins, fails or leaves"],
+  ["event", "member-*", "Updates the record when a server joins, fails or leaves"],
   ["event", "app-*", "Updates the record when an application goes up or down"],
   ["event", "reconcile", "Repairs a record that somebody else changed"],
   ["cluster", "endpoints", "The addresses to publish"],

@@ -32,7 +32,7 @@ from wit_world.imports import cluster
 
 ZONE_URL = "{api}/api/v1/servers/{server}/zones/{zone}"
 WANTS = [
-    ("event", "member-*", "Updates the record when a member joins, fails or leaves"),
+    ("event", "member-*", "Updates the record when a server joins, fails or leaves"),
     ("event", "app-*", "Updates the record when an application goes up or down"),
     ("event", "reconcile", "Repairs a record that somebody else changed"),
     ("cluster", "endpoints", "The addresses to publish"),

@@ -14,7 +14,7 @@ use crate::bindings::picored::handler::cluster::EndpointSet;
 
 /// The permissions that every DNS handler requests: kind, value and reason.
 pub const ASKS: [(&str, &str, &str); 5] = [
-    ("event", "member-*", "Updates the record when a member joins, fails or leaves"),
+    ("event", "member-*", "Updates the record when a server joins, fails or leaves"),
     ("event", "app-*", "Updates the record when an application goes up or down"),
     ("event", "reconcile", "Repairs a record that somebody else changed"),
     ("cluster", "endpoints", "The addresses to publish"),
