@@ -84,6 +84,11 @@ mod tests {
             "apps = [\"www*\"]",
             "run_on = \"every\"",
             "run_on = \"subject\"",
+            "tags = [\"a\"]",
+            "tags = [\"a*\"]",
+            "values = [\"a\"]",
+            "files = [\"a\"]\n[file.a]\npath = \"/a\"\nany_text = true",
+            "actions = [\"a\"]\n[action.a]\ncommand = [\"/a\"]",
             "[handler.config]\na = \"b\"",
             "[handler.config]\na = \"c\"",
             "[handler.config]\nab = \"\"",
@@ -93,6 +98,15 @@ mod tests {
         digests.sort_unstable();
         digests.dedup();
         assert_eq!(digests.len(), all.len());
+    }
+
+    #[test]
+    fn a_config_of_release_0_2_keeps_its_digest() {
+        let lines = "on = [\"reconcile\"]\ntags = []\n[handler.config]\na = \"b\"";
+        assert_eq!(
+            handler(&format!("{BASE}{lines}")).digest().to_string(),
+            "564a1ddf877ee5fe692a028de7646bde3ce6f6f55a430ab32ea9aa3c2d29981b"
+        );
     }
 
     #[test]

@@ -23,6 +23,13 @@ profile = "lan"
 [secrets]
 key = { env = "KEY" }
 
+[file.hosts]
+path = "/etc/hosts"
+lines = ["{ip} {member}"]
+
+[action.deploy]
+command = ["/bin/deploy"]
+
 [[app]]
 name = "www"
 publish = ["203.0.113.5"]
@@ -87,6 +94,15 @@ fn each_edit_makes_its_plan() {
         ("profile = \"lan\"", "[metrics]\nlisten = \"127.0.0.1:9946\"", "needs a restart: metrics.listen"),
         // Changes that a running node applies.
         ("seeds = [\"127.0.0.2:7946\"]", "seeds = [\"127.0.0.3:7946\"]", "cluster: changed seeds"),
+        ("[cluster]", "tags = { zone = \"fra\" }\n[cluster]", "node: changed tags"),
+        ("fall = 3", "port = 80\ntags = { a = \"b\" }", "app www: changed port, tags"),
+        ("/etc/hosts\"", "/etc/other\"\nblock = true\nmode = \"0600\"", "file hosts: changed block, mode, path"),
+        ("{ip} {member}", "{ip}", "file hosts: changed lines"),
+        ("[file.hosts]", "[file.names]", "file hosts: removed\nfile names: added"),
+        ("/bin/deploy\"]", "/bin/other\"]\nuser = \"me\"", "action deploy: changed command, user"),
+        ("log.wasm\"", "log.wasm\"\ntags = [\"a\"]\nvalues = [\"a\"]", "handler log: changed tags, values"),
+        ("log.wasm\"", "log.wasm\"\nfiles = [\"hosts\"]", "handler log: changed files, run_on"),
+        ("log.wasm\"", "log.wasm\"\nactions = [\"deploy\"]", "handler log: changed actions, run_on"),
         ("203.0.113.5", "203.0.113.6", "app www: changed publish"),
         ("http://127.0.0.1:8080/health", other_url, "app www: changed check"),
         ("interval = \"5s\"", "interval = \"9s\"", "app www: changed interval"),

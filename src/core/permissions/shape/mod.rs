@@ -6,6 +6,8 @@
 
 mod admit;
 mod matcher;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeSet;
 use std::fmt;
