@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use anyhow::bail;
 use picored_core::config::{App, Config, Spoken};
+use picored_core::types::redact::without_passwords;
 
 use crate::checks::Prober;
 use crate::handler::{self, LoadError, Secrets};
@@ -23,8 +24,8 @@ use crate::sys::small_file;
 /// Looks at the files that the config names as well (keys, CA certificates, handlers from files, the state directory). So
 /// run it as the user that the daemon runs as, or as root: then it becomes the owner of the state directory. Compiles
 /// each handler and tries it without a network, to warn about what it would refuse. Asks the URL of each HTTP check once,
-/// and warns if it only redirects. Changes nothing. Where a daemon runs, `picored reload --dry-run` has it look itself,
-/// with its own rights and credentials.
+/// and warns if it only redirects. Looks up the names in `seeds`. Changes nothing. Where a daemon runs,
+/// `picored reload --dry-run` makes the same checks with the daemon's own rights and credentials.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored check\n  picored check --config picored.toml")]
 pub(super) struct Args {
@@ -40,7 +41,8 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     }
     let problems = surroundings(&config);
     if !problems.is_empty() {
-        bail!("the config {} is well formed but cannot be used\n{}", args.config.display(), problems.join("\n"));
+        let problems = without_passwords(&problems.join("\n"));
+        bail!("the config {} is well formed but cannot be used\n{problems}", args.config.display());
     }
     super::warn(&super::handler::doubts(&config));
     super::print(&summary(&config))?;

@@ -70,7 +70,7 @@ fn check_warns_two_nodes_without_a_witness() {
     let two = site.good().replace(", \"127.0.0.3:7946\"", "");
     let output = command(&["check", "--config", &site.config(&two)]).output().unwrap();
     assert_eq!(output.status.code(), Some(0));
-    assert!(String::from_utf8_lossy(&output.stderr).starts_with("warning: with two nodes, a dead one stays"));
+    assert!(String::from_utf8_lossy(&output.stderr).starts_with("warning: with two servers, a dead one stays"));
     let witness = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let named = format!("witness = \"{}\"", witness.local_addr().unwrap());
     for decided in ["two_node = \"trust-survivor\"", &named] {
@@ -81,6 +81,40 @@ fn check_warns_two_nodes_without_a_witness() {
     let silent = site.config(&two.replace("[cluster]", &format!("[cluster]\n{named}")));
     let warning = warnings(&silent);
     assert!(warning.starts_with("warning: the witness 127.0.0.1:") && warning.contains("does not answer"), "{warning}");
+}
+
+#[test]
+fn check_counts_this_server_once_among_the_seeds() {
+    let site = Site::new();
+    let good = site.good();
+    let (front, _) = good.split_once("[[handler]]").unwrap();
+    let is_two = |seeds: &str| {
+        let config = front
+            .replace("bind = \"127.0.0.1:7946\"", "bind = \"0.0.0.0:7946\"\nadvertise = \"127.0.0.9:7000\"")
+            .replace("\"127.0.0.2:7946\", \"127.0.0.3:7946\"", seeds);
+        warnings(&site.config(&config)).contains("with two servers")
+    };
+    let own = r#""127.0.0.1:7946", "localhost:7946", "127.0.0.9:7000""#;
+    assert!(!is_two(own) && !is_two(r#""localhost:7946""#));
+    assert!(is_two(&format!("{own}, \"127.0.0.1:7947\"")));
+}
+
+#[test]
+fn check_warns_of_files_and_actions() {
+    let site = Site::new();
+    let sections = format!(
+        "[file.good]\npath = \"{0}/good\"\nlines = [\"{{ip}}\"]\nreload = [\"/bin/sh\"]\n\
+         [file.free]\npath = \"{0}/absent/free\"\nany_text = true\n[action.deploy]\ncommand = [\"/bin/sh -c\"]\n",
+        site.dir.path().display()
+    );
+    let said = warnings(&site.config(&(site.good() + &sections)));
+    let expected = [
+        "file free has `any_text`, which can amount to root",
+        "file free: the directory ",
+        "action deploy: the program \"/bin/sh -c\" in `command` does not exist: write each argument",
+    ];
+    assert_eq!(said.lines().count(), expected.len(), "{said}");
+    assert!(said.lines().zip(expected).all(|(line, start)| line.starts_with(&format!("warning: {start}"))), "{said}");
 }
 
 /// What `picored check` warns of; the config is a good one all the same.
@@ -111,8 +145,11 @@ fn check_warns_of_what_a_handler_would_refuse() {
         section("zone", "record = \"www.example.net.\"", both),
         section("app", &format!("{record}\napp = \"ww\""), both),
         section("grant", record, "\"GET\""),
+        section("login", record, both).replace("api = \"http://", "api = \"http://me:hunter2@"),
+        section("quoted", &format!("{record}\nttl = \"redis://me:hunter2@db\""), both),
     ];
     let said = warnings(&site.config(&(front.to_owned() + &sections.concat())));
+    assert!(!said.contains("hunter2"), "{said}");
     let found: Vec<&str> = said.split("warning: ").skip(1).collect();
     let expected = [
         ["handler ttl would fail each time: ", "`ttl`"],
@@ -123,6 +160,8 @@ fn check_warns_of_what_a_handler_would_refuse() {
             "handler grant asks for `http PATCH http://127.0.0.1:8081/api/v1/servers/localhost/zones/example.org.`",
             "methods = [\"PATCH\"]",
         ],
+        ["handler login has a login in the URL at `api`", "[secrets]"],
+        ["handler quoted would fail each time: ", "`ttl`"],
     ];
     assert_eq!(found.len(), expected.len(), "{said}");
     for (warning, [front, part]) in found.iter().zip(expected) {
@@ -166,7 +205,7 @@ fn check_warns_of_a_url_that_only_redirects() {
                     even where the application behind it is down: check http = \"https://127.0.0.1/\", headers = { Host = \
                     \"www.example.org\" }\n";
     assert_eq!(check(""), expected);
-    assert!(check(", expect_status = \"200\"").contains("which `expect_status` does not take"));
+    assert!(check(", expect_status = \"200\"").contains("which `expect_status` does not accept"));
     assert_eq!(check(", expect_status = \"301\""), "", "it is what is wanted");
 }
 

@@ -103,7 +103,7 @@ async fn a_reload_warns_of_useless_settings_and_applies_them() {
     tells(&node, &["config.word=one"]).await;
     let bad = "apps = [\"ww\"]\n[handler.config]\nfailure = \"permanent\"";
     site.write(&told(&site, &website, "192.0.2.1", "one").handler("bad", &fixture("fail"), bad));
-    let warnings = "warning: handler bad is for the application `ww`, which no node has; there are: `www`\n\
+    let warnings = "warning: handler bad is for the application `ww`, which no server has; there are: `www`\n\
                     warning: handler bad would fail each time: as told, at attempt 1\n";
     for (flags, end) in [(&["--dry-run"][..], "nothing was applied"), (&[], "applied")] {
         let done = node.reload(flags).await;

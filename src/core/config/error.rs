@@ -1,10 +1,12 @@
 //! The mistakes in a config's text, each with its place, an excerpt and a remedy.
 //!
 //! Only the config reader creates them. It goes on after a mistake, so that one run shows them all. `picored check` and
-//! the daemon's start print them, and programs read the fields.
+//! the daemon's start print them, and programs read the fields. No field has the password of a URL.
 
 use std::fmt;
 use std::ops::Range;
+
+use crate::types::redact::{masked, without_passwords};
 
 /// The maximum length of an excerpt, in characters.
 const MAX_EXCERPT: usize = 100;
@@ -100,6 +102,8 @@ pub(super) struct Findings(Vec<Finding>);
 #[derive(Debug)]
 struct Finding {
     place: Range<usize>,
+    /// Whether the text at `place` must not be shown.
+    is_secret: bool,
     message: String,
     help: String,
 }
@@ -112,7 +116,13 @@ impl Findings {
         message: impl Into<String>,
         help: impl Into<String>,
     ) -> Reported {
-        self.0.push(Finding { place, message: message.into(), help: help.into() });
+        self.0.push(Finding { place, is_secret: false, message: message.into(), help: help.into() });
+        Reported(())
+    }
+
+    /// Reports a mistake whose text may be a secret, so that the excerpt hides it.
+    pub(super) fn report_secret(&mut self, place: Range<usize>, message: String, help: String) -> Reported {
+        self.0.push(Finding { place, is_secret: true, message, help });
         Reported(())
     }
 
@@ -142,8 +152,15 @@ impl Finding {
         let line = text[..line_start].matches('\n').count() + 1;
         let column = text[line_start..start].chars().count() + 1;
         let end = text.ceil_char_boundary(self.place.end).min(line_start + line_text.len()).max(start);
-        let excerpt = Excerpt::of(line_text, column, text[start..end].chars().count());
-        ConfigError { line, column, message: self.message, help: self.help, excerpt }
+        let secret = (self.is_secret && start < end).then(|| start - line_start..end - line_start);
+        let excerpt = Excerpt::of(&masked(line_text, secret), column, text[start..end].chars().count());
+        ConfigError {
+            line,
+            column,
+            message: without_passwords(&self.message),
+            help: without_passwords(&self.help),
+            excerpt,
+        }
     }
 }
 

@@ -4,6 +4,7 @@
 //! The text is read in two steps. `raw` gives the shape of the file, with the place of each value. `validate` turns it
 //! into these types, or into errors that name line, column and remedy. All defaults are in `validate`.
 
+mod advice;
 pub mod case;
 pub mod diff;
 mod digest;
@@ -12,6 +13,7 @@ mod managed;
 mod pattern;
 mod raw;
 mod reference;
+mod seeds;
 mod validate;
 
 use std::collections::BTreeMap;
@@ -31,6 +33,7 @@ pub use error::{ConfigError, ConfigErrors};
 pub use managed::{Action, Command, Content, MAX_ACTIONS, MAX_FILES, ManagedFile};
 pub use pattern::{Pattern, matches};
 pub use reference::{Reference, ReferenceError, Registry, SignatureScheme, Signers};
+pub(crate) use seeds::one_way_each;
 
 /// The maximum length of a config, in bytes.
 pub const MAX_TEXT_LEN: usize = 256 * 1024;
@@ -97,20 +100,6 @@ impl Config {
         fitting.sort_by_key(|registry| std::cmp::Reverse(registry.prefix.len()));
         let require = fitting.iter().find_map(|registry| registry.require.clone());
         fitting.first().map_or_else(Registry::unlisted, |narrowest| Registry { require, ..(*narrowest).clone() })
-    }
-
-    /// A warning about a valid config that may not do what the operator expects. `known` is the cluster's size, if a node
-    /// knows it. Otherwise the seeds are counted, which may be fewer than the members.
-    pub fn advice(&self, known: Option<usize>) -> Option<&'static str> {
-        let own = self.node.advertise.unwrap_or(self.node.bind);
-        let others = self.cluster.seeds.iter().filter(|seed| **seed != Seed::Address(own)).count();
-        let is_two = self.cluster.expect.max(known.unwrap_or(others + 1)) == 2;
-        let is_undecided = self.cluster.two_node == TwoNode::Hold && self.cluster.witness.is_none();
-        (is_two && is_undecided).then_some(
-            "with two nodes, a dead one stays published, because the other cannot tell whether it is itself cut off: add a \
-             third node, or set in [cluster] either witness = \"host:port\", an address that both nodes reach \
-             independently, or two_node = \"trust-survivor\"",
-        )
     }
 }
 

@@ -8,7 +8,9 @@ use std::ops::Range;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::advice::{self, all_meant, did_you_mean, literal, meant};
 use super::error::{Findings, Reported, all};
+use super::validate::SECTIONS;
 use crate::permissions::policy::quoted;
 
 /// A text value and its place.
@@ -35,30 +37,48 @@ pub(super) fn document<'t>(text: &'t str, findings: &mut Findings) -> Result<Spa
         if last_line.replace(line) == Some(line) {
             continue;
         }
-        let (message, help) = syntax(error.message());
+        let (message, help) = syntax(error.message(), text.lines().nth(line).unwrap_or_default());
         outcome = Err(findings.report(place, message, help));
     }
     outcome
 }
 
-/// The TOML parser's message in words for operators, and the remedy.
-fn syntax(found: &str) -> (&str, &'static str) {
+/// The TOML parser's message about `line` in words for operators, and the remedy.
+fn syntax<'m>(found: &'m str, line: &str) -> (&'m str, String) {
     let about = |words: &[&str]| words.iter().any(|word| found.contains(word));
     // The parser guesses the type of a word without quotes from its first letters, and complains about the rest.
     if about(&["must be quoted", "invalid boolean", "invalid float", "invalid integer", "invalid date"]) {
-        (
-            "a value without quotes that is not a number, date, true or false",
-            "put text, addresses and durations in double quotes, such as bind = \"127.0.0.1:7946\" or interval = \"5s\"",
-        )
-    } else if about(&["duplicate key"]) {
-        (found, "write each key and section only once; only [[app]], [[handler]] and [[handler.http]] may repeat")
-    } else if about(&["escape"]) {
-        (found, "in double quotes a backslash starts an escape; write `\\\\` for a backslash, or use single quotes")
-    } else if about(&["unclosed", "string"]) {
-        (found, "close every quote, bracket and brace")
-    } else {
-        (found, "write each setting on a line of its own as key = value, and sections as [name] or [[name]]")
+        const RULE: &str = "put text, addresses and durations in double quotes";
+        let help = advice::with_quotes(line).map_or(RULE.to_owned(), |fixed| format!("{RULE}: {fixed}"));
+        return ("a value without quotes that is not a number, date, true or false", help);
     }
+    let help = if about(&["duplicate key"]) {
+        "write each key and section only once; only sections in double brackets, such as [[app]], may repeat"
+    } else if about(&["escape"]) {
+        "in double quotes a backslash starts an escape; write `\\\\` for a backslash, or use single quotes"
+    } else if about(&["unclosed", "string"]) {
+        "close every quote, bracket and brace"
+    } else {
+        "write each setting on a line of its own as key = value, and sections as [name] or [[name]]"
+    };
+    (found, help.to_owned())
+}
+
+/// The remedy for the key `name` in a section of the config with other `keys`, if it belongs to a related section.
+fn elsewhere(name: &str, keys: &[&str]) -> Option<String> {
+    /// A section, and the section whose keys are often put into it.
+    const RELATED: [(&str, &str, &str); 7] = [
+        ("node", "cluster", "[cluster]"),
+        ("cluster", "node", "[node]"),
+        ("app", "app.check", "`check`"),
+        ("app.check", "app", "[[app]]"),
+        ("handler", "handler.http", "[[handler.http]]"),
+        ("handler.http", "handler", "[[handler]]"),
+        ("handler.http", "handler.http.auth", "`auth`"),
+    ];
+    let keys_of = |section: &str| SECTIONS.iter().find(|(it, _)| *it == section).map_or(&[][..], |(_, keys)| *keys);
+    let (.., title) = RELATED.iter().find(|(own, other, _)| keys_of(own) == keys && keys_of(other).contains(&name))?;
+    Some(format!("move it to {title}"))
 }
 
 impl<'t> Table<'t> {
@@ -85,7 +105,7 @@ impl<'t> Table<'t> {
             if !keys.contains(&name) {
                 all_known = false;
                 let message = format!("`{}` is not a key of {title}", quoted(name));
-                findings.report(key.span(), message, did_you_mean(name, keys));
+                findings.report(key.span(), message, elsewhere(name, keys).unwrap_or_else(|| did_you_mean(name, keys)));
             }
         }
         Self { title, entries, place, all_known }
@@ -123,7 +143,11 @@ impl<'t> Table<'t> {
 
     /// Reports that `key` is missing.
     pub(super) fn missing(&self, key: &str, example: &str, findings: &mut Findings) -> Reported {
-        findings.report(self.place(), format!("{} has no `{key}`", self.title), format!("add {key} = {example}"))
+        findings.report(
+            self.place(),
+            format!("{} has no `{key}`", self.title),
+            format!("add {key} = {example}, with your own value"),
+        )
     }
 
     /// The text at `key`.
@@ -140,7 +164,9 @@ impl<'t> Table<'t> {
     pub(super) fn integer(&self, key: &str, findings: &mut Findings) -> Result<Option<Spanned<i64>>, Reported> {
         let Some(value) = self.get(key) else { return Ok(None) };
         let Some(integer) = value.get_ref().as_integer() else {
-            return Err(wrong_type(key, value, "a whole number", &format!("write {key} = 2"), findings));
+            let number = meant(value.get_ref()).and_then(|text| text.trim().trim_end_matches(".0").parse::<i64>().ok());
+            let help = number.map_or("write a whole number, without quotes".into(), |it| format!("write {key} = {it}"));
+            return Err(wrong_type(key, value, "a whole number", &help, findings));
         };
         match i64::from_str_radix(integer.as_str(), integer.radix()) {
             Ok(number) => Ok(Some(Spanned::new(value.span(), number))),
@@ -151,19 +177,31 @@ impl<'t> Table<'t> {
     /// The `true` or `false` at `key`.
     pub(super) fn truth(&self, key: &str, findings: &mut Findings) -> Result<Option<bool>, Reported> {
         let Some(value) = self.get(key) else { return Ok(None) };
-        match value.get_ref().as_bool() {
-            Some(truth) => Ok(Some(truth)),
-            None => Err(wrong_type(key, value, "true or false", &format!("write {key} = true"), findings)),
-        }
+        value.get_ref().as_bool().map(Some).ok_or_else(|| {
+            let truth = meant(value.get_ref()).as_deref().and_then(advice::truth);
+            let help = truth.map_or("write true or false, without quotes".into(), |it| format!("write {key} = {it}"));
+            wrong_type(key, value, "true or false", &help, findings)
+        })
     }
 
-    /// The list of texts at `key`.
+    /// The list of texts at `key`. If there is one text instead, the remedy splits it at commas and spaces.
     pub(super) fn texts(&self, key: &str, findings: &mut Findings) -> Result<Option<Vec<Text<'t>>>, Reported> {
+        self.list(key, &[',', ' '], findings)
+    }
+
+    /// The list of texts at `key`, each of which may contain commas and spaces.
+    pub(super) fn phrases(&self, key: &str, findings: &mut Findings) -> Result<Option<Vec<Text<'t>>>, Reported> {
+        self.list(key, &[], findings)
+    }
+
+    fn list(&self, key: &str, separators: &[char], findings: &mut Findings) -> Result<Option<Vec<Text<'t>>>, Reported> {
         let Some(value) = self.get(key) else { return Ok(None) };
         let Some(list) = value.get_ref().as_array() else {
-            let help = match value.get_ref().as_str() {
-                Some(text) => format!("write {key} = [\"{}\"]", quoted(text)),
-                None => format!("write {key} = [\"...\", \"...\"]"),
+            let help = match meant(value.get_ref()) {
+                Some(text) => {
+                    format!("write {key} = {}", advice::list(text.split(separators).filter(|it| !it.is_empty())))
+                }
+                None => "put the entries in square brackets, each in quotes, with commas between them".to_owned(),
             };
             return Err(wrong_type(key, value, "a list", &help, findings));
         };
@@ -180,10 +218,14 @@ impl<'t> Table<'t> {
     ) -> Result<Option<Self>, Reported> {
         let Some(value) = self.get(key) else { return Ok(None) };
         let Some(entries) = value.get_ref().as_table() else {
-            let form = if title.starts_with('[') { title.to_owned() } else { format!("{key} = {{ ... }}") };
-            let help = match value.get_ref() {
-                DeValue::Array(_) => format!("there is one at most: write {form}"),
-                _ => format!("write {form}"),
+            let inline = advice::inline_table(value.get_ref()).filter(|_| keys.is_none());
+            let help = match (inline, value.get_ref()) {
+                (Some(table), _) if !title.starts_with('[') => format!("write {key} = {table}"),
+                _ if !title.starts_with('[') => {
+                    format!("write its keys and values in braces: {key} = {{ KEY = \"VALUE\" }}")
+                }
+                (_, DeValue::Array(_)) => format!("there is one at most: write {title}"),
+                _ => format!("write {title}"),
             };
             return Err(wrong_type(key, value, "a section", &help, findings));
         };
@@ -219,13 +261,15 @@ pub(super) fn as_text<'t>(
     value: &'t Spanned<DeValue<'t>>,
     findings: &mut Findings,
 ) -> Result<Text<'t>, Reported> {
-    match value.get_ref() {
-        DeValue::String(text) => Ok(Spanned::new(value.span(), text.as_ref())),
-        DeValue::Integer(number) => {
-            Err(wrong_type(key, value, "text", &format!("put it in quotes: \"{}\"", quoted(number.as_str())), findings))
-        }
-        _ => Err(wrong_type(key, value, "text", "write text in double quotes", findings)),
+    if let DeValue::String(text) = value.get_ref() {
+        return Ok(Spanned::new(value.span(), text.as_ref()));
     }
+    let help = match (value.get_ref(), all_meant(value.get_ref()).as_deref()) {
+        (DeValue::Array(_), Some([only])) => format!("leave out the brackets: {}", literal(only)),
+        (_, Some([only])) => format!("put it in quotes: {}", literal(only)),
+        _ => "write one text, in double quotes".to_owned(),
+    };
+    Err(wrong_type(key, value, "text", &help, findings))
 }
 
 /// A single value of any type as text; `None` for a list or a table.
@@ -258,23 +302,4 @@ pub(super) fn wrong_type(
         DeValue::Table(_) => "a section",
     };
     findings.report(value.span(), format!("`{key}` takes {wanted}, not {found}"), help)
-}
-
-/// A remedy for `word`, which is not in `known`: the most similar word, or all of them.
-pub(super) fn did_you_mean(word: &str, known: &[&str]) -> String {
-    // A third of the letters may differ. Much longer words than the known ones are not compared, to save time.
-    let longest = known.iter().map(|known| known.len()).max().unwrap_or(0);
-    let nearest = known
-        .iter()
-        .filter(|_| word.len() <= 2 * longest)
-        .map(|known| (strsim::damerau_levenshtein(&word.to_lowercase(), known), known))
-        .filter(|(distance, known)| distance * 3 <= known.chars().count().max(3))
-        .min_by_key(|(distance, _)| *distance);
-    match nearest {
-        Some((_, nearest)) => format!("did you mean `{nearest}`?"),
-        None => {
-            let known: Vec<String> = known.iter().map(|known| format!("`{known}`")).collect();
-            format!("use one of: {}", known.join(", "))
-        }
-    }
 }

@@ -8,8 +8,10 @@ use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
+use super::advice::{UrlParts, respell};
 use crate::permissions::policy::{Host, Origin, Target, quoted, url_help};
 use crate::types::digest::Digest;
+use crate::types::redact::has_password;
 
 /// The maximum length of a repository's name, in bytes.
 const MAX_REPOSITORY: usize = 255;
@@ -95,6 +97,11 @@ impl FromStr for Reference {
         let Some(rest) = text.strip_prefix("oci://") else {
             return wrong(format!("`{}` does not start with oci://", quoted(text)), FORM);
         };
+        // The messages below quote parts of the text, in which a password could no longer be recognized.
+        if has_password(text) {
+            let help = "leave out the text up to `@`, and log in with `docker login`";
+            return wrong(format!("`{}` has a user or a password", quoted(text)), help);
+        }
         let (rest, digest) = match rest.split_once('@') {
             None => (rest, None),
             Some((rest, digest)) => match digest.strip_prefix("sha256:").map(Digest::from_str) {
@@ -232,19 +239,25 @@ impl Registry {
 
 /// Reads a `prefix`: a registry, and optionally the first parts of its repositories' names.
 pub(super) fn parse_prefix(text: &str) -> Result<String, ReferenceError> {
+    let is_prefix = |plain: &str| {
+        let (registry, repository) = plain.split_once('/').unwrap_or((plain, "any"));
+        host(registry).is_some() && repository.split('/').all(is_path_part)
+    };
     let plain = text.strip_suffix('/').unwrap_or(text);
-    let (registry, repository) = plain.split_once('/').unwrap_or((plain, "any"));
-    if host(registry).is_some() && repository.split('/').all(is_path_part) {
+    if is_prefix(plain) {
         return Ok(match plain.split_once('/') {
             Some((registry, repository)) => format!("{}/{repository}", registry.to_ascii_lowercase()),
             None => plain.to_ascii_lowercase(),
         });
     }
-    let usual = "write the registry and how its repositories begin, without oci://: \"ghcr.io/acme/\"";
+    let usual = "write the registry and how its repositories begin, without oci://, such as \"ghcr.io/acme/\"";
     let brackets = url_help(&format!("oci://{text}")).map(|help| help.replace("oci://", ""));
+    let UrlParts { authority, path, .. } = UrlParts::of(text);
+    let respelled =
+        respell([format!("{authority}{}", path.trim_end_matches(['/', '*']).to_ascii_lowercase())], is_prefix);
     Err(ReferenceError {
         message: format!("`prefix` is not the start of a reference: \"{}\"", quoted(text)),
-        help: brackets.unwrap_or_else(|| usual.into()),
+        help: brackets.or(respelled).unwrap_or_else(|| usual.into()),
     })
 }
 
@@ -283,7 +296,7 @@ mod tests {
             ("oci://ghcr.io", "names no repository"),
             ("oci://ghcr.io:1", "names no repository"),
             ("oci:///dns:1", "not a registry"),
-            ("oci://user@ghcr.io/dns:1", "not a digest"),
+            ("oci://user@ghcr.io/dns:1", "has a user or a password"),
             ("oci://gh cr/dns:1", "not a registry"),
             ("oci://0x7f.1/dns:1", "not a registry"),
             ("oci://ghcr.io:99999/dns:1", "not a registry"),

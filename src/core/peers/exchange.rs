@@ -19,7 +19,7 @@ use super::range::{Range, cover_everything};
 use super::stream::About;
 use crate::cluster::dirty::Dirty;
 use crate::cluster::known::{Known, PERIOD};
-use crate::config::Seed;
+use crate::config::{Seed, one_way_each};
 use crate::membership::ablation::Safeguard;
 use crate::node::boundary::{Notice, Output, Settings};
 use crate::node::effect::{Effect, Tick};
@@ -71,6 +71,9 @@ pub(crate) struct State {
     seed_addresses: BTreeSet<SocketAddr>,
     /// The addresses found for seeds that are given as names, a few for each.
     named: BTreeMap<(String, u16), BTreeSet<SocketAddr>>,
+    /// Seeds that led to this node although it advertises another address. They are still greeted, because an address
+    /// can move to another machine.
+    aliases: BTreeSet<SocketAddr>,
     /// Addresses whose members have left or were forgotten, and where no member was seen since.
     deserted: BTreeSet<SocketAddr>,
     /// The members as they were last kept for the next start.
@@ -119,6 +122,19 @@ impl State {
         self.seed_addresses.contains(address) || self.named.values().any(|found| found.contains(address))
     }
 
+    /// Records that the greeting with `nonce` has reached this node itself. Returns whether that is news.
+    fn record_alias(&mut self, nonce: u64) -> bool {
+        let greeted = self.greetings.get(&nonce).map(|(_, to)| *to).filter(|to| self.is_seed(to));
+        let Some(alias) = greeted.filter(|alias| !self.aliases.contains(alias)) else { return false };
+        self.aliases = self.aliases.iter().copied().filter(|old| self.is_seed(old)).chain([alias]).collect();
+        true
+    }
+
+    /// Whether a seed's `address` is this node, which advertises `own`.
+    fn is_own(&self, address: SocketAddr, own: SocketAddr) -> bool {
+        address == own || self.aliases.contains(&address)
+    }
+
     /// The addresses of the seeds, without those whose members have left.
     pub(crate) fn seeds(&self) -> impl Iterator<Item = SocketAddr> {
         let all = self.seed_addresses.iter().chain(self.named.values().flatten());
@@ -129,7 +145,7 @@ impl State {
     /// unless an operator has forgotten them.
     fn is_seedless(&self, own: SocketAddr) -> bool {
         let is_clear = self.named.is_empty() || !self.deserted.is_empty();
-        is_clear && self.seeds().all(|address| address == own) && self.unresolved().next().is_none()
+        is_clear && self.seeds().all(|address| self.is_own(address, own)) && self.unresolved().next().is_none()
     }
 
     /// Waits no longer for the node at this address.
@@ -149,7 +165,7 @@ impl State {
         self.deserted.retain(|address| !known.contains_key(address));
         let has_left = |address: &&SocketAddr| known.get(*address) == Some(&MemberState::Left);
         self.deserted.extend(addresses.iter().filter(has_left));
-        let others = addresses.difference(&self.deserted).filter(|address| **address != own).count();
+        let others = addresses.difference(&self.deserted).filter(|address| !self.is_own(**address, own)).count();
         others + self.named.values().filter(|found| found.is_empty()).count()
     }
 
@@ -160,20 +176,6 @@ impl State {
     pub(super) fn next_contact(&self) -> Instant {
         self.next_contact
     }
-}
-
-/// The addresses of one name that may be different nodes. If some have the same IP version as this node's own address,
-/// only those count. A loopback address, which is a machine's name for itself, means this node.
-pub(crate) fn one_way_each(own: SocketAddr, mut addresses: Vec<SocketAddr>) -> Vec<SocketAddr> {
-    for address in &mut addresses {
-        if address.ip().is_loopback() && !own.ip().is_loopback() {
-            *address = own;
-        }
-    }
-    if addresses.iter().any(|address| address.is_ipv4() == own.is_ipv4()) {
-        addresses.retain(|address| address.is_ipv4() == own.is_ipv4());
-    }
-    addresses
 }
 
 impl Peers {
@@ -315,6 +317,9 @@ impl Peers {
         let own = known.membership.identity().clone();
         if *identity == own {
             // The seed is this node, at another of its addresses.
+            if self.exchange.record_alias(nonce) {
+                self.out.push(Effect::Govern);
+            }
             self.take_greeted(nonce);
             return;
         }
@@ -434,7 +439,7 @@ impl Peers {
         let member_heard = self.exchange.peers.values().any(|peer| peer.joined.is_some_and(is_recent));
         let names = known.settings.seeds.iter().filter(|seed| matches!(seed, Seed::Name(..))).count();
         let matches = |seed: &SocketAddr| matched.iter().any(|peer| peer.address == Some(*seed) && is_told(peer));
-        let all_seeds = names == 0 && self.exchange.seed_addresses.iter().all(matches);
+        let all_seeds = names == 0 && self.exchange.seed_addresses.difference(&self.exchange.aliases).all(matches);
         let patience_over = !member_heard && !is_recent(self.exchange.started);
         let found = !matched.is_empty() && (by_member || (all_seeds && !member_heard) || patience_over);
         let unheard = self.exchange.peers.is_empty() && known.membership.active().next().is_none();

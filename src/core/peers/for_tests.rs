@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use super::Peers;
 use crate::types::name::NodeName;
 
-pub(crate) use super::exchange::{State as Exchange, one_way_each};
+pub(crate) use super::exchange::State as Exchange;
 
 impl Peers {
     pub(crate) fn exchange(&mut self) -> &mut Exchange {

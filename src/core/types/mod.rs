@@ -4,6 +4,7 @@ pub mod digest;
 pub mod dns_report;
 pub mod event;
 pub mod name;
+pub mod redact;
 pub mod snapshot;
 pub mod status;
 pub mod tag;

@@ -4,7 +4,9 @@
 //! Warnings never prevent a config from being used, because the cluster may have things that this node does not know
 //! about.
 
+mod managed;
 mod redirects;
+mod seeds;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -15,6 +17,7 @@ use picored_core::config::{App, Check, Config, Handler};
 use picored_core::permissions::policy::closed_range;
 use picored_core::types::event::{Event, EventKind};
 use picored_core::types::name::AppName;
+use picored_core::types::redact::without_passwords;
 use picored_core::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot};
 use picored_core::types::tag::Tags;
 use picored_core::types::time::Wall;
@@ -28,25 +31,31 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const APP_KEY: &str = "app";
 
 /// Returns the warnings about this node: a two-node cluster in which one node cannot decide alone, addresses that
-/// visitors cannot reach, checks that only get a redirect, and an unreachable witness. `known` is the cluster's size,
-/// if a node knows it.
+/// visitors cannot reach, doubtful files and actions, checks that only get a redirect, and an unreachable witness.
+/// `known` is the cluster's size, if a node knows it.
 pub(crate) async fn of_node(config: &Config, known: Option<usize>) -> Vec<String> {
-    let mut doubts = without_asking(config, known);
+    let size = match known {
+        Some(size) => size,
+        None => seeds::count(config).await,
+    };
+    let mut doubts = without_asking(config, Some(size));
     let (redirects, witness) = tokio::join!(redirects::redirects(&config.apps), witness(config));
     doubts.extend(redirects.into_iter().chain(witness));
-    doubts
+    doubts.iter().map(|doubt| without_passwords(doubt)).collect()
 }
 
 /// Returns only the warnings that need no network access.
 pub(crate) fn without_asking(config: &Config, known: Option<usize>) -> Vec<String> {
-    config.advice(known).map(str::to_owned).into_iter().chain(unreachable(config)).collect()
+    let two_servers = config.advice(Some(known.unwrap_or_else(|| seeds::count_offline(config))));
+    two_servers.map(str::to_owned).into_iter().chain(unreachable(config)).chain(managed::warnings(config)).collect()
 }
 
 /// Warns about published addresses that are unreachable from the internet. A node on loopback is exempt, because its
-/// cluster is a trial on one machine.
+/// cluster is a trial on one machine. So is a node whose handlers only configure local services, such as a proxy.
 fn unreachable(config: &Config) -> Vec<String> {
     let own = config.node.advertise.unwrap_or(config.node.bind).ip();
-    if own.is_loopback() {
+    let is_internal = !config.handlers.is_empty() && config.handlers.iter().all(acts_locally);
+    if own.is_loopback() || is_internal {
         return Vec::new();
     }
     let doubt = |app: &App, address: &IpAddr| {
@@ -56,7 +65,7 @@ fn unreachable(config: &Config) -> Vec<String> {
                 "private" | "loopback" | "link-local" | "unique local" | "site-local" | "carrier-grade NAT"
             )
         })?;
-        let reach = if range == "loopback" { "this machine" } else { "its own network" };
+        let reach = if range == "loopback" { "this server" } else { "its own network" };
         Some(format!(
             "app {} publishes {address} ({range}), which only {reach} can reach: if visitors come from the internet, write \
              this server's public address into `publish`",
@@ -67,10 +76,15 @@ fn unreachable(config: &Config) -> Vec<String> {
     published.filter_map(|(app, address)| doubt(app, address)).collect()
 }
 
+fn acts_locally(handler: &Handler) -> bool {
+    !handler.files.is_empty() || !handler.actions.is_empty()
+}
+
 /// Warns if the witness does not accept a connection.
 async fn witness(config: &Config) -> Option<String> {
     let check = config.cluster.witness.clone()?;
-    let place = format!("{}:{}", check.host, check.port);
+    let host = if check.host.contains(':') { format!("[{}]", check.host) } else { check.host.clone() };
+    let place = format!("{host}:{}", check.port);
     let app = App {
         name: AppName::new("witness").ok()?,
         publish: Vec::new(),
@@ -87,7 +101,7 @@ async fn witness(config: &Config) -> Option<String> {
     let prober = Prober::new(std::slice::from_ref(&app), Arc::default()).ok()?;
     let why = prober.reach(&app).await.err()?;
     Some(format!(
-        "the witness {place} does not answer ({why}): while it is silent, neither of two nodes takes out the other. Name an \
+        "the witness {place} does not answer ({why}): while it is silent, neither of two servers removes the other. Name an \
          address in `witness` that accepts TCP connections from both"
     ))
 }
@@ -108,10 +122,10 @@ pub(crate) async fn of_handler(
     for app in named.iter().filter(|app| !own.is_empty() && !own.contains(app)) {
         let have = own.iter().map(|app| format!("`{app}`")).collect::<Vec<_>>().join(", ");
         doubts.push(match known {
-            Some(_) => format!("handler {name} is for the application `{app}`, which no node has; there are: {have}"),
+            Some(_) => format!("handler {name} is for the application `{app}`, which no server has; there are: {have}"),
             None => format!(
-                "handler {name} is for the application `{app}`, which this node does not have (it has {have}): right only \
-                 if another node has it"
+                "handler {name} is for the application `{app}`, which this server does not have (it has {have}): right only \
+                 if another server has it"
             ),
         });
     }
@@ -120,6 +134,12 @@ pub(crate) async fn of_handler(
         doubts.push(format!(
             "handler {name} asks for `{}`, which its section does not grant: a run that needs it fails. Add to it\n  {lines}",
             missing.ask
+        ));
+    }
+    for (key, _) in handler.config.iter().filter(|(_, value)| has_login(value)) {
+        doubts.push(format!(
+            "handler {name} has a login in the URL at `{key}`, and requests to such a URL are refused: leave out the text \
+             up to `@`, name the password in [secrets], and send it with `auth` in [[handler.http]]"
         ));
     }
     for usual in &loaded.description().usual {
@@ -136,7 +156,13 @@ pub(crate) async fn of_handler(
     {
         doubts.push(format!("handler {name} would fail each time: {reason}"));
     }
-    doubts
+    doubts.iter().map(|doubt| without_passwords(doubt)).collect()
+}
+
+/// Whether `value` is an HTTP URL with a user or a password.
+fn has_login(value: &str) -> bool {
+    let url = url::Url::parse(value).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    url.is_some_and(|url| !url.username().is_empty() || url.password().is_some())
 }
 
 /// The applications that a handler's section names, not those that a pattern matches.
@@ -145,35 +171,37 @@ fn named(handler: &Handler) -> BTreeSet<AppName> {
     exact.chain(handler.config.get(APP_KEY).map(String::as_str)).filter_map(|name| AppName::new(name).ok()).collect()
 }
 
-/// An event for the handler, and a cluster of this node alone in which these applications are up.
+/// An event for the handler, and a cluster of this node alone in which these applications are up and no value is set.
+/// `None` if the handler needs an application to run, and there is none.
 pub(crate) fn scene(config: &Config, handler: &Handler, apps: &BTreeSet<&AppName>) -> Option<(Event, Snapshot)> {
     let chosen = handler.config.get(APP_KEY).and_then(|name| apps.iter().find(|app| app.as_str() == name));
-    let app = AppName::clone(chosen.or_else(|| apps.first())?);
+    let app = chosen.or_else(|| apps.first()).map(|app| AppName::clone(app));
+    if app.is_none() && !acts_locally(handler) && handler.values.is_empty() {
+        return None;
+    }
+    let granted = |tags: &Tags| tags.clone().into_iter().filter(|(key, _)| handler.sees_tag(key)).collect::<Tags>();
     let node = MemberInfo {
         name: config.node.name.clone(),
         state: MemberState::Alive,
         address: config.node.advertise.unwrap_or(config.node.bind).ip(),
-        tags: BTreeMap::new(),
+        tags: granted(&config.node.tags),
     };
     let set = |name: &AppName| {
         let own = config.apps.iter().find(|app| app.name == *name);
         let claimed: Vec<IpAddr> = own.map_or_else(|| vec![node.address], |app| app.publish.clone());
-        let port = own.map_or(0, |app| app.check.port());
+        let port = own.map_or(0, App::endpoint_port);
         let endpoint = |address: &IpAddr| Endpoint { member: node.name.clone(), address: *address, port };
         EndpointSet { revision: "rehearsal".into(), endpoints: claimed.iter().map(endpoint).collect(), claimed }
     };
-    let apps: BTreeMap<AppName, EndpointSet> = apps.iter().map(|app| (AppName::clone(app), set(app))).collect();
+    let own_apps = config.apps.iter().filter(|app| apps.contains(&app.name));
+    let snapshot = Snapshot {
+        members: vec![node.clone()],
+        apps: apps.iter().map(|app| (AppName::clone(app), set(app))).collect(),
+        app_tags: own_apps.map(|app| ((app.name.clone(), node.name.clone()), granted(&app.tags))).collect(),
+        values: BTreeMap::new(),
+        revision: "rehearsal".into(),
+        node,
+    };
     let kind = if handler.on.contains(&EventKind::Reconcile) { EventKind::Reconcile } else { *handler.on.first()? };
-    let event = Event::new("rehearsal".into(), kind, Some(app), Some(node.name.clone()), Wall(0));
-    Some((
-        event,
-        Snapshot {
-            members: vec![node.clone()],
-            node,
-            apps,
-            app_tags: BTreeMap::new(),
-            values: BTreeMap::new(),
-            revision: "rehearsal".into(),
-        },
-    ))
+    Some((Event::new("rehearsal".into(), kind, app, Some(config.node.name.clone()), Wall(0)), snapshot))
 }

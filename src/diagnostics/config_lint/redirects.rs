@@ -48,19 +48,22 @@ fn redirected(app: &str, check: &HttpCheck, to: &str) -> String {
     let effect = if counts {
         "which counts as good even where the application behind it is down"
     } else {
-        "which `expect_status` does not take"
+        "which `expect_status` does not accept"
     };
-    let remedy = instead(&check.url, to).unwrap_or_else(|| "a URL that the application itself answers".into());
+    let remedy =
+        instead(&check.url, &check.headers, to).unwrap_or_else(|| "a URL that the application itself answers".into());
     format!("the check of app {app} only gets a redirect to {}, {effect}: check {remedy}", printable(to))
 }
 
-/// Suggests a check for the redirect's target on the same machine.
-fn instead(url: &Url, to: &str) -> Option<String> {
+/// Suggests a check for the redirect's target on the same machine. `headers` are those of the present check.
+fn instead(url: &Url, headers: &[(String, String)], to: &str) -> Option<String> {
     let mut target = url.join(to).ok().filter(|target| matches!(target.scheme(), "http" | "https"))?;
+    // A check can have none of these.
     target.set_fragment(None);
+    target.set_username("").and_then(|()| target.set_password(None)).ok()?;
     let (host, asked) = (target.host_str()?.to_owned(), url.host_str()?);
     if host == asked {
-        return Some(format!("http = \"{target}\""));
+        return (target != *url).then(|| format!("http = \"{target}\""));
     }
     let authority = target.port().map_or_else(|| host.clone(), |port| format!("{host}:{port}"));
     if target.scheme() == url.scheme() {
@@ -68,6 +71,9 @@ fn instead(url: &Url, to: &str) -> Option<String> {
         target.set_port(url.port()).ok()?;
     }
     target.set_host(Some(asked)).ok()?;
+    if headers.iter().any(|(name, _)| name != "host") {
+        return Some(format!("http = \"{target}\", with Host = \"{authority}\" among your `headers`"));
+    }
     Some(format!("http = \"{target}\", headers = {{ Host = \"{authority}\" }}"))
 }
 
@@ -85,9 +91,16 @@ mod tests {
         ];
         for (url, to, expected, host) in cases {
             let header = host.map(|host| format!(", headers = {{ Host = \"{host}\" }}")).unwrap_or_default();
-            let remedy = instead(&url.parse().unwrap(), to);
+            let remedy = instead(&url.parse().unwrap(), &[], to);
             assert_eq!(remedy, Some(format!("http = \"{expected}\"{header}")), "{url} to {to}");
         }
-        assert_eq!(instead(&"http://127.0.0.1/".parse().unwrap(), "ftp://x/"), None);
+    }
+
+    #[test]
+    fn the_suggested_check_is_valid_and_keeps_other_headers() {
+        let url = "http://127.0.0.1/".parse().unwrap();
+        assert_eq!((instead(&url, &[], "ftp://x/"), instead(&url, &[], "/")), (None, None));
+        let remedy = instead(&url, &[("x-check".into(), "1".into())], "http://me:secret@www.example.org/a").unwrap();
+        assert_eq!(remedy, "http = \"http://127.0.0.1/a\", with Host = \"www.example.org\" among your `headers`");
     }
 }

@@ -9,7 +9,7 @@ use super::super::raw::{Table, Text};
 use super::super::{App, Check, MAX_PUBLISH_PER_APP, Observe};
 use super::tags::TagReader;
 use super::value::{count, duration, name, not_dialable};
-use super::{app_check, at_most};
+use super::{app_check, at_most, remedy};
 use crate::permissions::policy::quoted;
 use crate::protocol::node_state::{AppReport, ROOM_FOR_APPS};
 
@@ -38,7 +38,7 @@ pub(super) fn apps(tables: &[Table<'_>], tags: &mut TagReader, findings: &mut Fi
         total += AppReport::new(app).size();
         if total > ROOM_FOR_APPS {
             let message = format!(
-                "the apps up to this one take {total} bytes of what a node can tell the others, and {ROOM_FOR_APPS} are \
+                "the apps up to this one take {total} bytes of what a server can tell the others, and {ROOM_FOR_APPS} are \
                  possible; a name takes its length, an address 5 bytes (IPv4) or 17 (IPv6)"
             );
             return Err(findings.report(table.place_of("publish"), message, "leave some out, or use shorter names"));
@@ -52,10 +52,7 @@ fn app(table: &Table<'_>, tags: &mut TagReader, findings: &mut Findings) -> Resu
     let millis = Duration::from_millis;
     let name = name(table, "name", "\"www\"", findings);
     let publish = publish(table, findings);
-    let check = table.table("check", "`check`", Some(&app_check::KEYS), findings).and_then(|found| match found {
-        Some(table) => app_check::check(&table, findings),
-        None => Err(table.missing("check", "{ http = \"http://127.0.0.1:8080/health\" }", findings)),
-    });
+    let check = app_check::check(table, findings);
     let interval = duration(table, "interval", seconds(5), millis(100)..=seconds(3600), findings);
     // The timeout may be longer than the interval: checks of one app never overlap, so the next one then starts late.
     let timeout = duration(table, "timeout", seconds(2), millis(50)..=seconds(60), findings);
@@ -111,7 +108,7 @@ fn observe(table: &Table<'_>, stream: bool, findings: &mut Findings) -> Result<O
     match (u8::try_from(observers?).expect("a few"), check) {
         (0, None) => Ok(None),
         (0, Some((_, text))) => {
-            let help = "add observers = 3 to let three other nodes check it, or leave it out";
+            let help = "add observers = 3 to let three other servers check it, or leave it out";
             Err(findings.report(text.span(), "`observe` has no effect without `observers`", help))
         }
         (_, None) => Err(table.missing("observe", "\"https://www.example.org/health\"", findings)),
@@ -120,12 +117,12 @@ fn observe(table: &Table<'_>, stream: bool, findings: &mut Findings) -> Result<O
 }
 
 fn publish(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<IpAddr>, Reported> {
-    const EXAMPLE: &str = "[\"203.0.113.5\"]";
+    const EXAMPLE: &str = "[\"ADDRESS\"]";
     let Some(texts) = table.texts("publish", findings)? else {
         return Err(table.missing("publish", EXAMPLE, findings));
     };
     if texts.is_empty() {
-        let help = format!("name the public addresses of this machine: publish = {EXAMPLE}");
+        let help = format!("name the public addresses of this server: publish = {EXAMPLE}");
         return Err(findings.report(table.place_of("publish"), "`publish` has no address", help));
     }
     at_most(MAX_PUBLISH_PER_APP, "addresses in `publish`", texts.iter().map(Text::span), findings)?;
@@ -142,10 +139,10 @@ fn publish(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<IpAddr>, Re
 fn address(text: &Text<'_>, findings: &mut Findings) -> Result<IpAddr, Reported> {
     let written = *text.get_ref();
     let Ok(address) = written.parse::<IpAddr>() else {
-        let help = "write one IP address for each, without port or brackets: \"203.0.113.5\", \"2001:db8::5\"";
+        let help = remedy::ip_address(written);
         return Err(findings.report(text.span(), format!("`publish` has no address in \"{}\"", quoted(written)), help));
     };
-    match not_dialable(address) {
+    match not_dialable(address, None) {
         None => Ok(address),
         Some((what, help)) => Err(findings.report(text.span(), format!("`publish` has {what}: {address}"), help)),
     }

@@ -10,12 +10,14 @@ use std::time::Duration;
 use toml::de::DeValue;
 use url::{Host, Url};
 
+use super::super::advice::{UrlParts, all_meant, did_you_mean, is_http, is_repeatable, literal, meant, respell};
 use super::super::error::{Findings, Reported, all};
-use super::super::raw::{Table, Text, as_text, did_you_mean};
+use super::super::raw::{Table, Text, as_text, wrong_type};
 use super::super::{Check, CheckMethod, CheckTls, HttpCheck, TcpCheck, Trust};
 use super::value::{is_resolvable, not_dialable, path, required_duration};
-use super::{at_most, exec_check};
+use super::{at_most, exec_check, remedy};
 use crate::permissions::policy::{is_header_name, port_slip, quoted, url_help};
+use crate::types::redact::has_password;
 
 pub(super) const KEYS: [&str; 13] = [
     "http",
@@ -72,8 +74,18 @@ const OWN_HEADERS: [&str; 12] = [
     "upgrade",
 ];
 
-/// Reads and checks the table at `check`.
-pub(super) fn check(table: &Table<'_>, findings: &mut Findings) -> Result<Check, Reported> {
+/// Reads and checks the `check` of `app`.
+pub(super) fn check(app: &Table<'_>, findings: &mut Findings) -> Result<Check, Reported> {
+    if let Some(value) = app.get("check")
+        && let Some(text) = meant(value.get_ref()).filter(|text| text.contains(':') && !text.contains(' '))
+    {
+        let kind = if text.contains('/') { "http" } else { "tcp" };
+        let help = format!("write check = {{ {kind} = {} }}", literal(&text));
+        return Err(wrong_type("check", value, "a section", &help, findings));
+    }
+    let Some(table) = &app.table("check", "`check`", Some(&KEYS), findings)? else {
+        return Err(app.missing("check", "{ http = \"http://127.0.0.1:8080/health\" }", findings));
+    };
     let kinds: Vec<&str> = KINDS.into_iter().filter(|kind| table.get(kind).is_some()).collect();
     let kind = match *kinds {
         [kind] => kind,
@@ -83,7 +95,7 @@ pub(super) fn check(table: &Table<'_>, findings: &mut Findings) -> Result<Check,
             return Err(findings.report(table.place_of(second), message, help));
         }
         [] => {
-            let help = "add http = \"http://127.0.0.1:8080/health\", tcp = \"127.0.0.1:5432\", exec = [\"/usr/bin/...\"] \
+            let help = "add your own, such as http = \"http://127.0.0.1:8080/health\", tcp = \"127.0.0.1:5432\", exec = [\"/usr/bin/...\"] \
                         or ttl = \"30s\"";
             return Err(findings.report(table.place(), "`check` has none of `http`, `tcp`, `exec` and `ttl`", help));
         }
@@ -104,39 +116,45 @@ pub(super) fn check(table: &Table<'_>, findings: &mut Findings) -> Result<Check,
 
 /// `host:port`, `203.0.113.5:5432`, `[2001:db8::5]:5432`.
 pub(super) fn target(key: &str, text: &Text<'_>, findings: &mut Findings) -> Result<TcpCheck, Reported> {
-    const FORMS: &str = "write \"127.0.0.1:5432\", \"[::1]:5432\" or \"localhost:5432\"";
     let written = *text.get_ref();
+    // Only the operator knows the application's port.
+    let usual_port = (key == "witness").then_some(443);
+    let socket = remedy::unix_socket(written).filter(|_| key == "tcp");
+    let form = &socket.unwrap_or_else(|| remedy::host_and_port(written, usual_port));
     let mut report = |what: &str, help: &str| {
         Err(findings.report(text.span(), format!("`{key}` {what}: \"{}\"", quoted(written)), help))
     };
     if written.contains("://") {
-        return report(
-            "is a URL",
-            if key == "tcp" { "write host and port alone, or check with http = \"http://...\"" } else { FORMS },
-        );
+        let is_web = key == "tcp" && UrlParts::of(written).scheme.is_some_and(is_http) && is_repeatable(written);
+        let instead = if is_web { format!(", or check with http = {}", literal(written)) } else { String::new() };
+        return report("is a URL", &format!("{form}{instead}"));
     }
-    if let Some(slip) = port_slip(written, if key == "tcp" { 5432 } else { 443 }) {
-        return report(slip.what, &slip.help);
+    if let Some(slip) = port_slip(written, 443) {
+        return report(slip.what, if slip.lacks_port() { form } else { &slip.help });
     }
     let Some((host, port)) = written.rsplit_once(':') else {
-        return report("has no port", FORMS);
+        return report("has no port", form);
     };
     // `u16::from_str` accepts a sign and leading zeros, which are mistakes here.
     let port = match port.parse::<u16>() {
         Ok(number) if number > 0 && number.to_string() == port => number,
-        _ => return report("has no port from 1 to 65535", FORMS),
+        _ => return report("has no port from 1 to 65535", form),
     };
     let address = match host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
         Some(bare) => bare.parse().ok().filter(IpAddr::is_ipv6),
         None => host.parse().ok().filter(IpAddr::is_ipv4),
     };
     match address {
-        Some(address) => match not_dialable(address) {
+        Some(address) => match not_dialable(address, Some(port)) {
             None => Ok(TcpCheck { host: address.to_string(), port }),
+            Some((what, _)) if address.is_unspecified() && key == "tcp" => {
+                let loopback = if address.is_ipv4() { "127.0.0.1" } else { "[::1]" };
+                report(&format!("has {what}"), &format!("write \"{loopback}:{port}\""))
+            }
             Some((what, help)) => report(&format!("has {what}"), &help),
         },
         None if is_resolvable(host) => Ok(TcpCheck { host: host.to_ascii_lowercase(), port }),
-        None => report("has no name or address", FORMS),
+        None => report("has no name or address", form),
     }
 }
 
@@ -149,11 +167,7 @@ fn http(table: &Table<'_>, findings: &mut Findings) -> Result<HttpCheck, Reporte
         Err(reported) => Err(reported),
     };
     let headers = headers(table, "headers", findings);
-    let expect_status = match table.text("expect_status", findings) {
-        Ok(Some(text)) => statuses(&text, findings),
-        Ok(None) => Ok(vec![GOOD_STATUS]),
-        Err(reported) => Err(reported),
-    };
+    let expect_status = expect_status(table, findings);
     let expect_body = match table.text("expect_body", findings) {
         Ok(Some(text)) => body(&text, findings).map(Some),
         Ok(None) => Ok(None),
@@ -188,31 +202,41 @@ pub(super) fn observe(text: &Text<'_>, stream: bool, findings: &mut Findings) ->
 }
 
 fn url_of(key: &str, text: &Text<'_>, findings: &mut Findings) -> Result<Url, Reported> {
-    const FORM: &str = "write a URL such as \"http://127.0.0.1:8080/health\"";
+    const USER: &str = "has user information, which is not sent";
     let written = *text.get_ref();
+    let socket = remedy::unix_socket(written).filter(|_| key == "http");
+    let form = &socket.clone().unwrap_or_else(|| remedy::check_url(key, written));
+    let login = match key {
+        "http" => {
+            "leave out the text up to `@`, and send it in headers = { Authorization = \"Basic BASE64\" }; \
+                   `printf %s USER:PASSWORD | base64` prints that text"
+        }
+        _ => "observers cannot log in: write a URL that needs no password",
+    };
     let mut report = |what: &str, help: &str| {
         Err(findings.report(text.span(), format!("`{key}` {what}: {}", quoted(written)), help))
     };
-    let Some((scheme, rest)) = written.split_once("://") else {
-        return report("does not start with http:// or https://", &format!("write \"http://{}\"", quoted(written)));
+    let Some((_, rest)) = written.split_once("://").filter(|(scheme, _)| is_http(scheme)) else {
+        return report("does not start with http:// or https://", form);
     };
-    if !["http", "https"].iter().any(|known| scheme.eq_ignore_ascii_case(known)) {
-        return report("does not start with http:// or https://", FORM);
-    }
     // The parser would skip these characters and take the next text for the host.
     if rest.is_empty() || rest.starts_with(['/', '\\', '?', '#']) {
-        return report("has no host", FORM);
+        return report("has no host", form);
+    }
+    // The parser would take nginx's notation for a host named `unix`.
+    if socket.is_some() {
+        return report("names a Unix socket", form);
     }
     if let Some(help) = url_help(written) {
         return report("has an IPv6 address without brackets", &help);
     }
     let url = match Url::parse(written) {
-        Ok(url) => url,
-        Err(error) => return report(&format!("is not a URL ({error})"), FORM),
+        Ok(url) if url.username().is_empty() && url.password().is_none() => url,
+        Ok(_) => return report(USER, login),
+        // A `/` or `#` in the password ends the host early.
+        Err(_) if written.contains('@') && has_password(written) => return report(USER, login),
+        Err(error) => return report(&format!("is not a URL ({error})"), form),
     };
-    if !url.username().is_empty() || url.password().is_some() {
-        return report("has user information, which is not sent", "leave out what stands before `@`");
-    }
     if url.port() == Some(0) {
         return report("has port 0", "write the port that the application listens on");
     }
@@ -285,8 +309,8 @@ fn header(
     }
     if lower == "host" && host_of(content).is_none() {
         let message = format!("the header `host` is not a valid name or address: \"{}\"", quoted(content));
-        let help = "write the name that visitors use, with its port if it is not the usual one: \"www.example.org\" or \
-                    \"[2001:db8::5]:8443\"";
+        let help = respell([UrlParts::of(content).authority], |host| host_of(host).is_some())
+            .unwrap_or_else(|| "write the name that visitors use, with its port if it is not the usual one".to_owned());
         return Err(findings.report(text.span(), message, help));
     }
     Ok((lower, content.to_owned()))
@@ -316,7 +340,7 @@ fn trust(table: &Table<'_>, url: Option<&Url>, findings: &mut Findings) -> Resul
     if url.is_some_and(|url| url.scheme() == "http") {
         let mut outcome = Ok(None);
         for key in ["ca_file", "tls_skip_verify"].into_iter().filter(|key| table.get(key).is_some()) {
-            let help = "leave it out, or write http = \"https://...\"";
+            let help = "leave it out, or use https:// in `http` if the application speaks TLS";
             let message = format!("`{key}` is for https, and `http` is not");
             outcome = Err(findings.report(table.place_of(key), message, help));
         }
@@ -333,8 +357,21 @@ fn trust(table: &Table<'_>, url: Option<&Url>, findings: &mut Findings) -> Resul
     }
 }
 
+fn expect_status(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<(u16, u16)>, Reported> {
+    let Some(value) = table.get("expect_status") else { return Ok(vec![GOOD_STATUS]) };
+    let text = value.get_ref().as_str();
+    text.and_then(statuses).ok_or_else(|| {
+        let respelled = all_meant(value.get_ref()).map(|texts| remedy::statuses(&texts.join(",")));
+        let help = respell(respelled, |text| statuses(text).is_some()).unwrap_or_else(|| {
+            "write statuses from 200 to 599 and ranges of them, 16 at most, such as \"200-299,404\"".to_owned()
+        });
+        let Some(text) = text else { return wrong_type("expect_status", value, "text", &help, findings) };
+        findings.report(value.span(), format!("`expect_status` is not a list of statuses: \"{}\"", quoted(text)), help)
+    })
+}
+
 /// Reads `200-399`, `204`, or several of these with commas between them.
-fn statuses(text: &Text<'_>, findings: &mut Findings) -> Result<Vec<(u16, u16)>, Reported> {
+fn statuses(text: &str) -> Option<Vec<(u16, u16)>> {
     let status = |text: &str| {
         let digits = text.len() == 3 && text.bytes().all(|byte| byte.is_ascii_digit());
         text.parse::<u16>().ok().filter(|status| digits && (200..=599).contains(status))
@@ -344,13 +381,8 @@ fn statuses(text: &Text<'_>, findings: &mut Findings) -> Result<Vec<(u16, u16)>,
         let (from, to) = (status(from.trim())?, status(to.trim())?);
         (from <= to).then_some((from, to))
     };
-    let ranges: Option<Vec<(u16, u16)>> = text.get_ref().split(',').map(range).collect();
-    ranges.filter(|ranges| ranges.len() <= MAX_STATUS_RANGES).ok_or_else(|| {
-        let message = format!("`expect_status` is not a list of statuses: \"{}\"", quoted(text.get_ref()));
-        let help =
-            "write statuses from 200 to 599 and ranges of them, 16 at most: \"200-399\", \"204\", \"200-299,404\"";
-        findings.report(text.span(), message, help)
-    })
+    let ranges: Option<Vec<(u16, u16)>> = text.split(',').map(range).collect();
+    ranges.filter(|ranges| ranges.len() <= MAX_STATUS_RANGES)
 }
 
 fn body(text: &Text<'_>, findings: &mut Findings) -> Result<String, Reported> {

@@ -4,10 +4,11 @@
 //! account exist is checked when the command runs.
 
 use super::super::Command;
+use super::super::advice::is_repeatable;
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, wrong_type};
-use super::at_most;
 use super::value::{MAX_PATH, parse_path};
+use super::{at_most, remedy};
 use crate::permissions::policy::quoted;
 
 /// The maximum number of arguments, with the program.
@@ -20,19 +21,13 @@ const MAX_ACCOUNT_LEN: usize = 32;
 /// The command at `key`: a list of the program and its arguments.
 pub(super) fn command(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Option<Command>, Reported> {
     if let Some(value) = table.get(key)
-        && value.get_ref().is_str()
+        && let Some(line) = value.get_ref().as_str()
     {
-        return Err(wrong_type(
-            key,
-            value,
-            "a list",
-            "write the program and each argument as an entry of a list",
-            findings,
-        ));
+        return Err(wrong_type(key, value, "a list", &remedy::command_line(key, line), findings));
     }
     let Some(texts) = table.texts(key, findings)? else { return Ok(None) };
     let [program, arguments @ ..] = &texts[..] else {
-        let help = format!("name the program and its arguments: {key} = [\"/path/to/program\", \"argument\"]");
+        let help = format!("name the program and its arguments: {key} = [\"/PATH/TO/PROGRAM\", \"ARGUMENT\"]");
         return Err(findings.report(table.place_of(key), format!("`{key}` has no program"), help));
     };
     at_most(MAX_ARGUMENTS, &format!("texts in `{key}`"), texts.iter().map(Text::span), findings)?;
@@ -41,7 +36,12 @@ pub(super) fn command(table: &Table<'_>, key: &str, findings: &mut Findings) -> 
             return Ok(path);
         }
         let message = format!("`{key}` has a program without its full path: \"{}\"", quoted(program.get_ref()));
-        Err(findings.report(program.span(), message, "write the program's full path"))
+        let help = match *program.get_ref() {
+            line if arguments.is_empty() && line.contains(' ') => remedy::command_line(key, line),
+            name if is_repeatable(name) => format!("write the program's full path, which `command -v {name}` prints"),
+            _ => "write the program's full path".to_owned(),
+        };
+        Err(findings.report(program.span(), message, help))
     });
     let arguments = all(arguments.iter().map(|text| match problem(text.get_ref()) {
         None => Ok((*text.get_ref()).to_owned()),

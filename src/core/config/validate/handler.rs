@@ -4,14 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 use std::time::Duration;
 
+use super::super::advice::{self, all_meant, did_you_mean, literal};
 use super::super::error::{Findings, Reported, all};
-use super::super::raw::{Table, Text, as_scalar, did_you_mean, wrong_type};
+use super::super::raw::{Table, Text, as_scalar, wrong_type};
 use super::super::{
     Handler, MAX_CONFIG_KEYS, MAX_CONFIG_VALUE_LEN, MAX_GRANTS, Pattern, ReferenceError, RunOn, Source,
 };
-use super::at_most;
 use super::secret::{Secrets, auth, proxy_login};
 use super::value::{duration, name, parse_name, parse_path, path};
+use super::{at_most, remedy};
 use crate::permissions::policy::{
     Cidr, Grant, GrantError, Host, HostPattern, Origin, Proxy, Scheme, closed_range, quoted,
 };
@@ -113,7 +114,7 @@ fn source(text: &Text<'_>, findings: &mut Findings) -> Result<Source, Reported> 
         }
         _ => {
             let message = format!("`source` must start with builtin:, file: or oci://, not \"{}\"", quoted(written));
-            Err(findings.report(text.span(), message, FORM))
+            Err(findings.report(text.span(), message, remedy::source(written).unwrap_or_else(|| FORM.to_owned())))
         }
     }
 }
@@ -187,8 +188,7 @@ fn references<N: FromStr<Err = NameError>>(
         }
         let name = parse_name(&key, text, findings)?;
         let Some(defined) = defined.filter(|defined| !defined.contains(&written)) else { return Ok(name) };
-        let header =
-            if written.contains('.') { format!("[{kind}.\"{written}\"]") } else { format!("[{kind}.{written}]") };
+        let header = format!("[{kind}.{}]", advice::key(written));
         let help = match defined {
             [] => format!("add a section {header}"),
             _ => format!("add a section {header}, or {}", did_you_mean(written, defined)),
@@ -229,7 +229,7 @@ fn run_on(table: &Table<'_>, default: RunOn, on: &[EventKind], findings: &mut Fi
     };
     let is_of_members = |kind| matches!(kind, EventKind::MemberUp | EventKind::MemberDown | EventKind::MemberLeft);
     if run_on == RunOn::Subject && on.iter().copied().all(is_of_members) {
-        let message = "`run_on` \"subject\" needs more than member events in `on`: no node sees its own start or end, \
+        let message = "`run_on` \"subject\" needs more than member events in `on`: no server sees its own start or end, \
                        so the handler would never run";
         let help = "add \"app-*\" or \"reconcile\" to `on`, or write run_on = \"every\"";
         return Err(findings.report(text.span(), message, help));
@@ -257,8 +257,13 @@ pub(super) fn pairs(
             return Err(findings.report(key.span(), message, format!("keys have 1 to {MAX_CONFIG_KEY_LEN} bytes")));
         }
         let Some(text) = as_scalar(value.get_ref()) else {
-            let help = "handlers read text: put several values into one, such as \"a,b,c\"";
-            return Err(wrong_type(&quoted(name), value, "a single value", help, findings));
+            let setting = |text: &str| format!("write {} = {}", advice::key(&quoted(name)), literal(text));
+            let help = match all_meant(value.get_ref()).as_deref() {
+                Some([only]) => setting(only),
+                Some([first, ..]) => format!("{}, and add a [[handler]] for each other value", setting(first)),
+                _ => "write one value for each key, and put a key that has a `.` in quotes".to_owned(),
+            };
+            return Err(wrong_type(&quoted(name), value, "a single value", &help, findings));
         };
         if text.len() > MAX_CONFIG_VALUE_LEN {
             let message = format!("`{}` has {} bytes, the limit is {MAX_CONFIG_VALUE_LEN}", quoted(name), text.len());
@@ -270,17 +275,19 @@ pub(super) fn pairs(
 }
 
 fn grant(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings) -> Result<Grant, Reported> {
-    let origin: Result<Origin, Reported> =
-        table.required("allow", "\"https://api.example.org\"", findings).and_then(|text| part(&text, findings));
+    let origin: Result<Origin, Reported> = table
+        .required("allow", "\"https://api.example.org\"", findings)
+        .and_then(|text| part("allow", &text, findings));
     let methods = parts(table, "methods", &["GET"], findings);
     let paths = parts(table, "paths", &["/"], findings);
     let allow_private = parts(table, "allow_private", &[], findings);
-    let proxy = table.text("proxy", findings).and_then(|text| text.map(|text| part(&text, findings)).transpose());
+    let proxy =
+        table.text("proxy", findings).and_then(|text| text.map(|text| part("proxy", &text, findings)).transpose());
     let login = proxy_login(table, secrets, findings);
     let ca_file = path(table, "ca_file", findings);
     let (origin, paths) = (origin?, paths?);
     if table.get("ca_file").is_some() && origin.scheme == Scheme::Http {
-        let help = "leave it out, or write allow = \"https://...\"";
+        let help = "leave it out, or use https:// in `allow` if the server speaks TLS";
         findings.report(table.place_of("ca_file"), "`ca_file` is for https, and `allow` is not", help);
     }
     let auth = auth(table, &origin, &paths, secrets, findings);
@@ -306,15 +313,24 @@ fn grant(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings) -> R
         && !grant.opens(address)
     {
         let message = format!("this grant can never match: {address} ({range}) is closed to handlers");
-        let help = format!("open it for this grant: allow_private = [\"{}\"]", Cidr::single(address));
+        let ranges: Vec<String> =
+            grant.allow_private.iter().chain([&Cidr::single(address)]).map(Cidr::to_string).collect();
+        let help =
+            format!("open it for this grant: allow_private = {}", advice::list(ranges.iter().map(String::as_str)));
         return Err(findings.report(table.place_of("allow"), message, help));
     }
     Ok(grant)
 }
 
-/// A part of a grant.
-fn part<T: FromStr<Err = GrantError>>(text: &Text<'_>, findings: &mut Findings) -> Result<T, Reported> {
-    text.get_ref().parse().map_err(|error: GrantError| findings.report(text.span(), error.message, error.help))
+/// A part of a grant, found at `key`.
+pub(super) fn part<T: FromStr<Err = GrantError>>(
+    key: &str,
+    text: &Text<'_>,
+    findings: &mut Findings,
+) -> Result<T, Reported> {
+    text.get_ref().parse().map_err(|error: GrantError| {
+        findings.report(text.span(), error.message, remedy::grant_part(key, text.get_ref()).unwrap_or(error.help))
+    })
 }
 
 /// The parts of a grant in the list at `key`, or `default` if the key is missing. An empty list is a mistake if there
@@ -331,7 +347,7 @@ fn parts<T: FromStr<Err = GrantError>>(
             let help = format!("name some, or leave `{key}` out for {default:?}");
             Err(findings.report(table.place_of(key), message, help))
         }
-        Some(texts) => all(texts.iter().map(|text| part(text, findings))),
+        Some(texts) => all(texts.iter().map(|text| part(key, text, findings))),
         None => Ok(default.iter().map(|text| text.parse().expect("a default is sound")).collect()),
     }
 }

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use toml::de::DeValue;
 
+use super::super::advice::did_you_mean;
 use super::super::error::{Findings, Reported, all};
-use super::super::raw::{Table, Text, did_you_mean, wrong_type};
+use super::super::raw::{Table, Text, wrong_type};
 use super::super::{Action, Content, MAX_ACTIONS, MAX_FILES, ManagedFile};
 use super::at_most;
 use super::command::{account, command};
@@ -111,14 +112,14 @@ fn parent<'t>(
         let help = format!("begin each {kind} with {title}, in single brackets; NAME is what handlers call it");
         return Err(findings.report(value.span(), format!("each {kind} needs a section with its name"), help));
     }
-    let table = root.table(kind, "its parent", None, findings)?.expect("its key was just read");
+    let table = root.table(kind, "the config", None, findings)?.expect("its key was just read");
     let mut names: Vec<Text<'t>> = table.entries().map(|(name, _)| name).collect();
     names.sort_by_key(|name| name.span().start);
     Ok(Some((table, names)))
 }
 
 fn file(table: &Table<'_>, findings: &mut Findings) -> Result<ManagedFile, Reported> {
-    let path = table.required("path", "\"/path/to/file\"", findings).and_then(|text| file_path(&text, findings));
+    let path = table.required("path", "\"/PATH/TO/FILE\"", findings).and_then(|text| file_path(&text, findings));
     let content = content(table, findings);
     let shapes = content.as_ref().ok().map(|content| match content {
         Content::Lines(shapes) => &shapes[..],
@@ -148,7 +149,7 @@ fn file(table: &Table<'_>, findings: &mut Findings) -> Result<ManagedFile, Repor
 
 fn action(table: &Table<'_>, findings: &mut Findings) -> Result<Action, Reported> {
     let command = command(table, "command", findings)
-        .and_then(|command| command.ok_or_else(|| table.missing("command", "[\"/path/to/program\"]", findings)));
+        .and_then(|command| command.ok_or_else(|| table.missing("command", "[\"/PATH/TO/PROGRAM\"]", findings)));
     let arguments = shapes(table, "arguments", findings).map(Option::unwrap_or_default);
     let addresses = addresses(table, "arguments", arguments.as_deref().ok(), findings);
     let user = account(table, "user", findings);
@@ -189,7 +190,7 @@ fn content(table: &Table<'_>, findings: &mut Findings) -> Result<Content, Report
 }
 
 pub(super) fn shapes(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Option<Vec<Shape>>, Reported> {
-    let Some(texts) = table.texts(key, findings)? else { return Ok(None) };
+    let Some(texts) = table.phrases(key, findings)? else { return Ok(None) };
     at_most(MAX_SHAPES, &format!("shapes in `{key}`"), texts.iter().map(Text::span), findings)?;
     let shapes = texts.iter().map(|text| {
         Shape::parse(text.get_ref()).map_err(|error| {
@@ -198,7 +199,7 @@ pub(super) fn shapes(table: &Table<'_>, key: &str, findings: &mut Findings) -> R
                 SyntaxError::Empty if key == "lines" => "leave it out: empty lines are always allowed".to_owned(),
                 SyntaxError::Empty => "leave it out, or move it to `command`".to_owned(),
                 SyntaxError::Control(_) => "write each shape as its own entry, without a line break".to_owned(),
-                SyntaxError::TooLong(_) | SyntaxError::TooManyPlaceholders(_) => "split it into several".to_owned(),
+                SyntaxError::TooLong(_) | SyntaxError::TooManyPlaceholders(_) => "write a shorter one".to_owned(),
             };
             findings.report(text.span(), format!("a shape in `{key}` {}", quoted(&error.to_string())), help)
         })

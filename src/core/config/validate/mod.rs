@@ -11,6 +11,7 @@ mod exec_check;
 mod handler;
 mod managed;
 mod registry;
+mod remedy;
 mod secret;
 mod tags;
 mod value;
@@ -26,8 +27,9 @@ pub(super) use self::case::cases;
 use self::tags::TagReader;
 pub use self::value::{Spoken, parse_duration};
 use self::value::{is_resolvable, not_dialable, parse_path, socket_address};
+use super::advice::{UrlParts, did_you_mean, respell};
 use super::error::{Findings, Reported, all};
-use super::raw::{Table, Text, did_you_mean, document};
+use super::raw::{Table, Text, document};
 use super::{
     Cluster, Config, Drain, GovernorRules, MAX_APPS, MAX_EXPECT, MAX_HANDLERS, MAX_SEEDS, MAX_TEXT_LEN, Node, Profile,
     Seed, TcpCheck, TwoNode, Web,
@@ -83,7 +85,8 @@ pub(super) fn config(text: &str, findings: &mut Findings) -> Result<Config, Repo
     let cluster_table = section(&root, "cluster", "[cluster]", &CLUSTER_KEYS, "name = \"example\"", findings);
     let mut tags = TagReader::default();
     let node = node_table.as_ref().map_err(|reported| *reported).and_then(|table| node(table, &mut tags, findings));
-    let cluster = cluster_table.as_ref().map_err(|reported| *reported).and_then(|table| cluster(table, findings));
+    let port = node.as_ref().map_or(DEFAULT_PORT, |node| usual_port(node.advertise.unwrap_or(node.bind)));
+    let cluster = cluster_table.as_ref().map_err(|reported| *reported).and_then(|table| cluster(table, port, findings));
     // If a key is unknown, a default may be in use where the operator meant to set a value.
     if let (Ok(node_table), Ok(node), Ok(cluster_table), Ok(cluster)) = (&node_table, &node, &cluster_table, &cluster)
         && node_table.all_known()
@@ -167,7 +170,9 @@ fn web_host(text: &Text<'_>, findings: &mut Findings) -> Result<String, Reported
     let written = text.get_ref().trim_end_matches('.');
     if host_name_problem(written).is_some() {
         let message = format!("`hosts` has \"{}\", which is not a host name", quoted(text.get_ref()));
-        return Err(findings.report(text.span(), message, "write the name alone, such as \"status.example.org\""));
+        let (host, _) = UrlParts::of(written).host_and_port();
+        let help = respell([host], is_resolvable).unwrap_or_else(|| "write each name alone, without a `*`".to_owned());
+        return Err(findings.report(text.span(), message, help));
     }
     Ok(written.to_ascii_lowercase())
 }
@@ -197,7 +202,7 @@ fn node(table: &Table<'_>, tags: &mut TagReader, findings: &mut Findings) -> Res
         Err(reported) => Err(reported),
     };
     let advertise = match table.text("advertise", findings) {
-        Ok(Some(text)) => dialable("advertise", &text, findings).map(Some),
+        Ok(Some(text)) => dialable("advertise", &text, bind.map_or(DEFAULT_PORT, usual_port), findings).map(Some),
         Ok(None) => Ok(None),
         Err(reported) => Err(reported),
     };
@@ -229,7 +234,7 @@ fn node(table: &Table<'_>, tags: &mut TagReader, findings: &mut Findings) -> Res
 fn bind(text: &Text<'_>, findings: &mut Findings) -> Result<SocketAddr, Reported> {
     let address = socket_address("bind", text, DEFAULT_PORT, findings)?;
     if !address.ip().is_unspecified()
-        && let Some((what, help)) = not_dialable(address.ip())
+        && let Some((what, help)) = not_dialable(address.ip(), Some(address.port()))
     {
         return Err(findings.report(text.span(), format!("`bind` is {what}: {}", address.ip()), help));
     }
@@ -241,26 +246,31 @@ fn bind(text: &Text<'_>, findings: &mut Findings) -> Result<SocketAddr, Reported
     Ok(address)
 }
 
-/// An address and port to which other nodes can connect.
-fn dialable(key: &str, text: &Text<'_>, findings: &mut Findings) -> Result<SocketAddr, Reported> {
-    let address = socket_address(key, text, DEFAULT_PORT, findings)?;
-    if let Some((what, help)) = not_dialable(address.ip()) {
+/// The gossip port that remedies suggest for a node at `address`, and for its peers.
+fn usual_port(address: SocketAddr) -> u16 {
+    if address.port() == 0 { DEFAULT_PORT } else { address.port() }
+}
+
+/// An address and port to which other nodes can connect. `usual` is the port that a remedy suggests.
+fn dialable(key: &str, text: &Text<'_>, usual: u16, findings: &mut Findings) -> Result<SocketAddr, Reported> {
+    let address = socket_address(key, text, usual, findings)?;
+    if let Some((what, help)) = not_dialable(address.ip(), Some(address.port())) {
         return Err(findings.report(text.span(), format!("`{key}` is {what}: {}", address.ip()), help));
     }
     if address.port() == 0 {
-        let help = format!("write the port of the node: \"{}\"", SocketAddr::new(address.ip(), DEFAULT_PORT));
-        return Err(findings.report(text.span(), format!("`{key}` has port 0, to which no node can connect"), help));
+        let help = format!("write the port of the server: \"{}\"", SocketAddr::new(address.ip(), usual));
+        return Err(findings.report(text.span(), format!("`{key}` has port 0, to which no server can connect"), help));
     }
     Ok(address)
 }
 
 const CLUSTER_KEYS: [&str; 7] = ["name", "seeds", "key_file", "profile", "expect", "two_node", "witness"];
 
-fn cluster(table: &Table<'_>, findings: &mut Findings) -> Result<Cluster, Reported> {
+fn cluster(table: &Table<'_>, usual_port: u16, findings: &mut Findings) -> Result<Cluster, Reported> {
     let name = value::name(table, "name", "\"example\"", findings);
     let seeds = table.texts("seeds", findings).map(Option::unwrap_or_default).and_then(|texts| {
         at_most(MAX_SEEDS, "seeds", texts.iter().map(Text::span), findings)?;
-        let seeds = all(texts.iter().map(|text| seed(text, findings)))?;
+        let seeds = all(texts.iter().map(|text| seed(text, usual_port, findings)))?;
         for (index, seed) in seeds.iter().enumerate() {
             if seeds[..index].contains(seed) {
                 let message = format!("`seeds` names \"{}\" twice", quoted(texts[index].get_ref()));
@@ -325,26 +335,20 @@ fn one_of<T: Copy, const N: usize>(
     })
 }
 
-fn seed(text: &Text<'_>, findings: &mut Findings) -> Result<Seed, Reported> {
+fn seed(text: &Text<'_>, usual_port: u16, findings: &mut Findings) -> Result<Seed, Reported> {
     let written = *text.get_ref();
     if written.parse::<SocketAddr>().is_ok() {
-        return dialable("seeds", text, findings).map(Seed::Address);
+        return dialable("seeds", text, usual_port, findings).map(Seed::Address);
     }
-    let mut report = |help: String| {
-        let message = format!("`seeds` needs an address or name with a port, not \"{}\"", quoted(written));
-        Err(findings.report(text.span(), message, help))
-    };
-    if let Some(slip) = port_slip(written, DEFAULT_PORT) {
-        return report(slip.help);
+    if let Some((host, port)) = written.rsplit_once(':')
+        && let Ok(port @ 1..) = port.parse::<u16>()
+        && is_resolvable(host)
+    {
+        return Ok(Seed::Name(host.to_ascii_lowercase(), port));
     }
-    match written.rsplit_once(':') {
-        Some((host, port)) if is_resolvable(host) => match port.parse::<u16>() {
-            Ok(port) if port > 0 => Ok(Seed::Name(host.to_ascii_lowercase(), port)),
-            _ => report(format!("the port is 1 to 65535: \"{host}:{DEFAULT_PORT}\"")),
-        },
-        None if is_resolvable(written) => report(format!("add a port: \"{written}:{DEFAULT_PORT}\"")),
-        _ => report("write \"203.0.113.6:7946\", \"[2001:db8::6]:7946\" or \"seeds.example.org:7946\"".into()),
-    }
+    let message = format!("`seeds` needs an address or name with a port, not \"{}\"", quoted(written));
+    let slip = port_slip(written, usual_port).map(|slip| slip.help);
+    Err(findings.report(text.span(), message, slip.unwrap_or_else(|| remedy::host_and_port(written, Some(usual_port)))))
 }
 
 /// The rules that connect `bind`, `advertise`, the seeds and the key.
@@ -360,10 +364,10 @@ fn reachability(
     match node.advertise {
         None if bind.is_unspecified() => {
             let message = format!(
-                "`bind` is {}, which is every address of this machine: other nodes need one to connect to",
+                "`bind` is {}, which is every address of this server: other servers need one to connect to",
                 node.bind
             );
-            let help = format!("set advertise = \"203.0.113.5:{}\" with this machine's own address", node.bind.port());
+            let help = format!("set advertise = \"ADDRESS:{}\" with this server's own IP address", node.bind.port());
             findings.report(bind_place.clone(), message, help);
         }
         // `[::]` also accepts IPv4.
@@ -373,7 +377,8 @@ fn reachability(
             let message = format!("`advertise` is {told}, but `bind` ({}) listens only on {listens}", node.bind);
             let any = if advertise.is_ipv4() { "0.0.0.0" } else { "[::]" };
             let both = if advertise.is_ipv4() { "" } else { ", which listens on IPv4 and IPv6" };
-            let help = format!("use addresses of one family, or write bind = \"{any}:{}\"{both}", advertise.port());
+            let help =
+                format!("use addresses of one family, or write bind = \"{any}:{}\"{both}", usual_port(node.bind));
             findings.report(node_table.place_of("advertise"), message, help);
         }
         _ => {}

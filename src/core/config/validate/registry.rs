@@ -2,13 +2,15 @@
 
 use std::path::PathBuf;
 
+use super::super::advice::did_you_mean;
 use super::super::error::{Findings, Reported, all};
-use super::super::raw::{Table, did_you_mean};
+use super::super::raw::Table;
 use super::super::reference::{parse_prefix, prefix_is_on_loopback};
 use super::super::{Registry, SignatureScheme, Signers};
 use super::at_most;
+use super::handler::part;
 use super::value::{MAX_PATH, parse_path, path};
-use crate::permissions::policy::{GrantError, Origin, Scheme, quoted};
+use crate::permissions::policy::{Origin, Scheme, quoted};
 
 pub(super) const KEYS: [&str; 6] = ["prefix", "require", "keys", "ca_file", "plain_http", "redirects"];
 
@@ -51,7 +53,7 @@ fn registry(table: &Table<'_>, findings: &mut Findings) -> Result<Registry, Repo
         redirects: redirects?,
     };
     if registry.plain_http && !prefix_is_on_loopback(&registry.prefix) {
-        let help = "leave it out, or write the prefix of a registry on this machine, such as \"localhost:5000/\"";
+        let help = "leave it out, or write the prefix of a registry on this server, such as \"localhost:5000/\"";
         let message = "`plain_http` is only for registries on this machine: on a network, others could answer";
         return Err(findings.report(table.place_of("plain_http"), message, help));
     }
@@ -64,7 +66,7 @@ fn registry(table: &Table<'_>, findings: &mut Findings) -> Result<Registry, Repo
 
 /// Reads `require` and its `keys`.
 fn signers(table: &Table<'_>, findings: &mut Findings) -> Result<Option<Signers>, Reported> {
-    let keys = table.texts("keys", findings)?;
+    let keys = table.phrases("keys", findings)?;
     let keys: Option<Vec<PathBuf>> = keys
         .map(|texts| all(texts.iter().map(|text| parse_path("keys", text, text.get_ref(), MAX_PATH, findings))))
         .transpose()?;
@@ -97,8 +99,7 @@ fn redirects(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<Origin>, 
     let texts = table.texts("redirects", findings)?.unwrap_or_default();
     at_most(MAX_LISTED, "`redirects`", texts.iter().map(|text| text.span()), findings)?;
     all(texts.iter().map(|text| {
-        let origin: Result<Origin, GrantError> = text.get_ref().parse();
-        let origin = origin.map_err(|error| findings.report(text.span(), error.message, error.help))?;
+        let origin: Origin = part("redirects", text, findings)?;
         if origin.scheme == Scheme::Http {
             let message = format!("`redirects` has {origin}, which is not encrypted");
             return Err(findings.report(text.span(), message, "write https://: redirects must stay encrypted"));

@@ -5,8 +5,9 @@
 
 use std::collections::BTreeMap;
 
+use super::super::advice::{self, did_you_mean, is_repeatable, literal};
 use super::super::error::{Findings, Reported, all};
-use super::super::raw::{Table, Text, did_you_mean};
+use super::super::raw::{Table, Text};
 use super::super::{MAX_SECRETS, SecretSource};
 use super::at_most;
 use super::value::{self, parse_name};
@@ -59,12 +60,18 @@ fn source(
     key: &Text<'_>,
     findings: &mut Findings,
 ) -> Result<(SecretName, SecretSource), Reported> {
-    const FORM: &str = "write NAME = { file = \"/etc/picored/NAME\" }, { env = \"NAME\" } or { credential = \"NAME\" }";
+    const FORM: &str =
+        "write { file = \"/PATH/TO/FILE\" }, { env = \"NAME\" } or { credential = \"NAME\" } as its value";
     let name = parse_name("secrets", key, findings);
     let name_text = *key.get_ref();
-    if secrets.get(name_text).is_some_and(|value| value.get_ref().as_str().is_some()) {
+    if let Some(text) = secrets.get(name_text).and_then(|value| value.get_ref().as_str()) {
         let message = format!("`{}` is text, but the config must not contain secrets", quoted(name_text));
-        return Err(findings.report(secrets.place_of(name_text), message, FORM));
+        let help = source_meant(text).map(|source| format!("write {} = {source}", advice::key(&quoted(name_text))));
+        return Err(findings.report_secret(
+            secrets.place_of(name_text),
+            message,
+            help.unwrap_or_else(|| FORM.to_owned()),
+        ));
     }
     let table = secrets.table(name_text, "a secret", Some(&SOURCE_KEYS), findings)?.expect("its key was just read");
     let file = value::path(&table, "file", findings)?;
@@ -94,6 +101,17 @@ fn source(
         }
     };
     Ok((name?, source))
+}
+
+/// The source that `text` stands for, if it is clearly a path or a variable and not the secret itself.
+fn source_meant(text: &str) -> Option<String> {
+    if ["/etc/", "/run/", "/var/", "/root/", "/home/", "/srv/"].iter().any(|directory| text.starts_with(directory)) {
+        return is_repeatable(text).then(|| format!("{{ file = {} }}", literal(text)));
+    }
+    let variable = text.strip_prefix('$')?.trim_matches(['{', '}']);
+    let is_name =
+        variable.contains('_') && variable.bytes().all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_'));
+    (is_name && is_repeatable(text)).then(|| format!("{{ env = \"{variable}\" }}"))
 }
 
 /// The name of an environment variable or of a credential.
@@ -142,11 +160,14 @@ pub(super) fn auth(
 }
 
 fn secret(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings) -> Result<SecretName, Reported> {
-    let text = table.required("secret", "\"NAME\", a name of [secrets]", findings)?;
+    let text = table.required("secret", "\"NAME\"", findings)?;
     let name = parse_name("secret", &text, findings)?;
     if !secrets.known.contains(text.get_ref()) {
         let help = if secrets.known.is_empty() {
-            format!("add its source: [secrets] {name} = {{ file = \"/etc/picored/{name}\" }}")
+            format!(
+                "add its source to [secrets]: {} = {{ file = \"/etc/picored/{name}\" }}",
+                advice::key(text.get_ref())
+            )
         } else {
             did_you_mean(text.get_ref(), &secrets.known)
         };
@@ -246,11 +267,14 @@ fn placeholders(
     let place = grant.place_of(if grant.get("paths").is_some() { "paths" } else { "auth" });
     if wanted {
         let message = format!("the path `{wrong}` must have {PLACEHOLDER} exactly once, for the secret of `auth`");
-        let help = format!("write it where the component does: paths = [\"/bot{PLACEHOLDER}/sendMessage\"]");
+        let help = format!("write it where the handler does, such as paths = [\"/bot{PLACEHOLDER}/sendMessage\"]");
         Err(findings.report(place, message, help))
     } else {
         let message = format!("the path `{wrong}` has {PLACEHOLDER}, but no secret goes there");
-        let help = "add auth = { scheme = \"path\", secret = \"NAME\" }";
+        let help = match grant.get("auth") {
+            Some(_) => "write scheme = \"path\" in `auth`, or leave the placeholder out",
+            None => "add auth = { scheme = \"path\", secret = \"NAME\" }",
+        };
         Err(findings.report(place, message, help))
     }
 }

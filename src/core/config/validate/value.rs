@@ -11,9 +11,11 @@ use std::time::Duration;
 use toml::Spanned;
 use toml::de::DeValue;
 
+use super::super::advice::meant;
 use super::super::error::{Findings, Reported};
 use super::super::raw::{Table, Text, wrong_type};
-use crate::permissions::policy::{host_name_problem, port_slip, quoted};
+use super::remedy;
+use crate::permissions::policy::{host_name_problem, quoted};
 use crate::types::name::NameError;
 
 /// The maximum length of a path in bytes, as in the system.
@@ -41,7 +43,7 @@ pub(super) fn parse_name<T: FromStr<Err = NameError>>(
 ) -> Result<T, Reported> {
     text.get_ref().parse().map_err(|error: NameError| {
         let message = format!("`{key}` is not a valid name: {error}");
-        findings.report(text.span(), message, "use a short name such as \"web1\" or \"shop.example\"")
+        findings.report(text.span(), message, remedy::name(text.get_ref()))
     })
 }
 
@@ -54,7 +56,7 @@ pub(super) fn duration(
     findings: &mut Findings,
 ) -> Result<Duration, Reported> {
     let Some(value) = table.get(key) else { return Ok(default) };
-    read_duration(key, value, default, range, &format!("; the default is {}", Spoken(default)), findings)
+    read_duration(key, value, range, &format!("; the default is {}", Spoken(default)), findings)
 }
 
 /// The duration at `key`, which is required because no default suits everyone. `example` is used in messages.
@@ -68,39 +70,37 @@ pub(super) fn required_duration(
     let Some(value) = table.get(key) else {
         return Err(table.missing(key, &format!("\"{}\"", Spoken(example)), findings));
     };
-    read_duration(key, value, example, range, "", findings)
+    read_duration(key, value, range, "", findings)
 }
 
 fn read_duration(
     key: &str,
     value: &Spanned<DeValue<'_>>,
-    example: Duration,
     range: RangeInclusive<Duration>,
     more: &str,
     findings: &mut Findings,
 ) -> Result<Duration, Reported> {
     let (from, to) = (Spoken(*range.start()), Spoken(*range.end()));
+    let help = || {
+        meant(value.get_ref()).and_then(|written| remedy::duration(key, &written, &range)).unwrap_or_else(|| {
+            format!("use {from} to {to}, in quotes, as whole numbers with d, h, m, s or ms and the longer unit first")
+        })
+    };
     let text = match value.get_ref() {
         DeValue::String(text) => text.as_ref(),
         DeValue::Integer(_) | DeValue::Float(_) => {
-            let help = format!("say which unit, in quotes: {key} = \"{}\"", Spoken(example));
-            return Err(findings.report(value.span(), format!("`{key}` is a number without a unit"), help));
+            return Err(findings.report(value.span(), format!("`{key}` is a number without a unit"), help()));
         }
-        _ => {
-            let help = format!("write a duration with its unit, such as {key} = \"{}\"", Spoken(example));
-            return Err(wrong_type(key, value, "a duration", &help, findings));
-        }
+        _ => return Err(wrong_type(key, value, "a duration", &help(), findings)),
     };
     let Some(duration) = parse_duration(text) else {
-        let message = format!("`{key}` is not a duration: \"{}\"", quoted(text));
-        let help = "write whole numbers with d, h, m, s or ms, the longer unit first: \"500ms\", \"5s\", \"1m30s\"";
-        return Err(findings.report(value.span(), message, help));
+        return Err(findings.report(value.span(), format!("`{key}` is not a duration: \"{}\"", quoted(text)), help()));
     };
     if range.contains(&duration) {
         Ok(duration)
     } else {
         let message = format!("`{key}` is out of range: {}", Spoken(duration));
-        Err(findings.report(value.span(), message, format!("take {from} to {to}{more}")))
+        Err(findings.report(value.span(), message, format!("use {from} to {to}{more}")))
     }
 }
 
@@ -151,7 +151,7 @@ pub(super) fn count(
 ) -> Result<u32, Reported> {
     let Some(value) = table.integer(key, findings)? else { return Ok(default) };
     u32::try_from(*value.get_ref()).ok().filter(|count| range.contains(count)).ok_or_else(|| {
-        let help = format!("take {} to {}; the default is {default}", range.start(), range.end());
+        let help = format!("use {} to {}; the default is {default}", range.start(), range.end());
         findings.report(value.span(), format!("`{key}` is out of range: {}", value.get_ref()), help)
     })
 }
@@ -159,15 +159,17 @@ pub(super) fn count(
 /// The ratio at `key`, from 0 to 1.
 pub(super) fn ratio(table: &Table<'_>, key: &str, default: f64, findings: &mut Findings) -> Result<f64, Reported> {
     let Some(value) = table.get(key) else { return Ok(default) };
+    let help = || {
+        let respelled = meant(value.get_ref()).and_then(|written| remedy::ratio(key, &written));
+        respelled.unwrap_or_else(|| format!("use 0 to 1; the default is {default:?}"))
+    };
     let number = match value.get_ref() {
         DeValue::Float(number) => number.as_str().parse().ok(),
         DeValue::Integer(number) => number.as_str().parse().ok(),
-        _ => return Err(wrong_type(key, value, "a number", &format!("write {key} = {default:?}"), findings)),
+        _ => return Err(wrong_type(key, value, "a number", &help(), findings)),
     };
-    number.filter(|number| (0.0..=1.0).contains(number)).ok_or_else(|| {
-        let help = format!("take 0 to 1; the default is {default:?}");
-        findings.report(value.span(), format!("`{key}` is out of range"), help)
-    })
+    let number = number.filter(|number| (0.0..=1.0).contains(number));
+    number.ok_or_else(|| findings.report(value.span(), format!("`{key}` is out of range"), help()))
 }
 
 /// The path at `key`, as it is written.
@@ -207,10 +209,7 @@ pub(super) fn socket_address(
 ) -> Result<SocketAddr, Reported> {
     let written = *text.get_ref();
     written.parse().map_err(|_| {
-        let help = port_slip(written, usual).map_or_else(
-            || format!("write an IP address and a port, such as \"203.0.113.5:{usual}\" or \"[2001:db8::5]:{usual}\""),
-            |slip| slip.help,
-        );
+        let help = remedy::socket_address(key, written, usual);
         findings.report(text.span(), format!("`{key}` is not an address with a port: \"{}\"", quoted(written)), help)
     })
 }
@@ -221,9 +220,10 @@ pub(super) fn is_resolvable(host: &str) -> bool {
     host_name_problem(host).is_none() && !last.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Why no node could connect to `address`, if that is so, and what to write instead.
-pub(super) fn not_dialable(address: IpAddr) -> Option<(&'static str, String)> {
-    const ONE: &str = "write one machine's own address";
+/// Why no node could connect to `address`, if that is so, and what to write instead. `port` is the one that was
+/// written with it.
+pub(super) fn not_dialable(address: IpAddr, port: Option<u16>) -> Option<(&'static str, String)> {
+    const ONE: &str = "write one server's own address";
     let broadcast = matches!(address, IpAddr::V4(address) if address.is_broadcast());
     let mapped = matches!(address, IpAddr::V6(address) if address.to_ipv4_mapped().is_some());
     if address.is_unspecified() {
@@ -233,7 +233,8 @@ pub(super) fn not_dialable(address: IpAddr) -> Option<(&'static str, String)> {
     } else if broadcast {
         Some(("the broadcast address", ONE.into()))
     } else if mapped {
-        Some(("an IPv4 address in IPv6 form", format!("write the address as {}", address.to_canonical())))
+        let port = port.map(|port| format!(":{port}")).unwrap_or_default();
+        Some(("an IPv4 address in IPv6 form", format!("write the address as \"{}{port}\"", address.to_canonical())))
     } else {
         None
     }

@@ -12,6 +12,7 @@ mod hostile;
 mod name_conflict;
 pub(crate) mod net;
 mod observe;
+mod own_seed;
 mod persist;
 mod reachability;
 mod receipts;

@@ -81,11 +81,15 @@ impl FromStr for Cidr {
         };
         let low = masked(base, prefix);
         if low != bits(base) {
+            let single = Self::single(base);
             let base = match base {
                 IpAddr::V4(_) => IpAddr::V4(Ipv4Addr::from_bits(u32::try_from(low).expect("masked from 32 bits"))),
                 IpAddr::V6(_) => IpAddr::V6(Ipv6Addr::from_bits(low)),
             };
-            return wrong(format!("bits after the prefix are set; write \"{}\"", Self { base, prefix }));
+            let range = Self { base, prefix };
+            return wrong(format!(
+                "bits after the prefix are set; write \"{range}\" for the network, or \"{single}\" for the one address"
+            ));
         }
         Ok(Self { base, prefix })
     }

@@ -15,6 +15,13 @@ pub struct Slip {
     pub help: String,
 }
 
+impl Slip {
+    /// Whether the remedy only adds a port.
+    pub fn lacks_port(&self) -> bool {
+        self.what == NO_PORT
+    }
+}
+
 const NO_PORT: &str = "has no port";
 const NO_BRACKETS: &str = "has an IPv6 address without brackets";
 const NEEDLESS: &str = "has an IPv4 address in brackets";

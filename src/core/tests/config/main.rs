@@ -5,16 +5,20 @@
     reason = "the core reads no files, its tests read the configs that they are about"
 )]
 
+mod advice;
+
 use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use picored_core::config::{
-    Check, CheckMethod, Config, ExecCheck, MAX_TEXT_LEN, Profile, Registry, RunOn, Seed, SignatureScheme, Signers,
-    Source, TcpCheck, Trust,
+    Check, CheckMethod, Command, Config, Content, ExecCheck, MAX_TEXT_LEN, ManagedFile, Profile, Registry, RunOn, Seed,
+    SignatureScheme, Signers, Source, TcpCheck, Trust,
 };
 use picored_core::permissions::policy::{AuthScheme, Grant, Proxy};
+use picored_core::permissions::shape::Shape;
 use picored_core::types::event::EventKind;
+use picored_core::types::tag::Tags;
 
 /// The configs of one folder, sorted by name.
 fn configs(folder: &str) -> Vec<(String, String)> {
@@ -311,18 +315,57 @@ fn commands_and_beats_are_read() {
 }
 
 #[test]
+fn files_actions_and_tags_are_read() {
+    let config = valid("managed.toml");
+    let texts = |tags: &Tags| tags.iter().map(|(key, text)| format!("{key}={text}")).collect::<Vec<_>>();
+    let [api, www] = &config.apps[..] else { panic!("{:?}", config.apps) };
+    assert_eq!([texts(&config.node.tags), texts(&api.tags)], [["rack=7", "zone=fra"], ["canary=true", "weight=5"]]);
+    assert_eq!((api.endpoint_port(), www.endpoint_port()), (9000, 8080));
+    assert!(matches!(&www.check, Check::Http(check) if check.stream) && www.observe.as_ref().unwrap().check.stream);
+
+    let shape = |source: &str| Shape::parse(source).unwrap();
+    let command = |program: &str, argument: &str| Command { program: program.into(), arguments: vec![argument.into()] };
+    let backends = ManagedFile {
+        path: "/etc/nginx/backends.conf".into(),
+        content: Content::Lines(vec![shape("server {endpoint};")]),
+        addresses: vec!["10.0.0.0/8".parse().unwrap()],
+        allow_empty: true,
+        block: None,
+        owner: Some("root".into()),
+        group: Some("www-data".into()),
+        mode: Some(0o640),
+        check: Some(command("/usr/sbin/nginx", "-t")),
+        reload: Some(command("/usr/local/bin/reload", "nginx")),
+        timeout: Duration::from_secs(5),
+    };
+    assert_eq!(config.files["backends"], backends);
+    let (hosts, notes) = (&config.files["hosts"], &config.files["notes"]);
+    assert_eq!((hosts.block.as_deref(), hosts.mode, hosts.allow_empty), (Some("#"), Some(0o644), false));
+    assert_eq!((notes.block.as_deref(), &notes.content, notes.mode), (Some(";"), &Content::AnyText, None));
+    let deploy = &config.actions["deploy"];
+    assert_eq!((&deploy.command, &deploy.arguments[..]), (&command("/bin/deploy", "--now"), &[shape("{word}")][..]));
+    assert_eq!(deploy.user.as_deref(), Some("deploy"));
+
+    let run_on: Vec<RunOn> = config.handlers.iter().map(|handler| handler.run_on).collect();
+    assert_eq!(run_on, [RunOn::Every, RunOn::Every, RunOn::One, RunOn::One]);
+    let sees = |index: usize, key: &str| config.handlers[index].sees_tag(&key.parse().unwrap());
+    assert_eq!([sees(0, "zone"), sees(0, "lb-a"), sees(0, "rack"), sees(1, "zone")], [true, true, false, false]);
+    assert_eq!(config.handlers[3].timeout, Duration::from_secs(60), "Hetzner needs longer");
+}
+
+#[test]
 fn remedies_suggest_the_right_value() {
     let cases = [
         ("unknown-key-near.toml", "did you mean `bind`?"),
         ("unknown-key-far.toml", "use one of: `name`, `bind`, `advertise`, `state_dir`, `admin_socket`"),
         ("duration-no-unit.toml", "say which unit, in quotes: interval = \"5s\""),
-        ("duration-range.toml", "take 100ms to 1h; the default is 5s"),
+        ("duration-range.toml", "use 100ms to 1h; the default is 5s"),
         ("bind-no-port.toml", "add a port: \"127.0.0.1:7946\""),
         ("brackets.toml", "write an IPv6 address in brackets: \"[::1]:17946\""),
         ("brackets.toml", "\"[2001:db8::6]:7946\", or \"[2001:db8::6:7946]:7946\" if all of it is the address"),
         ("advertise-family.toml", "write bind = \"[::]:7946\", which listens on IPv4 and IPv6"),
-        ("retry-interval.toml", "take 50ms to 5s; the default is 2s"),
-        ("bind-mapped.toml", "write the address as 127.0.0.1"),
+        ("retry-interval.toml", "use 50ms to 5s; the default is 2s"),
+        ("bind-mapped.toml", "write the address as \"127.0.0.1:7946\""),
         ("no-key.toml", "picored keygen"),
         ("profile.toml", "did you mean `wan`?"),
         ("profile-far.toml", "`lan`, `wan`, `local`, `fast`"),
@@ -332,15 +375,15 @@ fn remedies_suggest_the_right_value() {
         ("seeds-twice.toml", "leave one"),
         ("syntax-unquoted.toml", "durations in double quotes"),
         ("seeds.toml", "add a port: \"[2001:db8::6]:7946\""),
-        ("publish.toml", "write the address as 203.0.113.5"),
+        ("publish.toml", "write the address as \"203.0.113.5\""),
         ("check-kind.toml", "tcp = \"127.0.0.1:5432\", exec = [\"/usr/bin/...\"] or ttl = \"30s\""),
-        ("check-exec.toml", "there is no shell, so each argument is a text of its own"),
+        ("check-exec.toml", "which `command -v true` prints"),
         ("check-ttl.toml", "ttl = \"30s\""),
         ("check-url.toml", "write \"http://127.0.0.1:8080/health\""),
         ("grant-allow.toml", "allow_private = [\"127.0.0.1/32\"]"),
         ("secrets.toml", "{ credential = \"NAME\" }"),
         ("auth-secret.toml", "did you mean `pdns`?"),
-        ("auth-secret-none.toml", "[secrets] pdns = { file = \"/etc/picored/pdns\" }"),
+        ("auth-secret-none.toml", "[secrets]: pdns = { file = \"/etc/picored/pdns\" }"),
         ("auth-scheme.toml", "did you mean `bearer`?"),
         ("auth-header.toml", "add header = \"X-API-Key\""),
         ("auth-path.toml", "add auth = { scheme = \"path\""),
@@ -371,7 +414,7 @@ line 6, column 8: `name` is not a valid name: names have only ASCII letters, dig
 letter or digit: ' '
     6 | name = \"a b\"
       |        ^^^^^
-help: use a short name such as \"web1\" or \"shop.example\"";
+help: write \"a-b\"";
     assert_eq!(shown, expected);
 }
 
