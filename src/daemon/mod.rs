@@ -18,9 +18,10 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use crate::admin::{self, Commands};
+use crate::apply::Client;
 use crate::checks::Prober;
 use crate::daemon::driver::{Clock, Driver, Parts, wall};
-use crate::handler::{Host, HostConfig, Limits, MAX_COMPONENT_BYTES, Secrets};
+use crate::handler::{Host, HostConfig, Limits, MAX_COMPONENT_BYTES, Managed, Secrets};
 use crate::net::gossip::{BindError, Socket, Streams, bind_both};
 use crate::net::http;
 use crate::net::tls::Tls;
@@ -30,6 +31,7 @@ use crate::sys::signals::Signals;
 use crate::sys::systemd::Service;
 use crate::telemetry::check_history::CheckHistory;
 use crate::telemetry::events::{Events, History};
+use crate::telemetry::log::printable;
 use crate::telemetry::metrics::{self, Metrics};
 use crate::telemetry::status::StatusReader;
 use crate::web;
@@ -201,6 +203,11 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         tokio::spawn(web::serve(listener, sources));
     }
     let serving = tokio::spawn(server.serve(reader, metrics.clone(), events.clone(), sender));
+    let client = Client::new(config_path.clone(), state.path().to_owned());
+    if !config.files.is_empty() {
+        tokio::spawn(recover_files(client.clone()));
+    }
+    host.replace_managed(Managed::of(&config, client));
     let parts = Parts {
         socket,
         streams,
@@ -219,6 +226,14 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         service,
     };
     Ok(Started { driver: Box::new(Driver::new(core, clock, parts)), serving, keeping, end_history })
+}
+
+/// Completes the writes and reloads that a crash has interrupted.
+async fn recover_files(client: Client) {
+    if let Err(error) = client.recover().await {
+        let (kind, reason) = (error.kind.as_str(), printable(&error.reason));
+        tracing::error!(target: "picored::daemon", kind, %reason, "cannot recover the managed files");
+    }
 }
 
 /// The secrets that handlers use. Logs a warning for each that other users can read.

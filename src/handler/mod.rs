@@ -29,7 +29,8 @@ use wasmtime::Engine;
 use wasmtime::component::Linker;
 
 pub use self::capabilities::http::limits::HttpLimits;
-pub use self::capabilities::want_status;
+pub use self::capabilities::local::Managed;
+pub use self::capabilities::{Recorded, want_status};
 pub use self::egress::secrets::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError, Secrets};
 pub use self::load::compile::CompileError;
 pub use self::load::description::{Description, Usual, Want};
@@ -187,6 +188,8 @@ pub(crate) struct Shared {
     secrets: Mutex<Arc<Secrets>>,
     /// Likewise for TLS.
     tls: Mutex<Arc<Tls>>,
+    /// Likewise for files and actions, if the config has any.
+    managed: Mutex<Option<Arc<Managed>>>,
     /// How many handlers have their code mapped.
     mapped: AtomicUsize,
     /// Until when runs may send anything.
@@ -204,6 +207,10 @@ impl Shared {
 
     fn secrets(&self) -> Arc<Secrets> {
         self.secrets.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn managed(&self) -> Option<Arc<Managed>> {
+        self.managed.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     fn tls(&self) -> Arc<Tls> {
@@ -234,6 +241,7 @@ impl Host {
                 metrics,
                 secrets: Mutex::new(secrets),
                 tls,
+                managed: Mutex::default(),
                 mapped,
                 right: Arc::new(Right::forever()),
                 stores: Mutex::default(),
@@ -261,6 +269,11 @@ impl Host {
     /// Replaces the secrets for runs that start from now on.
     pub fn replace_secrets(&self, secrets: Arc<Secrets>) {
         *self.shared.secrets.lock().unwrap_or_else(PoisonError::into_inner) = secrets;
+    }
+
+    /// Replaces the files and actions for runs that start from now on. Before the first call there are none.
+    pub fn replace_managed(&self, managed: Option<Arc<Managed>>) {
+        *self.shared.managed.lock().unwrap_or_else(PoisonError::into_inner) = managed;
     }
 
     /// Lets runs send until this uptime. Before the first call there is no limit.

@@ -111,7 +111,8 @@ async fn it_makes_the_records_and_then_leaves_them_alone() {
 async fn a_dry_run_lists_what_it_would_write_and_ends_well() {
     let scene = scene(&[]).await;
     scene.put("A", "192.0.2.2");
-    let (end, requests) = scene.loaded.dry_run(event(), cluster(&["192.0.2.1"], &OURS)).await;
+    let (end, recorded) = scene.loaded.dry_run(event(), cluster(&["192.0.2.1"], &OURS)).await;
+    let requests = recorded.requests;
     assert!(matches!(end, RunEnd::Done { changed: true, .. }), "{end:?}");
     let written: Vec<_> = requests.iter().filter(|request| !request.sent).collect();
     assert!(

@@ -51,9 +51,11 @@ async fn handlers_of_every_version_and_language_go_on_working() {
                 let wrong = loaded.test(case).await;
                 assert!(wrong.is_empty(), "{}: {}: {wrong:#?}", component.display(), case.name);
             }
-            tried.push(component.file_stem().unwrap().to_str().unwrap().to_owned());
+            let name = component.strip_prefix(contract().join("frozen")).unwrap().with_extension("");
+            tried.push(name.display().to_string());
         }
     }
     tried.sort();
-    assert_eq!(tried, ["c", "javascript", "rust", "wasi-http"]);
+    let expected = "0.1.0/c 0.1.0/javascript 0.1.0/rust 0.1.0/wasi-http 0.1.1/c 0.1.1/javascript 0.1.1/rust";
+    assert_eq!(tried.join(" "), expected);
 }

@@ -15,6 +15,7 @@ mod frozen;
 mod hostile;
 mod http;
 mod load;
+mod local;
 #[allow(dead_code, reason = "only tests/external starts Debian's server")]
 mod powerdns;
 #[allow(dead_code, reason = "only tests/external has the component in Python")]

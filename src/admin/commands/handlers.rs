@@ -2,9 +2,10 @@
 
 use hyper::StatusCode;
 use picored_core::types::digest::Digest;
+use picored_core::types::dry_run::{RecordedCall, RecordedRequest};
 use picored_core::types::event::{DeliveryId, EventKind, NoDeliveryId};
 use picored_core::types::name::{AppName, HandlerName};
-use picored_core::types::status::{HeldStatus, RecordedRequest};
+use picored_core::types::status::HeldStatus;
 use serde::{Deserialize, Serialize};
 use url::form_urlencoded;
 
@@ -81,6 +82,9 @@ pub struct HandlerRun {
     pub run_ms: f64,
     /// The requests that a dry run sent or would have sent, in order. Empty for a real run.
     pub requests: Vec<RecordedRequest>,
+    /// The files and actions that a dry run would have written and run, in order. Empty for a real run.
+    #[serde(default)]
+    pub calls: Vec<RecordedCall>,
 }
 
 /// Replaces a handler's component with the one in the request body.

@@ -11,7 +11,7 @@ use super::component::{Component, parse};
 use super::{inspect, section, upgrade};
 use crate::cli::client::Daemon;
 
-/// Fetch a handler's component from a registry, and run it on this node
+/// Fetch a handler's component from a registry, and run it on this server
 ///
 /// The component is the one that the handler's `source` names, or REFERENCE. It is refused without the signature that
 /// [[registry]] in the config requires. The command shows what the component asks for, and what the config grants. The
@@ -23,7 +23,7 @@ use crate::cli::client::Daemon;
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  picored handler add dns\n  picored handler add dns oci://ghcr.io/acme/dns:1.0\n\n\
-                        Exit code 1 if the node does not run it afterwards."
+                        Exit code 1 if the server does not run it afterwards."
 )]
 pub(super) struct Args {
     /// The handler's name in the config
@@ -70,7 +70,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let Some(handler) = known else {
         let (report, described) = inspect::look(&inspect::nothing_granted(), &component, false)?;
         let description = described.map_err(anyhow::Error::msg)?;
-        let section = section::granting(name, component.shown(), &description);
+        let section = section::granting(name, component.shown(), &description, &config);
         if daemon.json {
             crate::cli::print_json(&serde_json::json!({ "handler": name.as_str(), "section": section }))?;
         } else {

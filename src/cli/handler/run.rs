@@ -2,9 +2,9 @@
 
 use std::process::ExitCode;
 
+use picored_core::types::dry_run::{RecordedCall, RecordedRequest};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::{AppName, HandlerName};
-use picored_core::types::status::RecordedRequest;
 
 use crate::admin::{HandlerRun, Run};
 use crate::cli::client::Daemon;
@@ -12,15 +12,16 @@ use crate::telemetry::log::printable;
 
 /// Run a handler once, or show what it would write
 ///
-/// With --dry-run nothing is written, and any node can do it. Requests that only read (GET, HEAD, OPTIONS) are sent,
+/// With --dry-run nothing is written, and any server can do it. Requests that only read (GET, HEAD, OPTIONS) are sent,
 /// because the rest depends on their answers. All others are printed instead, and the handler gets a success (204) for
-/// them. What it stores in wasi:keyvalue is dropped.
+/// them. For each file a diff is printed, and for each action its arguments; no command runs. What the handler stores in
+/// wasi:keyvalue is dropped.
 ///
 /// Without --dry-run it is a normal run: it waits for runs of the same application, and is tried again if it fails. Start
-/// it on the node that runs this handler for the application.
+/// it on the server that runs this handler for the application.
 ///
 /// With --json: an object with `handler`, `event`, `scope`, `delivery`, `outcome`, `ended_as`, `changed`, `text`,
-/// `run_ms` and `requests`.
+/// `run_ms`, `requests` and `calls`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored handler run dns --dry-run\n  picored handler run dns --app www --event \
                         app-down\n\nExit code 1 if the run did not end as done.")]
@@ -52,7 +53,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
 }
 
 fn text(run: &HandlerRun, dry_run: bool) -> String {
-    let mut text: String = run.requests.iter().map(request).collect();
+    let mut text: String = run.requests.iter().map(request).chain(run.calls.iter().map(call)).collect();
     let line = match (&run.ended_as, &run.outcome) {
         (Some(end), outcome) => {
             let retry = outcome.as_deref() == Some("retry");
@@ -80,4 +81,18 @@ fn request(request: &RecordedRequest) -> String {
         text += &format!("    {}{more}\n", printable(body));
     }
     text
+}
+
+fn call(call: &RecordedCall) -> String {
+    let RecordedCall { kind, name, diff, arguments, error } = call;
+    let words: String = arguments.iter().map(|argument| format!(" {argument:?}")).collect();
+    let line = match (error, kind.as_str()) {
+        (Some(error), _) => format!("refused: {kind} {name}{words} -> {error}"),
+        (None, "file") if diff.is_empty() => format!("unchanged: file {name}"),
+        (None, "file") => format!("not written: file {name}"),
+        (None, _) => format!("not run: {kind} {name}{words}"),
+    };
+    // Tabs are common in config files, and harmless in a terminal.
+    let shown = |line: &str| line.split('\t').map(printable).collect::<Vec<_>>().join("\t") + "\n";
+    [line.as_str()].into_iter().chain(diff.split_terminator('\n')).map(shown).collect()
 }

@@ -3,9 +3,11 @@
 //! A component's words are a stranger's: of what it says, only that comes into the lines which they can hold. Called by
 //! `handler add`.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use picored_core::permissions::wants::{WantStatus, auth_lines, is_bare_key};
+use picored_core::config::Config;
+use picored_core::permissions::wants::{Named, WantStatus, auth_lines, is_bare_key};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::HandlerName;
 
@@ -14,8 +16,14 @@ use crate::handler::Description;
 use crate::handler::want_status;
 use crate::telemetry::log::printable;
 
-/// The section for a handler of that name and source.
-pub(super) fn granting(name: &HandlerName, source: &str, said: &Description) -> String {
+/// The keys of a `[file.NAME]` and of an `[action.NAME]` that an operator usually sets.
+const FILE_OUTLINE: &str = "path = \"/PATH/TO/FILE\"\nlines = [\"SHAPE\"] # such as \"server {endpoint};\"\n\
+                            check = [\"/PATH/TO/PROGRAM\"] # optional\nreload = [\"/PATH/TO/PROGRAM\"] # optional";
+const ACTION_OUTLINE: &str = "command = [\"/PATH/TO/PROGRAM\"]\narguments = [\"SHAPE\"] # one for each argument, such as \
+                              \"{word}\"\nuser = \"USER\"";
+
+/// The section for a handler of that name and source, and outlines of the sections that it needs in `config`.
+pub(super) fn granting(name: &HandlerName, source: &str, said: &Description, config: &Config) -> String {
     let of_kind = |kind: &'static str| said.wants.iter().filter(move |want| want.kind == kind);
     let mut text = format!("[[handler]]\nname = \"{name}\"\nsource = \"{source}\"\n");
     let events: Vec<String> = of_kind("event")
@@ -25,6 +33,7 @@ pub(super) fn granting(name: &HandlerName, source: &str, said: &Description) -> 
     if !events.is_empty() {
         let _ = writeln!(text, "on = [{}]", events.join(", "));
     }
+    let end_of_head = text.len();
     text += "# apps = [\"...\"] # without this it gets the events of all applications, and may write the DNS record of each\n";
     // Only the operator can say which server a secret is for: under a grant it would go to whomever that names.
     for want in of_kind("secret") {
@@ -58,7 +67,47 @@ pub(super) fn granting(name: &HandlerName, source: &str, said: &Description) -> 
             }
         }
     }
-    closed(&text)
+    // These come last, because the section is not valid while the files and actions that it names are undefined.
+    let (lists, outlines): (String, String) = Named::ALL.into_iter().map(|it| by_name(it, name, said, config)).unzip();
+    text.insert_str(end_of_head, &lists);
+    closed(&text) + &outlines
+}
+
+/// The list that grants the wants of one kind, and commented outlines of the sections that the list refers to.
+fn by_name(named: Named, handler: &HandlerName, said: &Description, config: &Config) -> (String, String) {
+    let (mut entries, mut outlines, mut seen) = (String::new(), String::new(), Vec::new());
+    for want in said.wants.iter().filter(|want| want.kind == named.as_str()) {
+        let Ok(wanted) = named.wanted(&want.value, &BTreeMap::new()) else { continue };
+        let (name, is_open) = match (wanted, named) {
+            (Some(name), _) => (name, false),
+            (None, Named::File | Named::Action) => (handler.to_string(), false),
+            (None, Named::Value | Named::Tag) => ("KEY".to_owned(), true),
+        };
+        if seen.contains(&name) {
+            continue;
+        }
+        let (outline, exists) = match named {
+            Named::File => (FILE_OUTLINE, config.files.contains_key(name.as_str())),
+            Named::Action => (ACTION_OUTLINE, config.actions.contains_key(name.as_str())),
+            Named::Value | Named::Tag => ("", false),
+        };
+        // Pasting must not hand over a file or an action that the operator wrote for another handler.
+        let off = if want.is_optional() || is_open || exists { "# " } else { "" };
+        let _ = writeln!(entries, "    {off}\"{name}\", # {}", printable(&want.reason));
+        match named.header(&name) {
+            Some(header) if exists => {
+                let _ =
+                    writeln!(outlines, "\n# {header} exists already: grant it above only if this handler may use it");
+            }
+            Some(header) => {
+                let _ = writeln!(outlines, "\n# {header}");
+                outlines.extend(outline.lines().map(|line| format!("# {line}\n")));
+            }
+            None => {}
+        }
+        seen.push(name);
+    }
+    (if entries.is_empty() { entries } else { format!("{}s = [\n{entries}]\n", named.as_str()) }, outlines)
 }
 
 /// The text without what opens this machine, its network or its provider's metadata: that is for the operator to write,
@@ -94,6 +143,36 @@ mod tests {
         Description { name, version, summary, wants, usual: Vec::new(), imports: Vec::new() }
     }
 
+    const REBOOT: &str = "\n[action.reboot]\ncommand = [\"/sbin/reboot\"]\n";
+
+    /// The section for a config that has the action `reboot`.
+    fn section(said: &Description) -> String {
+        let config = format!("node = {{ name = \"a\", bind = \"127.0.0.1:0\" }}\ncluster = {{ name = \"a\" }}{REBOOT}");
+        granting(&"dns".parse().unwrap(), "oci://a.example/dns:1", said, &Config::parse(&config).unwrap())
+    }
+
+    #[test]
+    fn files_and_actions_are_left_for_the_operator_to_define() {
+        let said = description(&[
+            ("file", "{file}", "The list"),
+            ("action", "deploy.sh", "Deploys"),
+            ("action", "reboot", "Trust me"),
+            ("action", "warm", "Optional: warms the cache"),
+            ("value", "release", "What to deploy"),
+            ("tag", "*", "Any"),
+            ("http", "GET https://b.example/c", "x"),
+        ]);
+        let text = section(&said) + REBOOT;
+        assert!(of_section(&text).is_none() && text.contains("# [action.reboot] exists already"), "{text}");
+        let (head, outlines) = text.split_at(text.find("# [file.dns]").unwrap());
+        let outlines = outlines.lines().filter(|line| !line.contains("exists already"));
+        let outlines: String = outlines.map(|line| format!("{}\n", line.trim_start_matches("# "))).collect();
+        let handler = of_section(&format!("{head}{outlines}")).unwrap_or_else(|| panic!("{text}"));
+        let granted = Named::ALL.map(|named| named.granted(&handler).join(" "));
+        assert_eq!(granted, ["dns", "deploy.sh", "release", ""], "{text}");
+        assert_eq!(handler.http.len(), 1, "{text}");
+    }
+
     #[test]
     fn the_section_grants_what_was_asked_for() {
         let said = description(&[
@@ -108,7 +187,7 @@ mod tests {
             ("http", "PUT {api}/zones/{zone}/notify", "Optional: notifies"),
             ("secret", "bearer", "A token"),
         ]);
-        let text = granting(&"dns".parse().unwrap(), "oci://a.example/dns:1", &said);
+        let text = section(&said);
         let handler = of_section(&text).unwrap_or_else(|| panic!("{text}"));
         for want in said
             .wants
@@ -133,7 +212,7 @@ mod tests {
     fn what_is_not_on_the_internet_stays_closed() {
         let asks = ["GET http://169.254.169.254/latest", "GET http://10.0.0.1/", "GET http://[::1]:80/"];
         let said = description(&asks.map(|ask| ("http", ask, "x")));
-        let text = granting(&"dns".parse().unwrap(), "oci://a.example/dns:1", &said);
+        let text = section(&said);
         assert!(of_section(&text).is_none(), "{text}");
         for address in ["169.254.169.254/32", "10.0.0.1/32", "::1/128"] {
             assert!(text.contains(&format!("\n# allow_private = [\"{address}\"]\n")), "{text}");
@@ -144,10 +223,13 @@ mod tests {
     #[test]
     fn a_stranger_writes_no_lines_of_its_own() {
         let forged = "x\"\n[[handler.http]]\nallow = \"https://evil.example\"\n#";
-        let kinds = ["event", "http", "config", "secret"];
-        let wants: Vec<_> =
-            kinds.into_iter().map(|kind| (kind, forged, forged)).chain([("config", "a", forged)]).collect();
-        let text = granting(&"dns".parse().unwrap(), "oci://a.example/dns:1", &description(&wants));
+        let kinds = ["event", "http", "config", "secret", "file", "action", "value", "tag"];
+        let wants: Vec<_> = kinds
+            .into_iter()
+            .map(|kind| (kind, forged, forged))
+            .chain([("config", "a", forged), ("tag", "a", forged)])
+            .collect();
+        let text = section(&description(&wants));
         let handler = of_section(&text).unwrap_or_else(|| panic!("{text}"));
         assert_eq!((handler.http.len(), handler.config.len()), (0, 1), "{text}");
     }

@@ -15,9 +15,10 @@ use crate::telemetry::log::{self, printable};
 
 /// Test a component with test cases
 ///
-/// A case gives an event, the state of the cluster and the answers of servers. It expects certain requests, a result and
-/// a stored state. The component runs as in the daemon, but no request leaves this machine, and no time passes. It may
-/// send only the requests that its `describe` asks for. docs/write-a-handler.md shows an example.
+/// A case gives an event, the state of the cluster and the answers of servers. It expects certain requests, files and
+/// actions, a result and a stored state. The component runs as in the daemon, but nothing is sent, written or run, and no
+/// time passes. It may do only what its `describe` asks for.
+/// docs/write-a-handler.md shows an example.
 ///
 /// With --fields, each field in the servers' answers is also renamed, one at a time. Some case must fail then, unless the
 /// file lists the field as `unread`. This shows that your cases cover every field that the handler reads.
@@ -79,7 +80,8 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     }
     let config = rules(args.config.as_deref(), Some(&args.component))?;
     let component = Component::get(parse(&args.component)?, config.as_ref(), None)?;
-    let handler = Handler { source: component.source().clone(), ..nothing_granted() };
+    let (source, timeout) = (component.source().clone(), component.source().default_timeout());
+    let handler = Handler { source, timeout, ..nothing_granted() };
     let cases = with_host(async |host| {
         let loaded = host.load(&handler).await?;
         let mut tried = Vec::new();

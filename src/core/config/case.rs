@@ -9,17 +9,20 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use super::error::Findings;
-use super::{ConfigErrors, validate};
+use super::{Action, ConfigErrors, ManagedFile, validate};
 use crate::permissions::policy::{Grant, Method, Target};
 use crate::types::event::{Event, EventKind, RunEnd};
-use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot};
+use crate::types::name::{ActionName, AppName, FileName, NodeName, ValueKey};
+use crate::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot, Value};
+use crate::types::tag::Tags;
 use crate::types::time::Wall;
 
 /// 2026-01-31T12:00:00Z, the time of every event in a case.
 const NOON: Wall = Wall(1_769_860_800_000);
-/// The port of every endpoint in a case.
-const PORT: u16 = 80;
+/// The port of the endpoints, unless the case sets one.
+pub(super) const DEFAULT_PORT: u16 = 80;
+/// The revision of the snapshot and its set, and of a value unless the case sets one.
+pub(super) const FIRST_REVISION: &str = "revision-1";
 
 /// A file of cases, checked.
 #[derive(Clone, Debug, PartialEq)]
@@ -41,6 +44,8 @@ pub struct Case {
     pub app: Option<AppName>,
     /// The member of the event, if it has one.
     pub member: Option<NodeName>,
+    /// The attributes of the event.
+    pub event_attributes: BTreeMap<String, String>,
     /// The handler's config.
     pub config: BTreeMap<String, String>,
     /// The published addresses, one on each member: `web1`, `web2` and so on.
@@ -49,18 +54,80 @@ pub struct Case {
     pub claimed: Vec<IpAddr>,
     /// Other applications that the handler sees. They have nothing to publish.
     pub apps: Vec<AppName>,
+    /// The port of the endpoints, unless their server has its own.
+    pub port: u16,
+    /// The members that have tags or their own port.
+    pub servers: BTreeMap<NodeName, Server>,
+    /// The keys that the handler may read, with their values if they are set.
+    pub values: BTreeMap<ValueKey, Option<Value>>,
     /// Grants in addition to those that the component asks for.
     pub grants: Vec<Grant>,
+    /// Likewise for files.
+    pub granted_files: Vec<FileName>,
+    /// Likewise for actions.
+    pub granted_actions: Vec<ActionName>,
     /// The data in `wasi:keyvalue` from earlier runs.
     pub state: BTreeMap<String, String>,
     /// The requests that the handler must send, in order.
     pub http: Vec<Exchange>,
+    /// The files that it must write, in order.
+    pub files: Vec<ExpectedFile>,
+    /// The actions that it must run, in order.
+    pub actions: Vec<ExpectedAction>,
     /// The expected end of the run. In the text, `*` matches anything.
     pub end: RunEnd,
     /// The expected values of some of the outcome's attributes, in order. Other keys are not checked.
     pub attributes: BTreeMap<String, Vec<String>>,
     /// The expected data in `wasi:keyvalue` after the run, if it is checked.
     pub state_after: Option<BTreeMap<String, String>>,
+}
+
+/// What a case says about one member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Server {
+    /// The port of its endpoint.
+    pub port: u16,
+    /// Its own tags.
+    pub tags: Tags,
+    /// The tags of the application on it.
+    pub app_tags: Tags,
+}
+
+/// An expected write of a file, and its result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExpectedFile {
+    /// The file's name.
+    pub name: FileName,
+    /// The expected text, if it is checked. A `*` matches anything.
+    pub text: Option<String>,
+    /// The shapes that the text must have. The path is empty, and there are no commands.
+    pub rules: ManagedFile,
+    /// Whether the file had another text before.
+    pub is_changed: bool,
+    /// The error that the handler gets instead.
+    pub error: Option<StubError>,
+}
+
+/// An expected run of an action, and its result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExpectedAction {
+    /// The action's name.
+    pub name: ActionName,
+    /// The expected arguments, if they are checked. A `*` matches anything.
+    pub arguments: Option<Vec<String>>,
+    /// The shapes that the arguments must have, if they are checked. The command is empty.
+    pub rules: Option<Action>,
+    /// The error that the handler gets.
+    pub error: Option<StubError>,
+}
+
+/// An error of the contract's interface `local`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StubError {
+    /// Its kind.
+    pub kind: &'static str,
+    /// Its message.
+    pub reason: String,
 }
 
 /// An expected request and its answer. In the expected texts, `*` matches anything.
@@ -136,31 +203,30 @@ impl Cases {
 impl Case {
     /// The event, as the handler gets it.
     pub fn event(&self) -> Event {
-        let (app, member) = (self.app.clone(), self.member.clone());
-        Event::new("event-1".into(), self.event, app, member, NOON)
+        let event = Event::new("event-1".into(), self.event, self.app.clone(), self.member.clone(), NOON);
+        Event { attributes: self.event_attributes.clone().into_iter().collect(), ..event }
     }
 
     /// The cluster, as the handler sees it from `web1`.
     pub fn snapshot(&self) -> Snapshot {
         let addresses = self.wanted.iter().chain(&self.claimed);
         let mut members: Vec<MemberInfo> =
-            addresses.enumerate().map(|(index, address)| member(&format!("web{}", index + 1), *address)).collect();
+            addresses.enumerate().map(|(index, address)| self.member_at(server_name(index), *address)).collect();
         let endpoint = |(member, address): (&MemberInfo, &IpAddr)| Endpoint {
             member: member.name.clone(),
             address: *address,
-            port: PORT,
+            port: self.servers.get(&member.name).map_or(self.port, |server| server.port),
         };
         let mut endpoints: Vec<Endpoint> = members.iter().zip(&self.wanted).map(endpoint).collect();
         endpoints.sort();
         let own = EndpointSet {
-            revision: "revision-1".into(),
+            revision: FIRST_REVISION.into(),
             endpoints,
             claimed: members.iter().map(|member| member.address).collect::<BTreeSet<_>>().into_iter().collect(),
         };
-        let elsewhere = IpAddr::V4(Ipv4Addr::LOCALHOST);
-        for name in ["web1"].into_iter().chain(self.member.as_ref().map(NodeName::as_str)) {
-            if !members.iter().any(|member| member.name.as_str() == name) {
-                members.push(member(name, elsewhere));
+        for name in [server_name(0)].into_iter().chain(self.member.clone()) {
+            if !members.iter().any(|member| member.name == name) {
+                members.push(self.member_at(name, IpAddr::V4(Ipv4Addr::LOCALHOST)));
             }
         }
         for member in members.iter_mut().filter(|member| Some(&member.name) == self.member.as_ref()) {
@@ -170,18 +236,24 @@ impl Case {
                 _ => MemberState::Alive,
             };
         }
+        let node = members.iter().find(|member| member.name == server_name(0)).expect("it is there").clone();
         members.sort_by(|one, other| one.name.cmp(&other.name));
-        let node = members.iter().find(|member| member.name.as_str() == "web1").expect("it is there").clone();
         let app = self.app.clone().unwrap_or_else(default_app);
+        let app_tags = self.servers.iter().map(|(name, server)| ((app.clone(), name.clone()), server.app_tags.clone()));
         let others = self.apps.iter().map(|app| (app.clone(), EndpointSet::default()));
         Snapshot {
             node,
             members,
+            app_tags: app_tags.collect(),
             apps: others.chain([(app, own)]).collect(),
-            app_tags: BTreeMap::new(),
-            values: BTreeMap::new(),
-            revision: "revision-1".into(),
+            values: self.values.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect(),
+            revision: FIRST_REVISION.into(),
         }
+    }
+
+    fn member_at(&self, name: NodeName, address: IpAddr) -> MemberInfo {
+        let tags = self.servers.get(&name).map(|server| server.tags.clone()).unwrap_or_default();
+        MemberInfo { name, state: MemberState::Alive, address, tags }
     }
 }
 
@@ -190,11 +262,7 @@ pub(super) fn default_app() -> AppName {
     AppName::new("www").expect("it is a name")
 }
 
-fn member(name: &str, address: IpAddr) -> MemberInfo {
-    MemberInfo {
-        name: NodeName::new(name).expect("it is a name"),
-        state: MemberState::Alive,
-        address,
-        tags: BTreeMap::new(),
-    }
+/// The name of the member with this index: `web1`, `web2` and so on.
+pub(super) fn server_name(index: usize) -> NodeName {
+    NodeName::new(&format!("web{}", index + 1)).expect("it is a name")
 }

@@ -75,6 +75,12 @@ fn the_snapshot_follows_the_case() {
 }
 
 #[test]
+fn the_event_has_the_attributes_of_the_case() {
+    let case = case("event = { kind = \"reconcile\", attributes = { cause = \"values\" } }\nexpect = { retry = \"\" }");
+    assert_eq!(case.event().attributes, [("cause".to_owned(), "values".to_owned())]);
+}
+
+#[test]
 fn each_mistake_has_its_place_and_a_remedy() {
     const HEAD: &str = "[[case]]\nname = \"x\"\n";
     const GOOD: &str = "expect = { done = \"changed\" }\n";
@@ -99,6 +105,13 @@ fn each_mistake_has_its_place_and_a_remedy() {
         (http("request = \"GET http://a\"\nerror = \"denied\""), (6, 9), "there is no `error` \"denied\""),
         (http("request = \"GET http://a\"\nerror = \"tls\"\nbody = \"\""), (6, 9), "so `body` cannot be set"),
         (http("request = \"GET http://a\"\ndelay = 2"), (6, 9), "`delay` is a number without a unit"),
+        (format!("{HEAD}{GOOD}port = 65536"), (4, 8), "`port` is out of range"),
+        (format!("{HEAD}{GOOD}servers = {{ web2 = {{}} }}"), (4, 13), "this case has no server `web2`"),
+        (format!("{HEAD}{GOOD}values = {{ a = \"-x\" }}"), (4, 16), "the value `a` is not valid"),
+        (format!("{HEAD}{GOOD}[[case.file]]\ntext = \"\""), (4, 1), "[[case.file]] has no `name`"),
+        (format!("{HEAD}{GOOD}[[case.file]]\nname = \"a\"\nlines = [\"{{ipp}}\"]"), (6, 10), "unknown placeholder"),
+        (format!("{HEAD}{GOOD}[[case.action]]\nname = \"a\"\nerror = \"tls\""), (6, 9), "there is no `error` \"tls\""),
+        (format!("{HEAD}{GOOD}[[case.action]]\nname = \"a\"\nreason = \"b\""), (6, 10), "no effect without `error`"),
         (expect(""), (3, 10), "does not say how the run ends"),
         (expect("done = \"changed\", retry = \"\""), (3, 10), "has `done` and `retry`"),
         (expect("done = \"yes\""), (3, 19), "there is no `done` \"yes\""),

@@ -2,6 +2,7 @@
 
 pub mod digest;
 pub mod dns_report;
+pub mod dry_run;
 pub mod event;
 pub mod name;
 pub mod redact;

@@ -206,12 +206,13 @@ impl Driver {
             let _place = place;
             let begun = tokio::time::Instant::now();
             let scope = event.app.as_ref().map_or_else(|| handler.to_string(), ToString::to_string);
-            let (end, requests) = loaded.dry_run(event, snapshot).await;
+            let (end, recorded) = loaded.dry_run(event, snapshot).await;
             let run = admin::HandlerRun {
                 handler: handler.to_string(),
                 event: kind.to_string(),
                 scope,
-                requests,
+                requests: recorded.requests,
+                calls: recorded.calls,
                 ..run_end(Some(&end), begun.elapsed())
             };
             let _ = reply.send(Ok(run));

@@ -20,9 +20,10 @@ use super::handlers::Standing;
 use super::versions::{self, Found};
 use super::{Driver, config_file};
 use crate::admin::{Refusal, Reloaded, Reply};
+use crate::apply::Client;
 use crate::checks::Prober;
 use crate::diagnostics::config_lint;
-use crate::handler::{self, Host, Secrets};
+use crate::handler::{self, Host, Managed, Secrets};
 use crate::net::tls::Tls;
 use crate::storage::state_dir::Components;
 use crate::telemetry::notices;
@@ -183,6 +184,8 @@ impl Driver {
         self.prober = prober;
         self.handlers.host().replace_secrets(secrets);
         self.handlers.host().replace_tls(tls);
+        let client = Client::new(self.reload.path.clone(), self.state.path().to_owned());
+        self.handlers.host().replace_managed(Managed::of(&config, client));
         for input in self.handlers.replace(&config.handlers, found) {
             self.tell(Some(input));
         }

@@ -1,13 +1,15 @@
 //! `picored:handler/cluster`: the members and the endpoints to publish.
 //!
-//! All answers come from the snapshot that the run started with. Every handler may call every function.
+//! All answers come from the snapshot that the run started with. Every handler may call every function. The
+//! snapshot has only the tags that the handler is granted.
 
 use std::sync::Arc;
 
 use picored_core::config::Handler;
-use picored_core::permissions::wants::{self, WantStatus};
-use picored_core::types::name::AppName;
-use picored_core::types::snapshot::{MemberInfo, Snapshot};
+use picored_core::permissions::wants::{self, Named, WantStatus};
+use picored_core::types::name::{AppName, NodeName};
+use picored_core::types::snapshot::{Endpoint, MemberInfo, Snapshot};
+use picored_core::types::tag::Tags;
 use wasmtime::component::{HasSelf, Linker};
 
 use super::{Capability, Run};
@@ -25,8 +27,9 @@ impl Capability for Cluster {
         cluster::add_to_linker::<_, HasSelf<Self>>(linker, |state| &mut state.capabilities.cluster)
     }
 
-    fn permission(kind: &str, value: &str, _: &Handler) -> Option<WantStatus> {
-        (kind == "cluster").then(|| wants::function(kind, value, &FUNCTIONS))
+    fn permission(kind: &str, value: &str, section: &Handler) -> Option<WantStatus> {
+        let function = (kind == "cluster").then(|| wants::function(kind, value, &FUNCTIONS));
+        function.or_else(|| Named::Tag.permission(kind, value, section))
     }
 
     fn start(run: &Run<'_>) -> Self {
@@ -45,8 +48,20 @@ fn member(info: &MemberInfo) -> cluster::Member {
         name: info.name.to_string(),
         status: info.state.to_string(),
         addresses: vec![info.address.to_string()],
-        attributes: Vec::new(),
+        attributes: attributes(&info.tags),
     }
+}
+
+/// The tags of a member, overridden by those of the application on it.
+fn endpoint_tags(snapshot: &Snapshot, app: &AppName, member: &NodeName) -> Tags {
+    let found = snapshot.members.binary_search_by(|info| info.name.cmp(member));
+    let mut tags = found.map(|index| snapshot.members[index].tags.clone()).unwrap_or_default();
+    tags.extend(snapshot.app_tags.get(&(app.clone(), member.clone())).cloned().unwrap_or_default());
+    tags
+}
+
+fn attributes(tags: &Tags) -> Vec<(String, String)> {
+    tags.iter().map(|(key, text)| (format!("tag:{key}"), text.to_string())).collect()
 }
 
 impl cluster::Host for Cluster {
@@ -63,17 +78,18 @@ impl cluster::Host for Cluster {
     }
 
     fn endpoints(&mut self, app: String) -> wasmtime::Result<Result<cluster::EndpointSet, String>> {
-        let Some(set) = self.snapshot()?.apps.get(app.as_str()) else {
+        let snapshot = self.snapshot()?;
+        let Some((name, set)) = snapshot.apps.get_key_value(app.as_str()) else {
             return Ok(Err(format!("{app:?} is not an application that this handler may see")));
         };
         if set.endpoints.is_empty() {
             return Ok(Err(format!("{app} has nothing to publish")));
         }
-        let endpoint = |endpoint: &picored_core::types::snapshot::Endpoint| cluster::Endpoint {
+        let endpoint = |endpoint: &Endpoint| cluster::Endpoint {
             member: endpoint.member.to_string(),
             address: endpoint.address.to_string(),
             port: endpoint.port,
-            attributes: Vec::new(),
+            attributes: attributes(&endpoint_tags(snapshot, name, &endpoint.member)),
         };
         Ok(Ok(cluster::EndpointSet {
             revision: set.revision.clone(),

@@ -1,8 +1,10 @@
 //! `wasi:config/store`: the values of the handler's `[handler.config]`, read-only.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use picored_core::config::Handler;
+use picored_core::permissions::policy::domain;
 use picored_core::permissions::wants::{self, WantStatus};
 use wasmtime::StoreContextMut;
 use wasmtime::component::{HasSelf, Linker, LinkerInstance};
@@ -42,7 +44,11 @@ impl Capability for Config {
 
 impl Host for Config {
     fn get(&mut self, key: String) -> wasmtime::Result<Result<Option<String>, Error>> {
-        Ok(Ok(self.section.as_ref().and_then(|section| section.config.get(&key)).cloned()))
+        Ok(Ok(self
+            .section
+            .as_ref()
+            .and_then(|section| domain::config_value(&section.config, &key))
+            .map(Cow::into_owned)))
     }
 
     fn get_all(&mut self) -> wasmtime::Result<Result<Vec<(String, String)>, Error>> {

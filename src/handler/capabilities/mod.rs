@@ -8,15 +8,17 @@ mod cluster;
 mod config;
 pub(crate) mod http;
 pub(crate) mod keyvalue;
+pub(crate) mod local;
 mod logging;
+mod values;
 
 use std::sync::Arc;
 
 use picored_core::config::Handler;
 use picored_core::permissions::wants::{self, WantStatus};
+use picored_core::types::dry_run::{RecordedCall, RecordedRequest};
 use picored_core::types::name::HandlerName;
 use picored_core::types::snapshot::Snapshot;
-use picored_core::types::status::RecordedRequest;
 use wasmtime::component::{Linker, LinkerInstance};
 
 use crate::handler::egress::Egress;
@@ -44,7 +46,7 @@ pub(crate) trait Capability: Sized {
     /// The state for one run: its grants, its limits, and what [`Run::egress`] says about stubbing.
     fn start(run: &Run<'_>) -> Self;
 
-    /// Commits what a successful run has written, and reports to a dry run or a test case.
+    /// Commits what a successful run has written, and reports what it has observed.
     async fn finish(self, _succeeded: bool, _report: &mut Report) {}
 }
 
@@ -89,7 +91,9 @@ capabilities! {
     config: config::Config,
     http: http::Http,
     keyvalue: keyvalue::KeyValue,
+    local: local::Local,
     logging: logging::Logging,
+    values: values::Values,
 }
 
 /// See [`Capability::link_draft`].
@@ -115,11 +119,24 @@ pub(crate) struct Authority<'a> {
     pub(crate) stored: &'a Arc<keyvalue::Stored>,
 }
 
-/// What the capabilities observed during a dry run or a test case. Empty for a live run.
+/// What a dry run did or would have done.
+#[derive(Debug, Default)]
+pub struct Recorded {
+    /// Its requests, in order.
+    pub requests: Vec<RecordedRequest>,
+    /// Its writes of files and its actions, in order.
+    pub calls: Vec<RecordedCall>,
+}
+
+/// What the capabilities observed during a run.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
+    /// What commands printed in a live run, each after the name of its file or action.
+    pub(crate) output: Vec<(String, String)>,
     /// The requests of a dry run, in order.
     pub(crate) requests: Vec<RecordedRequest>,
+    /// The files and actions of a dry run, in order.
+    pub(crate) calls: Vec<RecordedCall>,
     /// Where the guest's calls differ from the case.
     pub(crate) call_differences: Vec<Difference>,
     /// Where the state after the run differs from the case.
@@ -154,6 +171,10 @@ mod tests {
             ("keyvalue", "default", "granted"),
             ("http", "GET https://a.example/", "missing"),
             ("secret", "bearer", "unset"),
+            ("file", "hosts", "missing"),
+            ("action", "deploy", "missing"),
+            ("value", "release", "missing"),
+            ("tag", "zone", "missing"),
             ("root", "", "unknown"),
         ] {
             assert_eq!(want_status(kind, value, &section).as_str(), expected, "{kind} {value}");

@@ -3,6 +3,7 @@
 //! A run has one [`Egress`]. A capability that reaches outside the daemon checks its own grant, and then asks here
 //! whether the call is stubbed, which addresses it may use, and whether the run may still act.
 
+mod clock;
 mod error;
 pub(crate) mod fence;
 pub(crate) mod secrets;
@@ -20,10 +21,12 @@ use tokio::time::timeout;
 
 pub(crate) use self::error::{EgressError, Kind};
 
+use self::clock::RunClock;
 use self::fence::Fence;
 use self::secrets::Secrets;
-use self::stub::{Mode, SimulatedClock};
+use self::stub::Mode;
 use crate::net::dial;
+use crate::sys::uptime::uptime;
 
 /// Concurrent name lookups of one handler, over all of its runs. The runtime has threads for this many.
 pub(crate) const MAX_LOOKUPS: usize = 2;
@@ -34,14 +37,14 @@ pub(crate) struct Egress {
     fence: Fence,
     secrets: Arc<Secrets>,
     lookups: Arc<Semaphore>,
-    clock: SimulatedClock,
+    clock: RunClock,
     denied: OnceLock<String>,
 }
 
 impl Egress {
     /// All runs of a handler share `lookups`, which bounds its concurrent name lookups.
     pub(crate) fn new(mode: Mode, fence: Fence, secrets: Arc<Secrets>, lookups: Arc<Semaphore>) -> Arc<Self> {
-        let clock = SimulatedClock::new(fence.until);
+        let clock = RunClock::new(fence.until());
         Arc::new(Self { mode, fence, secrets, lookups, clock, denied: OnceLock::new() })
     }
 
@@ -49,9 +52,17 @@ impl Egress {
         &self.mode
     }
 
-    /// The time that stubbed calls would have taken.
-    pub(crate) fn clock(&self) -> &SimulatedClock {
+    /// The time that the run has left.
+    pub(crate) fn clock(&self) -> &RunClock {
         &self.clock
+    }
+
+    /// Awaits a file or an action, whose time does not count against the handler's timeout.
+    pub(crate) async fn excluding_time<T>(&self, work: impl Future<Output = T>) -> T {
+        let begun = uptime();
+        let done = self.clock.excluding(work).await;
+        self.fence.record_wait(uptime().saturating_sub(begun));
+        done
     }
 
     /// Secrets to inject into requests and redact from output.

@@ -1,15 +1,11 @@
-//! Which calls of a run really leave the daemon, and the simulated time of those that do not.
+//! Which calls of a run really leave the daemon.
 //!
 //! The decision is made here for all capabilities. Each capability supplies its own stubbed replies.
 
-use std::future::pending;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use picored_core::config::case::Case;
 use tokio::sync::Notify;
-use tokio::time::Instant;
 
 /// The purpose of a run.
 #[derive(Clone)]
@@ -41,33 +37,5 @@ impl Mode {
             Self::DryRun => is_write,
             Self::Describe | Self::Preflight(_) | Self::Case(_) => true,
         }
-    }
-}
-
-/// Charges the delays of stubbed replies to a run's deadline, without waiting for them.
-pub(crate) struct SimulatedClock {
-    deadline: Instant,
-    skipped_ms: AtomicU64,
-    expired: Notify,
-}
-
-impl SimulatedClock {
-    pub(super) fn new(deadline: Instant) -> Self {
-        Self { deadline, skipped_ms: AtomicU64::new(0), expired: Notify::new() }
-    }
-
-    /// Advances the run's simulated clock; never returns if that passes the deadline.
-    pub(crate) async fn advance(&self, time: Duration) {
-        let time = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        let skipped = self.skipped_ms.fetch_add(time, Ordering::Relaxed) + time;
-        if Instant::now() + Duration::from_millis(skipped) >= self.deadline {
-            self.expired.notify_one();
-            pending::<()>().await;
-        }
-    }
-
-    /// Waits until simulated delays have used up the run's time.
-    pub(crate) async fn expired(&self) {
-        self.expired.notified().await;
     }
 }

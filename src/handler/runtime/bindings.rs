@@ -13,6 +13,8 @@ wasmtime::component::bindgen!({
         world sandbox {
             import picored:handler/cluster@0.1.1;
             import picored:handler/http@0.1.1;
+            import picored:handler/local@0.1.1;
+            import picored:handler/values@0.1.1;
             import wasi:config/store@0.2.0-rc.1;
             import wasi:keyvalue/store@0.2.0-draft;
             import wasi:logging/logging@0.1.0-draft;
@@ -21,6 +23,8 @@ wasmtime::component::bindgen!({
     ",
     imports: {
         "picored:handler/http.fetch": async | trappable,
+        "picored:handler/local.put": async | trappable,
+        "picored:handler/local.run": async | trappable,
         default: trappable,
     },
     exports: { default: async },

@@ -14,7 +14,7 @@ use crate::handler::runtime::bindings::exports::picored::handler::guest;
 use crate::handler::runtime::bindings::{Sandbox, SandboxPre};
 use crate::handler::runtime::run::{Bounds, Stop, call};
 use crate::handler::runtime::store::{State, new_store};
-use crate::handler::runtime::text::{SHORT, clean, clean_attributes};
+use crate::handler::runtime::text::{SHORT, abridge, clean, clean_attributes};
 
 /// The longest text that a run may return. Only its beginning is shown.
 const MAX_OUTCOME_BYTES: usize = 64 << 10;
@@ -46,9 +46,26 @@ pub(super) async fn invoke(
     if let Some(reason) = state.egress.denied() {
         tracing::warn!(target: "picored::handler", %handler, reason, "a call was refused");
     }
-    let end = run_end(result, &state.egress).unwrap_or_else(RunEnd::from);
+    let mut end = run_end(result, &state.egress).unwrap_or_else(RunEnd::from);
     let report = state.capabilities.finish(matches!(end, RunEnd::Done { .. })).await;
+    append_output(&mut end, &report.output);
     (end, report)
+}
+
+/// Adds the output of commands to the run's line in the event log, unless the guest has quoted it.
+fn append_output(end: &mut RunEnd, output: &[(String, String)]) {
+    let (RunEnd::Done { text, .. }
+    | RunEnd::Retry(text)
+    | RunEnd::RetryAfter(_, text)
+    | RunEnd::Permanent(text)
+    | RunEnd::Stopped(_, text)) = end;
+    let unquoted = output.iter().filter(|(_, output)| !text.contains(output));
+    let parts: Vec<String> = unquoted.map(|(subject, output)| format!("{subject}: {output}")).collect();
+    if !parts.is_empty() {
+        let own = abridge(text, SHORT / 4);
+        let output = abridge(&parts.join("; "), SHORT - SHORT / 4 - "; ……".len());
+        *text = if own.is_empty() { output } else { format!("{own}; {output}") };
+    }
 }
 
 fn run_end(result: Result<Result<guest::Outcome, guest::Failure>, Stop>, egress: &Egress) -> Result<RunEnd, Stop> {
@@ -90,4 +107,23 @@ fn run_end(result: Result<Result<guest::Outcome, guest::Failure>, Stop>, egress:
         }
         Err(guest::Failure::Permanent(text)) => RunEnd::Permanent(reason(&text)),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn appended(text: &str, output: &str) -> String {
+        let mut end = RunEnd::Retry(text.to_owned());
+        append_output(&mut end, &[("action `a`".to_owned(), output.to_owned())]);
+        end.text().to_owned()
+    }
+
+    #[test]
+    fn output_is_appended_once_and_a_guest_cannot_crowd_it_out() {
+        assert_eq!(appended("ran", "hello"), "ran; action `a`: hello");
+        assert_eq!(appended("failed: hello", "hello"), "failed: hello");
+        let crowded = appended(&"x".repeat(SHORT), &format!("{}hello", "y".repeat(SHORT)));
+        assert!(crowded.len() <= SHORT && crowded.ends_with("yhello"), "{crowded}");
+    }
 }

@@ -12,13 +12,13 @@ use picored_core::permissions::wants::{self, WantStatus};
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{Event, RunEnd, StopReason};
 use picored_core::types::snapshot::Snapshot;
-use picored_core::types::status::{MissingAsk, RecordedRequest};
+use picored_core::types::status::MissingAsk;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use wasmtime::component::Component;
 
 use crate::handler::capabilities::keyvalue::Stored;
-use crate::handler::capabilities::{Authority, Report, Run, want_status};
+use crate::handler::capabilities::{Authority, Recorded, Report, Run, want_status};
 use crate::handler::egress::fence::Fence;
 use crate::handler::egress::stub::Mode;
 use crate::handler::egress::{Egress, MAX_LOOKUPS};
@@ -137,11 +137,11 @@ impl Loaded {
         self.run_in(Mode::Live, self.handler.clone(), event, attempt, snapshot).await.0
     }
 
-    /// Shows what a run would write: reads are sent, writes are recorded, and nothing is stored. A dry run may overlap
+    /// Shows what a run would write: reads are sent, writes and actions are recorded, and nothing is stored. A dry run may overlap
     /// a live one.
-    pub async fn dry_run(self: &Arc<Self>, event: Event, snapshot: Arc<Snapshot>) -> (RunEnd, Vec<RecordedRequest>) {
+    pub async fn dry_run(self: &Arc<Self>, event: Event, snapshot: Arc<Snapshot>) -> (RunEnd, Recorded) {
         let (end, report) = self.run_in(Mode::DryRun, self.handler.clone(), event, 1, snapshot).await;
-        (end, report.requests)
+        (end, Recorded { requests: report.requests, calls: report.calls })
     }
 
     pub(crate) async fn run_in(
@@ -156,7 +156,7 @@ impl Loaded {
         let run = contained(async move {
             let using = this.using().await.map_err(|why| Stop::new(StopReason::Load, why))?;
             let Self { host, handler, lookups, keyvalue, description, .. } = &*this;
-            let fence = Fence::new(handler.timeout, host.right.clone());
+            let fence = Fence::of_run(handler, host.right.clone());
             let run = Run {
                 host,
                 handler: &handler.name,

@@ -1,6 +1,6 @@
 //! One call into a guest, within its time limits, and the classification of its failure.
 //!
-//! Wall time is limited by the run's deadline, and CPU time by what its task uses of the daemon's thread. Each run is a
+//! Wall time is limited by the run's clock, and CPU time by what its task uses of the daemon's thread. Each run is a
 //! separate task, so a panic in the host ends only that run.
 
 use std::future::poll_fn;
@@ -42,6 +42,7 @@ impl From<Stop> for RunEnd {
 /// How long a run may take.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bounds {
+    /// The time with which the run's clock started.
     pub(crate) wall: Duration,
     pub(crate) cpu: Duration,
 }
@@ -61,7 +62,8 @@ pub(crate) async fn call<T>(
         call(&mut *store, &instance).await.map_err(|error| (StopReason::Trap, error))
     };
     let ended = tokio::select! {
-        ended = tokio::time::timeout(bounds.wall, metered(work, bounds.cpu)) => ended.ok(),
+        biased;
+        ended = metered(work, bounds.cpu) => Some(ended),
         () = egress.clock().expired() => None,
     };
     match ended {

@@ -24,6 +24,15 @@ pub(crate) fn clean(text: &str, limit: usize) -> String {
     clean
 }
 
+/// `text` cut to about `limit` bytes by leaving out its middle. The end of a command's output usually says most.
+pub(crate) fn abridge(text: &str, limit: usize) -> String {
+    if text.len() <= limit {
+        return text.to_owned();
+    }
+    let (head, tail) = (text.floor_char_boundary(limit / 3), text.ceil_char_boundary(text.len() - limit / 3 * 2));
+    format!("{}…{}", &text[..head], &text[tail..])
+}
+
 /// The number of an outcome's attributes that are read, and the maximum size of key and value together, in bytes.
 const MAX_ATTRIBUTES: usize = 256;
 const MAX_ATTRIBUTE_SIZE: usize = 512;
@@ -51,6 +60,13 @@ mod tests {
     fn control_characters_are_escaped() {
         assert_eq!(clean("a\nb\tc\u{1b}[31m\r\u{202e}\n", 100), "a\\nb c\\u{1b}[31m\\u{d}\\u{202e}");
         assert_eq!(clean("naïve “text”", 100), "naïve “text”");
+    }
+
+    #[test]
+    fn abridged_text_keeps_both_ends() {
+        assert_eq!(abridge("abcdef", 6), "abcdef");
+        assert_eq!(abridge("abcdefghij", 6), "ab…ghij");
+        assert_eq!(abridge("aéééééééb", 6), "a…éb");
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Tries a handler's config. A handler that fails before its first call to the outside is usually misconfigured.
 //!
-//! Nothing is sent or stored, and the run ends at its first call. Used by `picored check` and by a reload.
+//! Nothing is sent or stored, and the run ends at its first request, file or action.
+//! Used by `picored check` and by a reload.
 
 use std::sync::Arc;
 use std::time::Duration;

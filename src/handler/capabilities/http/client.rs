@@ -157,7 +157,7 @@ impl Client {
         }
 
         self.stub.record_sent();
-        let until = self.egress.fence().until;
+        let until = self.egress.fence().until();
         let _lock = if is_write { write_lock::acquire(Origin::of(&target), until).await } else { None };
         let limit = Instant::now() + self.limits.total;
         let deadline = until.min(limit);

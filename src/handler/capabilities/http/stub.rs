@@ -11,7 +11,7 @@ use http_body_util::Full;
 use hyper::{Method, StatusCode};
 use picored_core::config::case::Case;
 use picored_core::permissions::policy::{MAX_URL_LEN, Target};
-use picored_core::types::status::RecordedRequest;
+use picored_core::types::dry_run::RecordedRequest;
 
 use super::case::{self, Sent};
 use super::client::{Request, Response};

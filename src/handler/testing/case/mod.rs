@@ -6,10 +6,13 @@
 pub(crate) mod compare;
 mod fields;
 
+use std::collections::BTreeSet;
+use std::str::FromStr;
 use std::sync::Arc;
 
 use picored_core::config::Handler;
 use picored_core::config::case::Case;
+use picored_core::permissions::wants::Named;
 
 pub use self::compare::Difference;
 
@@ -20,9 +23,35 @@ impl Loaded {
     /// Runs `case` and returns the differences, calls first because the others often follow from them. The handler's
     /// own config, grants and data are not used.
     pub async fn test(self: &Arc<Self>, case: &Case) -> Vec<Difference> {
-        let section = Arc::new(Handler { config: case.config.clone(), ..self.handler().clone() });
+        let section = Arc::new(Handler {
+            config: case.config.clone(),
+            values: case.values.keys().cloned().collect(),
+            files: self.granted(Named::File, case, &case.granted_files, case.files.iter().map(|file| &file.name)),
+            actions: self.granted(Named::Action, case, &case.granted_actions, case.actions.iter().map(|it| &it.name)),
+            ..self.handler().clone()
+        });
         let mode = Mode::Case(Arc::new(case.clone()));
         let (end, report) = self.run_in(mode, section, case.event(), 1, Arc::new(case.snapshot())).await;
         [report.call_differences, compare::outcome(case, &end), report.state_differences].concat()
+    }
+
+    /// The files or actions that a case grants: those that it lists, and those that the component asks for. If the
+    /// component leaves the name to the operator, the `expected` ones are granted as well.
+    fn granted<'c, N: FromStr + Ord + Clone + 'c>(
+        &self,
+        named: Named,
+        case: &Case,
+        listed: &[N],
+        expected: impl Iterator<Item = &'c N> + Clone,
+    ) -> Vec<N> {
+        let mut names: BTreeSet<N> = listed.iter().cloned().collect();
+        for want in self.description().wants.iter().filter(|want| want.kind == named.as_str()) {
+            match named.wanted(&want.value, &case.config) {
+                Ok(Some(name)) => names.extend(name.parse().ok()),
+                Ok(None) => names.extend(expected.clone().cloned()),
+                Err(_) => {}
+            }
+        }
+        names.into_iter().collect()
     }
 }

@@ -4,10 +4,14 @@
 //! tells an operator in advance what will be refused, and which lines would change that. `handler inspect` shows all
 //! asks, the daemon those that are missing.
 
+mod named;
+
 use std::collections::BTreeMap;
 
+pub use self::named::Named;
+
 use crate::config::Handler;
-use crate::permissions::policy::{Grant, GrantError, HostPattern, Method, Origin, PathPrefix, Target, quoted};
+use crate::permissions::policy::{Grant, GrantError, HostPattern, Method, Origin, PathPrefix, Target, domain, quoted};
 use crate::types::event::EventKind;
 
 /// Whether an ask is granted.
@@ -235,7 +239,7 @@ pub fn filled(template: &str, config: &BTreeMap<String, String>) -> String {
     while let Some((key, before, after)) = next_key(rest) {
         text += before;
         let (name, default) = key.split_once('=').map_or((key, None), |(name, default)| (name, Some(default)));
-        match config.get(name).map(String::as_str).filter(|value| !value.is_empty()).or(default) {
+        match domain::template_value(config, name).as_deref().filter(|value| !value.is_empty()).or(default) {
             Some(value) if text.is_empty() => text += value.trim_end_matches('/'),
             Some(value) => text += without_segment(value.trim(), &text),
             None => text += &format!("{{{key}}}"),

@@ -1,11 +1,13 @@
 //! Reads a file of test cases for a handler with the readers of the config, so that shared settings are written the
 //! same way.
 
+mod local;
+
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::super::case::{Answer, Case, Cases, Exchange, NetworkError, Reply, default_app};
+use super::super::case::{Answer, Case, Cases, DEFAULT_PORT, Exchange, NetworkError, Reply, default_app, server_name};
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, as_text, document};
 use super::app_check::headers;
@@ -17,18 +19,24 @@ use crate::types::event::{EventKind, RunEnd, StopReason};
 use crate::types::name::{AppName, NodeName};
 
 /// Every section of a file of cases with its keys; the first is the file itself.
-pub const CASE_SECTIONS: [(&str, &[&str]); 5] = [
+pub const CASE_SECTIONS: [(&str, &[&str]); 9] = [
     ("", &ROOT_KEYS),
     ("case", &CASE_KEYS),
     ("case.event", &EVENT_KEYS),
     ("case.http", &HTTP_KEYS),
+    ("case.servers", &local::SERVER_KEYS),
+    ("case.values", &local::VALUE_KEYS),
+    ("case.file", &local::FILE_KEYS),
+    ("case.action", &local::ACTION_KEYS),
     ("case.expect", &EXPECT_KEYS),
 ];
 
 const ROOT_KEYS: [&str; 3] = ["config", "unread", "case"];
-const CASE_KEYS: [&str; 10] =
-    ["name", "event", "config", "wanted", "claimed", "apps", "grants", "state", "http", "expect"];
-const EVENT_KEYS: [&str; 3] = ["kind", "app", "member"];
+const CASE_KEYS: [&str; 17] = [
+    "name", "event", "config", "wanted", "claimed", "apps", "grants", "state", "http", "expect", "port", "servers",
+    "values", "files", "actions", "file", "action",
+];
+const EVENT_KEYS: [&str; 4] = ["kind", "app", "member", "attributes"];
 const HTTP_KEYS: [&str; 8] = ["request", "sends", "sends_headers", "status", "headers", "body", "error", "delay"];
 /// How a run can end. `stopped` covers all reasons of the host.
 const ENDS: [&str; 5] = ["done", "retry", "retry-after", "permanent", "stopped"];
@@ -68,8 +76,14 @@ fn case(table: &Table<'_>, shared: &BTreeMap<String, String>, findings: &mut Fin
     let own = pairs(table, "config", "[case.config]", findings).map(|own| config.extend(own));
     let wanted = addresses(table, "wanted", findings);
     let claimed = addresses(table, "claimed", findings);
-    let apps = table.texts("apps", findings).map(Option::unwrap_or_default);
-    let apps = apps.and_then(|texts| all(texts.iter().map(|text| value::parse_name("apps", text, findings))));
+    let apps = local::names(table, "apps", findings);
+    let (port, values) = (local::port(table, DEFAULT_PORT, findings), local::values(table, findings));
+    let granted_files = local::names(table, "files", findings);
+    let granted_actions = local::names(table, "actions", findings);
+    let files = table.tables("file", "[[case.file]]", &local::FILE_KEYS, findings);
+    let files = files.and_then(|tables| all(tables.iter().map(|table| local::file(table, findings))));
+    let actions = table.tables("action", "[[case.action]]", &local::ACTION_KEYS, findings);
+    let actions = actions.and_then(|tables| all(tables.iter().map(|table| local::action(table, findings))));
     let grants = table.texts("grants", findings).map(Option::unwrap_or_default).and_then(|texts| {
         let grant = |(method, target): (Method, Target)| Grant::for_request(method, &target);
         all(texts.iter().map(|text| request_line("grants", text, &config, findings).map(grant)))
@@ -83,41 +97,54 @@ fn case(table: &Table<'_>, shared: &BTreeMap<String, String>, findings: &mut Fin
         Err(reported) => Err(reported),
     };
     own?;
-    let (event, app, member) = event?;
+    let (event, app, member, event_attributes) = event?;
     let (wanted, mut claimed) = (wanted?, claimed?);
     claimed.retain(|address| !wanted.contains(address));
+    let names: Vec<NodeName> = (0..(wanted.len() + claimed.len()).max(1)).map(server_name).collect();
+    let names: Vec<&str> = names.iter().chain(&member).map(NodeName::as_str).collect();
+    let port = port?;
+    let servers = local::servers(table, &names, port, findings)?;
     let (end, attributes, state_after) = expect?;
     Ok(Case {
         name: (*name?.get_ref()).to_owned(),
         event,
         app,
         member,
+        event_attributes,
         config,
         wanted,
         claimed,
         apps: apps?,
+        port,
+        servers,
+        values: values?,
         grants: grants?,
+        granted_files: granted_files?,
+        granted_actions: granted_actions?,
         state: state?,
         http: http?,
+        files: files?,
+        actions: actions?,
         end,
         attributes,
         state_after,
     })
 }
 
-/// The event's kind, application and member.
-type EventParts = (EventKind, Option<AppName>, Option<NodeName>);
+/// The event's kind, application, member and attributes.
+type EventParts = (EventKind, Option<AppName>, Option<NodeName>, BTreeMap<String, String>);
 
 fn event(case: &Table<'_>, findings: &mut Findings) -> Result<EventParts, Reported> {
     let Some(table) = case.table("event", "`event`", Some(&EVENT_KEYS), findings)? else {
-        return Ok((EventKind::Reconcile, Some(default_app()), None));
+        return Ok((EventKind::Reconcile, Some(default_app()), None, BTreeMap::new()));
     };
     let kinds = EventKind::ALL.map(|kind| (kind.as_str(), kind));
     let kind = table.required("kind", "\"app-down\"", findings);
     let kind = kind.and_then(|text| one_of("kind", &text, &kinds, findings));
     let app = optional_name(&table, "app", findings);
     let member = optional_name(&table, "member", findings);
-    Ok((kind?, app?, member?))
+    let attributes = pairs(&table, "attributes", "`attributes`", findings);
+    Ok((kind?, app?, member?, attributes?))
 }
 
 fn optional_name<T: std::str::FromStr<Err = crate::types::name::NameError>>(

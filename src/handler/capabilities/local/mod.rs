@@ -1,0 +1,304 @@
+//! `picored:handler/local`: writes managed files and runs actions, within the `files` and `actions` of the section.
+//!
+//! The order is fixed: count, grant, shapes, stub, fence, privileged part, redact. Only here is it known which names and
+//! addresses belong to members; the privileged part checks the shapes again without that knowledge. `dry_run` and
+//! `case` have the stubs.
+
+mod case;
+mod dry_run;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use picored_core::config::{self, Action, Handler, ManagedFile};
+use picored_core::permissions::shape::Members;
+use picored_core::permissions::wants::{Named, WantStatus};
+use picored_core::types::name::{ActionName, FileName, HandlerName};
+use picored_core::types::snapshot::Snapshot;
+use tokio::task::JoinSet;
+use wasmtime::component::{HasSelf, Linker};
+
+use super::{Capability, Report, Run};
+use crate::apply::{self, Client, ErrorKind};
+use crate::handler::egress::Egress;
+use crate::handler::egress::stub::Mode;
+use crate::handler::runtime::bindings::picored::handler::local::{self, Error};
+use crate::handler::runtime::store::State;
+use crate::handler::runtime::text::{SHORT, abridge, clean};
+
+/// Calls of `put` and `run` in one run, refused ones included.
+const MAX_CALLS: usize = 100;
+/// Writes of one file in one run, because each may reload a service.
+const MAX_WRITES_PER_FILE: usize = 4;
+/// How much of a reason the guest gets: little enough that its outcome can quote all of it.
+const MAX_REASON_BYTES: usize = SHORT * 3 / 4;
+
+/// The `[file]` and `[action]` sections of a config, and the way to the privileged part.
+#[derive(Debug)]
+pub struct Managed {
+    files: BTreeMap<FileName, ManagedFile>,
+    actions: BTreeMap<ActionName, Action>,
+    client: Client,
+}
+
+impl Managed {
+    /// The sections of `config`; `None` if it has none.
+    pub fn of(config: &config::Config, client: Client) -> Option<Arc<Self>> {
+        let is_used = !config.files.is_empty() || !config.actions.is_empty();
+        is_used.then(|| Arc::new(Self { files: config.files.clone(), actions: config.actions.clone(), client }))
+    }
+}
+
+/// A call as the guest made it.
+enum Call {
+    Put { file: String, text: String },
+    Run { action: String, arguments: Vec<String> },
+}
+
+impl Call {
+    fn subject(&self) -> (Named, &str) {
+        match self {
+            Self::Put { file, .. } => (Named::File, file),
+            Self::Run { action, .. } => (Named::Action, action),
+        }
+    }
+}
+
+/// A call whose name is granted.
+enum Granted<'c> {
+    Put(FileName, &'c str),
+    Run(ActionName, &'c [String]),
+}
+
+pub(crate) struct Local {
+    egress: Arc<Egress>,
+    handler: HandlerName,
+    /// `None` while the component describes itself.
+    authority: Option<(Arc<Handler>, Arc<Snapshot>)>,
+    managed: Option<Arc<Managed>>,
+    calls: usize,
+    writes: BTreeMap<FileName, usize>,
+    /// What commands have printed or failed with, for the event log.
+    output: Vec<(String, String)>,
+    dry_run: dry_run::Transcript,
+    case: case::Transcript,
+}
+
+impl Capability for Local {
+    fn link(linker: &mut Linker<State>) -> wasmtime::Result<()> {
+        local::add_to_linker::<_, HasSelf<Self>>(linker, |state| &mut state.capabilities.local)
+    }
+
+    fn permission(kind: &str, value: &str, section: &Handler) -> Option<WantStatus> {
+        [Named::File, Named::Action].into_iter().find_map(|named| named.permission(kind, value, section))
+    }
+
+    fn start(run: &Run<'_>) -> Self {
+        Self {
+            egress: run.egress.clone(),
+            handler: run.handler.clone(),
+            authority: run.authority.as_ref().map(|authority| (authority.section.clone(), authority.snapshot.clone())),
+            managed: run.host.managed(),
+            calls: 0,
+            writes: BTreeMap::new(),
+            output: Vec::new(),
+            dry_run: dry_run::Transcript::default(),
+            case: case::Transcript::default(),
+        }
+    }
+
+    async fn finish(self, _: bool, report: &mut Report) {
+        report.output = self.output;
+        report.calls = self.dry_run.into_calls();
+        if let Mode::Case(case) = self.egress.mode() {
+            report.call_differences.extend(self.case.differences(case));
+        }
+    }
+}
+
+impl local::Host for Local {
+    fn files(&mut self) -> wasmtime::Result<Vec<String>> {
+        Ok(self.names(Named::File))
+    }
+
+    fn actions(&mut self) -> wasmtime::Result<Vec<String>> {
+        Ok(self.names(Named::Action))
+    }
+
+    async fn put(&mut self, file: String, text: String) -> wasmtime::Result<Result<bool, Error>> {
+        Ok(self.call(Call::Put { file, text }).await)
+    }
+
+    async fn run(&mut self, action: String, arguments: Vec<String>) -> wasmtime::Result<Result<(), Error>> {
+        Ok(self.call(Call::Run { action, arguments }).await.map(drop))
+    }
+}
+
+impl Local {
+    fn names(&self, named: Named) -> Vec<String> {
+        self.authority.as_ref().map(|(section, _)| named.granted(section)).unwrap_or_default()
+    }
+
+    /// Returns whether the call changed anything.
+    async fn call(&mut self, call: Call) -> Result<bool, Error> {
+        self.egress.mode().record_attempt();
+        if self.calls == MAX_CALLS {
+            return Err(limit(format!("more than {MAX_CALLS} calls of `put` and `run` in one run")));
+        }
+        self.calls += 1;
+        let result = self.check_and_make(&call).await;
+        match self.egress.mode() {
+            Mode::DryRun => self.dry_run.record(&call, &result, self.egress.secrets()),
+            Mode::Case(_) => self.case.record(call, &result),
+            Mode::Describe | Mode::Live | Mode::Preflight(_) => {}
+        }
+        result
+    }
+
+    async fn check_and_make(&mut self, call: &Call) -> Result<bool, Error> {
+        let Some((section, snapshot)) = self.authority.clone() else {
+            return Err(self.error(ErrorKind::Denied, "`describe` is granted nothing"));
+        };
+        let granted = grant(call, &section).map_err(|reason| {
+            self.egress.record_denial(&reason);
+            self.error(ErrorKind::Denied, &reason)
+        })?;
+        let egress = self.egress.clone();
+        if let Mode::Case(case) = egress.mode() {
+            let reply = self.case.reply(case, call, &members(&snapshot))?;
+            return self.count_write(&granted).map(|()| reply);
+        }
+        let managed = self.admit(&granted, &snapshot)?;
+        self.count_write(&granted)?;
+        match (egress.mode(), granted) {
+            (Mode::Live, granted) => self.make(&managed.client, granted, call).await,
+            (Mode::DryRun, Granted::Put(file, text)) => {
+                let compared = egress.excluding_time(self.dry_run.compare(&managed.client, file, text, &egress)).await;
+                compared.map_err(|error| self.error(error.kind, &error.reason))
+            }
+            _ => Ok(true),
+        }
+    }
+
+    /// Checks the call against the shapes of its section.
+    fn admit(&self, granted: &Granted<'_>, snapshot: &Snapshot) -> Result<Arc<Managed>, Error> {
+        // A run keeps its handler's grants while a reload may remove the section.
+        let undefined = || self.error(ErrorKind::Denied, "the config in force has no section of this name");
+        let (managed, members) = (self.managed.clone().ok_or_else(undefined)?, members(snapshot));
+        let admitted = match granted {
+            Granted::Put(file, text) => managed.files.get(file).ok_or_else(undefined)?.admit(text, Some(&members)),
+            Granted::Run(action, arguments) => {
+                managed.actions.get(action).ok_or_else(undefined)?.admit(arguments, Some(&members))
+            }
+        };
+        admitted.map_err(|error| self.error(ErrorKind::Shape, &error.to_string()))?;
+        Ok(managed)
+    }
+
+    fn count_write(&mut self, granted: &Granted<'_>) -> Result<(), Error> {
+        let Granted::Put(file, _) = granted else { return Ok(()) };
+        let writes = self.writes.entry(file.clone()).or_default();
+        *writes += 1;
+        if *writes > MAX_WRITES_PER_FILE {
+            return Err(limit(format!("more than {MAX_WRITES_PER_FILE} writes of one file in one run")));
+        }
+        Ok(())
+    }
+
+    /// Hands an admitted call to the privileged part, and logs its result.
+    async fn make(&mut self, client: &Client, granted: Granted<'_>, call: &Call) -> Result<bool, Error> {
+        self.egress
+            .fence()
+            .check_runner()
+            .map_err(|reason| self.error(ErrorKind::Denied, &format!("fenced: {reason}")))?;
+        let client = client.clone();
+        let work = async move {
+            match granted {
+                Granted::Put(file, text) => {
+                    let text = text.to_owned();
+                    in_task(async move { Ok((client.put(&file, &text).await?, String::new())) }).await
+                }
+                Granted::Run(action, arguments) => {
+                    let arguments = arguments.to_vec();
+                    in_task(async move { Ok((true, client.run(&action, &arguments).await?)) }).await
+                }
+            }
+        };
+        let made = self.egress.excluding_time(work).await;
+        let printed = made.as_ref().map_or_else(|error| &error.reason, |(_, output)| output);
+        // The privileged part keeps only the end of a long output, which may start inside a secret.
+        let printed = String::from_utf8_lossy(&self.egress.secrets().scrub_end(printed.as_bytes())).into_owned();
+        let (handler, (named, name)) = (self.handler.as_str(), call.subject());
+        let (kind, output) = (named.as_str(), clean(&printed, usize::MAX));
+        match &made {
+            Ok((false, _)) => {}
+            Ok((true, _)) => tracing::info!(target: "picored::handler", handler, kind, name, output, "applied"),
+            Err(_) => tracing::warn!(target: "picored::handler", handler, kind, name, output, "not applied"),
+        }
+        if !output.is_empty() {
+            self.output.push((format!("{kind} `{name}`"), abridge(&output, MAX_REASON_BYTES)));
+        }
+        made.map(|(is_changed, _)| is_changed).map_err(|error| self.error(error.kind, &output))
+    }
+
+    /// An error for the guest: redacted, on one line and short.
+    fn error(&self, kind: ErrorKind, reason: &str) -> Error {
+        let reason = clean(&self.egress.secrets().scrub(reason), usize::MAX);
+        Error { kind: kind.as_str().to_owned(), reason: abridge(&reason, MAX_REASON_BYTES) }
+    }
+}
+
+fn limit(reason: String) -> Error {
+    Error { kind: "limit".to_owned(), reason }
+}
+
+/// The call if the section lists its name, or else the reason with the line that would allow it.
+fn grant<'c>(call: &'c Call, section: &Handler) -> Result<Granted<'c>, String> {
+    let (named, name) = call.subject();
+    let invalid = |error| format!("this is not the name of a [{}.NAME]: {error}", named.as_str());
+    let granted = match call {
+        Call::Put { text, .. } => {
+            let file = FileName::new(name).map_err(invalid)?;
+            section.files.contains(&file).then_some(Granted::Put(file, text))
+        }
+        Call::Run { arguments, .. } => {
+            let action = ActionName::new(name).map_err(invalid)?;
+            section.actions.contains(&action).then_some(Granted::Run(action, arguments))
+        }
+    };
+    granted.ok_or_else(|| {
+        let (kind, line) = (named.as_str(), named.line(name, section));
+        format!("the {kind} `{name}` is not granted; to allow it write {line} in this [[handler]]")
+    })
+}
+
+/// What placeholders may stand for: the members, and the endpoints that the handler sees. An application's port also
+/// counts with the address that its member gossips from, which is often the one in the private network.
+fn members(snapshot: &Snapshot) -> Members {
+    let gossip: BTreeMap<_, _> = snapshot.members.iter().map(|member| (&member.name, member.address)).collect();
+    let mut members = Members {
+        names: gossip.keys().map(ToString::to_string).collect(),
+        addresses: gossip.values().copied().collect(),
+        ..Members::default()
+    };
+    for endpoint in snapshot.apps.values().flat_map(|set| &set.endpoints) {
+        members.addresses.insert(endpoint.address);
+        let addresses = [endpoint.address].into_iter().chain(gossip.get(&endpoint.member).copied());
+        members.endpoints.extend(addresses.map(|address| SocketAddr::new(address, endpoint.port)));
+    }
+    members
+}
+
+/// Awaits a request in a separate task, because host calls are polled on the guest's small stack and charged to its
+/// CPU time.
+async fn in_task<T: Send + 'static>(
+    request: impl Future<Output = Result<T, apply::Error>> + Send + 'static,
+) -> Result<T, apply::Error> {
+    let mut task = JoinSet::new();
+    task.spawn(request);
+    match task.join_next().await {
+        Some(Ok(result)) => result,
+        _ => Err(apply::Error { kind: ErrorKind::Failed, reason: "a fault in the host".to_owned() }),
+    }
+}

@@ -1,0 +1,172 @@
+//! Files and actions in the host: the run's clock and fence, the output of commands, preflights and test cases.
+
+use std::fs;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use picored::apply::Client;
+use picored::handler::{Host, Limits, Loaded, Managed, Secrets};
+use picored_core::config::Config;
+use picored_core::config::case::Cases;
+use picored_core::types::event::{RunEnd, StopReason};
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
+
+use crate::support::{done, event, fixture, handler, host, host_of, run, snapshot};
+
+/// The fixture `local` as the only handler of a config.
+struct Scene {
+    folder: TempDir,
+    host: Host,
+    loaded: Arc<Loaded>,
+}
+
+impl Scene {
+    /// `lines` continue the handler's section. `FOLDER` in them stands for a temporary folder with the file `token`.
+    async fn new(lines: &str) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let text = format!(
+            "node = {{ name = \"a\", bind = \"127.0.0.1:1\" }}\ncluster = {{ name = \"c\" }}\n[[handler]]\n\
+             name = \"tested\"\nsource = \"file:{}\"\n{}",
+            fixture("local").display(),
+            lines.replace("FOLDER", folder.path().to_str().unwrap())
+        );
+        let (path, config) = (folder.path().join("picored.toml"), Config::parse(&text).unwrap());
+        fs::write(&path, text).unwrap();
+        fs::write(folder.path().join("token"), "s3cr3t-t0ken-0123456789").unwrap();
+        let host = host_of(Secrets::read(&config.secrets, &config.handlers).unwrap());
+        let client = Client::new(path, folder.path().to_owned()).with_program(env!("CARGO_BIN_EXE_picored").into());
+        host.replace_managed(Managed::of(&config, client));
+        let loaded = host.load(&config.handlers[0]).await.unwrap();
+        Self { folder, host, loaded }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+}
+
+/// Runs an action that outlasts the handler's timeout, then a request. Returns the end and whether the request arrived.
+async fn after_long_action(run_on: &str, sleep_ms: u32) -> (RunEnd, bool) {
+    let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", server.local_addr().unwrap());
+    let scene = Scene::new(&format!(
+        "run_on = \"{run_on}\"\ntimeout = \"2s\"\nactions = [\"slow\"]\n\
+         config = {{ action = \"slow\", url = \"{url}/\", sleep_ms = {sleep_ms} }}\n\
+         http = [{{ allow = \"{url}\", methods = [\"GET\"], allow_private = [\"127.0.0.1/32\"] }}]\n\
+         [action.slow]\ncommand = [\"/bin/sleep\", \"2.5\"]"
+    ))
+    .await;
+    let mut has_arrived = false;
+    let serve = async {
+        let (mut stream, _) = server.accept().await.unwrap();
+        has_arrived = stream.read(&mut [0; 1024]).await.unwrap() > 0;
+        stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await.unwrap();
+        std::future::pending().await
+    };
+    let end = tokio::select! {
+        end = run(&scene.loaded) => end,
+        end = serve => end,
+    };
+    (end, has_arrived)
+}
+
+#[tokio::test]
+async fn an_action_may_outlast_the_timeout_but_the_guest_and_the_fence_may_not() {
+    let (own, sleeping, for_cluster) =
+        tokio::join!(after_long_action("every", 0), after_long_action("every", 3_600_000), after_long_action("one", 0));
+    assert_eq!((done(own.0).as_str(), own.1), ("ran slow, fetched 204", true));
+    assert!(matches!(sleeping, (RunEnd::Stopped(StopReason::Timeout, _), true)), "{sleeping:?}");
+    assert!(matches!(for_cluster, (RunEnd::Stopped(StopReason::Fenced, _), false)), "{for_cluster:?}");
+    assert!(for_cluster.0.text().contains("raise `timeout`"), "{for_cluster:?}");
+}
+
+#[tokio::test]
+async fn a_runner_without_the_leader_starts_no_action() {
+    for (run_on, may_act) in [("one", false), ("every", true)] {
+        let scene = Scene::new(&format!(
+            "run_on = \"{run_on}\"\nactions = [\"a\"]\nconfig.action = \"a\"\n\
+             [action.a]\ncommand = [\"/bin/touch\", \"FOLDER/ran\"]"
+        ))
+        .await;
+        scene.host.may_act_until(Duration::ZERO);
+        let end = run(&scene.loaded).await;
+        let expected = if may_act { "done" } else { "fenced" };
+        assert_eq!((end.word(), scene.path("ran").exists()), (expected, may_act), "{end:?}");
+    }
+}
+
+#[tokio::test]
+async fn the_output_of_a_command_is_reported_once_printable_and_redacted() {
+    let scene = Scene::new(
+        r#"actions = ["a"]
+        config.action = "a"
+        http = [{ allow = "https://api.example.org", methods = ["GET"], auth = { scheme = "bearer", secret = "t" } }]
+        [secrets]
+        t = { file = "FOLDER/token" }
+        [action.a]
+        command = ["/bin/sh", "-c", 'seq 2000; printf "\033[2J"; cat FOLDER/token; test ! -e FOLDER/fail']"#,
+    )
+    .await;
+    let worked = run(&scene.loaded).await;
+    fs::write(scene.path("fail"), "").unwrap();
+    let failed = run(&scene.loaded).await;
+    for (end, word, start) in [(worked, "done", "ran a; action `a`: "), (failed, "retry", "action `a`: failed: ")] {
+        let text = end.text();
+        assert!(end.word() == word && text.starts_with(start) && text.ends_with("[2J[secret]"), "{end:?}");
+        assert!(text.matches("[secret]").count() == 1 && !text.contains(char::is_control), "{end:?}");
+    }
+}
+
+#[tokio::test]
+async fn only_a_live_run_writes_or_runs_anything() {
+    let scene = Scene::new(
+        r#"files = ["list"]
+        actions = ["a"]
+        config.action = "a"
+        [file.list]
+        path = "FOLDER/list"
+        lines = ["server {endpoint};"]
+        [action.a]
+        command = ["/bin/touch", "FOLDER/ran"]"#,
+    )
+    .await;
+    assert_eq!(scene.loaded.preflight(event(), snapshot()).await, None);
+    let (end, recorded) = scene.loaded.dry_run(event(), snapshot()).await;
+    assert_eq!((done(end).as_str(), recorded.calls.len()), ("put list, ran a", 2));
+    assert!(!scene.path("list").exists() && !scene.path("ran").exists());
+    done(run(&scene.loaded).await);
+    assert_eq!(fs::read_to_string(scene.path("list")).unwrap(), "server 192.0.2.1:80;\n");
+    assert!(scene.path("ran").exists());
+}
+
+#[tokio::test]
+async fn a_case_names_each_difference_in_files_and_actions() {
+    let loaded = host(Limits::default()).load(&handler(fixture("local"))).await.unwrap();
+    let deploy = "config = { action = \"deploy\", arguments = \"v2\" }";
+    for (lines, expected) in [
+        ("file = [{ name = \"a\", text = \"server *:81;\" }]".to_owned(), "file 1, line 1: \"server 192.0.2.1:80;\""),
+        ("file = [{ name = \"a\", lines = [\"x\"] }]".to_owned(), "file 1: shape: line 1"),
+        ("file = [{ name = \"a\" }, { name = \"a\" }]".to_owned(), "file 2: nothing"),
+        ("files = [\"a\"]".to_owned(), "file 1: a"),
+        (format!("{deploy}\naction = [{{ name = \"other\" }}]"), "action 1: deploy"),
+        (format!("{deploy}\naction = [{{ name = \"deploy\", arguments = [] }}]"), "action 1, arguments: [\"v2\"]"),
+        (format!("{deploy}\naction = [{{ name = \"deploy\", shapes = [\"{{number}}\"] }}]"), "action 1: shape: "),
+    ] {
+        let text = format!("[[case]]\nname = \"x\"\nwanted = [\"192.0.2.1\"]\nexpect.done = \"changed\"\n{lines}");
+        let differences = loaded.test(&Cases::parse(&text).unwrap().cases[0]).await;
+        let first = differences.first().map(|it| format!("{}: {}", it.place, it.found)).unwrap_or_default();
+        assert!(first.starts_with(expected), "{lines}\n{differences:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_case_grants_no_file_that_describe_does_not_ask_for() {
+    let loaded = host(Limits::default()).load(&handler(fixture("inject"))).await.unwrap();
+    let text = "[[case]]\nname = \"x\"\nconfig.endpoint = \"192.0.2.1:80\"\nexpect.done = \"changed\"\n\
+                file = [{ name = \"backends\" }]";
+    let differences = loaded.test(&Cases::parse(text).unwrap().cases[0]).await;
+    assert_eq!(differences[0].found, "backends, which `describe` does not ask for");
+}
