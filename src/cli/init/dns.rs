@@ -223,14 +223,13 @@ paths = [{paths}]
         Access { target: &self.target, private: &self.private, sends_secret: !self.provider.has_key_id }
     }
 
-    /// Says how long resolvers may cache the existing record, whose TTL is `old_ttl` if a trial has shown it.
+    /// Says how long resolvers may cache the existing record: `old_ttl` seconds, if a trial has shown that.
     pub(super) fn cache_warning(&self, old_ttl: Option<u32>) -> String {
-        let (record, ttl) = (&self.record, self.provider.ttl);
+        let (record, Provider { ttl, title, .. }) = (&self.record, self.provider);
         let Some(old) = old_ttl else {
             return format!(
                 "picored sets the TTL of {record} to {ttl} s. If that record exists, resolvers may still cache it for as \
-                 long as its old TTL (look it up at {}), and their visitors miss a failover until then",
-                self.provider.title
+                 long as its old TTL (look it up at {title}), and their visitors miss a failover until then"
             );
         };
         let rounded = match old {
@@ -238,16 +237,14 @@ paths = [{paths}]
             120..7200 => format!(" ({} minutes)", old.div_ceil(60)),
             _ => format!(" ({} hours)", old.div_ceil(3600)),
         };
-        format!(
-            "resolvers may still cache the old record of {record} for up to {old} s{rounded} after picored sets its TTL \
-             to {ttl} s, and their visitors miss a failover until then"
-        )
+        let cached = format!("resolvers may still cache the old record of {record} for up to {old} s{rounded}");
+        match old > *ttl {
+            true => {
+                format!("{cached} after picored lowers its TTL to {ttl} s. Their visitors miss a failover until then")
+            }
+            false => format!("{cached} after picored changes it"),
+        }
     }
-}
-
-/// The longest TTL that a DNS handler would replace, from the notes such as `ttl 3600 to 60` in its report.
-pub(super) fn old_ttl(report: &str) -> Option<u32> {
-    report.split("ttl ").skip(1).filter_map(|note| note.split_once(" to ")?.0.parse().ok()).max()
 }
 
 /// A URL of an API, without a slash at its end.
@@ -354,18 +351,6 @@ mod tests {
         assert!(id("a b").is_err());
         assert!(Provider::find("Route 53").is_ok_and(|provider| provider.name == "route53"));
         assert!(Provider::find("bind").unwrap_err().contains("is not one of: powerdns, cloudflare"));
-    }
-
-    #[test]
-    fn old_ttl_is_the_longest_in_the_report() {
-        for (report, expected) in [
-            ("www A: 192.0.2.1 (added 192.0.2.1; ttl 300 to 60), AAAA: 2001:db8::1 (ttl 86400 to 60)", Some(86400)),
-            ("www A: 192.0.2.1 (ttl 60), AAAA: 2001:db8::1 (ttl 300 to 60)", Some(300)),
-            ("www A: 192.0.2.1 (set ttl or proxying of 192.0.2.1)", None),
-            ("www A: 192.0.2.1 (unchanged)", None),
-        ] {
-            assert_eq!(old_ttl(report), expected, "{report}");
-        }
     }
 
     /// The grant that an API needs, and no more than that.

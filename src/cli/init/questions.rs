@@ -281,7 +281,7 @@ impl Questions<'_> {
             }
             let report =
                 trial::dns(answers, None)?.map_err(|why| anyhow::anyhow!("the trial at {title} failed: {why}"))?;
-            return Ok(Token { typed: None, old_ttl: dns::old_ttl(&report) });
+            return Ok(Token { typed: None, old_ttl: report.ttl });
         }
         let place = if is_there { "Its file is there already:" } else { "It is kept in" };
         self.ask.say(&format!("{title} needs {}\n{place} {file}", dns.provider.token))?;
@@ -309,9 +309,9 @@ impl Questions<'_> {
             }
             self.ask.say("trying it, which takes some seconds ...")?;
             match trial::dns(answers, token.as_ref().map(|token| token.as_str()))? {
-                Ok(said) => {
-                    self.ask.say(&format!("it works. The first run would report: {said}"))?;
-                    return Ok(Token { typed: token, old_ttl: dns::old_ttl(&said) });
+                Ok(report) => {
+                    self.ask.say(&format!("it works. The first run would report: {}", report.text))?;
+                    return Ok(Token { typed: token, old_ttl: report.ttl });
                 }
                 Err(why) => self.ask.say(&format!("it does not work: {why}"))?,
             }

@@ -99,9 +99,17 @@ fn with_token(answers: &Answers, token: &str) -> anyhow::Result<Option<(Answers,
     Ok(Some((answers, file)))
 }
 
+/// The result of a DNS handler's dry run.
+pub(super) struct Report {
+    /// What it would change.
+    pub(super) text: String,
+    /// How long resolvers may cache the existing record, in seconds.
+    pub(super) ttl: Option<u32>,
+}
+
 /// What the DNS handler would do with this token, or why it cannot: it reads the record and writes nothing. Without a
 /// `token` its file is used.
-pub(super) fn dns(answers: &Answers, token: Option<&str>) -> anyhow::Result<Result<String, String>> {
+pub(super) fn dns(answers: &Answers, token: Option<&str>) -> anyhow::Result<Result<Report, String>> {
     let in_memory = token.map(|token| with_token(answers, token)).transpose()?.flatten();
     let config = in_memory.as_ref().map_or(answers, |(answers, _)| answers).config().map_err(anyhow::Error::msg)?;
     let handler = config.handlers.first().context("there is no handler to try")?;
@@ -118,7 +126,10 @@ pub(super) fn dns(answers: &Answers, token: Option<&str>) -> anyhow::Result<Resu
             return Ok(Err(format!("this machine is too busy: the trial did not end within {TIMEOUT:?}")));
         };
         Ok(match ended?.0 {
-            RunEnd::Done { text, .. } => Ok(text),
+            RunEnd::Done { text, attributes, .. } => {
+                let ttls = attributes.iter().filter(|(key, _)| key == "dns-ttl");
+                Ok(Report { text, ttl: ttls.filter_map(|(_, seconds)| seconds.parse().ok()).max() })
+            }
             RunEnd::Retry(why) | RunEnd::RetryAfter(_, why) | RunEnd::Permanent(why) | RunEnd::Stopped(_, why) => {
                 Err(why)
             }
