@@ -1,6 +1,7 @@
 //! The marked block of a file such as `/etc/hosts`. The rest of the file is bytes in any encoding, and is preserved.
 //!
-//! The markers carry the name of the `[file.NAME]` section, so that several blocks can share a file.
+//! The markers carry the name of the `[file.NAME]` section, so that several blocks can share a file. The shape
+//! check keeps markers out of a block's text.
 
 use std::ops::Range;
 
@@ -33,7 +34,6 @@ struct Span {
 
 impl Markers {
     pub(super) fn new(comment: &str, name: &str) -> Self {
-        let comment = comment.trim();
         Self { begin: format!("{comment} {BEGIN}{name}"), end: format!("{comment} {END}{name}") }
     }
 
@@ -78,7 +78,7 @@ impl Markers {
 }
 
 /// Whether `line` could be taken for a marker of any block.
-pub(super) fn is_marker(line: &str) -> bool {
+fn is_marker(line: &str) -> bool {
     line.contains(BEGIN) || line.contains(END)
 }
 

@@ -8,7 +8,7 @@ use picored_core::config::{Command, Config, ManagedFile};
 use picored_core::permissions::shape::MAX_FILE_LEN;
 use picored_core::types::name::FileName;
 
-use super::block::{self, Damaged, Markers};
+use super::block::{Damaged, Markers};
 use super::command::{Runnable, find_user};
 use super::directory::{Directory, Version};
 use super::lock::Lock;
@@ -198,9 +198,6 @@ impl<'c> Target<'c> {
         new.bytes = match &self.markers {
             None => text.into_bytes(),
             Some(markers) => {
-                if let Some(index) = text.lines().position(block::is_marker) {
-                    return Err(Error::new(ErrorKind::Shape, format!("line {} looks like a block marker", index + 1)));
-                }
                 markers.set(&new.bytes, Some(text.as_bytes())).map_err(|damaged| self.damaged(&damaged))?
             }
         };
