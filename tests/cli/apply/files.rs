@@ -131,7 +131,7 @@ fn files_that_share_a_check_take_turns() {
     host.write("go", "");
     assert_eq!(first.response().unwrap_err().kind, ErrorKind::Check);
     assert_eq!(second.response(), Ok(json!(true)));
-    assert_eq!(host.read("loaded"), "good\n");
+    assert_eq!([host.read("loaded"), host.take_log()], ["good\n", "check check reload"]);
 }
 
 #[test]
