@@ -24,6 +24,7 @@ mod reload;
 mod run;
 mod sim;
 mod status;
+mod values;
 mod why;
 
 use std::fs::DirBuilder;
@@ -84,6 +85,9 @@ enum Verb {
     Hold(hold::HoldArgs),
     Release(hold::ReleaseArgs),
     Beat(beat::Args),
+    Set(values::SetArgs),
+    Get(values::GetArgs),
+    Unset(values::UnsetArgs),
     Handler(handler::Args),
     Sim(sim::Args),
     Completions(completions::Args),
@@ -140,6 +144,9 @@ fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
         Verb::Hold(args) => hold::hold(&args),
         Verb::Release(args) => hold::release(&args),
         Verb::Beat(args) => beat::run(&args),
+        Verb::Set(args) => values::set(&args),
+        Verb::Get(args) => values::get(&args),
+        Verb::Unset(args) => values::unset(&args),
         Verb::Forget(args) => forget::run(&args),
         Verb::Handler(args) => handler::run(&args),
         Verb::Sim(args) => sim::run(&args),

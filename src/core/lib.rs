@@ -19,3 +19,4 @@ pub mod permissions;
 pub mod protocol;
 pub mod publisher;
 pub mod types;
+mod values;

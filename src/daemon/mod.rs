@@ -167,6 +167,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         held: holds.ends,
         held_by_clock: holds.by_clock,
         handlers: handlers.clone(),
+        values: state.values(),
         letters,
         restart_note: state.take_note(),
         random,

@@ -108,6 +108,11 @@ pub(crate) fn log(notice: &Notice) {
         Notice::Mismatch { handler, node, differs: None } => {
             tracing::info!(target: "picored::handler", %handler, member = %node, "config-agreed");
         }
+        Notice::Value { key, text, node } => {
+            let (value, member) = (text.as_ref().map(|it| it.as_str()), node.as_ref().map(|it| it.as_str()));
+            let kind = if value.is_some() { "value-set" } else { "value-unset" };
+            tracing::info!(target: "picored::event", %key, value, member, "{kind}");
+        }
         Notice::Leader(Some(leader)) => {
             let (member, text) = (&leader.name, leader.to_string());
             tracing::info!(target: "picored::node", member, text, "leader");

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::single_scope::{has_single_scope, is_per_node};
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::{Handler, RunOn};
@@ -48,7 +49,11 @@ impl Dispatcher {
                 if may_be_lost {
                     self.undelivered.push_front((now.at, key, event));
                 } else if self.runs(known, facts, &key, event.member.as_ref()) {
-                    self.enqueue(now, key, event);
+                    self.enqueue(now, key.clone(), event);
+                    // No run at the next start would make up for this one.
+                    if is_per_node(handler) && !handler.on.contains(&EventKind::Reconcile) {
+                        self.persist_waiting(now, &key);
+                    }
                 }
             }
         }
@@ -71,6 +76,10 @@ impl Dispatcher {
             }
             (None, None) => Vec::new(),
         };
+        if has_single_scope(handler) {
+            let is_told = handler.apps.is_empty() || apps.iter().any(|app| handler.sees(app));
+            return is_told.then(|| (scope(handler, None), event.clone())).into_iter().collect();
+        }
         let was_up = |app: &AppName| facts.governor.wanted(app).is_some();
         let told = apps.into_iter().filter(|app| handler.sees(app) && was_up(app));
         let told: Vec<_> =
@@ -90,7 +99,7 @@ impl Dispatcher {
         let handlers = known.settings.handlers.iter();
         let keys: BTreeSet<_> = handlers
             .flat_map(|handler| {
-                let apps = known.view.apps().filter(|app| handler.sees(app));
+                let apps = known.view.apps().filter(|app| handler.sees(app) && !has_single_scope(handler));
                 apps.map(|app| scope(handler, Some(app))).chain([scope(handler, None)])
             })
             .filter(|key| known.is_ready() && self.runs(known, facts, key, None))

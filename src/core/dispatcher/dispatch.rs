@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::single_scope::has_single_scope;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::{Handler, RunOn};
@@ -18,15 +19,20 @@ impl Dispatcher {
     /// The scopes whose runs need not wait. A handler that keeps a DNS record waits for the leader's decisions. If other
     /// nodes may write that record, it also waits for its component: the set would be old when that is compiled.
     fn may_start(&self, known: &Known, facts: &Facts<'_>) -> impl Fn(&ScopeKey) -> bool + use<> {
-        let keepers = known.settings.handlers.iter().filter(|it| it.on.contains(&EventKind::Reconcile));
-        let waiting = keepers.filter(|it| !facts.is_decided || it.run_on == RunOn::One && self.is_loading(&it.name));
+        let waiting = known.settings.handlers.iter().filter(|it| {
+            if has_single_scope(it) {
+                return !self.may_start_single(known, facts, it);
+            }
+            let is_early = !facts.is_decided || it.run_on == RunOn::One && self.is_loading(&it.name);
+            !facts.may_start || is_early && it.on.contains(&EventKind::Reconcile)
+        });
         let waiting: BTreeSet<_> = waiting.map(|it| it.name.clone()).collect();
         move |key| !waiting.contains(&key.handler)
     }
 
     /// When the next run can start.
     pub(crate) fn next_delivery(&self, known: &Known, facts: &Facts<'_>) -> Option<Instant> {
-        self.ledger.poll_timeout(self.may_start(known, facts)).filter(|_| facts.may_start)
+        self.ledger.poll_timeout(self.may_start(known, facts))
     }
 
     /// Starts the runs that are due.
@@ -47,7 +53,10 @@ impl Dispatcher {
             }
             self.draft_receipt(known, facts, now, &delivery);
             let Some(handler) = known.handler(&delivery.key) else { continue };
-            let snapshot = Arc::new(Self::snapshot(known, facts, handler, delivery.key.app.as_ref()));
+            let snapshot = match has_single_scope(handler) {
+                true => self.start_single(known, facts, handler),
+                false => Arc::new(Self::snapshot(known, facts, handler, delivery.key.app.as_ref())),
+            };
             let queued = now.at.since(delivery.since);
             self.out.output(Output::Invoke(Box::new(Invocation { delivery, snapshot, queued })));
         }
@@ -63,6 +72,7 @@ impl Dispatcher {
         version: Option<Digest>,
     ) {
         if let Some((delivery, outcome)) = self.ledger.finish(now.at, id, &end, &mut self.rng) {
+            self.end_single(now.at, &delivery, &end);
             self.keep(now, &delivery, outcome, &end);
             self.issue_receipt(known, &delivery, &end);
             self.record_end(known, now.at, &delivery.key, &end);

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use super::single_scope::has_single_scope;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::Handler;
@@ -155,8 +156,9 @@ impl Dispatcher {
             seen => seen.iter().map(|app| app.as_str()).collect::<Vec<_>>().join(", "),
         };
         let app = match (app, &seen[..]) {
-            (Some(app), seen) if seen.contains(&app) => Some(app),
-            (Some(app), _) => return Err(ManualError::NoApp(app.clone(), listed())),
+            (Some(app), seen) if !seen.contains(&app) => return Err(ManualError::NoApp(app.clone(), listed())),
+            _ if has_single_scope(config) => None,
+            (Some(app), _) => Some(app),
             (None, []) => None,
             (None, [only]) => Some(*only),
             (None, _) => return Err(ManualError::WhichApp(listed())),

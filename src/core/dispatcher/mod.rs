@@ -3,8 +3,10 @@
 //! A scope is the queue of one handler for one application. An event about a member belongs to each application that
 //! the member has. A `reconcile` belongs to each application that the handler sees. So everything that writes one DNS
 //! record waits in one queue. An event that belongs to no application waits in the handler's own queue.
+//! A handler with files, actions or values has only that queue (`single_scope`).
 
 pub mod agreement;
+mod changes;
 mod compat;
 mod deliver;
 mod dispatch;
@@ -19,23 +21,27 @@ mod reconcile;
 pub mod rendezvous;
 mod replace;
 mod runner;
+mod single_scope;
 mod snapshot;
 mod stand_in;
 mod status;
 pub mod stored_delivery;
 mod upgrade;
+mod value_result;
 pub mod versions;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use rand::rngs::StdRng;
 
+use crate::cluster::known::Known;
 use crate::dispatcher::agreement::Difference;
 use crate::dispatcher::ledger::{Ledger, Pending, ScopeKey};
 use crate::dispatcher::versions::Versions;
 use crate::node::effect::Outbox;
 use crate::protocol::identity::Place;
 use crate::protocol::receipt::Receipt;
+use crate::protocol::values::Store;
 use crate::publisher::governor::Governor;
 use crate::types::event::{DeliveryId, Event};
 use crate::types::name::{HandlerName, NodeName};
@@ -53,6 +59,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) governor: &'a Governor,
     /// Whether a majority has them, and no decision is about to be made.
     pub(crate) is_decided: bool,
+    /// Whether no decision is about to be made, even if a majority does not have the last one yet.
+    pub(crate) is_stable: bool,
     pub(crate) leader: Option<&'a NodeName>,
     pub(crate) has_quorum: bool,
     /// Whether runs may start now.
@@ -63,6 +71,10 @@ pub(crate) struct Facts<'a> {
     pub(crate) is_one_of_two: bool,
     /// Members that this node has only heard of since it started.
     pub(crate) unseen: &'a BTreeSet<Place>,
+    /// The cluster-wide values.
+    pub(crate) values: &'a Store,
+    /// Whether they are on the disk, and no newer ones are about to arrive.
+    pub(crate) are_values_settled: bool,
 }
 
 #[derive(Debug, Default)]
@@ -81,6 +93,8 @@ struct HandlerBook {
     upgrade: Option<LastUpgrade>,
     pinned: Option<Box<PinStatus>>,
     held: Option<Box<HeldStatus>>,
+    watch: changes::Watch,
+    runs: single_scope::Runs,
 }
 
 /// The deliveries of this node, and the scopes that it runs.
@@ -142,6 +156,7 @@ impl Dispatcher {
     /// Takes its scopes over again at the next look: other nodes have run them in the meantime.
     pub(crate) fn release_scopes(&mut self) {
         self.own_scopes.clear();
+        self.books.values_mut().for_each(|book| book.watch.lose_majority());
     }
 
     /// Whether the first attempt to load a handler has not ended yet.
@@ -154,9 +169,10 @@ impl Dispatcher {
         self.undelivered.is_empty() && self.ledger.all_pending().next().is_none()
     }
 
-    /// Whether a run is in progress.
-    pub(crate) fn is_running(&self) -> bool {
-        self.ledger.all_pending().any(|pending| matches!(pending, Pending::Running(_)))
+    /// Whether a run is in progress that acts for the cluster, and not for this node alone.
+    pub(crate) fn is_running(&self, known: &Known) -> bool {
+        let is_shared = |key: &ScopeKey| !known.handler(key).is_some_and(single_scope::is_per_node);
+        self.ledger.all_pending().any(|pending| matches!(pending, Pending::Running(run) if is_shared(&run.key)))
     }
 
     /// Whether a run is in progress or due.

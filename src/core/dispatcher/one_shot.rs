@@ -3,14 +3,12 @@
 //! others for how long the oldest event has waited that it still owes.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::RunOn;
 use crate::dispatcher::ledger::{Pending, ScopeKey};
-use crate::node::boundary::Output;
 use crate::types::event::EventKind;
 use crate::types::time::{Instant, Now};
 
@@ -53,8 +51,7 @@ impl Dispatcher {
             // Without room, the event replaces the one that waits, and people are told.
             if is_own && (!has_room || self.ledger.waiting(&key).is_none()) {
                 self.enqueue(now, key.clone(), event);
-                self.ledger.persist_waiting(&key);
-                self.out.outputs(self.ledger.letter(now, &key).map(Arc::new).map(Output::Keep));
+                self.persist_waiting(now, &key);
             } else if has_room {
                 let is_told = match told_until {
                     _ if is_own => false,

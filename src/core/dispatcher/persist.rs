@@ -49,6 +49,12 @@ impl Dispatcher {
         self.expire_letters(now.wall);
     }
 
+    /// Has the disk keep the delivery that waits in a scope, although it was never tried.
+    pub(super) fn persist_waiting(&mut self, now: Now, key: &ScopeKey) {
+        self.ledger.persist_waiting(key);
+        self.out.outputs(self.ledger.letter(now, key).map(Arc::new).map(Output::Keep));
+    }
+
     /// Ends a delivery that a newer one has replaced. What was left to do passes to the newer one.
     pub(super) fn supersede(&mut self, now: Now, before: Delivery) {
         let newer = self.ledger.letter(now, &before.key).map(Arc::new);

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use super::single_scope::is_per_node;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
@@ -33,7 +34,8 @@ impl Dispatcher {
         Delivery { key, event, .. }: &Delivery,
         end: &RunEnd,
     ) {
-        let (RunEnd::Done { changed, .. }, Some(handler)) = (end, known.handler(key)) else { return };
+        let handler = known.handler(key).filter(|handler| !is_per_node(handler));
+        let (RunEnd::Done { changed, .. }, Some(handler)) = (end, handler) else { return };
         let every = handler.reconcile_every;
         let last = self.rechecks.get(key).map(|last| (last.due <= now, last.pause));
         if !changed {

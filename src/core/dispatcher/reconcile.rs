@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 
+use super::single_scope::{has_single_scope, is_per_node};
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::{Handler, RunOn};
@@ -52,7 +53,10 @@ impl Dispatcher {
     /// more when no such run can be left.
     pub(super) fn take_over(&mut self, known: &Known, facts: &Facts<'_>, now: Now, new: &[ScopeKey]) {
         for key in new {
-            self.reconcile_scope(known, facts, now, key);
+            // `changes` queues the first run of a single scope.
+            if !known.handler(key).is_some_and(has_single_scope) {
+                self.reconcile_scope(known, facts, now, key);
+            }
             // The previous runner may start a last run before it hears of this.
             self.look_again_after(known, now.at + HEAR_OF_EACH_OTHER, key.clone());
         }
@@ -61,7 +65,7 @@ impl Dispatcher {
     /// Has a scope reconciled when everything that was requested before `at` must have been carried out: after the
     /// longest run and a little more.
     pub(super) fn look_again_after(&mut self, known: &Known, at: Instant, key: ScopeKey) {
-        if let Some(handler) = known.handler(&key) {
+        if let Some(handler) = known.handler(&key).filter(|handler| !is_per_node(handler)) {
             let over = at + handler.timeout + LATE_WRITE_MARGIN;
             if over <= known.seen.at {
                 return;
@@ -90,14 +94,18 @@ impl Dispatcher {
         // handler sees no application.
         let wanted = match &key.app {
             Some(app) => facts.governor.wanted(app).is_some(),
-            None => !known.view.apps().any(|app| handler.sees(app)),
+            None => has_single_scope(handler) || !known.view.apps().any(|app| handler.sees(app)),
         };
         if wanted {
-            self.next_local_event += 1;
-            let id = format!("{}/{}/{}", EventKind::Reconcile, known.settings.name, self.next_local_event);
-            let event = Event::new(id, EventKind::Reconcile, key.app.clone(), None, now.wall);
+            let event = self.reconcile_event(known, now, key);
             self.enqueue(now, key.clone(), event);
         }
+    }
+
+    pub(super) fn reconcile_event(&mut self, known: &Known, now: Now, key: &ScopeKey) -> Event {
+        self.next_local_event += 1;
+        let id = format!("{}/{}/{}", EventKind::Reconcile, known.settings.name, self.next_local_event);
+        Event::new(id, EventKind::Reconcile, key.app.clone(), None, now.wall)
     }
 
     pub(crate) fn schedule_reconcile(&mut self, now: Instant, handler: &Handler) {

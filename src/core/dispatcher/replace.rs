@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::single_scope::has_single_scope;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::Handler;
@@ -27,7 +28,13 @@ impl Dispatcher {
             }
             if before.is_some_and(|before| before != handler) {
                 self.ledger.hurry(now.at, &handler.name);
-                self.reconcile(known, facts, now, &handler.name);
+                if let Some(book) = self.books.get_mut(&handler.name) {
+                    (book.watch, book.runs) = Default::default();
+                }
+                // `changes` queues the run of a single scope.
+                if !has_single_scope(handler) {
+                    self.reconcile(known, facts, now, &handler.name);
+                }
             }
         }
         // The cause of failed runs may be fixed.
@@ -39,5 +46,5 @@ impl Dispatcher {
 /// Whether the config has a handler for deliveries of this scope.
 pub(super) fn has_place(handlers: &[Handler], key: &ScopeKey) -> bool {
     let handler = handlers.iter().find(|handler| handler.name == key.handler);
-    handler.is_some_and(|handler| key.app.as_ref().is_none_or(|app| handler.sees(app)))
+    handler.is_some_and(|handler| key.app.as_ref().is_none_or(|app| handler.sees(app) && !has_single_scope(handler)))
 }

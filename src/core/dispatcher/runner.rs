@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use super::single_scope::is_per_node;
 use super::stand_in::{MAX_FAILING_NODES, include};
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
@@ -50,13 +51,17 @@ impl Dispatcher {
     /// The node that runs a scope. If several do, this node is named if it is one of them.
     ///
     /// A node that differs from the majority runs nothing, whatever `run_on` says. Even where each node runs the
-    /// handler, a node that writes something else does as much harm as a second runner of one scope.
+    /// handler, a node that writes something else does as much harm as a second runner of one scope. The exception is
+    /// a handler that works for its own node alone.
     pub(super) fn runner<'a>(&self, known: &'a Known, facts: &Facts<'_>, key: &ScopeKey) -> Option<&'a NodeName> {
-        let run_on = known.handler(key)?.run_on;
+        let handler = known.handler(key)?;
+        if is_per_node(handler) {
+            return Some(&known.settings.name);
+        }
         // Collected once: this takes all members, and it is needed for each scope at every change.
         let claims: Vec<_> = Self::claims(known, &key.handler).collect();
         let agreed = agreed(claims.iter().map(|claim| (claim.node, claim.tag)))?;
-        match run_on {
+        match handler.run_on {
             RunOn::One => {
                 let leader = facts.leader?;
                 // Word that the leader is ready may come later than word that it leads.
@@ -116,10 +121,11 @@ impl Dispatcher {
         }
     }
 
-    /// What this node says of its handlers.
+    /// What this node says of its handlers. Those that work for this node alone concern no other.
     pub(crate) fn handler_tags(&self, known: &Known) -> Vec<HandlerTag> {
         let component = |handler: &Handler| self.books.get(&handler.name).and_then(|book| book.versions.current());
-        let tags = known.settings.handlers.iter().map(|handler| HandlerTag::new(handler, component(handler)));
+        let shared = known.settings.handlers.iter().filter(|handler| !is_per_node(handler));
+        let tags = shared.map(|handler| HandlerTag::new(handler, component(handler)));
         // Nodes of an earlier release and those with a leader must not both write. Only nodes with the tag of the majority
         // run a handler, so the tags differ.
         tags.map(|tag| if self.is_mixed { tag.of_led() } else { tag }).collect()
@@ -127,8 +133,8 @@ impl Dispatcher {
 
     /// Reports nodes that start to differ from the majority, and nodes that no longer do.
     pub(super) fn report_mismatches(&mut self, known: &Known) {
-        for Handler { name: handler, .. } in &known.settings.handlers {
-            let now = Self::find_mismatches(known, handler);
+        for config @ Handler { name: handler, .. } in &known.settings.handlers {
+            let now = if is_per_node(config) { BTreeMap::new() } else { Self::find_mismatches(known, handler) };
             let Some(book) = self.books.get_mut(handler) else { continue };
             let before = std::mem::replace(&mut book.mismatches, now.clone());
             let over = before.keys().filter(|node| !now.contains_key(*node)).map(|node| (node.clone(), None));

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use super::single_scope::has_single_scope;
 use super::{Dispatcher, Facts, rendezvous};
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::Handler;
-use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::{EndpointSet, MemberInfo, MemberState, Snapshot};
+use crate::types::name::{AppName, NodeName, ValueKey};
+use crate::types::snapshot::{EndpointSet, MemberInfo, MemberState, Snapshot, Value};
 use crate::types::tag::Tags;
 
 impl Dispatcher {
@@ -24,7 +25,12 @@ impl Dispatcher {
         let tags = |name: &NodeName| granted(handler, known.node_states.get(name).map(|record| &record.tags));
         let info = |(name, member): (&NodeName, &Member)| MemberInfo {
             name: name.clone(),
-            state: member.state,
+            // A mere suspicion must not rewrite a file and reload a service.
+            state: if has_single_scope(handler) && member.state.is_active() {
+                MemberState::Alive
+            } else {
+                member.state
+            },
             address: member.address.ip(),
             tags: tags(name),
         };
@@ -33,8 +39,13 @@ impl Dispatcher {
         let (name, address) = (own.name.clone(), own.address.ip());
         let node = MemberInfo { tags: tags(&name), name, state: MemberState::Alive, address };
         let app_tags = app_tags(known, handler, &apps);
-        let values = BTreeMap::new();
+        let values = Self::granted_values(facts, handler);
         with_revision(Snapshot { node, members, apps, app_tags, values, revision: String::new() })
+    }
+
+    /// The values that `handler` may read and that are set.
+    pub(super) fn granted_values(facts: &Facts<'_>, handler: &Handler) -> BTreeMap<ValueKey, Value> {
+        handler.values.iter().filter_map(|key| Some((key.clone(), facts.values.value(key)?))).collect()
     }
 }
 

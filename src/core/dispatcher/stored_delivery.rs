@@ -1,7 +1,7 @@
 //! A delivery as it is kept on disk: one that waits for another try, or one that was given up.
 //!
-//! A delivery that was never tried is only kept for handlers that run on one node and only get single events. For other
-//! handlers, the node derives it from the view again. The node writes these entries through its outputs, and gets them
+//! A delivery that was never tried is only kept for handlers that only get single events, if they run on one node or
+//! have a single scope. For other handlers, the node derives it from the view again. The node writes these entries through its outputs, and gets them
 //! back at its next start.
 
 use serde::{Deserialize, Serialize};
@@ -48,6 +48,9 @@ pub struct StoredDelivery {
     pub event_id: String,
     /// The event's application, which is the delivery's scope.
     pub app: Option<AppName>,
+    /// The event's application, if the handler has a single scope.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub event_app: Option<AppName>,
     /// The event's member.
     pub member: Option<NodeName>,
     /// The event's time.
@@ -72,7 +75,7 @@ impl StoredDelivery {
 
     /// The event of the delivery.
     pub fn to_event(&self) -> Event {
-        let (app, member) = (self.app.clone(), self.member.clone());
+        let (app, member) = (self.app.clone().or_else(|| self.event_app.clone()), self.member.clone());
         Event::new(self.event_id.clone(), self.event, app, member, self.happened)
     }
 }

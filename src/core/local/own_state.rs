@@ -62,6 +62,7 @@ impl Local {
             ready: false,
             handlers: Vec::new(),
             failing: Vec::new(),
+            values: None,
             holding: Self::holding_tags(known),
             sees_down: self.sees_down_tags(),
             release: Release::OWN,

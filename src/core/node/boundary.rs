@@ -20,15 +20,16 @@ use crate::protocol::node_state::{AppState, MAX_NODE_STATE};
 use crate::protocol::receipt::Receipt;
 use crate::protocol::restart::RestartNote;
 use crate::protocol::route::Connection;
+use crate::protocol::values::Store;
 use crate::publisher::governor::Gate;
 use crate::types::digest::Digest;
 use crate::types::event::{DeliveryId, Event, Outcome, RunEnd};
-use crate::types::name::{AppName, ClusterName, HandlerName, HoldName, NodeName};
+use crate::types::name::{AppName, ClusterName, HandlerName, HoldName, NodeName, ValueKey};
 use crate::types::snapshot::Snapshot;
 use crate::types::status::{
     Evidence, HeldStatus, LeaderStatus, MissingAsk, NameClaimStatus, PinStatus, ProblemStatus, RenewedStatus,
 };
-use crate::types::tag::Tags;
+use crate::types::tag::{Tags, Text};
 use crate::types::time::Wall;
 
 use super::{Held, Maintained};
@@ -84,6 +85,8 @@ pub struct Settings {
     pub held_by_clock: bool,
     /// Its handlers.
     pub handlers: Vec<Handler>,
+    /// The cluster-wide values, as [`Output::PersistValues`] gave them.
+    pub values: Store,
     /// Deliveries left over from the last run of the process: those of [`Output::Keep`] without those of
     /// [`Output::Settled`].
     pub letters: Vec<StoredDelivery>,
@@ -209,6 +212,18 @@ pub enum Input {
         /// The reason.
         reason: String,
     },
+    /// A reload has changed a file or an action that a handler is granted, so the handler must run again.
+    HandlerTargetsChanged {
+        /// The handler.
+        handler: HandlerName,
+    },
+    /// The disk has taken or refused the values of an [`Output::PersistValues`].
+    ValuesPersisted {
+        /// Their digest.
+        digest: u64,
+        /// Whether they are on the disk.
+        is_saved: bool,
+    },
     /// Leave the cluster. [`Output::Left`] follows when all members know, or after three seconds at the latest.
     Leave,
 }
@@ -307,8 +322,15 @@ pub enum Output {
     Maintain(Vec<Maintained>),
     /// Keep exactly these holds of operators for the next start.
     Hold(Vec<Held>),
+    /// Keep exactly these cluster-wide values for the next start, and answer with [`Input::ValuesPersisted`].
+    PersistValues {
+        /// Their digest.
+        digest: u64,
+        /// The values.
+        store: Box<Store>,
+    },
     /// Keep this delivery for the next start, in place of what was kept of it before. It must be on the disk before the
-    /// [`Notice::Ended`] that follows is shown to anybody. Nothing else waits for the disk.
+    /// [`Notice::Ended`] that follows is shown to anybody. No run waits for this.
     Keep(Arc<StoredDelivery>),
     /// Forget what was kept of this delivery, as with [`Output::Keep`].
     Settled(DeliveryId),
@@ -447,6 +469,15 @@ pub enum Notice {
         reason: Gate,
         /// Whether the member is published from now on.
         is_published: bool,
+    },
+    /// A cluster-wide value has changed on this node.
+    Value {
+        /// Its key.
+        key: ValueKey,
+        /// Its new text, or `None` if it was unset.
+        text: Option<Text>,
+        /// The node on which that was done, if it is still known.
+        node: Option<NodeName>,
     },
     /// Another node leads than before, or none does any more.
     Leader(Option<Box<LeaderStatus>>),

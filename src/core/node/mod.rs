@@ -3,7 +3,7 @@
 //! Inputs go in through [`Node::handle`], and time through [`Node::handle_timeout`], due at [`Node::poll_timeout`].
 //! Effects come out of [`Node::poll_output`]. There are no callbacks and no shared state.
 //!
-//! Five owners share the work. Each is a type that knows none of the others. It gets what the node knows (`Known`) and
+//! Six owners share the work. Each is a type that knows none of the others. It gets what the node knows (`Known`) and
 //! a few facts, and gives back values and effects (`effect`). `wiring` passes them on.
 //!
 //! | owner | what it does |
@@ -13,6 +13,7 @@
 //! | `election` | who leads, who votes, whether a majority gives a member up |
 //! | `publisher` | which members are published |
 //! | `dispatcher` | which handler runs where and when, and what is owed |
+//! | `values` | the cluster-wide values and their replication |
 //!
 //! A change passes through them in `Node::settle`, in five calls: `look`, `govern`, `deliver`, `dispatch`, and
 //! `on_run_done` when the run has ended.
@@ -42,12 +43,14 @@ use crate::local::Local;
 use crate::peers::Peers;
 use crate::publisher::Publisher;
 use crate::types::time::{Instant, Now, TimerQueue};
+use crate::values::Values;
 
 pub use self::boundary::{Input, Invocation, Notice, Output, OwnedAddresses, Settings, SettingsError};
 pub use self::reconfigure::Reconfiguration;
 pub use crate::dispatcher::ManualError;
 pub use crate::local::{BeatError, ForgetError, Held, HoldError, Maintained, Maintenance, NoSuchApp};
 pub use crate::peers::MAX_REMEMBERED;
+pub use crate::values::ValueError;
 
 /// One node.
 pub struct Node {
@@ -57,6 +60,7 @@ pub struct Node {
     election: Election,
     publisher: Publisher,
     dispatcher: Dispatcher,
+    values: Values,
     timers: TimerQueue<Tick>,
     outputs: VecDeque<Output>,
 }
@@ -65,6 +69,7 @@ impl Node {
     /// Creates a node that starts to look for its cluster at once.
     pub fn new(now: Now, mut settings: Settings) -> Result<Self, SettingsError> {
         let letters = std::mem::take(&mut settings.letters);
+        let values = std::mem::take(&mut settings.values);
         settings.restart_note.take_if(|note| !note.is_for(&settings.name, now.wall));
         let mut seeds = StdRng::from_seed(settings.random);
         let mut rng = || StdRng::from_rng(&mut seeds);
@@ -75,6 +80,7 @@ impl Node {
             election: Election::new(now.at, &known.settings, rng()),
             publisher: Publisher::default(),
             dispatcher: Dispatcher::new(rng()),
+            values: Values::new(&values, rng()),
             timers: TimerQueue::default(),
             outputs: VecDeque::new(),
             known,
@@ -177,6 +183,10 @@ impl Node {
             Input::UpgradeRefused { handler, reason } => {
                 self.dispatcher(now, |it, _, _| it.on_upgrade_refused(now, handler, reason));
             }
+            Input::HandlerTargetsChanged { handler } => {
+                self.dispatcher(now, |it, known, facts| it.on_targets_changed(known, facts, now, &handler));
+            }
+            Input::ValuesPersisted { digest, is_saved } => self.values.on_persisted(digest, is_saved),
             Input::Leave => {
                 let is_irreplaceable = self.election.is_irreplaceable(&self.known, now.at);
                 self.local(now, |it, known| it.leave(known, now.at, is_irreplaceable));
@@ -195,6 +205,7 @@ impl Node {
             self.dispatcher(now, |it, known, facts| it.reconcile_due(known, facts, now));
         }
         self.election(now, |it, known, facts| it.handle_timeout(known, facts, now));
+        self.values(now, |it, known| it.handle_timeout(known, now.at));
         while let Some(tick) = self.timers.pop_due(now.at) {
             match tick {
                 Tick::Look => self.housekeeping(now),
@@ -204,6 +215,7 @@ impl Node {
                     Local::forget_the_long_gone(&mut self.known, now.at);
                     self.local(now, |it, known| it.refresh_reasons(known));
                     self.dispatcher(now, |it, _, _| it.expire_letters(now.wall));
+                    self.values(now, |it, known| it.resync(known, now.at));
                 }
                 Tick::LookAgain(key) => {
                     self.dispatcher(now, |it, known, facts| it.on_look_again(known, facts, now, &key));
@@ -237,16 +249,18 @@ impl Node {
 
     /// When to call [`Node::handle_timeout`], at the latest.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let Self { known, peers, local, election, publisher, dispatcher, .. } = self;
+        let Self { known, peers, local, election, publisher, dispatcher, values, .. } = self;
         let now = known.seen.at;
-        let next_delivery =
-            || dispatcher.next_delivery(known, &wiring::dispatcher_facts(now, known, peers, election, publisher));
+        let next_delivery = || {
+            dispatcher.next_delivery(known, &wiring::dispatcher_facts(now, known, peers, election, publisher, values))
+        };
         let owners = [
             peers.poll_timeout(known),
             local.poll_timeout(known),
             election.poll_timeout(known, &wiring::election_facts(now, known, peers, local, publisher, dispatcher)),
             publisher.poll_timeout(known),
             dispatcher.reconcile_at(),
+            values.poll_timeout(),
             if dispatcher.is_idle() { None } else { next_delivery() },
         ];
         owners.into_iter().chain([self.timers.next_at(), self.known.membership.poll_timeout()]).flatten().min()

@@ -4,16 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::effect::Effect;
-use super::{BeatError, ForgetError, Held, HoldError, Maintenance, ManualError, NoSuchApp, Node};
+use super::{BeatError, ForgetError, Held, HoldError, Maintenance, ManualError, NoSuchApp, Node, ValueError};
 use crate::config::Drain;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::local::Local;
 use crate::protocol::node_state::AppState;
 use crate::publisher::governor::Gate;
 use crate::types::event::{DeliveryId, Event, EventKind};
-use crate::types::name::{AppName, HandlerName, HoldName, NodeName};
+use crate::types::name::{AppName, HandlerName, HoldName, NodeName, ValueKey};
 use crate::types::snapshot::Snapshot;
+use crate::types::tag::Text;
 use crate::types::time::Now;
+use crate::types::value_status::{ValueResults, ValueStatus};
 
 impl Node {
     /// Takes a report of `app` that it is well, or why not, and returns its state from now on.
@@ -94,6 +96,22 @@ impl Node {
         }
         self.settle(now);
         Ok(())
+    }
+
+    /// Sets a cluster-wide value, or unsets it if there is no `text`.
+    ///
+    /// # Errors
+    /// If this node is no member, or there is no room for another key.
+    pub fn write_value(&mut self, now: Now, key: &ValueKey, text: Option<Text>) -> Result<ValueStatus, ValueError> {
+        self.values(now, |it, known| it.write(known, now, key, text)).inspect(|_| self.settle(now))
+    }
+
+    /// Each node's result for the latest write of `key`, as far as it is known. Nodes that have not finished are asked,
+    /// so a later call knows more. `None` if this node knows no write of `key`.
+    pub fn value_results(&mut self, now: Now, key: &ValueKey) -> Option<ValueResults> {
+        let handlers = self.dispatcher(now, |it, known, facts| it.value_result(known, facts, key));
+        let unseen = self.unseen().into_iter().cloned().collect();
+        self.values(now, |it, known| it.results(known, now.at, key, handlers, &unseen))
     }
 
     /// Queues an event for `handler` and `app`. `app` may be `None` if the handler sees only one application. The end

@@ -21,7 +21,8 @@ impl Node {
             it.may_go_on_alone(known, facts)
         });
         self.known.led_since = self.election.led_since();
-        if !self.known.dirty.is_empty() {
+        let mut has_changed = !self.known.dirty.is_empty();
+        if has_changed {
             let events = self.look(now);
             let changed = self.govern(now);
             self.deliver(now, &events, &changed);
@@ -31,6 +32,11 @@ impl Node {
         if self.publisher.govern_due(&self.known, now.at) || self.election.recount_at().is_some_and(|at| at <= now.at) {
             let changed = self.govern(now);
             self.carry_out(now, Effect::Reconcile(changed));
+            has_changed = true;
+        }
+        if self.values.take_change() || has_changed {
+            self.values(now, |it, known| it.pull(known, now.at));
+            self.dispatcher(now, |it, known, facts| it.offer_changes(known, facts, now));
         }
         if !self.dispatcher.is_idle() {
             self.dispatcher(now, |it, known, facts| {
@@ -41,8 +47,14 @@ impl Node {
         self.peers(now, |it, known| it.persist_receipts(known));
         self.end_leave(now);
         self.peers(now, |it, known| it.flush(known));
-        let outboxes =
-            [&self.peers.out, &self.local.out, &self.election.out, &self.publisher.out, &self.dispatcher.out];
+        let outboxes = [
+            &self.peers.out,
+            &self.local.out,
+            &self.election.out,
+            &self.publisher.out,
+            &self.dispatcher.out,
+            &self.values.out,
+        ];
         debug_assert!(outboxes.iter().all(|out| out.is_empty()), "each call of an owner has its effects");
     }
 
@@ -102,7 +114,7 @@ impl Node {
     /// A node that leaves finishes its runs, hands over the lead, and waits for the next leader.
     fn end_leave(&mut self, now: Now) {
         let Some(until) = self.local.leaves_by() else { return };
-        let runs = self.dispatcher.is_running();
+        let runs = self.dispatcher.is_running(&self.known);
         if !runs || now.at >= until {
             self.election(now, |it, known, _| it.hand_over(known, now.at));
         }

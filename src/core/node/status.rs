@@ -66,6 +66,7 @@ impl Node {
             datagrams: self.peers.counts().map(|(fate, count)| (fate.to_owned(), count)).collect(),
             deliveries: self.dispatcher.delivery_status(&self.known),
             dead: self.dispatcher.dead_letters().to_vec(),
+            values: self.values.status(),
         }
     }
 

@@ -17,6 +17,7 @@ use crate::publisher::Publisher;
 use crate::types::dns_report::DnsReport;
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, Now};
+use crate::values::Values;
 use crate::{dispatcher, election};
 
 pub(super) fn election_facts<'a>(
@@ -44,21 +45,25 @@ pub(super) fn dispatcher_facts<'a>(
     peers: &'a Peers,
     election: &'a Election,
     publisher: &'a Publisher,
+    values: &'a Values,
 ) -> dispatcher::Facts<'a> {
     dispatcher::Facts {
         governor: publisher.governor(),
         is_decided: publisher.is_decided(known, now) && election.is_accepted(),
+        is_stable: publisher.is_decided(known, now),
         leader: election.leader(known),
         has_quorum: election.has_quorum(known, now),
         may_start: known.is_ready() && !peers.is_reuniting() && election.may_act(known, now),
         told_until: election.told_until(now),
         is_one_of_two: election.is_one_of_two(known),
         unseen: peers.unseen(),
+        values: values.store(),
+        are_values_settled: values.is_settled(known),
     }
 }
 
 impl Node {
-    /// Calls the owner `peers`, and carries out its effects. The next three do the same for other owners.
+    /// Calls the owner `peers`, and carries out its effects. The next four do the same for other owners.
     pub(super) fn peers<T>(&mut self, now: Now, call: impl FnOnce(&mut Peers, &mut Known) -> T) -> T {
         let result = call(&mut self.peers, &mut self.known);
         self.peers.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
@@ -87,9 +92,15 @@ impl Node {
         now: Now,
         call: impl FnOnce(&mut Dispatcher, &Known, &dispatcher::Facts<'_>) -> T,
     ) -> T {
-        let facts = dispatcher_facts(now.at, &self.known, &self.peers, &self.election, &self.publisher);
+        let facts = dispatcher_facts(now.at, &self.known, &self.peers, &self.election, &self.publisher, &self.values);
         let result = call(&mut self.dispatcher, &self.known, &facts);
         self.dispatcher.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
+        result
+    }
+
+    pub(super) fn values<T>(&mut self, now: Now, call: impl FnOnce(&mut Values, &Known) -> T) -> T {
+        let result = call(&mut self.values, &self.known);
+        self.values.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
         result
     }
 
@@ -169,6 +180,17 @@ impl Node {
                 let report = DnsReport { foreign: addresses, names };
                 self.dispatcher.store_foreign(&self.known, now, sender, (handler, app), &report);
             }
+            Message::ValuesRequest { request, after } => {
+                self.values(now, |it, known| it.on_request(known, from, request, after.as_ref()));
+            }
+            Message::ValuesPage(page) => self.values(now, |it, known| it.on_page(known, now.at, from, &sender, page)),
+            Message::ResultRequest(key) => {
+                let handlers = self.dispatcher(now, |it, known, facts| it.value_result(known, facts, &key));
+                self.values(now, |it, _| it.on_result_request(from, key, handlers));
+            }
+            Message::ResultResponse { key, revision, result } => {
+                self.values(now, |it, known| it.on_result(known, (from, sender), &key, &revision, &result));
+            }
             // `peers` keeps all others.
             _ => {}
         }
@@ -180,7 +202,7 @@ impl Node {
             &mut message
             && !self.dispatcher.is_idle()
         {
-            let facts = &dispatcher_facts(now, &self.known, &self.peers, &self.election, &self.publisher);
+            let facts = &dispatcher_facts(now, &self.known, &self.peers, &self.election, &self.publisher, &self.values);
             *owed_for = self.dispatcher.owed_for(&self.known, facts, now);
         }
         message
@@ -192,6 +214,7 @@ impl Node {
             ready: self.says_ready(),
             handlers: self.dispatcher.handler_tags(&self.known),
             failing: self.dispatcher.failing_tags(),
+            values: Some(self.values.summary()),
             ..self.local.own_state(&self.known, sequence)
         }
     }

@@ -161,6 +161,10 @@ impl Peers {
             | Message::Follow { .. }
             | Message::LeaderUpdate(_)
             | Message::Claims(_)
+            | Message::ValuesRequest { .. }
+            | Message::ValuesPage(_)
+            | Message::ResultRequest(_)
+            | Message::ResultResponse { .. }
             | Message::Foreign { .. } => self.out.push(Effect::Received(from, sender.clone(), message)),
             Message::Challenge { nonce } => self.send(from, &Message::Response { nonce }),
             Message::Response { nonce } => {

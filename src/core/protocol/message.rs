@@ -6,10 +6,12 @@ use std::time::Duration;
 use crate::protocol::identity::{Identity, Place};
 use crate::protocol::node_state::{ShortDigest, Version};
 use crate::protocol::receipt::Receipt;
+use crate::protocol::values::Page;
 use crate::protocol::vote::{LeaderUpdate, Stamp, VoteRequest, VoteResponse};
 use crate::protocol::wire::Report;
 use crate::types::dns_report::RecordNames;
-use crate::types::name::{AppName, NodeName};
+use crate::types::name::{AppName, NodeName, ValueKey};
+use crate::types::value_status::ValueResult;
 
 /// One message.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -126,6 +128,26 @@ pub enum Message {
     },
     /// The answer to that, and to members without a vote at each decision.
     LeaderUpdate(LeaderUpdate),
+    /// To a member that has other cluster-wide values: asks for a page of them.
+    ValuesRequest {
+        /// A number that the page repeats.
+        request: u64,
+        /// The last key of the previous page.
+        after: Option<ValueKey>,
+    },
+    /// The answer to that.
+    ValuesPage(Page),
+    /// Asks a member what its handlers made of a value.
+    ResultRequest(ValueKey),
+    /// The answer to that.
+    ResultResponse {
+        /// The value's key.
+        key: ValueKey,
+        /// The revision that the sender has; empty if it has none.
+        revision: String,
+        /// The sender's result for that revision.
+        result: ValueResult,
+    },
 }
 
 /// What such a node needs besides receipts.

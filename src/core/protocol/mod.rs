@@ -10,5 +10,6 @@ pub mod receipt;
 pub mod replay;
 pub mod restart;
 pub mod route;
+pub mod values;
 pub mod vote;
 pub mod wire;

@@ -11,3 +11,4 @@ pub mod status;
 pub mod tag;
 pub mod text;
 pub mod time;
+pub mod value_status;

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
 use crate::types::tag::Tags;
+use crate::types::value_status::ValueStatus;
 
 /// The whole answer.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -73,6 +74,9 @@ pub struct Status {
     /// Deliveries that were given up, the oldest first; `/v1/deliveries` has them.
     #[serde(skip)]
     pub dead: Vec<Arc<StoredDelivery>>,
+    /// The cluster-wide values that are set, by key; `/v1/values` has them.
+    #[serde(skip)]
+    pub values: Vec<ValueStatus>,
 }
 
 impl Status {

@@ -6,14 +6,16 @@
 use std::time::Duration;
 
 use hyper::StatusCode;
-use picored_core::node::{BeatError, Held, HoldError, Input, Maintenance, ManualError, Notice};
+use picored_core::node::{BeatError, Held, HoldError, Input, Maintenance, ManualError, Notice, ValueError};
 use picored_core::types::event::{DeliveryId, EventKind, RunEnd};
-use picored_core::types::name::{AppName, HandlerName, HoldName, NodeName};
+use picored_core::types::name::{AppName, HandlerName, HoldName, NodeName, ValueKey};
+use picored_core::types::tag::Text;
+use picored_core::types::value_status::ValueStatus;
 
 use super::Driver;
 use super::handlers::Order;
 use super::reload::Request;
-use crate::admin::{self, AnyCall, Call, HandlerCall, NodeCall, Refusal, Reply};
+use crate::admin::{self, AnyCall, Call, HandlerCall, NodeCall, Refusal, Reply, ValueCall};
 use crate::telemetry::notices;
 
 impl Driver {
@@ -21,6 +23,7 @@ impl Driver {
         match call {
             AnyCall::Node(call) => self.node_command(call),
             AnyCall::Handler(call) => self.handler_command(call),
+            AnyCall::Value(call) => self.value_command(call),
         }
     }
 
@@ -53,6 +56,23 @@ impl Driver {
             }
             HandlerCall::Redeliver(Call { args, reply, .. }) => self.redeliver(&args.delivery, reply),
         }
+    }
+
+    fn value_command(&mut self, call: ValueCall) {
+        match call {
+            ValueCall::SetValue(Call { args, reply, .. }) => self.write_value(&args.key, Some(args.value), reply),
+            ValueCall::UnsetValue(Call { args, reply, .. }) => self.write_value(&args.key, None, reply),
+            ValueCall::PollResults(Call { args, reply, .. }) => {
+                let unknown = || Refusal::new(StatusCode::NOT_FOUND, format!("{} is not set", args.key));
+                let _ = reply.send(self.node.value_results(self.clock.now(), &args.key).ok_or_else(unknown));
+            }
+        }
+    }
+
+    fn write_value(&mut self, key: &ValueKey, text: Option<Text>, reply: Reply<ValueStatus>) {
+        let done = self.node.write_value(self.clock.now(), key, text);
+        let refused = |error: ValueError| Refusal::new(StatusCode::CONFLICT, error.to_string());
+        self.reply_when_persisted(done.map_err(refused), reply);
     }
 
     fn change_handler(&mut self, handler: HandlerName, order: Order, reply: Reply<admin::HandlerChange>) {

@@ -388,6 +388,11 @@ impl Driver {
                 Output::KeepReceipts(receipts) => self.state.keep_receipts(&receipts),
                 Output::Maintain(apps) => self.state.keep_maintenance(&apps),
                 Output::Hold(held) => self.state.keep_holds(&held),
+                Output::PersistValues { digest, store } => {
+                    self.state.persist_values(&store);
+                    let written = self.state.written();
+                    self.start(async move { Input::ValuesPersisted { digest, is_saved: written.await } });
+                }
                 Output::Keep(letter) => self.kept.keep(&letter),
                 Output::Settled(id) => self.kept.settle(&id),
                 Output::Notice(notice) => self.say(Word::Notice(notice), now.wall),

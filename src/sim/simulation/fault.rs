@@ -59,6 +59,7 @@ impl Simulation {
             maintained_by_clock: false,
             held_by_clock: false,
             held: Default::default(),
+            values: Default::default(),
             letters: Vec::new(),
             restart_note: self.machines[machine].restart_note.clone(),
             handlers: if self.without_handlers.contains(&machine) {

@@ -8,7 +8,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 /// All of the daemon's state files, each with the consequence of losing it.
-pub(super) const FILES: [(&str, &str); 10] = [
+pub(super) const FILES: [(&str, &str); 11] = [
     (
         "generation",
         "the clock decides on this node's generation. If peers refuse this node, its clock is behind: set it right and \
@@ -26,6 +26,7 @@ pub(super) const FILES: [(&str, &str); 10] = [
          out of the record by hand",
     ),
     ("receipts", "what was published last is learned from the other nodes"),
+    ("values", "the cluster-wide values are fetched from the other servers, if one of them has them"),
     (
         "picored.lock",
         "the components of handlers are pinned again as at their first use; what came from registries has \

@@ -1,7 +1,7 @@
 //! The state directory: the state that a node needs after a crash.
 //!
 //! It holds the highest generation used, the members' addresses and what they published, maintenance and holds, the
-//! node's own key, the journal (retries, dead letters, handler data), the cache of compiled handlers, and
+//! cluster-wide values, the node's own key, the journal (retries, dead letters, handler data), the cache of compiled handlers, and
 //! `picored.lock` with the components it names. Only one daemon can use it at a time. Every file is replaced atomically
 //! (write to a temporary file, sync, rename), so a reader sees either the old or the new version. The daemon opens the
 //! directory before it sends any packet; `picored check` only reads. Nothing here makes decisions about the cluster.
@@ -17,6 +17,7 @@ mod key;
 mod members;
 mod orders;
 mod restart;
+mod values;
 mod writer;
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
@@ -120,8 +121,8 @@ pub struct StateDir {
 }
 
 /// The small files that are replaced while the daemon runs, each with its initial content.
-const KEPT: [(&str, &str); 5] =
-    [("members", ""), ("maintenance", ""), ("holds", ""), ("claimed", ""), ("receipts", "[]")];
+const KEPT: [(&str, &str); 6] =
+    [("members", ""), ("maintenance", ""), ("holds", ""), ("claimed", ""), ("receipts", "[]"), (values::FILE, "{}")];
 
 impl StateDir {
     /// Opens and locks the directory, creating it (0700) if it is missing.
@@ -162,6 +163,8 @@ impl StateDir {
                 // Its pins must not be forgotten: see `retain_components`.
                 Some(_) if name == components::LOCK => {}
                 Some(reason) => damage::give_up(path, name, &reason),
+                // Releases up to 0.2.0 do not create it.
+                None if name == values::FILE && !inventory.has(name) => {}
                 None if is_known => {
                     if let Some(reason) = lost(path, name) {
                         damage::report(path, name, reason, None);

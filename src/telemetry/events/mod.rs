@@ -30,7 +30,7 @@ const ROOM: usize = REMEMBERED * 1536;
 const TEXT: usize = 1024;
 
 /// The kinds that no handler gets, in the order of [`Happening::kind`]'s documentation.
-const OTHER_KINDS: [&str; 31] = [
+const OTHER_KINDS: [&str; 33] = [
     "verdict",
     "refuted",
     "joined",
@@ -62,6 +62,8 @@ const OTHER_KINDS: [&str; 31] = [
     "observed-down",
     "problem",
     "problem-over",
+    "value-set",
+    "value-unset",
 ];
 
 /// All kinds.
@@ -89,7 +91,7 @@ pub struct Happening {
     /// refused), `drained` (it leaves when resolvers have forgotten it), `witness-up`, `witness-down` (the one that
     /// vouches for one of two answers, or does not), `observed-up`, `observed-down` (this node, an observer of the
     /// member's application, reaches it, or does not any more), `problem` (something keeps this node from its cluster or
-    /// puts the cluster at risk; `reason` is its kind), `problem-over`.
+    /// puts the cluster at risk; `reason` is its kind), `problem-over`, `value-set`, `value-unset`.
     pub kind: String,
     /// The event's id.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -100,6 +102,9 @@ pub struct Happening {
     /// The member that it is about.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,
+    /// The key of the cluster-wide value that it is about.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
     /// The application's state: `up`, `down`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
@@ -203,6 +208,12 @@ impl Happening {
                 let happened = if differs.is_some() { "config-mismatch" } else { "config-agreed" };
                 Self { handler: some(handler), member: some(node), text, ..kind(happened) }
             }
+            Notice::Value { key, text, node } => Self {
+                key: some(key),
+                member: node.as_ref().map(ToString::to_string),
+                text: Some(text.as_ref().map_or_else(|| key.to_string(), |text| format!("{key} = {text}"))),
+                ..kind(if text.is_some() { "value-set" } else { "value-unset" })
+            },
             Notice::Leader(Some(leader)) => Self { member: some(&leader.name), text: some(leader), ..kind("leader") },
             Notice::Leader(None) => {
                 Self { text: some(&"no majority of the members is there: nothing changes in DNS"), ..kind("no-leader") }

@@ -77,7 +77,7 @@ struct Line {
     /// The current run is not tried again, because its handler was removed.
     is_last_try: bool,
     waiting: Option<(Instant, Delivery)>,
-    /// The provider asked for a pause: this scope runs nothing before.
+    /// The provider asked for a pause, or changes are being coalesced: this scope runs nothing before.
     paused_until: Instant,
 }
 
@@ -104,12 +104,24 @@ impl Ledger {
     ///
     /// If another delivery already waits, a `reconcile` is dropped, as it adds nothing.
     pub fn offer(&mut self, now: Instant, key: ScopeKey, event: Event) -> Option<Delivery> {
-        let line = self.lines.entry(key.clone()).or_default();
-        if event.kind == EventKind::Reconcile && line.waiting.is_some() {
+        if event.kind == EventKind::Reconcile && self.waiting(&key).is_some() {
             return None;
         }
-        let due = Instant::max(now, line.paused_until);
+        self.replace(now, key, event)
+    }
+
+    /// Like [`Self::offer`], but a `reconcile` replaces the waiting delivery too.
+    pub fn replace(&mut self, now: Instant, key: ScopeKey, event: Event) -> Option<Delivery> {
+        let due = self.lines.get(&key).map_or(now, |line| now.max(line.paused_until));
         self.put(now, due, key, event).1
+    }
+
+    /// Starts no delivery of this scope before `until`.
+    pub fn pause(&mut self, key: &ScopeKey, until: Instant) {
+        if let Some(line) = self.lines.get_mut(key) {
+            line.paused_until = line.paused_until.max(until);
+            line.waiting.iter_mut().for_each(|(due, _)| *due = until.max(*due));
+        }
     }
 
     /// Queues `event` for a caller that waits for its run. It runs as soon as the line is free, whatever waited there
@@ -317,6 +329,7 @@ fn letter(delivery: &Delivery, outcome: Outcome, last: LastEnd) -> StoredDeliver
         event: event.kind,
         event_id: event.id.clone(),
         app: delivery.key.app.clone(),
+        event_app: event.app.clone().filter(|_| delivery.key.app.is_none()),
         member: event.member.clone(),
         happened: event.time,
         attempt: *attempt,

@@ -14,6 +14,7 @@ use crate::protocol::envelope::{Cluster, ClusterKey, Sealer};
 use crate::protocol::identity::Identity;
 use crate::protocol::message::{Digest, DigestLine, Entry, Message, Part, Standing};
 use crate::protocol::node_state::{HandlerTag, MAX_NODE_STATE, NodeState, Release, ShortDigest};
+use crate::protocol::values::Summary;
 use crate::protocol::wire::{Later, Report};
 use crate::types::name::{ClusterName, HandlerName, NodeName};
 
@@ -88,6 +89,7 @@ fn any_record(rng: &mut StdRng) -> Report {
     let record = NodeState {
         release: Release::OWN,
         tags: Default::default(),
+        values: maybe(rng, |rng| Summary { digest: any_number(rng), counter: any_number(rng) }),
         is_stopping: false,
         reasons: Default::default(),
         later: Later::default(),

@@ -22,12 +22,14 @@ mod reload;
 mod runner;
 #[cfg(test)]
 pub(crate) mod seeds;
+mod single_scope;
 mod stand_in;
 mod stream;
 mod tags;
 mod tcp;
 mod trouble;
 mod upgrade;
+mod values;
 mod verbs;
 mod witness;
 

@@ -36,3 +36,16 @@ fn reload_spreads_tags_and_port_and_handlers_see_the_granted_tags() {
     assert_eq!(with.apps[&www()].endpoints[2].port, 8080);
     assert_ne!(with.revision, without.revision);
 }
+
+#[test]
+fn changed_tag_reconciles_only_the_handlers_that_may_see_it() {
+    let mut net = Net::new(1);
+    net.settle_with(3, |_, settings| settings.handlers[0].tags = vec![Pattern::new("zone")]);
+    for (key, runs) in [("rack", 0), ("zone", 1)] {
+        let mut new = net.running_config(2);
+        new.tags = tags(&[(key, "a")]);
+        net.reconfigure(2, new).unwrap();
+        net.run(3000);
+        assert_eq!(net.runs().len(), runs, "{key}");
+    }
+}

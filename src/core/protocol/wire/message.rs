@@ -49,6 +49,10 @@ kinds!(Message {
     19 VoteResponse(answer),
     20 Follow { known, sent },
     21 LeaderUpdate(word),
+    26 ValuesRequest { request, after },
+    27 ValuesPage(page),
+    28 ResultRequest(key),
+    29 ResultResponse { key, revision, result },
 });
 
-alone!(Message, 22 kinds);
+alone!(Message, 30 kinds);

@@ -14,6 +14,7 @@
 mod broadcast;
 mod message;
 mod node_state;
+mod values;
 mod vote;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +27,7 @@ use serde::de::DeserializeOwned;
 
 pub use self::node_state::Report;
 use crate::protocol::node_state::ShortDigest;
-use crate::types::name::{AppName, NodeName, TagKey};
+use crate::types::name::{AppName, NodeName, TagKey, ValueKey};
 use crate::types::tag::Text;
 
 /// A value that travels.
@@ -115,7 +116,7 @@ macro_rules! plain {
     )+};
 }
 
-plain!(bool, u16, u64, String, IpAddr, SocketAddr, NodeName, AppName, ShortDigest, TagKey, Text);
+plain!(bool, u16, u64, String, IpAddr, SocketAddr, NodeName, AppName, ShortDigest, TagKey, ValueKey, Text);
 
 impl Wire for u8 {
     fn write(&self, to: &mut Vec<u8>) {

@@ -13,6 +13,7 @@ use std::net::IpAddr;
 use super::{Later, Wire, bytes, fields, kinds, read_sized, short_hash, size, write_sized};
 use crate::protocol::node_state::{AppReport, AppState, HandlerTag, NodeState, Release, ShortDigest, Version};
 use crate::protocol::reasons::Reasons;
+use crate::protocol::values::Summary;
 use crate::types::name::{AppName, NodeName};
 use crate::types::tag::Tags;
 
@@ -36,6 +37,7 @@ pub struct Report {
     reasons: Reasons,
     /// The node's tags, if it has no applications.
     tags: Tags,
+    values: Option<Summary>,
     later: Later,
 }
 
@@ -62,7 +64,7 @@ struct Description {
 
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
-    optional is_stopping, reasons, tags; later
+    optional is_stopping, reasons, tags, values; later
 });
 fields!(growing Description { name, port, publish, observers; optional tags, node_tags; later });
 fields!(fixed HandlerTag { name, config, component });
@@ -160,6 +162,7 @@ impl From<&NodeState> for Report {
             release,
             is_stopping: record.is_stopping,
             reasons: record.reasons.clone(),
+            values: record.values,
             tags: if record.apps.is_empty() { record.tags.clone() } else { Tags::new() },
             later,
         }
@@ -217,6 +220,7 @@ impl Report {
             release,
             is_stopping: self.is_stopping,
             reasons: self.reasons,
+            values: self.values,
             tags,
             later,
         })

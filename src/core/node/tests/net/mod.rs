@@ -20,6 +20,7 @@ use crate::dispatcher::stored_delivery::StoredDelivery;
 pub(crate) use crate::node::tests::seeds::seeds;
 use crate::protocol::identity::Place;
 use crate::protocol::receipt::Receipt;
+use crate::protocol::values::Store;
 use crate::types::digest::Digest;
 use crate::types::event::{DeliveryId, RunEnd};
 use crate::types::name::AppName;
@@ -97,6 +98,9 @@ pub(super) struct Net {
     pub(super) remembered: BTreeMap<usize, Vec<Place>>,
     pub(super) claimed: BTreeMap<usize, OwnedAddresses>,
     pub(super) receipts: BTreeMap<usize, Vec<Receipt>>,
+    /// The values that each disk keeps, and the disks that never finish writing them.
+    pub(super) values: BTreeMap<usize, Store>,
+    pub(super) stalled_disks: BTreeSet<usize>,
     /// A version whose runs all end like this.
     pub(super) bad_version: Option<(Digest, RunEnd)>,
     /// Nodes whose runs take nine seconds.
@@ -159,6 +163,8 @@ impl Net {
             remembered: BTreeMap::new(),
             claimed: BTreeMap::new(),
             receipts: BTreeMap::new(),
+            values: BTreeMap::new(),
+            stalled_disks: BTreeSet::new(),
             bad_version: None,
             slow: BTreeSet::new(),
             trace: Vec::new(),
@@ -335,6 +341,11 @@ impl Net {
                 }
                 Output::Settled(id) => drop(self.letters.entry(slot).or_default().remove(&id)),
                 Output::Remember(members) => drop(self.remembered.insert(slot, members)),
+                Output::PersistValues { .. } if self.stalled_disks.contains(&slot) => {}
+                Output::PersistValues { digest, store } => {
+                    self.values.insert(slot, *store);
+                    self.tell_later(slot, Input::ValuesPersisted { digest, is_saved: true });
+                }
                 Output::KeepClaimed(claimed) => drop(self.claimed.insert(slot, claimed)),
                 Output::KeepReceipts(receipts) => drop(self.receipts.insert(slot, receipts)),
             }

@@ -12,7 +12,7 @@ use crate::config::{
     TcpCheck,
 };
 use crate::dispatcher::versions::Takeover;
-use crate::node::{Input, Node, Settings};
+use crate::node::{Input, Node, Reconfiguration, Settings};
 use crate::protocol::envelope::ClusterKey;
 use crate::types::digest::Digest;
 use crate::types::event::EventKind;
@@ -107,6 +107,7 @@ impl Net {
                 actions: Vec::new(),
             }],
             restart_note: None,
+            values: self.values.get(&slot).cloned().unwrap_or_default(),
             letters: self.letters.get(&slot).into_iter().flat_map(BTreeMap::values).cloned().collect(),
             random: self.rng.random(),
         }
@@ -116,6 +117,27 @@ impl Net {
     pub(crate) fn start(&mut self, slot: usize) {
         let settings = self.settings(slot);
         self.start_as(slot, settings);
+    }
+
+    /// Like [`Self::settle`], with settings that `change` has adjusted for each slot.
+    pub(crate) fn settle_with(&mut self, count: usize, change: impl Fn(usize, &mut Settings)) {
+        (0..count).for_each(|slot| self.start_with(slot, |settings| change(slot, settings)));
+        self.run_until("all are joined and up", 30_000, |net| net.all_see_up(count));
+        self.run(25_000);
+        self.trace.clear();
+    }
+
+    pub(crate) fn start_with(&mut self, slot: usize, change: impl FnOnce(&mut Settings)) {
+        let mut settings = self.settings(slot);
+        change(&mut settings);
+        self.start_as(slot, settings);
+    }
+
+    /// The config that a node has now.
+    pub(crate) fn running_config(&self, slot: usize) -> Reconfiguration {
+        let Settings { tags, apps, handlers, seeds, expect, two_node, witness, governor, .. } =
+            self.node(slot).known.settings.clone();
+        Reconfiguration { tags, apps, handlers, seeds, expect, two_node, witness, governor }
     }
 
     pub(crate) fn start_as(&mut self, slot: usize, settings: Settings) {

@@ -1,0 +1,213 @@
+//! `picored set`, `get` and `unset`: the cluster-wide values.
+
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use picored_core::config::Spoken;
+use picored_core::protocol::values::MAX_VALUES;
+use picored_core::types::name::ValueKey;
+use picored_core::types::status::all;
+use picored_core::types::tag::{MAX_TEXT_LEN, Text};
+use picored_core::types::value_status::{NodeResult, ResultState, ValueResults, ValueStatus};
+
+use super::client::Daemon;
+use super::maintenance::duration;
+use crate::admin::{PollResults, SetValue, UnsetValue, client};
+
+/// How often `--wait` asks the daemon for the results.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Set a value for the whole cluster
+///
+/// Every server stores the value and runs the handlers that list its key in `values`, also if the text is the same as
+/// before. A server that is off does so when it is back. If two servers set a key at once, one value wins everywhere.
+///
+/// A cluster has at most 64 values. A value has at most 256 letters, digits and `._:/+=@-`, and does not start with `-`.
+/// Values are not secret.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:\n  picored set release v2\n  picored set release v2 --wait --timeout 30m")]
+pub(super) struct SetArgs {
+    /// The key
+    key: ValueKey,
+    /// The value
+    value: Text,
+    #[command(flatten)]
+    wait: Wait,
+    #[command(flatten)]
+    daemon: Daemon,
+}
+
+const _: () = assert!(MAX_VALUES == 64 && MAX_TEXT_LEN == 256, "the help says so");
+
+/// Show a cluster-wide value, or all of them
+///
+/// Shows this server's copy. With a key, it prints only the value, and fails if the key is not set.
+///
+/// With --json: an object with `key`, `value`, `revision` and `node` (the server on which it was set), or an array of them.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:\n  picored get\n  picored get release")]
+pub(super) struct GetArgs {
+    /// The key [default: all keys]
+    key: Option<ValueKey>,
+    #[command(flatten)]
+    daemon: Daemon,
+}
+
+/// Remove a cluster-wide value
+///
+/// It is no error if the key is not set.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  picored unset release")]
+pub(super) struct UnsetArgs {
+    /// The key
+    key: ValueKey,
+    #[command(flatten)]
+    wait: Wait,
+    #[command(flatten)]
+    daemon: Daemon,
+}
+
+#[derive(Debug, clap::Args)]
+struct Wait {
+    /// Wait for each server's result; fail if a server failed, is unreachable or did not finish
+    #[arg(long)]
+    wait: bool,
+    /// How long to wait at most, such as 30s or 1h
+    #[arg(long, value_name = "TIME", value_parser = duration, default_value = "10m", requires = "wait")]
+    timeout: Duration,
+}
+
+pub(super) fn set(args: &SetArgs) -> anyhow::Result<ExitCode> {
+    let write = args.daemon.send(&SetValue { key: args.key.clone(), value: args.value.clone() })?;
+    report(&args.daemon, &write, &args.wait)
+}
+
+pub(super) fn unset(args: &UnsetArgs) -> anyhow::Result<ExitCode> {
+    let write = args.daemon.send(&UnsetValue { key: args.key.clone() })?;
+    report(&args.daemon, &write, &args.wait)
+}
+
+pub(super) fn get(args: &GetArgs) -> anyhow::Result<ExitCode> {
+    let values: Vec<ValueStatus> = args.daemon.ask(async |socket| client::get(&socket).await)?;
+    let text = |status: &ValueStatus| status.value.as_ref().map(ToString::to_string).unwrap_or_default();
+    match (&args.key, args.daemon.json) {
+        (None, true) => super::print_json(&values)?,
+        (None, false) => {
+            let rows = values.iter().map(|status| [status.key.to_string(), text(status), status.node.to_string()]);
+            super::print(&super::table(["KEY", "VALUE", "SET ON"], rows))?;
+        }
+        (Some(key), is_json) => match values.iter().find(|status| status.key == *key) {
+            Some(status) if is_json => super::print_json(status)?,
+            Some(status) => super::print(&(text(status) + "\n"))?,
+            None => anyhow::bail!("{key} is not set: `picored get` lists the values"),
+        },
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Prints a write that the daemon has accepted, and what becomes of it on the other servers.
+fn report(daemon: &Daemon, write: &ValueStatus, wait: &Wait) -> anyhow::Result<ExitCode> {
+    if !daemon.json {
+        super::print(&(describe(write) + "\n"))?;
+    }
+    let started = Instant::now();
+    let results = loop {
+        let results = daemon.send(&PollResults { key: write.key.clone() })?;
+        let is_over = results.write != *write || servers(&results, ResultState::Pending).is_none();
+        if !wait.wait || is_over || started.elapsed() >= wait.timeout {
+            break results;
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    };
+    if !wait.wait {
+        super::warn(&warnings(write, &results));
+        if daemon.json {
+            super::print_json(write)?;
+        }
+        return Ok(ExitCode::SUCCESS);
+    }
+    if let Some(replaced) = replaced(write, &results) {
+        anyhow::bail!(replaced);
+    }
+    if daemon.json {
+        super::print_json(&results)?;
+    } else {
+        let row = |it: &NodeResult| [it.node.to_string(), it.result.state.as_str().to_owned(), it.result.text.clone()];
+        super::print(&super::table(["SERVER", "RESULT", "DETAILS"], results.results.iter().map(row)))?;
+    }
+    failure(&results, wait.timeout).map_or(Ok(ExitCode::SUCCESS), |failure| Err(anyhow::anyhow!(failure)))
+}
+
+fn describe(ValueStatus { key, value, .. }: &ValueStatus) -> String {
+    value.as_ref().map_or_else(|| format!("{key} is unset"), |value| format!("{key} is {value}"))
+}
+
+/// The names of the servers with this result, if there are any.
+fn servers(results: &ValueResults, state: ResultState) -> Option<String> {
+    let names: Vec<_> = results.results.iter().filter(|it| it.result.state == state).map(|it| &it.node).collect();
+    (!names.is_empty()).then(|| all(&names))
+}
+
+fn replaced(write: &ValueStatus, ValueResults { write: latest, .. }: &ValueResults) -> Option<String> {
+    (latest != write).then(|| format!("a newer change on {} has replaced this one: {}", latest.node, describe(latest)))
+}
+
+fn warnings(write: &ValueStatus, results: &ValueResults) -> Vec<String> {
+    let unreachable = servers(results, ResultState::Unreachable).map(|names| {
+        format!("cannot reach {names}: the change arrives there later, unless a newer one has replaced it by then")
+    });
+    let too_old = servers(results, ResultState::TooOld)
+        .map(|names| format!("picored on {names} is too old for values: the change arrives there after an upgrade"));
+    [replaced(write, results), unreachable, too_old].into_iter().flatten().collect()
+}
+
+/// Why `--wait` fails, if it does. A server whose release is too old has no handler for values, so it does not count.
+fn failure(results: &ValueResults, timeout: Duration) -> Option<String> {
+    let late = format!("not finished within {} on", Spoken(timeout));
+    let reasons = [
+        (ResultState::Failed, "failed on"),
+        (ResultState::Unreachable, "cannot reach"),
+        (ResultState::Pending, late.as_str()),
+    ];
+    let reasons =
+        reasons.into_iter().filter_map(|(state, reason)| Some(format!("{reason} {}", servers(results, state)?)));
+    let reasons = reasons.collect::<Vec<_>>().join("; ");
+    (!reasons.is_empty()).then(|| format!("{reasons}. The change stays in effect: {}", describe(&results.write)))
+}
+
+#[cfg(test)]
+mod tests {
+    use picored_core::types::value_status::ValueResult;
+
+    use super::*;
+
+    fn results(states: &[ResultState]) -> ValueResults {
+        let (key, node) = ("release".parse().unwrap(), "web1".parse().unwrap());
+        let write = ValueStatus { key, value: "v2".parse().ok(), revision: "1-web1".into(), node };
+        let result = |(state, number): (&ResultState, u8)| NodeResult {
+            node: format!("web{number}").parse().unwrap(),
+            result: ValueResult::new(*state, ""),
+        };
+        ValueResults { write, results: states.iter().zip(1..).map(result).collect() }
+    }
+
+    #[test]
+    fn wait_fails_unless_every_server_that_can_has_finished() {
+        use ResultState::{Done, Failed, NoHandler, Pending, TooOld, Unreachable};
+        let failure = |states| failure(&results(states), Duration::from_secs(30));
+        assert_eq!(failure(&[Done, NoHandler, TooOld]), None);
+        assert_eq!(
+            failure(&[Failed, Failed, Unreachable, Pending, Done]).unwrap(),
+            "failed on web1 and web2; cannot reach web3; not finished within 30s on web4. The change stays in effect: \
+             release is v2"
+        );
+    }
+
+    #[test]
+    fn lost_write_is_reported() {
+        let results = results(&[ResultState::Done]);
+        assert_eq!(warnings(&results.write, &results), [""; 0]);
+        let own = ValueStatus { revision: "1-web0".into(), ..results.write.clone() };
+        assert_eq!(warnings(&own, &results), ["a newer change on web1 has replaced this one: release is v2"]);
+    }
+}

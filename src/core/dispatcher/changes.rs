@@ -1,0 +1,157 @@
+//! Queues a `reconcile` when something that a handler may read has changed, although no event says so.
+//!
+//! The dispatcher compares the handler's snapshot with the previous one. A handler with a single scope runs for every
+//! difference. For other handlers only tags matter here, because events and published sets have their own paths.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::single_scope::has_single_scope;
+use super::{Dispatcher, Facts};
+use crate::cluster::known::Known;
+use crate::config::Handler;
+use crate::dispatcher::ledger::{Delivery, ScopeKey};
+use crate::types::event::{Event, EventKind, Outcome};
+use crate::types::name::HandlerName;
+use crate::types::snapshot::Snapshot;
+use crate::types::time::Now;
+
+/// Why a handler reconciles: the `cause` attribute of the event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cause {
+    /// The node has started, or the handler is new or has another config.
+    Start,
+    /// The node is part of a majority again.
+    Majority,
+    Values,
+    Endpoints,
+    Members,
+    Tags,
+}
+
+impl Cause {
+    const fn as_str(self) -> &'static str {
+        match self {
+            Self::Start => "start",
+            Self::Majority => "majority",
+            Self::Values => "values",
+            Self::Endpoints => "endpoints",
+            Self::Members => "members",
+            Self::Tags => "tags",
+        }
+    }
+
+    /// The first difference between two snapshots.
+    fn between(old: &Snapshot, new: &Snapshot) -> Option<Self> {
+        let [old_sets, new_sets] = [old, new].map(|it| it.apps.iter().map(|(app, set)| (app, &set.endpoints)));
+        let [old_members, new_members] =
+            [old, new].map(|it| it.members.iter().map(|it| (&it.name, it.state, it.address)));
+        let differences = [
+            (Self::Values, old.values != new.values),
+            (Self::Endpoints, old_sets.ne(new_sets)),
+            (Self::Members, old_members.ne(new_members)),
+            (Self::Tags, tags_differ(old, new)),
+        ];
+        differences.into_iter().find_map(|(cause, differs)| differs.then_some(cause))
+    }
+}
+
+fn tags_differ(old: &Snapshot, new: &Snapshot) -> bool {
+    let [old_tags, new_tags] = [old, new].map(|snapshot| {
+        let tagged = snapshot.members.iter().filter(|member| !member.tags.is_empty());
+        tagged.map(|member| (&member.name, &member.tags)).collect::<BTreeMap<_, _>>()
+    });
+    old_tags != new_tags || old.app_tags != new.app_tags
+}
+
+/// What the dispatcher saw when it last looked for changes that concern one handler.
+#[derive(Debug, Default)]
+pub(super) struct Watch {
+    pub(super) seen: Option<Arc<Snapshot>>,
+    /// Whether this node was part of a majority. `None` until it has been.
+    had_majority: Option<bool>,
+}
+
+impl Watch {
+    /// Records that this node was cut off, or saw no leader for longer than an election takes.
+    pub(super) fn lose_majority(&mut self) {
+        self.had_majority = self.had_majority.map(|_| false);
+    }
+}
+
+impl Dispatcher {
+    /// Queues the runs for everything that has changed since the last call.
+    pub(crate) fn offer_changes(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+        for handler in &known.settings.handlers {
+            if has_single_scope(handler) {
+                self.offer_to_single(known, facts, now, handler);
+            } else if !handler.tags.is_empty() {
+                self.offer_tags(known, facts, now, handler);
+            }
+        }
+    }
+
+    /// Runs a handler as at its start, because the config of its files or actions has changed.
+    pub(crate) fn on_targets_changed(&mut self, known: &Known, facts: &Facts<'_>, now: Now, handler: &HandlerName) {
+        if let Some(book) = self.books.get_mut(handler) {
+            book.watch.seen = None;
+        }
+        self.offer_changes(known, facts, now);
+    }
+
+    fn offer_tags(&mut self, known: &Known, facts: &Facts<'_>, now: Now, handler: &Handler) {
+        let snapshot = Arc::new(Self::snapshot(known, facts, handler, None));
+        let Some(book) = self.books.get_mut(&handler.name) else { return };
+        if book.watch.seen.replace(snapshot.clone()).is_some_and(|old| tags_differ(&old, &snapshot)) {
+            self.reconcile(known, facts, now, &handler.name);
+        }
+    }
+
+    fn offer_to_single(&mut self, known: &Known, facts: &Facts<'_>, now: Now, handler: &Handler) {
+        let key = ScopeKey { handler: handler.name.clone(), app: None };
+        let snapshot = self.own_scopes.contains(&key).then(|| Arc::new(self.current_snapshot(known, facts, handler)));
+        let Some(watch) = self.books.get_mut(&handler.name).map(|book| &mut book.watch) else { return };
+        if !known.sees_majority() {
+            watch.lose_majority();
+        }
+        let old = std::mem::replace(&mut watch.seen, snapshot.clone());
+        let Some(new) = snapshot else { return };
+        let is_back = facts.has_quorum && watch.had_majority.replace(true) == Some(false);
+        let cause = match old {
+            _ if is_back => Some(Cause::Majority),
+            Some(old) => Cause::between(&old, &new),
+            None => Some(Cause::Start),
+        };
+        let Some(cause) = cause else { return };
+        // A grant of values subscribes to their changes, whatever `on` says.
+        let may_be_values =
+            !handler.values.is_empty() && matches!(cause, Cause::Start | Cause::Majority | Cause::Values);
+        if handler.on.contains(&EventKind::Reconcile) || may_be_values {
+            self.offer_cause(known, facts, now, key, cause);
+        } else if cause == Cause::Majority {
+            // What this node saw of the others in the meantime may never have happened.
+            for delivery in self.ledger.cancel(|other| *other == key) {
+                self.end(delivery, Outcome::Cancelled, None, Duration::ZERO);
+            }
+        }
+    }
+
+    fn offer_cause(&mut self, known: &Known, facts: &Facts<'_>, now: Now, key: ScopeKey, cause: Cause) {
+        // A waiting delivery will read the newest snapshot too. It is replaced if it has failed before, or if its event
+        // comes from a time without a majority.
+        let suffices = |waiting: &Delivery| match cause {
+            Cause::Start => true,
+            Cause::Majority => false,
+            _ => waiting.attempt == 1 && (facts.has_quorum || waiting.event.kind == EventKind::Reconcile),
+        };
+        if self.ledger.waiting(&key).is_some_and(suffices) {
+            return self.ledger.hurry(now.at, &key.handler);
+        }
+        let attributes = vec![("cause".to_owned(), cause.as_str().to_owned())];
+        let event = Event { attributes, ..self.reconcile_event(known, now, &key) };
+        if let Some(replaced) = self.ledger.replace(now.at, key, event) {
+            self.supersede(now, replaced);
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! What this node's handlers have made of the current value of a key, for `picored set --wait`.
+
+use super::single_scope::Ended;
+use super::{Dispatcher, Facts};
+use crate::cluster::known::Known;
+use crate::config::Handler;
+use crate::dispatcher::ledger::{Pending, ScopeKey};
+use crate::types::name::ValueKey;
+use crate::types::value_status::{ResultState, ValueResult};
+
+impl Dispatcher {
+    /// The worst result among the handlers that may read `key`.
+    pub(crate) fn value_result(&self, known: &Known, facts: &Facts<'_>, key: &ValueKey) -> ValueResult {
+        let readers = known.settings.handlers.iter().filter(|handler| handler.values.contains(key));
+        let results = readers.map(|handler| {
+            let (state, text) = self.handler_result(known, facts, handler, key);
+            let separator = if text.is_empty() { "" } else { ": " };
+            ValueResult::new(state, &format!("{}{separator}{text}", handler.name))
+        });
+        let none = || ValueResult::new(ResultState::NoHandler, "it has no handler for this key");
+        results.max_by_key(|result| result.state).unwrap_or_else(none)
+    }
+
+    fn handler_result<'a>(
+        &'a self,
+        known: &Known,
+        facts: &Facts<'_>,
+        handler: &Handler,
+        key: &ValueKey,
+    ) -> (ResultState, &'a str) {
+        let value = facts.values.value(key);
+        let has_read = |run: &&Ended| run.values.get(key) == value.as_ref();
+        let runs = self.books.get(&handler.name).map(|book| &book.runs);
+        if let Some(run) = runs.and_then(|runs| runs.done.as_ref()).filter(has_read) {
+            return (ResultState::Done, &run.text);
+        }
+        if let Some(run) = runs.and_then(|runs| runs.failed.as_ref()).filter(has_read) {
+            return (ResultState::Failed, &run.text);
+        }
+        let scope = ScopeKey { handler: handler.name.clone(), app: None };
+        if self.ledger.all_pending().any(|pending| matches!(pending, Pending::Running(run) if run.key == scope)) {
+            return (ResultState::Pending, "still running");
+        }
+        match self.runner(known, facts, &scope) {
+            Some(runner) if *runner != known.settings.name => (ResultState::NoHandler, "runs on another server"),
+            _ if !facts.has_quorum => (ResultState::Pending, "waits for a majority of the servers"),
+            _ => (ResultState::Pending, "has not started yet"),
+        }
+    }
+}

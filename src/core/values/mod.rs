@@ -1,0 +1,157 @@
+//! Owns this node's copy of the cluster-wide values: writes of operators, persistence, and replication.
+//!
+//! Each node state has a digest of its node's store. A node pulls the store of any member whose digest it does not know
+//! (`pull`), so values cost no traffic while all nodes agree. The leader plays no part.
+
+mod pull;
+mod results;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rand::rngs::StdRng;
+
+use crate::cluster::known::Known;
+use crate::node::boundary::{Notice, Output};
+use crate::node::effect::{Effect, Outbox};
+use crate::protocol::values::{MAX_COUNTER, MAX_VALUES, Store, Summary, Write};
+use crate::types::name::ValueKey;
+use crate::types::tag::Text;
+use crate::types::time::Now;
+use crate::types::value_status::ValueStatus;
+
+/// Why a value is not written.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ValueError {
+    /// The node cannot know the counters of its cluster yet.
+    #[error(
+        "this server has not joined its cluster yet, so an older value could override this one: see `picored status`, \
+         or run the command on another server"
+    )]
+    NotJoined,
+    /// The node may end before another one has the value.
+    #[error("this server is leaving its cluster: run the command on another server")]
+    Leaving,
+    /// There is no room for another key.
+    #[error(
+        "cannot add {0}: a cluster has at most {MAX_VALUES} values. `picored get` lists them, and `picored unset KEY` \
+         makes room"
+    )]
+    TooMany(ValueKey),
+    /// No write can be newer than those that exist.
+    #[error("the counter of values has reached its limit: the clock or the state_dir of a server is damaged")]
+    CounterExhausted,
+}
+
+/// The values, and the transfers and questions that concern them.
+#[derive(Debug)]
+pub(crate) struct Values {
+    store: Store,
+    summary: Summary,
+    /// Whether the disk has the store; `None` while it is being written.
+    is_saved: Option<bool>,
+    /// Whether the store has changed since the last call of [`Self::take_change`].
+    has_changed: bool,
+    pull: pull::State,
+    polls: BTreeMap<ValueKey, results::Poll>,
+    rng: StdRng,
+    pub(crate) out: Outbox,
+}
+
+fn status(key: &ValueKey, write: &Write) -> ValueStatus {
+    ValueStatus { key: key.clone(), value: write.text.clone(), revision: write.revision(), node: write.node.clone() }
+}
+
+impl Values {
+    /// Starts with the store from the disk.
+    pub(crate) fn new(saved: &Store, rng: StdRng) -> Self {
+        let mut store = Store::default();
+        if saved.is_valid() {
+            store.merge(saved);
+        }
+        Self {
+            summary: store.summary(),
+            store,
+            is_saved: Some(true),
+            has_changed: false,
+            pull: pull::State::default(),
+            polls: BTreeMap::new(),
+            rng,
+            out: Outbox::default(),
+        }
+    }
+
+    pub(crate) const fn store(&self) -> &Store {
+        &self.store
+    }
+
+    pub(crate) const fn summary(&self) -> Summary {
+        self.summary
+    }
+
+    /// The values that are set.
+    pub(crate) fn status(&self) -> Vec<ValueStatus> {
+        self.store.live().map(|(key, write)| status(key, write)).collect()
+    }
+
+    /// Whether handlers may act on the store: it has been written to the disk, and no newer one is about to arrive.
+    pub(crate) fn is_settled(&self, known: &Known) -> bool {
+        self.is_saved.is_some() && !self.pull.is_catching_up(known)
+    }
+
+    pub(crate) fn take_change(&mut self) -> bool {
+        std::mem::take(&mut self.has_changed)
+    }
+
+    /// Sets `key`, or unsets it if there is no `text`.
+    pub(crate) fn write(
+        &mut self,
+        known: &Known,
+        now: Now,
+        key: &ValueKey,
+        text: Option<Text>,
+    ) -> Result<ValueStatus, ValueError> {
+        if !known.is_member() {
+            return Err(if known.is_leaving { ValueError::Leaving } else { ValueError::NotJoined });
+        }
+        if text.is_some() && self.store.value(key).is_none() && self.store.live().count() >= MAX_VALUES {
+            return Err(ValueError::TooMany(key.clone()));
+        }
+        // The node states cover writes that this node has not pulled yet. The clock covers those beyond a partition.
+        let announced = known.node_states.iter().filter_map(|record| Some(record.values?.counter));
+        let highest = announced.filter(|counter| *counter <= MAX_COUNTER).fold(self.summary.counter, u64::max);
+        let write = Write { counter: now.wall.0.max(highest + 1), node: known.settings.name.clone(), text };
+        if write.counter > MAX_COUNTER {
+            return Err(ValueError::CounterExhausted);
+        }
+        let written = status(key, &write);
+        self.merge(&Store { floor: 0, entries: [(key.clone(), write)].into() });
+        Ok(written)
+    }
+
+    /// Merges `other` into the store. A change is persisted, announced and reported.
+    fn merge(&mut self, other: &Store) {
+        let before = self.store.clone();
+        self.store.merge(other);
+        if self.store == before {
+            return;
+        }
+        self.pull.record_merged(self.summary.digest);
+        (self.summary, self.is_saved, self.has_changed) = (self.store.summary(), None, true);
+        self.polls.retain(|key, _| self.store.entries.get(key) == before.entries.get(key));
+        self.out.output(Output::PersistValues { digest: self.summary.digest, store: Box::new(self.store.clone()) });
+        self.out.push(Effect::Announce);
+        let keys: BTreeSet<_> = before.live().chain(self.store.live()).map(|(key, _)| key).collect();
+        for key in keys.into_iter().filter(|key| before.value(key) != self.store.value(key)) {
+            let write = self.store.entries.get(key);
+            let (text, node) = (write.and_then(|it| it.text.clone()), write.map(|it| it.node.clone()));
+            self.out.notice(Notice::Value { key: key.clone(), text, node });
+        }
+    }
+
+    /// The disk has taken or refused the store with this digest.
+    pub(crate) fn on_persisted(&mut self, digest: u64, is_saved: bool) {
+        if digest == self.summary.digest {
+            self.is_saved = Some(is_saved);
+        }
+    }
+}
