@@ -11,7 +11,7 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use picored_core::config::diff::{Kind, Plan, Subject, diff};
 use picored_core::config::{Config, Handler, Source};
-use picored_core::node::Reconfiguration;
+use picored_core::node::{Input, Reconfiguration};
 use picored_core::permissions::lock::needs_pin;
 use picored_core::types::name::{AppName, HandlerName};
 use tokio::task::JoinHandle;
@@ -157,7 +157,7 @@ impl Driver {
         let conflict = |reason: String| Refusal::new(StatusCode::CONFLICT, format!("nothing was changed: {reason}"));
         if plan.needs_restart() {
             let keys = plan.restart.join(", ");
-            return Err(conflict(format!("a running node cannot change {keys}: restart it, or undo that change")));
+            return Err(conflict(format!("a running server cannot change {keys}: restart it, or undo that change")));
         }
         if plan.is_empty() {
             // Files that the config names may still have changed, such as a renewed `ca_file`.
@@ -189,6 +189,9 @@ impl Driver {
         for input in self.handlers.replace(&config.handlers, found) {
             self.tell(Some(input));
         }
+        for handler in with_changed_targets(&self.reload.config, &config) {
+            self.tell(Some(Input::HandlerTargetsChanged { handler }));
+        }
         let held = plan.changes.iter().filter(|change| change.change == Kind::Held);
         for handler in &config.handlers {
             if held.clone().any(|held| held.name.as_deref() == Some(handler.name.as_str())) {
@@ -198,6 +201,16 @@ impl Driver {
         self.reload.config = Arc::new(config);
         Ok(Reloaded { applied: true, plan, warnings })
     }
+}
+
+/// The handlers whose own section is unchanged, but not that of a file or an action which they are granted.
+fn with_changed_targets(old: &Config, new: &Config) -> Vec<HandlerName> {
+    let has_changed_target = |handler: &&Handler| {
+        handler.files.iter().any(|name| old.files.get(name) != new.files.get(name))
+            || handler.actions.iter().any(|name| old.actions.get(name) != new.actions.get(name))
+    };
+    let unchanged = new.handlers.iter().filter(|handler| old.handlers.contains(handler));
+    unchanged.filter(has_changed_target).map(|handler| handler.name.clone()).collect()
 }
 
 fn answer(requests: Vec<Request>, done: &Result<Reloaded, Refusal>) {
