@@ -75,7 +75,7 @@ async fn an_upgrade_runs_at_once_and_a_rollback_ends_it() {
     assert_eq!(rollback(&node, "told").await.unwrap().version, version(&new));
     said(&node, "new.").await;
     assert!(rollback(&node, "told").await.unwrap_err().starts_with("409 there is nothing to go back to"));
-    assert!(upgrade(&node, "other", new).await.unwrap_err().starts_with("404 this node has no handler other"));
+    assert!(upgrade(&node, "other", new).await.unwrap_err().starts_with("404 this server has no handler other"));
     stop(node).await;
 }
 

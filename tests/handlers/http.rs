@@ -79,7 +79,7 @@ async fn a_node_without_majority_sends_no_requests() {
         host.may_act_until(Duration::ZERO);
         let fenced = RunEnd::Stopped(
             StopReason::Fenced,
-            "this node is not the leader, and has not heard from it for a moment".into(),
+            "this server is not the leader, and has not heard from it for a moment".into(),
         );
         assert_eq!(run(&loaded).await, fenced, "{fixture}");
         assert_eq!(server.seen().len(), 0, "{fixture}");

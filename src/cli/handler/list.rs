@@ -1,4 +1,4 @@
-//! `picored handler list`: the handlers of a running node, their state, and the rights that they lack.
+//! `picored handler list`: the handlers of a running daemon, their state, and the rights that they lack.
 
 use std::process::ExitCode;
 
@@ -8,7 +8,7 @@ use crate::admin::client;
 use crate::cli::client::Daemon;
 use crate::telemetry::log::printable;
 
-/// List the handlers of a running node, their state and missing rights
+/// List the handlers of a running daemon, their state and missing rights
 ///
 /// VERSION is the start of the component's SHA-256, and why this component runs: `pinned` in `picored.lock`, `builtin` if
 /// it is part of picored, or `unpinned` if the handler's file is watched. MISSING counts the rights that a handler asks

@@ -17,7 +17,7 @@ use crate::storage::config_file::{self, USUAL};
 
 /// Remove a handler's section from the config
 ///
-/// The rest of the file stays as it is. Run `picored reload` afterwards: the node then stops the handler and forgets its
+/// The rest of the file stays as it is. Run `picored reload` afterwards: the daemon then stops the handler and forgets its
 /// pinned component.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored handler remove dns && picored reload")]

@@ -12,9 +12,9 @@ use super::verify::minisign_keys;
 use crate::admin::client;
 use crate::cli::client::Daemon;
 
-/// Replace the component of a handler while the node runs
+/// Replace the component of a handler while the daemon runs
 ///
-/// The node checks, compiles and tries the new component first. If that fails, the old one keeps running, and you see the
+/// The daemon checks, compiles and tries the new component first. If that fails, the old one keeps running, and you see the
 /// reason. Otherwise the new one takes over between two runs. If its first three runs fail, the old one comes back, unless
 /// that one had failed as well.
 ///
@@ -41,7 +41,7 @@ pub(super) fn run(Args { name, source, daemon }: &Args) -> anyhow::Result<ExitCo
     let demanded = match &config {
         Some(config) => demanded(config, name, daemon)?,
         None if matches!(source, Source::Oci(_)) || may_demand(&running(name, daemon)?) => {
-            bail!("the node's config says which signature is required: name the config with --config")
+            bail!("the server's config says which signature is required: name the config with --config")
         }
         None => None,
     };

@@ -49,7 +49,7 @@ enum InvalidEntry {
     Foreign,
     #[error("it belongs to another component or another version of picored")]
     Other,
-    #[error("its MAC is wrong: it was altered, or written with another node's key")]
+    #[error("its MAC is wrong: it was altered, or written with another server's key")]
     Mac,
 }
 

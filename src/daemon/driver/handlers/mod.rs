@@ -212,7 +212,7 @@ impl Handlers {
         match self.slots.get(name) {
             None => {
                 let reason =
-                    format!("this node has no handler {name}; if its config has one now, run `picored reload`");
+                    format!("this server has no handler {name}; if its config has one now, run `picored reload`");
                 Err(Refusal::new(StatusCode::NOT_FOUND, reason))
             }
             Some(slot) if slot.is_changing => {

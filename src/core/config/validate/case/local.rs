@@ -114,7 +114,7 @@ pub(super) fn file(table: &Table<'_>, findings: &mut Findings) -> Result<Expecte
 
 pub(super) fn action(table: &Table<'_>, findings: &mut Findings) -> Result<ExpectedAction, Reported> {
     let name = value::name(table, "name", "\"deploy\"", findings);
-    let (arguments, shapes) = (table.texts("arguments", findings), shapes(table, "shapes", findings));
+    let (arguments, shapes) = (table.phrases("arguments", findings), shapes(table, "shapes", findings));
     let error = stub_error(table, findings);
     let rules = shapes?.map(|arguments| Action {
         command: Command { program: PathBuf::new(), arguments: Vec::new() },

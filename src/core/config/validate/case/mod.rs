@@ -84,7 +84,7 @@ fn case(table: &Table<'_>, shared: &BTreeMap<String, String>, findings: &mut Fin
     let files = files.and_then(|tables| all(tables.iter().map(|table| local::file(table, findings))));
     let actions = table.tables("action", "[[case.action]]", &local::ACTION_KEYS, findings);
     let actions = actions.and_then(|tables| all(tables.iter().map(|table| local::action(table, findings))));
-    let grants = table.texts("grants", findings).map(Option::unwrap_or_default).and_then(|texts| {
+    let grants = table.phrases("grants", findings).map(Option::unwrap_or_default).and_then(|texts| {
         let grant = |(method, target): (Method, Target)| Grant::for_request(method, &target);
         all(texts.iter().map(|text| request_line("grants", text, &config, findings).map(grant)))
     });
