@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::bail;
-use picored_core::types::status::{ReceiptStatus, Status};
+use picored_core::types::status::Status;
 
 use super::client::Daemon;
 use crate::admin::client::{self, ClientError};
@@ -16,8 +16,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 /// Take this server out of DNS, wait until its visitors are gone, and stop the node
 ///
-/// Its addresses leave DNS first. The node then waits until resolvers have forgotten them (`drain_wait` in [node], 60 s
-/// by default), and stops. When this command has ended, you can stop the website too. It fails if DNS may still have the
+/// Its addresses leave DNS first. The node then waits until resolvers have forgotten them (the TTL of the
+/// record, or `drain_wait` in [node]), and stops. When this command has ended, you can stop the website too. It fails if DNS may still have the
 /// addresses.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored leave && systemctl stop nginx\n  picored leave --now")]
@@ -42,9 +42,9 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         .and_then(|(answer, end)| {
             let node = &answer.node;
             let Some(last) = end else { bail!("{node} was restarted before it had left, and is still a member. Try again") };
-            let still = last.published_here(|app| !answer.kept.iter().any(|kept| kept == app));
-            if let Some(ReceiptStatus { app, node: writer, .. }) = still.filter(|_| !args.now) {
-                bail!("{node} has left, but its addresses for {app} may still be in DNS, written by {writer}. Run `picored why {app}` on another node");
+            let still = last.may_be_published_here(|app| !answer.kept.iter().any(|kept| kept == app));
+            if let Some(app) = still.filter(|_| !args.now) {
+                bail!("{node} has left, but its addresses for {app} may still be in DNS. Run `picored why {app}` on another server");
             }
             if args.daemon.json { super::print_json(&answer) } else { super::print(&format!("{node} has left\n")) }
         })?;

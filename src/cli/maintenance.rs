@@ -1,10 +1,11 @@
 //! `picored maintenance`: takes this node's applications out of DNS for a while, and puts them back.
 
+use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use picored_core::config::parse_duration;
+use picored_core::config::{Drain, Spoken, parse_duration};
 use picored_core::types::name::AppName;
 
 use super::client::Daemon;
@@ -17,12 +18,12 @@ use crate::admin::{Maintained, Maintenance};
 /// server stays in DNS.
 ///
 /// With --wait the command ends when no visitor is sent here any more. It waits at most 30 s until the addresses are out
-/// of DNS, and then until resolvers have forgotten them. That takes the ttl of the DNS record, 60 s by default. For
-/// another ttl write it as --wait=1h.
+/// of DNS, and then until resolvers have forgotten them. That takes the TTL of the DNS record, or 60 s if no
+/// handler has reported one. To wait for another time, write --wait=10m.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  picored maintenance on www --for 1h\n  picored maintenance on --wait && systemctl restart \
-                        nginx\n  picored maintenance on --wait=1h    where the record's ttl is 3600\n  picored maintenance off"
+                        nginx\n  picored maintenance on --wait=10m\n  picored maintenance off"
 )]
 pub(super) struct Args {
     #[command(flatten)]
@@ -35,10 +36,10 @@ pub(super) struct Args {
     /// How long it lasts, such as 30m or 1h30m [default: until `off`]
     #[arg(long = "for", value_name = "TIME", value_parser = duration)]
     limit: Option<Duration>,
-    /// Wait until no visitor is sent here any more; give the DNS record's ttl if it is not 60 s
+    /// Wait until no visitor is sent here any more; TIME replaces the TTL of the DNS record
     #[arg(long, value_name = "TIME", value_parser = duration)]
-    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "60s")]
-    wait: Option<Duration>,
+    #[arg(num_args = 0..=1, require_equals = true)]
+    wait: Option<Option<Duration>>,
 }
 
 /// How long to wait until the addresses are out of DNS.
@@ -87,21 +88,27 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Waits until `apps` are out of DNS here, and then as long as resolvers may remember the record.
-async fn wait_until_gone(socket: &Path, apps: &[&str], wait: Duration) -> Result<anyhow::Result<()>, ClientError> {
+/// Waits until `apps` are out of DNS here, and then for `wait` or as long as resolvers may remember the records.
+async fn wait_until_gone(
+    socket: &Path,
+    apps: &[&str],
+    wait: Option<Duration>,
+) -> Result<anyhow::Result<()>, ClientError> {
     let deadline = Instant::now() + MAX_RECEIPT_WAIT;
-    loop {
+    let ttl = loop {
         let status = client::status(socket).await?.status;
-        let Some(receipt) = status.published_here(|app| apps.contains(&app)) else { break };
+        let Some(app) = status.may_be_published_here(|app| apps.contains(&app)) else {
+            break status.dns.iter().filter(|dns| apps.contains(&dns.app.as_str())).filter_map(|dns| dns.ttl).max();
+        };
         if Instant::now() >= deadline {
-            let handler = receipt.handler.as_deref().unwrap_or("a handler");
-            let (app, node) = (&receipt.app, &receipt.node);
-            return Ok(Err(anyhow::anyhow!(
-                "{app} is in maintenance, but {handler} on {node} has not removed it from DNS. `picored why {app}` says more"
-            )));
+            let error = anyhow::anyhow!("{app} is in maintenance, but may still be in DNS: see `picored why {app}`");
+            return Ok(Err(error));
         }
         tokio::time::sleep(LOOK_EVERY).await;
-    }
+    };
+    let wait = wait.or(ttl.map(Duration::from_secs)).unwrap_or(Drain::DEFAULT_TTL);
+    // The wait goes on if nobody reads this.
+    let _ = writeln!(std::io::stderr(), "waiting {} until resolvers have forgotten this server", Spoken(wait));
     tokio::time::sleep(wait).await;
     Ok(Ok(()))
 }

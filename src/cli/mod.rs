@@ -19,6 +19,7 @@ mod leave;
 mod maintenance;
 mod man;
 mod members;
+mod notify;
 mod redeliver;
 mod reload;
 mod run;
@@ -88,6 +89,7 @@ enum Verb {
     Set(values::SetArgs),
     Get(values::GetArgs),
     Unset(values::UnsetArgs),
+    Notify(notify::Args),
     Handler(handler::Args),
     Sim(sim::Args),
     Completions(completions::Args),
@@ -148,6 +150,7 @@ fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
         Verb::Get(args) => values::get(&args),
         Verb::Unset(args) => values::unset(&args),
         Verb::Forget(args) => forget::run(&args),
+        Verb::Notify(args) => notify::run(&args),
         Verb::Handler(args) => handler::run(&args),
         Verb::Sim(args) => sim::run(&args),
         Verb::Init(args) => init::run(args),

@@ -10,57 +10,90 @@ use picored_core::types::time::Wall;
 use super::client::Daemon;
 use crate::admin::{Deliveries, NodeStatus, client};
 use crate::daemon::driver::wall;
+use crate::diagnostics::explain::verdict::{self, Level};
 use crate::diagnostics::explain::when::moment;
 use crate::diagnostics::explain::{self, attention};
 use crate::telemetry::log::add_line;
 
-/// Show which servers are in DNS, what needs attention, and how this node is
+/// Show which servers are in DNS, what needs attention, and the state of this server
 ///
-/// First, for each application: the servers that are in DNS, those that are not and why, since when, and which node
-/// wrote the record last. Then what needs attention, with what to do about it. Then the figures of the asked node and its
-/// handlers. Other nodes may know more: `picored members` lists them.
+/// If DNS updates fail or there is no majority, the first line says so. Then, for each application: which servers are in
+/// DNS, which are not and why, and which server wrote the record last. Then what needs attention, with the remedy, and
+/// the figures of this server and its handlers.
+///
+/// With --check, the result is critical if the daemon does not answer, DNS updates fail, there is no majority, an
+/// application is healthy on no server, or a failed server is in DNS. It is a warning if a server has failed or anything
+/// needs attention. Maintenance and planned stops are OK.
 ///
 /// With --json: one object with `version`, `pid`, `node`, `cluster`, `state`, `members` (each with its `apps`, and for
-/// each `since`, when it came up or went down), `quorum`, `known_size`, `unseen` (members that count but were not seen since this node started), `leader`,
-/// `witness`, `name_claim` (another live node with
-/// this node's name), `renewed` (peers refused this node, and it has joined again), `holds`, `operator_holds`, `receipts`
-/// (what was written last, by which node, and the DNS `record`), `problems` (each with `kind`, `since`, `text` and
+/// each `wanted`, `check_failure` and `since`, when it came up or went down), `quorum`, `known_size`, `unseen` (servers
+/// that count but were not seen since this one started), `leader`, `witness`, `name_claim` (another live server with
+/// this name), `renewed` (the others refused this server, and it has joined again), `holds`, `operator_holds`,
+/// `receipts` (what was written last, by which server, and the DNS `record`), `dns` (the `records` of each DNS handler,
+/// their `ttl`, and any `failure` or `warning`), `absent_handlers`, `problems` (each with `kind`, `since`, `text` and
 /// `remedy`), `certificates` (those that end within 14 days), `foreign` (addresses in DNS records that belong to no
-/// member), `handlers`, `datagrams`, `resident_bytes` and `anonymous_bytes` (null where the system does not tell).
+/// server), `handlers`, `datagrams`, `resident_bytes` and `anonymous_bytes` (null if the system does not report them).
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Examples:\n  picored status\n  picored status --json | jq '.handlers[] | {name, state, \
-                        last}'\n  curl --unix-socket /run/picored/picored.sock http://picored/v1/status")]
+#[command(
+    after_help = "Examples:\n  picored status\n  picored status --check\n  picored status --json | jq '.handlers[] | {name, state, \
+                        last}'\n  curl --unix-socket /run/picored/picored.sock http://picored/v1/status"
+)]
 pub(super) struct Args {
     #[command(flatten)]
     daemon: Daemon,
+    /// Print one line for a monitoring system, and exit with 0 (OK), 1 (warning) or 2 (critical)
+    #[arg(long, conflicts_with = "json")]
+    check: bool,
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
+    if args.check {
+        let (level, text) = check(ask(&args.daemon), wall());
+        super::print(&text)?;
+        return Ok(ExitCode::from(level as u8));
+    }
     if args.daemon.json {
         super::print_json(&args.daemon.ask(async |socket| client::status(&socket).await)?)?;
     } else {
-        let ask =
-            async |socket: std::path::PathBuf| Ok((client::status(&socket).await?, client::deliveries(&socket).await?));
-        let (status, deliveries) = args.daemon.ask(ask)?;
+        let (status, deliveries) = ask(&args.daemon)?;
         super::print(&text(&status, &deliveries, wall()))?;
     }
     Ok(ExitCode::SUCCESS)
 }
 
+fn ask(daemon: &Daemon) -> anyhow::Result<(NodeStatus, Deliveries)> {
+    daemon.ask(async |socket| Ok((client::status(&socket).await?, client::deliveries(&socket).await?)))
+}
+
+/// The result in the format of a Nagios plugin: the worst problem in the first line, and the others below it.
+fn check(answer: anyhow::Result<(NodeStatus, Deliveries)>, now: Wall) -> (Level, String) {
+    let mut problems = match &answer {
+        Ok((node, deliveries)) => verdict::problems(&node.status, deliveries, now),
+        Err(error) => vec![(Level::Critical, format!("{error:#}"))],
+    };
+    if let ([], Ok((node, _))) = (&problems[..], &answer) {
+        problems.push((Level::Ok, verdict::all_well(&node.status)));
+    }
+    let mut text = String::new();
+    for (level, problem) in &problems {
+        // Nagios reads performance data after a bar.
+        add_line(&mut text, &format!("{}: {}", format!("{level:?}").to_uppercase(), problem.replace('|', "/")));
+    }
+    (problems[0].0, text)
+}
+
 fn text(node: &NodeStatus, deliveries: &Deliveries, now: Wall) -> String {
     let status = &node.status;
     let mut text = String::new();
-    if let Some(cut_off) = explain::cut_off(status) {
-        add_line(&mut text, &cut_off);
-    }
+    verdict::alarms(status, None, now).iter().for_each(|alarm| add_line(&mut text, alarm));
     let apps = explain::apps(status);
     apps.iter().for_each(|app| text += &explain::text(status, app, false, now));
     if apps.is_empty() {
-        text += "No member has an application.\n";
+        text += "No server has an application.\n";
     }
     let findings = attention::of(status, deliveries, now);
     text += match findings.is_empty() {
-        true if explain::is_well(status) => "\nNothing needs attention.\n",
+        true if verdict::problems(status, deliveries, now).is_empty() => "\nNothing needs attention.\n",
         true => "\nNothing else needs attention.\n",
         false => "\nNeeds attention:\n",
     };
@@ -202,7 +235,7 @@ Needs attention:
   Check the address in cluster.seeds.
 - only 3 of 4 servers are there: if one more dies now, it stays in DNS
   Repair the others. If they are gone for good, run `picored forget web3`.
-- an operator holds web4 on web1: what fails of it stays in DNS
+- an operator holds web4 on web1: it stays in DNS if it fails
   To end this, run `picored release web4` on web1.
 
 This node:
@@ -222,7 +255,7 @@ This node:
     #[test]
     fn a_node_without_a_majority_says_so_in_the_first_line() {
         let text = text(&node(Status { quorum: false, ..site() }), &Deliveries::default(), noon());
-        assert!(text.starts_with("web1 sees 3 of 4 members; changes nothing until"), "{text}");
+        assert!(text.starts_with("web1 sees 3 of 4 servers; changes nothing until"), "{text}");
         assert!(text.contains("\n\nNothing else needs attention.\n\nThis node:\n"), "{text}");
     }
 }

@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use picored_core::types::dns_status::DnsStatus;
 use picored_core::types::name::NameError;
 use picored_core::types::status::{
     DeliveryStatus, Evidence, FailingStatus, ForeignStatus, MemberStatus, ReceiptStatus, Status,
@@ -17,7 +18,7 @@ use crate::admin::{Deliveries, client};
 use crate::daemon::driver::wall;
 use crate::diagnostics::explain::standing::{Standing, receipts};
 use crate::diagnostics::explain::when::moment;
-use crate::diagnostics::explain::{self, attention};
+use crate::diagnostics::explain::{self, attention, verdict};
 use crate::telemetry::events::{Happening, Wanted};
 use crate::telemetry::log::add_line;
 
@@ -33,9 +34,9 @@ const LONGEST: Duration = Duration::from_secs(7 * 24 * 3600);
 /// applications. All of it is what the asked node knows.
 ///
 /// With --json: an object with `quorum`, `known_size`, `members` (each with `member`, `state`, `app`, `app_state`,
-/// `unreached_by`, `observed_down`, `publish`, `published`, `reason`, `explanation`, `evidence` and `since`, when it came
+/// `unreached_by`, `observed_down`, `check_failure`, `publish`, `wanted`, `published`, `reason`, `explanation`, `evidence` and `since`, when it came
 /// up or went down), `receipts` (what was written last, by which node, and the DNS `record`), `foreign` (addresses in the
-/// DNS record that belong to no member), `failing`, `deliveries` and `events`.
+/// DNS record that belong to no member), `dns`, `failing`, `deliveries` and `events`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  picored why www\n  picored why web3 --history\n  picored why www --json | jq '.members[] | \
@@ -70,6 +71,8 @@ struct Why {
     receipts: Vec<ReceiptStatus>,
     /// What else is in the DNS records.
     foreign: Vec<ForeignStatus>,
+    /// The DNS records, and whether their updates fail.
+    dns: Vec<DnsStatus>,
     /// By handler.
     failing: BTreeMap<String, Vec<FailingStatus>>,
     deliveries: Vec<DeliveryStatus>,
@@ -152,6 +155,7 @@ impl Why {
             known_size,
             receipts,
             foreign,
+            dns: status.dns.iter().filter(|dns| has_app(&dns.app)).cloned().collect(),
             failing,
             deliveries: deliveries.cloned().collect(),
             events,
@@ -184,10 +188,9 @@ fn leave_out_retried(events: &mut Vec<Happening>) {
 /// The answer for people: an application, a node, or both if they have one name.
 fn text(name: &str, status: &Status, deliveries: &Deliveries, all: bool, now: Wall) -> String {
     let mut text = String::new();
-    if let Some(cut_off) = explain::cut_off(status) {
-        add_line(&mut text, &cut_off);
-    }
-    if explain::apps(status).contains(name) {
+    let is_app = explain::apps(status).contains(name);
+    verdict::alarms(status, is_app.then_some(name), now).iter().for_each(|alarm| add_line(&mut text, alarm));
+    if is_app {
         text += &explain::text(status, name, all, now);
         if all {
             addresses(status, name).iter().for_each(|it| add_line(&mut text, it));
@@ -301,7 +304,7 @@ web2 (192.0.2.2:7946) is alive
         assert!(text.starts_with(expected), "{text}");
         status.members[2].agreed = ["web1", "web2", "web4"].map(str::to_owned).into();
         let text = super::text("www", &status, &Deliveries::default(), false, noon());
-        assert!(text.contains("(2 days ago): the server does not answer web1, web2 and web4\n"), "{text}");
+        assert!(text.contains("(2 days ago): web1, web2 and web4 cannot reach the server\n"), "{text}");
     }
 
     #[test]

@@ -155,6 +155,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         remembered: state.remembered(),
         claimed: state.claimed(),
         receipts: state.receipts(),
+        notified: state.notified(),
         profile: cluster.profile,
         expect: cluster.expect,
         two_node: cluster.two_node,

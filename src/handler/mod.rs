@@ -276,6 +276,11 @@ impl Host {
         *self.shared.managed.lock().unwrap_or_else(PoisonError::into_inner) = managed;
     }
 
+    /// Returns an error for each secret whose file cannot be read any more. Runs use its last value.
+    pub fn unreadable_secrets(&self) -> Vec<SecretError> {
+        self.shared.secrets().unreadable()
+    }
+
     /// Lets runs send until this uptime. Before the first call there is no limit.
     pub fn may_act_until(&self, until: Duration) {
         self.shared.right.extend(until);

@@ -121,6 +121,8 @@ pub(crate) fn status() -> Status {
         ],
         handlers: vec![HandlerStatus {
             name: "dns".into(),
+            notifier: false,
+            succeeded: Default::default(),
             source: "builtin:dns-powerdns".into(),
             state: "ready".into(),
             version: Some("0123456789abcdef".repeat(4)),

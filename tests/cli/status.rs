@@ -78,7 +78,7 @@ fn status_shows_the_site_first_and_then_the_node() {
     let node = Node::start(dir.path().join("picored.sock"));
     let text = said(&["status", "--socket", &node.socket]);
     let site = "\
-www: 1 of 1 server up; no node has reported a DNS record
+www: 1 of 1 server up
   web1  up  203.0.113.5 2001:db8::5
   the DNS record of www also has 198.51.100.9 2001:db8::9, which belong to no member. picored never removes them: if \
          visitors must not be sent there, delete them at the DNS provider. If picored runs there, join the two \
@@ -96,9 +96,9 @@ Needs attention:
     assert!(cfg!(not(target_os = "linux")) || line("memory").unwrap().contains(" MiB resident, "), "{text}");
     for part in [
         " ago): the seed 192.0.2.1:7946 does not answer over UDP\n  Check it.\n",
-        "- web2 does not run dns: its config differs from most nodes'\n",
+        "- web2 does not run dns: its config differs from that of most servers\n",
         "- a new component of dns waits for approval: it asks for more than the one that runs\n",
-        "- an operator holds www on web1: what fails of it stays in DNS\n",
+        "- an operator holds www on web1: it stays published if it fails\n",
         "  handler    dns, ready: builtin:dns-powerdns 0123456789ab (unpinned); rolled-back at 2026-01-31 11:00 UTC (",
         "for www (app-down): done in 12.3 ms, try 2: published 1 address\\nforged  line\n",
     ] {

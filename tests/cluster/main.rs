@@ -37,6 +37,7 @@ mod secrets;
 #[path = "../shelf/mod.rs"]
 mod shelf;
 mod site;
+mod status;
 #[allow(dead_code, reason = "only its host is used here")]
 #[path = "../handlers/support.rs"]
 mod support;

@@ -155,7 +155,7 @@ async fn a_hold_survives_a_restart() {
     let (code, _, error) = node.told(&["events", "--kind", "join"]).await;
     assert!(code == Some(1) && error.contains("there is no such kind of event. Kinds: member-up, "), "{error}");
     let (_, out, _) = node.told(&["status"]).await;
-    assert!(out.contains("\n- an operator holds www on n1: what fails of it stays in DNS\n"), "{out}");
+    assert!(out.contains("\n- an operator holds www on n1: it stays published if it fails\n"), "{out}");
     assert!(node.told(&["release", "n1"]).await.1 == held);
     assert_eq!(node.told(&["release", "www"]).await.1, "nothing is held on this node\n");
     let (code, _, error) = node.told(&["release", "www"]).await;

@@ -165,7 +165,7 @@ async fn a_leaving_node_waits_until_it_is_out_of_the_record() {
 
     // Maintenance waits too.
     let (code, text, error) = running[0].0.told(&["maintenance", "on", "--wait=1s"]).await;
-    assert_eq!((code, error.as_str()), (Some(0), ""), "{text}");
+    assert_eq!((code, error.as_str()), (Some(0), "waiting 1s until resolvers have forgotten this server\n"), "{text}");
     holds("the second is out", &["192.0.2.3"]).await;
 }
 
@@ -253,7 +253,7 @@ async fn a_node_with_another_config_never_writes_the_record() {
     let said = Command::new(env!("CARGO_BIN_EXE_picored")).args(["status", "--socket"]).arg(&setup.socket).output();
     let text = String::from_utf8(said.unwrap().stdout).unwrap();
     for line in ["dns: its config differs", "other: its component differs"] {
-        let line = format!("\n- {n2_name} does not run {line} from most nodes'\n");
+        let line = format!("\n- {n2_name} does not run {line} from that of most servers\n");
         assert!(text.contains(&line), "{text}");
     }
 

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use picored::telemetry::metrics::Metrics;
 use picored_core::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
+use picored_core::types::dns_status::{DnsFailure, DnsStatus};
 use picored_core::types::event::{EventKind, Outcome};
 use picored_core::types::status::{
     AppStatus, HandlerStatus, HoldStatus, MemberStatus, ReceiptStatus, Status, WitnessStatus,
@@ -203,6 +204,30 @@ fn each_lasting_fault_fires_its_own_alert() {
         assert_alerts(scenario, &[(11, &[]), (25, &[alert]), (40, &[])]);
     }
     let documented: BTreeSet<_> = DOCS.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).collect();
-    let tested = faults.iter().map(|(alert, _)| *alert).chain(["PicoredHandlerFailing", "PicoredRunsFail"]);
+    let tested = faults.iter().map(|(alert, _)| *alert).chain([
+        "PicoredHandlerFailing",
+        "PicoredRunsFail",
+        "PicoredDnsUpdatesFail",
+        "PicoredDnsWrong",
+    ]);
     assert_eq!(documented, tested.collect(), "every documented alert has a test");
+}
+
+#[test]
+fn revoked_token_fires_and_so_does_the_dead_server_that_stays_in_dns() {
+    let scenario = |minute, status: &mut Status| match minute {
+        0 => {
+            succeed_on_web2(minute, status);
+            status.receipts[0].record = Some("www.example.org".into());
+            status.receipts[0].published = status.members.iter().map(|member| member.name.clone()).collect();
+            status.members.iter_mut().for_each(|member| member.apps[0].wanted = true);
+            status.dns = vec![DnsStatus { app: "www".into(), ..DnsStatus::default() }];
+        }
+        5 => status.dns[0].failure = Some(DnsFailure::default()),
+        20 => status.members[2].apps[0].wanted = false,
+        30 => (status.dns[0].failure, status.receipts[0].published) = (None, vec!["web1".into(), "web2".into()]),
+        _ => {}
+    };
+    let (fail, wrong) = ("PicoredDnsUpdatesFail", "PicoredDnsWrong");
+    assert_alerts(scenario, &[(4, &[]), (7, &[fail]), (22, &[fail, wrong]), (30, &[])]);
 }

@@ -7,6 +7,7 @@ mod alerts;
 mod dns_powerdns;
 mod generated;
 mod init;
+mod notices;
 mod page;
 mod registry;
 mod route53;

@@ -1,5 +1,4 @@
-//! The handler `notify`: posts one line to Slack, Discord or ntfy that says what went down or came back, and what is
-//! published now.
+//! The handler `notify`: posts the message of each incident to Slack, Discord or ntfy.
 //!
 //! It keeps no state. A rate-limited message is retried after the delay that the service asks for. The host replaces
 //! `{secret}` in the URL.
@@ -8,8 +7,12 @@ use picored_handler::http::Request;
 use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, config};
 use serde::Serialize;
 
-/// The maximum number of addresses in a message, which keeps it far below Discord's limit of 2000 characters.
+/// The maximum number of addresses in the description of a plain event.
 const MAX_ADDRESSES: usize = 20;
+/// Discord refuses a message with more characters.
+const MAX_DISCORD_LENGTH: usize = 2000;
+/// Discord asks for a user agent in this form.
+const DISCORD_AGENT: &str = concat!("DiscordBot (picored, ", env!("CARGO_PKG_VERSION"), ")");
 
 struct Notify;
 
@@ -26,17 +29,14 @@ impl Handler for Notify {
             ("config", "service", "slack, discord or ntfy"),
             ("config", "url", "The webhook with {secret} in place of its last part, or ntfy's topic"),
         ])
+        .with_incidents()
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {
         let service = Service::named(&config::required("service")?)?;
         let url = config::required("url")?;
-        let Some(happened) = happened(&event) else {
+        let Some(text) = event.attribute("message").map(str::to_string).or_else(|| describe(&event)) else {
             return Ok(Outcome::unchanged(format!("{} has nothing to report", event.kind)));
-        };
-        let text = match &event.app {
-            Some(app) => format!("{happened}. {}", published(app, cluster::endpoints(app))),
-            None => format!("{happened}."),
         };
         service.request(&url, &text)?.send()?;
         Ok(Outcome::changed(format!("sent: {text}")))
@@ -85,13 +85,42 @@ impl Service {
             Self::Slack => {
                 request.json(&ForSlack { text: text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;") })
             }
-            Self::Discord => request.json(&ForDiscord { content: text, allowed_mentions: Mentions { parse: [] } }),
+            Self::Discord => Request::new("POST", &confirmed(url))
+                .user_agent(DISCORD_AGENT)
+                .json(&ForDiscord { content: &without_markdown(text), allowed_mentions: Mentions { parse: [] } }),
             Self::Ntfy => Ok(request.body("text/plain; charset=utf-8", text.into())),
         }
     }
 }
 
-/// Describes the event, unless it is not worth a message.
+/// The URL with `wait=true`. Without it, Discord also reports success for a message that it did not save.
+fn confirmed(url: &str) -> String {
+    let (path, query) = url.split_once('?').unwrap_or((url, ""));
+    let others = query.split('&').filter(|pair| !pair.is_empty() && !pair.starts_with("wait="));
+    format!("{path}?{}", others.chain(["wait=true"]).collect::<Vec<_>>().join("&"))
+}
+
+/// Escapes Discord's markup, within its length limit.
+fn without_markdown(text: &str) -> String {
+    let escaped = text.chars().flat_map(|c| "\\*_~`|[]<".contains(c).then_some('\\').into_iter().chain([c]));
+    let mut length = 0;
+    // Discord counts UTF-16 code units.
+    let fits = |c: &char| {
+        length += c.len_utf16();
+        length <= MAX_DISCORD_LENGTH
+    };
+    escaped.take_while(fits).collect()
+}
+
+/// Describes an event without a message, such as that of `picored handler run`, unless it is not worth one.
+fn describe(event: &Event) -> Option<String> {
+    let happened = happened(event)?;
+    Some(match &event.app {
+        Some(app) => format!("{happened}. {}", published(app, cluster::endpoints(app))),
+        None => format!("{happened}."),
+    })
+}
+
 fn happened(event: &Event) -> Option<String> {
     let member = event.member.as_deref().unwrap_or("a server");
     let app = event.app.as_deref().unwrap_or("an application");

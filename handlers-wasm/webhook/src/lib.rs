@@ -29,8 +29,11 @@ impl Handler for Webhook {
         let set = event.app.as_deref().map(cluster::endpoints);
         let set = set.transpose().map_err(Failure::Retry)?;
         let body = Body::new(&event, cluster::node().name, set).to_json()?;
-        let request = Request::new("POST", &url).header("idempotency-key", &idempotency_key(&event));
-        let response = request.body("application/json", body).send()?;
+        let request = Request::new("POST", &url)
+            .header("idempotency-key", &idempotency_key(&event, &body))
+            .header("picored-attempt", &event.attempt.to_string());
+        // With 409 the receiver is still working on an earlier try with this key.
+        let response = request.body("application/json", body).retry_on(409).send()?;
         Ok(Outcome::changed(format!("{} sent: status {}", event.kind, response.status)))
     }
 }
@@ -43,10 +46,21 @@ struct Body<'a> {
     app: Option<&'a str>,
     member: Option<&'a str>,
     time: &'a str,
+    /// Always 1, so that a retry has the same body. The header `Picored-Attempt` counts the tries.
     attempt: u32,
     node: String,
     revision: Option<String>,
     endpoints: Option<Vec<Endpoint>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cause: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dns: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dns_reason: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    message: Option<&'a str>,
 }
 
 #[derive(Serialize)]
@@ -58,7 +72,7 @@ struct Endpoint {
 
 impl<'a> Body<'a> {
     fn new(event: &'a Event, node: String, set: Option<cluster::EndpointSet>) -> Self {
-        let Event { id, kind, app, member, time, attempt, .. } = event;
+        let Event { id, kind, app, member, time, .. } = event;
         let (revision, endpoints) = set.map(|set| (set.revision, set.endpoints)).unzip();
         let endpoint = |cluster::Endpoint { member, address, port, .. }| Endpoint { member, address, port };
         Self {
@@ -67,10 +81,15 @@ impl<'a> Body<'a> {
             app: app.as_deref(),
             member: member.as_deref(),
             time,
-            attempt: *attempt,
+            attempt: 1,
             node,
             revision,
             endpoints: endpoints.map(|endpoints| endpoints.into_iter().map(endpoint).collect()),
+            cause: event.attribute("cause"),
+            reason: event.attribute("reason"),
+            dns: event.attribute("dns"),
+            dns_reason: event.attribute("dns-reason"),
+            message: event.attribute("message"),
         }
     }
 
@@ -79,11 +98,15 @@ impl<'a> Body<'a> {
     }
 }
 
-/// Identical for all attempts of one delivery, and unique otherwise: a member's event is delivered once per application
-/// under the same id. The header's standard requires the quotes.
-fn idempotency_key(event: &Event) -> String {
+/// Identical for the tries of one delivery as long as the body is, because a key must not be reused with another body.
+/// The header's standard requires the quotes.
+fn idempotency_key(event: &Event, body: &[u8]) -> String {
+    // FNV-1a: the hash only has to tell apart the few bodies of one event.
+    let hash = body
+        .iter()
+        .fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3));
     let app = event.app.as_deref().unwrap_or_default();
-    format!("\"{}:{app}:{}\"", event.kind, event.id)
+    format!("\"{}:{app}:{}:{hash:016x}\"", event.kind, event.id)
 }
 
 #[cfg(test)]
@@ -116,7 +139,7 @@ mod tests {
         let body = Body::new(&event(Some("www")), "web3".to_string(), Some(set)).to_json().unwrap();
         let expected = concat!(
             r#"{"id":"member-down/web2/3","kind":"member-down","app":"www","member":"web2","#,
-            r#""time":"2026-01-31T12:00:00.000Z","attempt":2,"node":"web3","revision":"r7","#,
+            r#""time":"2026-01-31T12:00:00.000Z","attempt":1,"node":"web3","revision":"r7","#,
             r#""endpoints":[{"member":"web1","address":"2001:db8::1","port":443}]}"#,
         );
         assert_eq!(String::from_utf8(body).unwrap(), expected);
@@ -130,8 +153,15 @@ mod tests {
     }
 
     #[test]
-    fn member_event_has_one_key_per_application() {
-        assert_eq!(idempotency_key(&event(Some("www"))), "\"member-down:www:member-down/web2/3\"");
-        assert_eq!(idempotency_key(&event(None)), "\"member-down::member-down/web2/3\"");
+    fn key_changes_exactly_if_the_body_does() {
+        let sent = |event: Event, node: &str| {
+            let body = Body::new(&event, node.to_string(), None).to_json().unwrap();
+            (idempotency_key(&event, &body), body)
+        };
+        let first = sent(event(Some("www")), "web3");
+        assert!(first.0.starts_with("\"member-down:www:member-down/web2/3:"), "{}", first.0);
+        assert_eq!(sent(Event { attempt: 3, ..event(Some("www")) }, "web3"), first);
+        assert_ne!(sent(event(Some("www")), "web1").0, first.0);
+        assert_ne!(sent(event(Some("api")), "web3").0, first.0);
     }
 }

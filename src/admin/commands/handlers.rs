@@ -15,7 +15,7 @@ use crate::admin::{Refusal, Upload};
 
 command_list! {
     /// A received command for a handler or a delivery.
-    HandlerCall in AnyCall::Handler { Run, Upgrade, Approve, Rollback, Redeliver }
+    HandlerCall in AnyCall::Handler { Run, TestNotice, Upgrade, Approve, Rollback, Redeliver }
 }
 
 /// Runs a handler once.
@@ -58,7 +58,28 @@ impl Command for Run {
     }
 }
 
-/// The response to [`Run`].
+/// Has a notifier send a message that is marked as a test.
+#[derive(Debug)]
+pub struct TestNotice {
+    /// The handler.
+    pub handler: HandlerName,
+}
+
+impl Command for TestNotice {
+    const PATH: &'static str = "/v1/handlers/NAME/test-notice";
+    type Body = ();
+    type Response = HandlerRun;
+
+    fn encode(&self, _: &mut Query) -> Vec<String> {
+        vec![self.handler.to_string()]
+    }
+
+    fn parse(names: &[String], _: &str) -> Result<Self, Refusal> {
+        Ok(Self { handler: parse_name("handler", &names[0])? })
+    }
+}
+
+/// The response to [`Run`] and [`TestNotice`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct HandlerRun {
     /// The handler's name.

@@ -140,7 +140,7 @@ mod tests {
         };
         let [name, version, summary] = ["a", "1", "b"].map(String::from);
         let wants = wants.iter().map(want).collect();
-        Description { name, version, summary, wants, usual: Vec::new(), imports: Vec::new() }
+        Description { name, version, summary, wants, usual: Vec::new(), is_notifier: false, imports: Vec::new() }
     }
 
     const REBOOT: &str = "\n[action.reboot]\ncommand = [\"/sbin/reboot\"]\n";

@@ -124,9 +124,6 @@ pub(super) const PROVIDERS: [Provider; 5] = [
     },
 ];
 
-/// The longest time to live that a leaving server waits for by default, in seconds.
-const USUAL_WAIT: u32 = 60;
-
 impl Provider {
     /// The one that goes by this name.
     pub(super) fn find(name: &str) -> Result<&'static Self, String> {
@@ -167,11 +164,6 @@ pub(super) struct Dns {
 }
 
 impl Dns {
-    /// How long a server that leaves has to wait, if that is longer than usual.
-    pub(super) fn drain_wait(&self) -> Option<String> {
-        (self.provider.ttl > USUAL_WAIT).then(|| format!("{}s", self.provider.ttl))
-    }
-
     /// `[[handler]]` with its grants, and `[secrets]`.
     pub(super) fn section(&self) -> String {
         let Self { provider, record, zone, zone_id, key_id, api, target, token_file, .. } = self;
@@ -329,8 +321,6 @@ mod tests {
             );
             let written = Config::parse(&text).unwrap_or_else(|errors| panic!("{errors}\n{text}"));
             assert_eq!((written.handlers, written.secrets), (example.handlers, example.secrets), "{name}");
-            let wait = dns.drain_wait().map(|_| std::time::Duration::from_secs(3600));
-            assert_eq!(wait.unwrap_or(std::time::Duration::from_secs(60)), example.node.drain.wait, "{name}");
         }
     }
 

@@ -17,16 +17,13 @@ pub(super) fn config(answers: &Answers) -> String {
     [head, node(answers), cluster(answers), app, page(answers), dns + &chat].join("\n")
 }
 
-fn node(Answers { name, publish, dns, .. }: &Answers) -> String {
+fn node(Answers { name, publish, .. }: &Answers) -> String {
     let first = publish[0];
     let any = match first {
         _ if first.is_loopback() => first,
         IpAddr::V4(_) => IpAddr::from([0_u8; 4]),
         IpAddr::V6(_) => IpAddr::from([0_u16; 8]),
     };
-    let drain = dns.as_ref().and_then(|dns| dns.drain_wait()).map_or_else(String::new, |wait| {
-        format!("# As long as resolvers keep the record, a server that leaves still has visitors.\ndrain_wait = \"{wait}\"\n")
-    });
     format!(
         "\
 [node]
@@ -35,7 +32,7 @@ name = {}
 # Where this server listens for the others, over UDP and TCP, and the address that they use.
 bind = \"{}\"
 advertise = \"{}\"
-{drain}# state_dir = \"/var/lib/picored\"
+# state_dir = \"/var/lib/picored\"
 # admin_socket = \"{DEFAULT_ADMIN_SOCKET}\"
 ",
         quoted(name),

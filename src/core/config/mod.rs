@@ -138,8 +138,18 @@ pub struct Node {
 pub struct Drain {
     /// The longest wait until the node is removed from all published sets.
     pub timeout: Duration,
-    /// The wait after that: the time to live of the DNS record.
-    pub wait: Duration,
+    /// The wait after that. `None`: the TTL of the DNS records.
+    pub wait: Option<Duration>,
+}
+
+impl Drain {
+    /// The TTL that is assumed if no DNS handler has reported one.
+    pub const DEFAULT_TTL: Duration = Duration::from_secs(60);
+
+    /// The wait for DNS records with this TTL.
+    pub fn wait_for(self, ttl: Option<Duration>) -> Duration {
+        self.wait.or(ttl).unwrap_or(Self::DEFAULT_TTL)
+    }
 }
 
 /// `[cluster]`: what all members share.

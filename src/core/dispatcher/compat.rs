@@ -1,28 +1,54 @@
 //! Compatibility with DNS handlers that set no attributes, such as those built with the SDKs of 0.2.0.
 //!
 //! Such a handler lists foreign addresses in its text, `A: 192.0.2.1 (unchanged; kept foreign 198.51.100.9)`, and has the
-//! record's name in the config key `record`. No other module of the core knows either convention.
+//! record's name, TTL and application in the config keys `record`, `ttl` and `app`. No other module of the core knows
+//! these conventions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::time::Duration;
 
+use crate::config::Handler;
 use crate::types::dns_report::{DnsReport, MAX_FOREIGN};
+use crate::types::name::AppName;
+
+/// A handler's `[handler.config]`.
+type Settings = BTreeMap<String, String>;
 
 /// The addresses follow these words, with a space between them, up to the next `;` or `)`.
 const WORDS: &str = "kept foreign ";
 
-/// The report of a run without DNS attributes.
-pub(super) fn report(text: &str) -> DnsReport {
-    DnsReport { foreign: foreign(text).into_iter().collect(), ..DnsReport::default() }
+/// Whether `handler` maintains DNS records, as far as its config shows.
+pub fn is_dns_handler(handler: &Handler) -> bool {
+    handler.config.contains_key("record")
 }
 
-/// The name of a record for the status: the `reported` one, or else that in the handler's `config`. If both are the same
-/// name, the status keeps the config's spelling.
-pub(super) fn record_name(reported: Option<&str>, config: Option<&BTreeMap<String, String>>) -> Option<String> {
-    let configured = config.and_then(|config| config.get("record")).map(String::as_str);
-    let agrees =
-        |name: &&str| reported.is_none_or(|reported| name.trim_end_matches('.').eq_ignore_ascii_case(reported));
-    configured.filter(agrees).or(reported).map(str::to_owned)
+/// The report of a run without DNS attributes.
+pub(super) fn report(text: &str, config: &Settings, app: &AppName) -> DnsReport {
+    let foreign: Vec<_> = foreign(text).into_iter().collect();
+    let names = record(config, app).map(|name| (name, foreign.len() as u8)).into_iter().collect();
+    complete(DnsReport { foreign, names, ..DnsReport::default() }, config)
+}
+
+/// Adds the configured TTL to a report that names a record but has no TTL.
+pub(super) fn complete(report: DnsReport, config: &Settings) -> DnsReport {
+    DnsReport { ttl: report.ttl.or_else(|| ttl(config).filter(|_| !report.names.is_empty())), ..report }
+}
+
+/// The configured name of the record of `app`, without the final dot.
+pub(super) fn record(config: &Settings, app: &AppName) -> Option<String> {
+    let name = config.get("record").filter(|_| config.get("app").is_none_or(|only| only == app.as_str()))?;
+    Some(name.trim_end_matches('.').to_owned())
+}
+
+pub(super) fn ttl(config: &Settings) -> Option<Duration> {
+    config.get("ttl")?.parse::<u32>().ok().map(|seconds| Duration::from_secs(seconds.into()))
+}
+
+/// `name` as the config spells it, if the config has the same name.
+pub(super) fn spelling(name: String, config: Option<&Settings>) -> String {
+    let configured = config.and_then(|config| config.get("record"));
+    configured.filter(|it| it.trim_end_matches('.').eq_ignore_ascii_case(&name)).cloned().unwrap_or(name)
 }
 
 /// The foreign addresses that `text` names.
@@ -40,17 +66,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reported_name_wins_over_the_config() {
-        let config = BTreeMap::from([("record".to_owned(), "WWW.example.org.".to_owned())]);
-        for (reported, config, expected) in [
-            (None, None, None),
-            (None, Some(&config), Some("WWW.example.org.")),
-            (Some("www.example.org"), Some(&config), Some("WWW.example.org.")),
-            (Some("api.example.org"), Some(&config), Some("api.example.org")),
-            (Some("api.example.org"), None, Some("api.example.org")),
-        ] {
-            assert_eq!(record_name(reported, config).as_deref(), expected);
-        }
+    fn config_names_the_record_of_a_handler_without_attributes() {
+        let config = Settings::from([("record".into(), "WWW.example.org.".into()), ("ttl".into(), "300".into())]);
+        let www = AppName::new("www").unwrap();
+        let found = report("A: 192.0.2.1 (kept foreign 198.51.100.9)", &config, &www);
+        assert_eq!((found.names, found.ttl), (vec![("WWW.example.org".into(), 1)], Some(Duration::from_secs(300))));
+        assert_eq!(report("sent", &Settings::from([("ttl".into(), "300".into())]), &www), DnsReport::default());
+        let other = Settings::from([("record".into(), "api.example.org".into()), ("app".into(), "api".into())]);
+        assert_eq!(report("skipped", &other, &www), DnsReport::default());
+        assert_eq!(spelling("www.example.org".into(), Some(&config)), "WWW.example.org.");
+        assert_eq!(spelling("api.example.org".into(), Some(&config)), "api.example.org");
     }
 
     #[test]

@@ -24,6 +24,7 @@ impl Dispatcher {
         new_scopes: &[ScopeKey],
         changed: &[AppName],
     ) {
+        self.incidents.record_events(known, now.at, events);
         for event in events {
             let member = event.member.as_ref().filter(|_| event.kind == EventKind::MemberDown);
             if let Some((member, evidence)) = member.and_then(|name| Some((name, known.evidence(now, name)?))) {
@@ -41,7 +42,7 @@ impl Dispatcher {
 
     fn offer(&mut self, known: &Known, facts: &Facts<'_>, now: Now, event: &Event) {
         for handler in &known.settings.handlers {
-            if !handler.on.contains(&event.kind) {
+            if !handler.on.contains(&event.kind) || known.handlers.notifiers.contains(&handler.name) {
                 continue;
             }
             let may_be_lost = handler.run_on == RunOn::One && !handler.on.contains(&EventKind::Reconcile);

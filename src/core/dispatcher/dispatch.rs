@@ -16,15 +16,12 @@ use crate::types::status::LastRun;
 use crate::types::time::{Instant, Now};
 
 impl Dispatcher {
-    /// The scopes whose runs need not wait. A handler that keeps a DNS record waits for the leader's decisions. If other
-    /// nodes may write that record, it also waits for its component: the set would be old when that is compiled.
+    /// The scopes whose runs need not wait. A handler that follows the state waits for the leader's decisions. Every
+    /// handler waits for its component: the snapshot would be old when that is compiled.
     fn may_start(&self, known: &Known, facts: &Facts<'_>) -> impl Fn(&ScopeKey) -> bool + use<> {
-        let waiting = known.settings.handlers.iter().filter(|it| {
-            if has_single_scope(it) {
-                return !self.may_start_single(known, facts, it);
-            }
-            let is_early = !facts.is_decided || it.run_on == RunOn::One && self.is_loading(&it.name);
-            !facts.may_start || is_early && it.on.contains(&EventKind::Reconcile)
+        let waiting = known.settings.handlers.iter().filter(|it| match has_single_scope(it) {
+            true => !self.may_start_single(known, facts, it),
+            false => !facts.may_start || self.is_loading(&it.name) || !facts.is_decided && known.follows_state(it),
         });
         let waiting: BTreeSet<_> = waiting.map(|it| it.name.clone()).collect();
         move |key| !waiting.contains(&key.handler)
@@ -39,7 +36,7 @@ impl Dispatcher {
     pub(crate) fn dispatch(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
         while self.next_delivery(known, facts).is_some_and(|at| at <= now.at) {
             let may_start = self.may_start(known, facts);
-            let Some(delivery) = self.ledger.start(now.at, may_start) else { return };
+            let Some(mut delivery) = self.ledger.start(now.at, may_start) else { return };
             // The members may have changed since the delivery was queued. Then the new runner has taken the scope over
             // and reconciles it. But a handler that hears of single events only would miss this one, so it runs here.
             // Where each node runs the handler, this node may have turned out to differ from the majority.
@@ -51,6 +48,16 @@ impl Dispatcher {
                 self.end(delivery, Outcome::HandedOver, None, Duration::ZERO);
                 continue;
             }
+            if Self::is_notice(known, &delivery) {
+                if !self.draft_notice(known, facts, now, &mut delivery) {
+                    self.ledger.hand_over(&delivery);
+                    self.end(delivery, Outcome::Superseded, None, Duration::ZERO);
+                    continue;
+                }
+            } else if delivery.event.attributes.is_empty() {
+                delivery.event.attributes = self.event_attributes(known, facts, &delivery.event);
+            }
+            self.ledger.update_event(&delivery);
             self.draft_receipt(known, facts, now, &delivery);
             let Some(handler) = known.handler(&delivery.key) else { continue };
             let snapshot = match has_single_scope(handler) {
@@ -76,7 +83,8 @@ impl Dispatcher {
             self.keep(now, &delivery, outcome, &end);
             self.issue_receipt(known, &delivery, &end);
             self.record_end(known, now.at, &delivery.key, &end);
-            self.record_foreign(known, now, &delivery.key, &end);
+            self.report_run(known, now, &delivery.key, &end);
+            self.end_notice(known, now, &delivery.key, outcome);
             self.record_change(known, now.at, &delivery, &end);
             if !matches!(end, RunEnd::Done { .. }) {
                 self.failed_at.insert(delivery.key.clone(), now.at);
@@ -88,6 +96,9 @@ impl Dispatcher {
                 self.look_again_after(known, now.at, delivery.key.clone());
             }
             if let Some(book) = self.books.get_mut(&delivery.key.handler) {
+                if outcome == Outcome::Done {
+                    book.succeeded.insert(delivery.key.scope().to_owned(), now.wall);
+                }
                 book.last = Some(LastRun {
                     event: delivery.event.kind.to_string(),
                     scope: delivery.key.scope().to_owned(),

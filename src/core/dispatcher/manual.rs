@@ -14,6 +14,9 @@ use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::snapshot::Snapshot;
 use crate::types::time::Now;
 
+/// The ids of manual events start with this.
+pub(super) const ID_PREFIX: &str = "manual/";
+
 /// Why a handler is not run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ManualError {
@@ -171,7 +174,7 @@ impl Dispatcher {
 
     fn manual_event(&mut self, known: &Known, now: Now, kind: EventKind, key: &ScopeKey) -> Event {
         self.next_local_event += 1;
-        let id = format!("manual/{}/{}", known.settings.name, self.next_local_event);
+        let id = format!("{ID_PREFIX}{}/{}", known.settings.name, self.next_local_event);
         Event::new(id, kind, key.app.clone(), None, now.wall)
     }
 }

@@ -10,7 +10,7 @@ mod changes;
 mod compat;
 mod deliver;
 mod dispatch;
-mod foreign;
+mod incidents;
 pub mod ledger;
 mod manual;
 mod one_shot;
@@ -18,13 +18,16 @@ mod persist;
 mod receipt;
 mod recheck;
 mod reconcile;
+mod records;
 pub mod rendezvous;
 mod replace;
+mod reports;
 mod runner;
 mod single_scope;
 mod snapshot;
 mod stand_in;
 mod status;
+mod stock;
 pub mod stored_delivery;
 mod upgrade;
 mod value_result;
@@ -41,13 +44,15 @@ use crate::dispatcher::versions::Versions;
 use crate::node::effect::Outbox;
 use crate::protocol::identity::Place;
 use crate::protocol::receipt::Receipt;
+use crate::protocol::reports::Notified;
 use crate::protocol::values::Store;
 use crate::publisher::governor::Governor;
 use crate::types::event::{DeliveryId, Event};
 use crate::types::name::{HandlerName, NodeName};
 use crate::types::status::{HeldStatus, LastRun, LastUpgrade, MissingAsk, PinStatus};
-use crate::types::time::Instant;
+use crate::types::time::{Instant, Wall};
 
+pub use self::compat::is_dns_handler;
 pub use self::manual::ManualError;
 
 #[cfg(test)]
@@ -88,6 +93,8 @@ struct HandlerBook {
     outcomes: BTreeMap<&'static str, u64>,
     /// How many dead letters were dropped because there were too many or they were too old.
     dead_dropped: u64,
+    /// When a run last succeeded, by scope.
+    succeeded: BTreeMap<String, Wall>,
     last: Option<LastRun>,
     versions: Versions,
     upgrade: Option<LastUpgrade>,
@@ -119,7 +126,8 @@ pub(crate) struct Dispatcher {
     /// How often all nodes had failed in a scope since a run last succeeded.
     retries_after_all_failed: BTreeMap<ScopeKey, u32>,
     next_local_event: u64,
-    foreign: foreign::State,
+    reports: reports::Reports,
+    pub(crate) incidents: incidents::Incidents,
     /// Whether a node of an earlier release, which follows no leader, is a member too.
     is_mixed: bool,
     rng: StdRng,
@@ -127,7 +135,7 @@ pub(crate) struct Dispatcher {
 }
 
 impl Dispatcher {
-    pub(crate) fn new(rng: StdRng) -> Self {
+    pub(crate) fn new(notified: Vec<Notified>, rng: StdRng) -> Self {
         Self {
             ledger: Ledger::default(),
             drafts: BTreeMap::new(),
@@ -140,7 +148,8 @@ impl Dispatcher {
             failing: BTreeMap::new(),
             retries_after_all_failed: BTreeMap::new(),
             next_local_event: 0,
-            foreign: foreign::State::default(),
+            reports: reports::Reports::new(),
+            incidents: incidents::Incidents::new(notified),
             is_mixed: false,
             rng,
             out: Outbox::default(),

@@ -5,42 +5,44 @@
 
 use std::collections::BTreeSet;
 
+use super::records::has_receipts;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
-use crate::config::{Handler, RunOn};
 use crate::dispatcher::ledger::Delivery;
 use crate::dispatcher::rendezvous;
 use crate::node::effect::Effect;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Receipt;
-use crate::types::event::{EventKind, RunEnd};
+use crate::types::event::RunEnd;
 use crate::types::time::Now;
 
 impl Dispatcher {
-    /// Prepares the receipt that is gossiped if a run that starts now succeeds. A handler that only hears of single events
-    /// keeps no DNS record, and where each node runs a handler for itself, the others need no receipts.
+    /// Prepares the receipt that is gossiped if a run that starts now succeeds.
     pub(super) fn draft_receipt(&mut self, known: &Known, facts: &Facts<'_>, now: Now, delivery: &Delivery) {
         let Some(app) = &delivery.key.app else { return };
-        let keeps_record = |it: &&Handler| it.run_on == RunOn::One && it.on.contains(&EventKind::Reconcile);
-        let Some(handler) = known.handler(&delivery.key).filter(keeps_record) else { return };
+        let Some(handler) = known.handler(&delivery.key).filter(|handler| has_receipts(handler)) else { return };
         let handler = ShortDigest::of_name(&handler.name);
         let published: BTreeSet<_> = facts.governor.published(app).cloned().collect();
         let claims = known.view.claims(app);
         let others = claims.keys().filter(|member| !published.contains(*member));
         let (published, failures) = Receipt::tell(published.iter(), others, facts.governor.failures(app, now.at));
         let revision = rendezvous::revision(facts.governor.wanted(app).unwrap_or_default());
-        let (app, node, epoch) = (app.clone(), known.settings.name.clone(), known.receipts.next_epoch(now.wall));
+        let epoch = self.next_epoch(known, now, &(handler, app.clone()));
+        let (app, node) = (app.clone(), known.settings.name.clone());
         let receipt = Receipt { handler, app, node, epoch, revision, published, failures };
         self.drafts.insert(delivery.id.clone(), receipt);
     }
 
-    /// Gossips the receipt of a run that has succeeded, if it says anything new or the DNS record has changed. Otherwise
-    /// the older one keeps its time.
+    /// Gossips the receipt of a run that has succeeded, if it says anything new, the DNS record has changed, or it
+    /// ends a failure. Otherwise the older one keeps its time.
     pub(super) fn issue_receipt(&mut self, known: &Known, delivery: &Delivery, end: &RunEnd) {
         let draft = self.drafts.remove(&delivery.id).filter(|_| matches!(end, RunEnd::Done { .. }));
         let has_changed = matches!(end, RunEnd::Done { changed: true, .. });
         let held = |receipt: &Receipt| known.receipts.get(&receipt.scope());
-        let is_new = |receipt: &Receipt| has_changed || held(receipt).is_none_or(|held| !receipt.says_the_same(held));
+        let has_failed = |scope| self.reports.get(&scope).is_some_and(|runs| runs.failure(known, &scope).is_some());
+        let is_new = |receipt: &Receipt| {
+            has_changed || has_failed(receipt.scope()) || held(receipt).is_none_or(|held| !receipt.says_the_same(held))
+        };
         if let Some(receipt) = draft.filter(is_new) {
             self.out.push(Effect::Receipt(receipt));
         }

@@ -45,6 +45,7 @@ impl Dispatcher {
         for key in keys {
             self.reconcile_scope(known, facts, now, &key);
         }
+        self.incidents.mark_changed();
     }
 
     /// Reconciles the scopes that this node takes over, as it does not know what became of their deliveries.
@@ -87,9 +88,9 @@ impl Dispatcher {
     }
 
     pub(super) fn reconcile_scope(&mut self, known: &Known, facts: &Facts<'_>, now: Now, key: &ScopeKey) {
-        let Some(handler) = known.handler(key).filter(|handler| handler.on.contains(&EventKind::Reconcile)) else {
-            return;
-        };
+        let reconciles =
+            |it: &&Handler| it.on.contains(&EventKind::Reconcile) && !known.handlers.notifiers.contains(&it.name);
+        let Some(handler) = known.handler(key).filter(reconciles) else { return };
         // An application that was never up has nothing to reconcile. The handler's own queue is reconciled only if the
         // handler sees no application.
         let wanted = match &key.app {

@@ -40,6 +40,7 @@ impl Dispatcher {
         // The cause of failed runs may be fixed.
         self.failing.clear();
         self.retries_after_all_failed.clear();
+        self.incidents.resume();
     }
 }
 

@@ -123,9 +123,13 @@ impl Dispatcher {
 
     /// What this node says of its handlers. Those that work for this node alone concern no other.
     pub(crate) fn handler_tags(&self, known: &Known) -> Vec<HandlerTag> {
-        let component = |handler: &Handler| self.books.get(&handler.name).and_then(|book| book.versions.current());
-        let shared = known.settings.handlers.iter().filter(|handler| !is_per_node(handler));
-        let tags = shared.map(|handler| HandlerTag::new(handler, component(handler)));
+        let tags = known.settings.handlers.iter().filter(|handler| !is_per_node(handler)).map(|handler| {
+            let book = self.books.get(&handler.name);
+            let tag = HandlerTag::new(handler, book.and_then(|book| book.versions.current()));
+            let is_builtin = book.is_some_and(|book| book.pin(handler) == "builtin");
+            let stock = super::stock::identity(&handler.source).filter(|_| is_builtin);
+            HandlerTag { component: stock.or(tag.component), ..tag }
+        });
         // Nodes of an earlier release and those with a leader must not both write. Only nodes with the tag of the majority
         // run a handler, so the tags differ.
         tags.map(|tag| if self.is_mixed { tag.of_led() } else { tag }).collect()

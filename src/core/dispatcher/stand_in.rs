@@ -17,7 +17,7 @@ use crate::dispatcher::ledger::ScopeKey;
 use crate::node::effect::{Effect, Tick};
 use crate::protocol::node_state::{MAX_FAILING, ShortDigest};
 use crate::protocol::receipt::Scope;
-use crate::types::event::{EventKind, RunEnd, StopReason};
+use crate::types::event::{RunEnd, StopReason};
 use crate::types::name::HandlerName;
 use crate::types::status::FailingStatus;
 use crate::types::time::Instant;
@@ -55,7 +55,7 @@ impl Dispatcher {
     fn start_cooldown(&mut self, known: &Known, now: Instant, keys: impl IntoIterator<Item = ScopeKey>) {
         // A stand-in starts by reconciling everything. A handler that hears of single events only must hear of this one
         // here.
-        let has_stand_in = |it: &Handler| it.run_on == RunOn::One && it.on.contains(&EventKind::Reconcile);
+        let has_stand_in = |it: &Handler| it.run_on == RunOn::One && known.follows_state(it);
         let (until, mut changed) = (now + FAILURE_COOLDOWN, false);
         for key in keys {
             if known.handler(&key).is_some_and(has_stand_in) {
@@ -125,6 +125,7 @@ impl Dispatcher {
     pub(crate) fn record_written(&mut self, (handler, app): &Scope) {
         let is_it = |key: &ScopeKey| key.app.as_ref() == Some(app) && ShortDigest::of_name(&key.handler) == *handler;
         self.retries_after_all_failed.retain(|key, _| !is_it(key));
+        self.incidents.mark_changed();
     }
 }
 

@@ -26,6 +26,7 @@ impl Dispatcher {
                     if is_odd { CONFIG_MISMATCH.into() } else { book.state.clone() }
                 }),
                 run_on: handler.run_on.as_str().into(),
+                notifier: known.handlers.notifiers.contains(&handler.name),
                 mismatches: book
                     .into_iter()
                     .flat_map(|book| &book.mismatches)
@@ -46,6 +47,11 @@ impl Dispatcher {
                     .into_iter()
                     .flat_map(|book| &book.outcomes)
                     .map(|(outcome, count)| ((*outcome).to_owned(), *count))
+                    .collect(),
+                succeeded: book
+                    .into_iter()
+                    .flat_map(|book| &book.succeeded)
+                    .map(|(scope, time)| (scope.clone(), time.rfc3339()))
                     .collect(),
                 last: book.and_then(|book| book.last.clone()),
             }

@@ -52,6 +52,7 @@ impl Dispatcher {
         takeover: Takeover,
     ) {
         let Some(book) = self.books.get_mut(handler) else { return };
+        self.incidents.resume();
         book.state = "ready".to_owned();
         let before = book.versions.current();
         book.versions.take_over(version, takeover);
@@ -88,7 +89,10 @@ impl Dispatcher {
         held: Option<Box<HeldStatus>>,
     ) {
         let Some(book) = self.books.get_mut(handler) else { return };
-        book.pinned = pinned;
+        // A stock handler that an operator has replaced is announced with its own digest.
+        if std::mem::replace(&mut book.pinned, pinned).is_some() != book.pinned.is_some() {
+            self.out.push(Effect::Announce);
+        }
         let is_news = held != book.held;
         book.held.clone_from(&held);
         if let Some(held) = held.filter(|_| is_news) {

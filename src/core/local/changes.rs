@@ -51,6 +51,7 @@ impl Local {
         });
         let events = known.view.update(now.wall, &own.name, dirty, std::iter::once(own_fact).chain(facts));
         self.choose_observed(known, now.at);
+        self.recheck_remote_handlers();
         // What a newcomer sees for the first time is no news to the cluster, up to the moment at which it joined.
         let is_joined = known.is_joined();
         let was_joined = std::mem::replace(&mut self.looked_joined, is_joined);

@@ -51,7 +51,7 @@ impl Local {
         let is_brief = self.draining.as_ref().is_some_and(|draining| draining.is_brief);
         if is_irreplaceable && Self::is_published(known) && !known.is_leaving {
             if !is_brief {
-                let rules = Drain { timeout: MAX_DURATION, wait: Duration::ZERO };
+                let rules = Drain { timeout: MAX_DURATION, wait: Some(Duration::ZERO) };
                 self.draining = Some(Draining { rules, deadline: now + MAX_DURATION, leaves_at: None, is_brief: true });
                 self.out.push(Effect::Announce);
             }
@@ -60,7 +60,8 @@ impl Local {
         }
     }
 
-    pub(crate) fn drain_due(&mut self, known: &Known, now: Instant) {
+    /// Advances the drain. `ttl` is the longest TTL of the DNS records of this node's applications, if it is known.
+    pub(crate) fn drain_due(&mut self, known: &Known, now: Instant, ttl: Option<Duration>) {
         let Some(draining) = self.draining.as_ref().filter(|_| !known.is_leaving) else { return };
         match draining.leaves_at {
             // A receipt of a run that published it came late.
@@ -75,7 +76,7 @@ impl Local {
                     // If no handler publishes the applications, no client has to forget them. Otherwise `SHOWN` lets
                     // the waiting command see the result.
                     let waits = Self::is_handled(known) && !draining.is_brief;
-                    let wait = if waits { draining.rules.wait.max(SHOWN) } else { Duration::ZERO };
+                    let wait = if waits { draining.rules.wait_for(ttl).max(SHOWN) } else { Duration::ZERO };
                     self.draining = Some(Draining { leaves_at: Some(now + wait), ..*draining });
                     self.out.notice(Notice::Drained { is_out, wait });
                 }

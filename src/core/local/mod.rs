@@ -12,6 +12,7 @@ mod maintenance;
 mod observe;
 mod own_state;
 mod owned_addresses;
+mod remote_handlers;
 mod witness;
 
 use rand::rngs::StdRng;
@@ -41,6 +42,7 @@ pub(crate) struct Local {
     clock: clock::State,
     /// Whether this node was joined at its last look at the cluster.
     looked_joined: bool,
+    remote_handlers: remote_handlers::State,
     draining: Option<drain::Draining>,
     leaving: Option<leave::Leaving>,
     rng: StdRng,
@@ -57,6 +59,7 @@ impl Local {
             claims_kept: None,
             clock: clock::State::new(now, settings),
             looked_joined: false,
+            remote_handlers: remote_handlers::State::default(),
             draining: None,
             leaving: None,
             rng,

@@ -12,6 +12,7 @@ use crate::protocol::node_state::{AppReport, AppState, MAX_NODE_STATE, NodeState
 use crate::protocol::reasons::Reasons;
 use crate::protocol::restart::Checked;
 use crate::protocol::wire::{self, Report};
+use crate::types::name::AppName;
 use crate::types::time::Instant;
 
 impl Local {
@@ -77,6 +78,12 @@ impl Local {
         let own = known.settings.apps.iter().zip(&self.health).map(|(app, it)| (&app.name, &known.settings.name, it));
         let failed = own.chain(self.observed_health()).filter(|(.., health)| health.state() == AppState::Down);
         Reasons::new(failed.map(|(app, member, health)| (app, member, health.reason())))
+    }
+
+    /// Why the last check of this node's `app` failed, in full, while it is down.
+    pub(crate) fn check_failure(&self, known: &Known, app: &AppName) -> Option<&str> {
+        let (_, health) = known.settings.apps.iter().zip(&self.health).find(|(it, _)| it.name == *app)?;
+        (health.state() == AppState::Down).then(|| health.reason()).filter(|reason| !reason.is_empty())
     }
 
     /// Gossips the reasons of checks that still fail, but differently. Called at long intervals, because a reason may

@@ -18,6 +18,7 @@ use crate::protocol::envelope::{ClusterKey, Refusal};
 use crate::protocol::identity::Place;
 use crate::protocol::node_state::{AppState, MAX_NODE_STATE};
 use crate::protocol::receipt::Receipt;
+use crate::protocol::reports::Notified;
 use crate::protocol::restart::RestartNote;
 use crate::protocol::route::Connection;
 use crate::protocol::values::Store;
@@ -60,6 +61,8 @@ pub struct Settings {
     pub claimed: OwnedAddresses,
     /// The receipts from when this node last ran, as [`Output::KeepReceipts`] gave it.
     pub receipts: Vec<Receipt>,
+    /// The incidents that notifiers have reported, as [`Output::KeepNotified`] gave them.
+    pub notified: Vec<Notified>,
     /// How fast the gossip is.
     pub profile: Profile,
     /// How many members the cluster has at least.
@@ -186,6 +189,13 @@ pub enum Input {
         handler: HandlerName,
         /// The permissions that it is not granted.
         missing: Vec<MissingAsk>,
+    },
+    /// Whether the version of a handler that takes over next asks for incidents instead of events.
+    HandlerNotifies {
+        /// The handler.
+        handler: HandlerName,
+        /// Whether it does.
+        is_notifier: bool,
     },
     /// What `picored.lock` says about a handler.
     HandlerLock {
@@ -318,6 +328,8 @@ pub enum Output {
     KeepClaimed(OwnedAddresses),
     /// Keep exactly these receipts of what was published last for the next start.
     KeepReceipts(Vec<Receipt>),
+    /// Keep exactly these lists of reported incidents for the next start.
+    KeepNotified(Vec<Notified>),
     /// Keep exactly these applications as in maintenance for the next start.
     Maintain(Vec<Maintained>),
     /// Keep exactly these holds of operators for the next start.

@@ -68,7 +68,7 @@ pub struct Node {
 impl Node {
     /// Creates a node that starts to look for its cluster at once.
     pub fn new(now: Now, mut settings: Settings) -> Result<Self, SettingsError> {
-        let letters = std::mem::take(&mut settings.letters);
+        let (letters, notified) = (std::mem::take(&mut settings.letters), std::mem::take(&mut settings.notified));
         let values = std::mem::take(&mut settings.values);
         settings.restart_note.take_if(|note| !note.is_for(&settings.name, now.wall));
         let mut seeds = StdRng::from_seed(settings.random);
@@ -79,7 +79,7 @@ impl Node {
             local: Local::new(now, &known.settings, rng()),
             election: Election::new(now.at, &known.settings, rng()),
             publisher: Publisher::default(),
-            dispatcher: Dispatcher::new(rng()),
+            dispatcher: Dispatcher::new(notified, rng()),
             values: Values::new(&values, rng()),
             timers: TimerQueue::default(),
             outputs: VecDeque::new(),
@@ -174,6 +174,9 @@ impl Node {
             Input::HandlerAsks { handler, missing } => {
                 self.dispatcher(now, |it, _, _| it.on_handler_asks(&handler, missing));
             }
+            Input::HandlerNotifies { handler, is_notifier } => {
+                Local::set_notifier(&mut self.known, handler, is_notifier)
+            }
             Input::HandlerLock { handler, pinned, held } => {
                 self.dispatcher(now, |it, _, _| it.on_lock(&handler, pinned, held));
             }
@@ -214,6 +217,8 @@ impl Node {
                     self.peers(now, |it, known| it.remember(known, now.at));
                     Local::forget_the_long_gone(&mut self.known, now.at);
                     self.local(now, |it, known| it.refresh_reasons(known));
+                    self.local.recheck_remote_handlers();
+                    self.dispatcher(now, |it, known, _| it.repeat_failures(known));
                     self.dispatcher(now, |it, _, _| it.expire_letters(now.wall));
                     self.values(now, |it, known| it.resync(known, now.at));
                 }
@@ -235,6 +240,8 @@ impl Node {
     fn housekeeping(&mut self, now: Now) {
         self.peers(now, |it, known| it.housekeeping(known, now));
         self.dispatcher(now, |it, known, _| it.retry_after_all_failed(known, now.at));
+        self.dispatcher(now, |it, known, _| it.tick_incidents(known));
+        self.local(now, Local::update_remote_handlers);
         self.election(now, |it, known, _| it.update_voters(known, now));
         self.local(now, |it, known| it.persist_owned_addresses(known, now));
         if self.known.node_states.get(&self.known.settings.name).is_some_and(|own| own.ready != self.says_ready()) {

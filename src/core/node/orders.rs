@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::effect::Effect;
 use super::{BeatError, ForgetError, Held, HoldError, Maintenance, ManualError, NoSuchApp, Node, ValueError};
 use crate::config::Drain;
+use crate::dispatcher::Dispatcher;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::local::Local;
 use crate::protocol::node_state::AppState;
@@ -66,6 +67,11 @@ impl Node {
         self.local(now, |it, known| it.drain(known, now, rules));
         self.settle(now);
         self.kept(self.known.settings.apps.iter().map(|app| &app.name))
+    }
+
+    /// How long a drain with these rules would wait now, after the addresses have left DNS.
+    pub fn drain_wait(&self, rules: Drain) -> Duration {
+        rules.wait_for(self.dispatcher.own_ttl(&self.known))
     }
 
     /// Those of `apps` for which this node stays published because they are up nowhere else.
@@ -130,6 +136,15 @@ impl Node {
     /// Queues a dead letter again, as on its first try. Returns its scope.
     pub fn redeliver(&mut self, now: Now, id: &DeliveryId) -> Result<ScopeKey, ManualError> {
         self.dispatcher(now, |it, known, facts| it.redeliver(known, facts, now, id)).inspect(|_| self.settle(now))
+    }
+
+    /// The event and the snapshot of a test message for `handler`. This is no delivery, and needs no majority.
+    pub fn test_notice(&mut self, now: Now, handler: &HandlerName) -> Result<(Event, Arc<Snapshot>), ManualError> {
+        self.dispatcher(now, |_, known, facts| {
+            let config = known.settings.handlers.iter().find(|it| it.name == *handler);
+            let config = config.ok_or_else(|| ManualError::NoHandler(handler.clone()))?;
+            Ok((Dispatcher::test_notice(known, now), Arc::new(Dispatcher::snapshot(known, facts, config, None))))
+        })
     }
 
     /// The event and the snapshot that a run would get now. This is no delivery. It may run beside one, as it writes

@@ -9,7 +9,7 @@ use super::effect::Effect;
 use super::{Node, SettingsError};
 use crate::cluster::dirty::Dirty;
 use crate::config::{App, GovernorRules, Handler, Seed, TcpCheck, TwoNode};
-use crate::local::state_fits;
+use crate::local::{Local, state_fits};
 use crate::protocol::node_state::{AppReport, HandlerTag, NodeState};
 use crate::types::tag::Tags;
 use crate::types::time::Now;
@@ -53,6 +53,7 @@ impl Node {
         self.known.settings.tags = state.tags;
         self.local(now, |it, known| it.replace_apps(known, now.at, apps));
         let old = std::mem::replace(&mut self.known.settings.handlers, handlers);
+        Local::forget_removed_notifiers(&mut self.known);
         self.dispatcher(now, |it, known, facts| it.replace_handlers(known, facts, now, &old));
         if seeds != self.known.settings.seeds {
             self.peers.set_seeds(now.at, &seeds, self.known.settings.advertise);

@@ -14,7 +14,10 @@ impl Node {
     pub(super) fn settle(&mut self, now: Now) {
         self.known.seen = now;
         self.peers(now, |it, known| it.merge_gossip(known, now));
-        self.local(now, |it, known| it.drain_due(known, now.at));
+        if self.local.is_draining() {
+            let ttl = self.dispatcher.own_ttl(&self.known);
+            self.local(now, |it, known| it.drain_due(known, now.at, ttl));
+        }
         self.known.is_survivor = self.election(now, |it, known, facts| {
             it.lead_alone(known, facts, now);
             it.record_majority(known, now.at);
@@ -37,6 +40,9 @@ impl Node {
         if self.values.take_change() || has_changed {
             self.values(now, |it, known| it.pull(known, now.at));
             self.dispatcher(now, |it, known, facts| it.offer_changes(known, facts, now));
+        }
+        if self.dispatcher.has_incident_news(&self.known) {
+            self.dispatcher(now, |it, known, facts| it.queue_notices(known, facts, now));
         }
         if !self.dispatcher.is_idle() {
             self.dispatcher(now, |it, known, facts| {

@@ -6,7 +6,7 @@ use super::Node;
 use crate::cluster::view::{Member, MemberApp};
 use crate::local::Local;
 use crate::protocol::envelope::VERSION;
-use crate::protocol::node_state::ShortDigest;
+use crate::protocol::node_state::{AppState, ShortDigest};
 use crate::protocol::receipt::MAX_AGE;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::MemberState;
@@ -28,6 +28,7 @@ impl Node {
             state: member.state.to_string(),
             generation: member.generation,
             release: self.known.node_states.get(name).map(|record| record.release.to_string()),
+            stopping: member.state.is_active() && self.known.is_stopping(name),
             protocol: if *name == self.known.settings.name { Some(VERSION) } else { self.peers.protocol(name) },
             round_trip_us: self.known.membership.round_trip(name).and_then(|took| u64::try_from(took.as_micros()).ok()),
             evidence: self.known.evidence(self.known.seen, name).filter(|_| member.state != MemberState::Left),
@@ -58,6 +59,8 @@ impl Node {
             holds: holds.collect(),
             operator_holds: Local::operator_holds(&self.known),
             receipts: self.known.receipt_status(|receipt| self.dispatcher.record_name(&self.known, receipt)),
+            dns: self.dispatcher.dns_status(&self.known),
+            absent_handlers: self.known.absent_handlers(),
             problems: self.peers.problem_status(),
             // The shell adds them: only it sees certificates.
             certificates: Vec::new(),
@@ -82,7 +85,12 @@ impl Node {
         let unreached_by = self.known.view.members().iter().filter(|(_, it)| says_so(it));
         let seen = &state.apps[app];
         let report = self.known.node_states.get(member).and_then(|record| record.app(app));
+        let own_failure = self.local.check_failure(&self.known, app).filter(|_| *member == self.known.settings.name);
+        let has_failed = state.state.is_active() && (seen.state == AppState::Down || seen.observed.is_some());
+        let check_failure = has_failed.then(|| own_failure.or_else(|| self.known.check_failure(app, member)));
         AppStatus {
+            wanted: self.publisher.governor().published(app).any(|published| published == member),
+            check_failure: check_failure.flatten().map(str::to_owned),
             name: app.to_string(),
             state: seen.state.as_str().into(),
             publish: seen.publish.clone(),

@@ -14,7 +14,6 @@ use crate::protocol::node_state::NodeState;
 use crate::protocol::route::Route;
 use crate::protocol::vote::{LeaderUpdate, VoteRequest};
 use crate::publisher::Publisher;
-use crate::types::dns_report::DnsReport;
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, Now};
 use crate::values::Values;
@@ -126,7 +125,10 @@ impl Node {
             Effect::Outrank(sequence) => self.announce(now.at, sequence),
             Effect::Received(from, sender, message) => self.receive(now, from, sender, message),
             Effect::Heard(member) => self.publisher.record_heard(&member),
-            Effect::Met(member) => self.dispatcher(now, |it, known, _| it.send_foreign(known, &member)),
+            Effect::Met(member) => self.dispatcher(now, |it, known, facts| {
+                it.send_reports(known, &member.name);
+                it.send_notified(known, facts, &member.name);
+            }),
             Effect::Written(scope) => self.dispatcher.record_written(&scope),
             Effect::Joined => {
                 self.recall_silences(now.at);
@@ -176,9 +178,8 @@ impl Node {
                 self.election(now, |it, known, _| it.on_word(known, now, from, &sender, word));
             }
             Message::Claims(claims) => self.local(now, |it, known| it.on_claims(known, claims)),
-            Message::Foreign { handler, app, addresses, names } => {
-                let report = DnsReport { foreign: addresses, names };
-                self.dispatcher.store_foreign(&self.known, now, sender, (handler, app), &report);
+            Message::Foreign { handler, app, addresses } => {
+                self.dispatcher.store_foreign(&self.known, now, sender, (handler, app), addresses);
             }
             Message::ValuesRequest { request, after } => {
                 self.values(now, |it, known| it.on_request(known, from, request, after.as_ref()));
@@ -191,6 +192,10 @@ impl Node {
             Message::ResultResponse { key, revision, result } => {
                 self.values(now, |it, known| it.on_result(known, (from, sender), &key, &revision, &result));
             }
+            Message::RunReport(report) => self.dispatcher.store_report(&self.known, now, sender, *report),
+            Message::DescribeHandlers(tags) => self.local(now, |it, known| it.describe_handlers(known, from, &tags)),
+            Message::Handlers(infos) => self.local(now, |it, known| it.on_handlers(known, infos)),
+            Message::Notified(notified) => self.dispatcher(now, |it, known, _| it.on_notified(known, notified)),
             // `peers` keeps all others.
             _ => {}
         }

@@ -165,6 +165,10 @@ impl Peers {
             | Message::ValuesPage(_)
             | Message::ResultRequest(_)
             | Message::ResultResponse { .. }
+            | Message::RunReport(_)
+            | Message::DescribeHandlers(_)
+            | Message::Handlers(_)
+            | Message::Notified(_)
             | Message::Foreign { .. } => self.out.push(Effect::Received(from, sender.clone(), message)),
             Message::Challenge { nonce } => self.send(from, &Message::Response { nonce }),
             Message::Response { nonce } => {

@@ -6,10 +6,10 @@ use std::time::Duration;
 use crate::protocol::identity::{Identity, Place};
 use crate::protocol::node_state::{ShortDigest, Version};
 use crate::protocol::receipt::Receipt;
+use crate::protocol::reports::{HandlerInfo, Notified, RunReport};
 use crate::protocol::values::Page;
 use crate::protocol::vote::{LeaderUpdate, Stamp, VoteRequest, VoteResponse};
 use crate::protocol::wire::Report;
-use crate::types::dns_report::RecordNames;
 use crate::types::name::{AppName, NodeName, ValueKey};
 use crate::types::value_status::ValueResult;
 
@@ -74,7 +74,7 @@ pub enum Message {
     },
     /// To a node that is looking for its cluster: the addresses that members have ever claimed for an application.
     Claims(Vec<(AppName, IpAddr)>),
-    /// A handler's report on an application's DNS records: their names, and the foreign addresses that it left there.
+    /// The foreign addresses that a handler left in a DNS record. For 0.2.0; later releases read [`Self::RunReport`].
     Foreign {
         /// The handler's name.
         handler: ShortDigest,
@@ -82,8 +82,6 @@ pub enum Message {
         app: AppName,
         /// The addresses. Empty: those found before are gone.
         addresses: Vec<IpAddr>,
-        /// The records that the addresses are in. Nodes of 0.2.0 neither send nor read this.
-        names: RecordNames,
     },
     /// To a member whose datagrams the sender gets, but which does not answer over TCP.
     Unreached {
@@ -128,6 +126,14 @@ pub enum Message {
     },
     /// The answer to that, and to members without a vote at each decision.
     LeaderUpdate(LeaderUpdate),
+    /// To all members after a run of a DNS handler.
+    RunReport(Box<RunReport>),
+    /// To a member that has handlers with these names, which the sender lacks.
+    DescribeHandlers(Vec<ShortDigest>),
+    /// The answer to that.
+    Handlers(Vec<HandlerInfo>),
+    /// To all members after a notifier has sent a message.
+    Notified(Notified),
     /// To a member that has other cluster-wide values: asks for a page of them.
     ValuesRequest {
         /// A number that the page repeats.

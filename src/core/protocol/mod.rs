@@ -8,6 +8,7 @@ pub mod node_state;
 pub mod reasons;
 pub mod receipt;
 pub mod replay;
+pub mod reports;
 pub mod restart;
 pub mod route;
 pub mod values;

@@ -173,6 +173,11 @@ impl ShortDigest {
         Self::of_bytes([handler.as_str(), scope].join("\0").as_bytes())
     }
 
+    /// The digest of the DNS records that the handler with this name maintains for `app`.
+    pub(crate) fn of_records(handler: Self, app: &AppName) -> Self {
+        Self::of_bytes(&[&handler.0[..], b"\0\0", app.as_str().as_bytes()].concat())
+    }
+
     fn of_bytes(bytes: &[u8]) -> Self {
         let hash = digest::digest(&digest::SHA256, bytes);
         Self::new(hash.as_ref().try_into().expect("SHA-256 has 32 bytes"))

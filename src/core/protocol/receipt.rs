@@ -26,7 +26,7 @@ pub const MAX_AGE: Duration = Duration::from_secs(u16::MAX as u64);
 /// The number that stands for a weight of one in a receipt.
 const WEIGHT: f64 = 16.0;
 /// The highest valid epoch; no clock is that wrong.
-const LAST_EPOCH: u64 = 1 << 46;
+pub(crate) const LAST_EPOCH: u64 = 1 << 46;
 
 /// A scope: the handler's name and the application.
 pub type Scope = (ShortDigest, AppName);

@@ -114,6 +114,7 @@ fn settings(text: &str, port: u16) -> Settings {
         remembered: Vec::new(),
         claimed: Default::default(),
         receipts: Vec::new(),
+        notified: Vec::new(),
         profile: Profile::Lan,
         expect: 1,
         two_node: TwoNode::Hold,

@@ -1,21 +1,33 @@
-//! What a successful run reports about DNS: the records that it wrote or read, and the foreign addresses in them, which
-//! belong to no member.
+//! What a successful run reports about DNS: the records that it wrote or read, their TTL, and the foreign addresses in
+//! them, which belong to no member.
 //!
-//! A handler reports both in the attributes of its outcome, which `wit/handler.wit` documents. The limits here keep a
+//! A handler reports this in the attributes of its outcome, which `wit/handler.wit` documents. The limits here keep a
 //! report within one datagram.
 
 use std::net::IpAddr;
+use std::time::Duration;
+
+use crate::types::text::shorten;
 
 const RECORD: &str = "dns-record";
 const FOREIGN: &str = "dns-foreign";
+const MISSING: &str = "dns-missing";
+const TTL: &str = "dns-ttl";
+const WARNING: &str = "dns-warning";
 
 /// The maximum number of foreign addresses in a report.
 pub const MAX_FOREIGN: usize = 16;
+/// The maximum number of disabled addresses in a report.
+const MAX_DISABLED: usize = 4;
 /// The maximum number of records in a report.
 const MAX_RECORDS: usize = 8;
 /// The maximum length of a domain name, and of all names in a report together.
 const MAX_NAME: usize = 253;
-const MAX_NAMES: usize = 600;
+const MAX_NAMES: usize = 400;
+/// The maximum length of a warning, in bytes.
+const MAX_WARNING: usize = 240;
+/// Resolvers keep no record longer than this.
+const MAX_TTL: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// The DNS records of one run. The default reports nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,13 +35,15 @@ pub struct DnsReport {
     /// The foreign addresses, grouped by record in the order of `names`. Those after the last group are in a record
     /// without a name.
     pub foreign: Vec<IpAddr>,
-    /// The names of the records.
-    pub names: RecordNames,
+    /// The name of each record without the final dot, and the number of its foreign addresses.
+    pub names: Vec<(String, u8)>,
+    /// Published addresses that the records lack, because the operator of the zone has disabled them.
+    pub disabled: Vec<IpAddr>,
+    /// The longest TTL of the records.
+    pub ttl: Option<Duration>,
+    /// A problem that did not make the run fail, with its remedy.
+    pub warning: Option<String>,
 }
-
-/// The name of each record without the final dot, and the number of its foreign addresses.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RecordNames(pub Vec<(String, u8)>);
 
 impl DnsReport {
     /// Reads the attributes of an outcome. `None` if there is no DNS attribute. Invalid values are skipped.
@@ -40,15 +54,21 @@ impl DnsReport {
         let mut count = 0;
         for (key, value) in attributes {
             if key == RECORD {
-                count = if report.names.0.is_empty() { count } else { 0 };
-                report.names.0.push((value.trim_end_matches('.').to_owned(), count));
+                count = if report.names.is_empty() { count } else { 0 };
+                report.names.push((value.trim_end_matches('.').to_owned(), count));
+            } else if key == MISSING {
+                report.disabled.extend(value.parse::<IpAddr>());
+            } else if key == TTL {
+                report.ttl = report.ttl.max(value.parse().ok().map(Duration::from_secs));
+            } else if key == WARNING {
+                report.warning.get_or_insert_with(|| value.clone());
             } else if let Some(address) = value.parse().ok().filter(|_| key == FOREIGN)
                 && report.foreign.len() < MAX_FOREIGN
                 && !report.foreign[report.foreign.len() - usize::from(count)..].contains(&address)
             {
                 report.foreign.push(address);
                 count += 1;
-                report.names.0.last_mut().into_iter().for_each(|(_, own)| *own = count);
+                report.names.last_mut().into_iter().for_each(|(_, own)| *own = count);
             }
         }
         Some(report.validated())
@@ -56,19 +76,20 @@ impl DnsReport {
 
     /// The report within its limits. A record whose name is invalid or does not fit is dropped with its addresses.
     pub fn validated(&self) -> Self {
-        let (mut valid, mut room) = (Self::default(), MAX_NAMES);
+        let ttl = self.ttl.map(|ttl| ttl.min(MAX_TTL));
+        let warning = self.warning.as_ref().map(|warning| shorten(warning, MAX_WARNING));
+        let disabled = self.disabled.iter().copied().take(MAX_DISABLED).collect();
+        let (mut valid, mut room) = (Self { disabled, ttl, warning, ..Self::default() }, MAX_NAMES);
         for (name, foreign) in self.records() {
             let foreign = &foreign[..foreign.len().min(MAX_FOREIGN - valid.foreign.len())];
             if let Some(name) = name {
                 let is_printable = !name.contains(|it: char| it.is_control() || it.is_whitespace());
-                if !is_printable
-                    || !(1..=room.min(MAX_NAME)).contains(&name.len())
-                    || valid.names.0.len() == MAX_RECORDS
+                if !is_printable || !(1..=room.min(MAX_NAME)).contains(&name.len()) || valid.names.len() == MAX_RECORDS
                 {
                     continue;
                 }
                 room -= name.len();
-                valid.names.0.push((name.to_owned(), foreign.len() as u8));
+                valid.names.push((name.to_owned(), foreign.len() as u8));
             }
             valid.foreign.extend(foreign);
         }
@@ -77,7 +98,7 @@ impl DnsReport {
 
     /// Each record's name, if it has one, and its foreign addresses.
     pub fn records(&self) -> impl Iterator<Item = (Option<&str>, &[IpAddr])> {
-        let (mut names, mut rest) = (self.names.0.iter(), self.foreign.as_slice());
+        let (mut names, mut rest) = (self.names.iter(), self.foreign.as_slice());
         std::iter::from_fn(move || {
             let (name, count) = match names.next() {
                 Some((name, count)) => (Some(name.as_str()), rest.len().min(usize::from(*count))),
@@ -116,6 +137,14 @@ mod tests {
     }
 
     #[test]
+    fn longest_valid_ttl_counts() {
+        let ttl = |words| report(words).unwrap().ttl.map(|ttl| ttl.as_secs());
+        assert_eq!(ttl("dns-record=a dns-ttl=300 dns-record=b dns-ttl=60 dns-ttl=x"), Some(300));
+        assert_eq!(ttl("dns-record=a dns-ttl=-1"), None);
+        assert_eq!(ttl("dns-record=a dns-ttl=18446744073709551615"), Some(MAX_TTL.as_secs()));
+    }
+
+    #[test]
     fn other_attributes_are_not_a_report() {
         assert_eq!((report(""), report("record=a foreign=::1")), (None, None));
     }
@@ -125,12 +154,13 @@ mod tests {
         let sizes = |length: usize| {
             let words: String = (0..99).map(|n| format!("dns-record={n:x>length$} dns-foreign=::{n} ")).collect();
             let report = report(&words).unwrap();
-            (report.names.0.len(), report.foreign.len())
+            (report.names.len(), report.foreign.len())
         };
-        assert_eq!([sizes(9), sizes(MAX_NAME), sizes(MAX_NAME + 1)], [(MAX_RECORDS, MAX_RECORDS), (2, 2), (0, 0)]);
+        assert_eq!([sizes(9), sizes(MAX_NAME), sizes(MAX_NAME + 1)], [(MAX_RECORDS, MAX_RECORDS), (1, 1), (0, 0)]);
         let many: String = (0..999).map(|n| format!("dns-foreign=::{n} ")).collect();
         assert_eq!(report(&many).unwrap().foreign.len(), MAX_FOREIGN);
-        let received = DnsReport { foreign: vec![[0; 4].into(); 99], names: RecordNames(vec![("a".into(), 255)]) };
-        assert_eq!(received.validated().names.0, [("a".to_owned(), MAX_FOREIGN as u8)]);
+        let names = vec![("a".into(), 255)];
+        let received = DnsReport { foreign: vec![[0; 4].into(); 99], names, ..DnsReport::default() };
+        assert_eq!(received.validated().names, [("a".to_owned(), MAX_FOREIGN as u8)]);
     }
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
+use crate::types::dns_status::DnsStatus;
 use crate::types::tag::Tags;
 use crate::types::value_status::ValueStatus;
 
@@ -55,6 +56,12 @@ pub struct Status {
     /// What was written last, by handler and application.
     #[serde(default)]
     pub receipts: Vec<ReceiptStatus>,
+    /// The DNS records that handlers on any node maintain. Empty for a site without a DNS handler.
+    #[serde(default)]
+    pub dns: Vec<DnsStatus>,
+    /// Handlers that other nodes have and this one lacks, except those that manage their own server.
+    #[serde(default)]
+    pub absent_handlers: Vec<AbsentHandler>,
     /// What keeps this node from its cluster, or puts the cluster at risk; nothing if all is well.
     #[serde(default)]
     pub problems: Vec<ProblemStatus>,
@@ -80,10 +87,35 @@ pub struct Status {
 }
 
 impl Status {
-    /// A receipt with this node in DNS, for one of these applications.
-    pub fn published_here(&self, is_one: impl Fn(&str) -> bool) -> Option<&ReceiptStatus> {
-        self.receipts.iter().find(|receipt| is_one(&receipt.app) && receipt.published.contains(&self.node))
+    /// Whether a run after this dead letter has succeeded in its scope, on any node. Each run writes the whole
+    /// published set, so that one did its work too.
+    pub fn is_made_up_for(&self, letter: &DeliveryStatus) -> bool {
+        let receipts = self.receipts.iter().filter(|it| it.handler.as_ref() == Some(&letter.handler));
+        let elsewhere = receipts.filter(|it| it.app == letter.scope && !it.revision.is_empty()).map(|it| &it.time);
+        let handlers = self.handlers.iter().filter(|handler| handler.name == letter.handler);
+        let here = handlers.filter_map(|handler| handler.succeeded.get(&letter.scope));
+        elsewhere.chain(here).any(|time| *time > letter.time)
     }
+
+    /// One of these applications for which this node is still published, or whose DNS record could never be read.
+    pub fn may_be_published_here(&self, is_one: impl Fn(&str) -> bool) -> Option<&str> {
+        let listed = self.receipts.iter().filter(|receipt| receipt.published.contains(&self.node));
+        let has_receipt =
+            |dns: &DnsStatus| self.receipts.iter().any(|it| (&it.app, &it.handler) == (&dns.app, &dns.handler));
+        let unread = self.dns.iter().filter(|dns| dns.failure.is_some() && !has_receipt(dns));
+        let own = self.members.iter().filter(|member| member.name == self.node).flat_map(|member| &member.apps);
+        let unread = unread.map(|dns| &dns.app).filter(|app| own.clone().any(|own| own.name == **app));
+        listed.map(|receipt| &receipt.app).chain(unread).map(String::as_str).find(|app| is_one(app))
+    }
+}
+
+/// A handler that only other nodes have.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AbsentHandler {
+    /// Its name. None until one of those nodes has sent it, which 0.2.0 never does.
+    pub name: Option<String>,
+    /// The live nodes that have it.
+    pub nodes: Vec<String>,
 }
 
 /// The node that decides, and the nodes that elected it.
@@ -179,7 +211,8 @@ pub struct WitnessStatus {
 pub struct ProblemStatus {
     /// `seed` (a seed does not answer), `udp` or `tcp` (members cannot reach this node at its `advertise` address that
     /// way), `strangers` (only nodes of another cluster speak to this one), `no-handler` (all nodes with handlers are
-    /// down) or `one-handler` (a handler is on one node alone); expect others.
+    /// down), `one-handler` (a handler is on one node alone), `disk` (the state cannot be saved) or `secret` (its file
+    /// cannot be read); expect others.
     pub kind: String,
     /// Since when this node reports it: RFC 3339, UTC.
     pub since: String,
@@ -224,7 +257,10 @@ impl fmt::Display for ForeignStatus {
         let record = record.as_ref().map_or_else(|| format!("the DNS record of {app}"), Clone::clone);
         let record = record.trim_end_matches('.');
         let (belongs, them) = if addresses.len() == 1 { ("belongs", "it") } else { ("belong", "them") };
-        write!(f, "{record} also has {list}, which {belongs} to no member. picored never removes {them}: ")?;
+        write!(
+            f,
+            "{record} also has {list}, which {belongs} to no server of this cluster. picored never removes {them}: "
+        )?;
         write!(f, "if visitors must not be sent there, delete {them} at the DNS provider. ")?;
         f.write_str(
             "If picored runs there, join the two clusters: use one name and key, add that server to cluster.seeds, and restart",
@@ -235,7 +271,7 @@ impl fmt::Display for ForeignStatus {
 /// What a handler wrote last for one application, as far as this node knows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReceiptStatus {
-    /// The handler; none if the node that is asked has none of that name.
+    /// The handler, if its name is known.
     pub handler: Option<String>,
     /// The application.
     pub app: String,
@@ -308,6 +344,9 @@ pub struct MemberStatus {
     /// The release of picored that it runs. None before it has said so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<String>,
+    /// Whether it takes its applications out of DNS in order to stop.
+    #[serde(default)]
+    pub stopping: bool,
     /// The newest version of the protocol that it speaks. None before this node has heard it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protocol: Option<u8>,
@@ -417,6 +456,12 @@ pub struct AppStatus {
     /// Its tags, without those of its member.
     #[serde(default, skip_serializing_if = "Tags::is_empty")]
     pub tags: Tags,
+    /// Whether it should be published. The receipts say whether it is.
+    #[serde(default)]
+    pub wanted: bool,
+    /// Why its last check failed, while it is down: its own check, or else an observer's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check_failure: Option<String>,
     /// Its observers that can no longer reach it.
     #[serde(default)]
     pub unreached_by: Vec<String>,
@@ -459,6 +504,9 @@ pub struct HandlerStatus {
     /// `one`, `every` or `subject`.
     #[serde(default)]
     pub run_on: String,
+    /// Whether it gets incidents instead of events, to notify people.
+    #[serde(default)]
+    pub notifier: bool,
     /// The live nodes whose config or component of it differs from most nodes', by name.
     #[serde(default)]
     pub mismatches: Vec<MismatchStatus>,
@@ -475,6 +523,9 @@ pub struct HandlerStatus {
     pub dead_dropped: u64,
     /// Deliveries that ended, by outcome.
     pub outcomes: std::collections::BTreeMap<String, u64>,
+    /// When a run last succeeded on this node, by scope: RFC 3339, UTC.
+    #[serde(default)]
+    pub succeeded: std::collections::BTreeMap<String, String>,
     /// How the last run ended.
     pub last: Option<LastRun>,
 }

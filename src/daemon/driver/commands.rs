@@ -54,6 +54,7 @@ impl Driver {
             HandlerCall::Rollback(Call { args, reply, .. }) => {
                 self.change_handler(args.handler, Order::Rollback, reply);
             }
+            HandlerCall::TestNotice(Call { args, reply, .. }) => self.test_notice(args.handler, reply),
             HandlerCall::Redeliver(Call { args, reply, .. }) => self.redeliver(&args.delivery, reply),
         }
     }
@@ -89,6 +90,34 @@ impl Driver {
             Ok(delivery) => drop(self.asked.insert(delivery, reply)),
             Err(error) => drop(reply.send(Err(not_run(&error)))),
         }
+    }
+
+    /// Has a notifier send a test message from this node, beside its queue.
+    fn test_notice(&mut self, handler: HandlerName, reply: Reply<admin::HandlerRun>) {
+        let prepared = self.node.test_notice(self.clock.now(), &handler).map_err(|error| not_run(&error));
+        let prepared = prepared.and_then(|run| {
+            let conflict = |reason: String| Refusal::new(StatusCode::CONFLICT, reason);
+            let loaded = self.handlers.current(&handler);
+            let loaded = loaded.ok_or_else(|| conflict(format!("{handler} is not ready: see `picored status`")))?;
+            if !loaded.description().is_notifier {
+                return Err(conflict(format!(
+                    "{handler} sends no notices: try it with `picored handler run {handler}`"
+                )));
+            }
+            let place = self.dry_runs.clone().try_acquire_owned();
+            Ok((run, loaded, place.map_err(|_| conflict("another test or dry run is under way".into()))?))
+        });
+        let ((event, snapshot), loaded, place) = match prepared {
+            Ok(prepared) => prepared,
+            Err(refusal) => return drop(reply.send(Err(refusal))),
+        };
+        tokio::spawn(async move {
+            let (_place, begun, kind) = (place, tokio::time::Instant::now(), event.kind.to_string());
+            let end = loaded.test_notice(event, snapshot).await;
+            let (handler, scope) = (handler.to_string(), handler.to_string());
+            let run = admin::HandlerRun { handler, event: kind, scope, ..run_end(Some(&end), begun.elapsed()) };
+            let _ = reply.send(Ok(run));
+        });
     }
 
     /// Queues a delivery again that was given up. The disk still has it, so the answer need not wait.
@@ -129,7 +158,7 @@ impl Driver {
         } else {
             self.drain()
         };
-        let wait = self.reload.config().node.drain.wait.as_millis();
+        let wait = self.node.drain_wait(self.reload.config().node.drain).as_millis();
         let leaving = admin::Leaving {
             node: self.reload.config().node.name.to_string(),
             drain_wait_ms: (!now).then(|| u64::try_from(wait).unwrap_or(u64::MAX)),

@@ -10,6 +10,7 @@ mod deployment;
 mod handlers;
 mod reload;
 mod runs;
+mod status;
 mod versions;
 mod watch;
 
@@ -26,6 +27,7 @@ use picored_core::node::{Input, Node, Notice, Output};
 use picored_core::protocol::restart::RestartNote;
 use picored_core::types::event::DeliveryId;
 use picored_core::types::name::HandlerName;
+use picored_core::types::status::ProblemStatus;
 use picored_core::types::time::{Instant, Now, Wall};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::AbortHandle;
@@ -166,6 +168,8 @@ pub struct Driver {
     checks: HashMap<u64, AbortHandle>,
     /// Callers that wait for the end of a delivery.
     asked: HashMap<DeliveryId, Reply<HandlerRun>>,
+    /// The problems with the disk and with secrets when the status was last read.
+    machine_problems: Vec<ProblemStatus>,
     /// One dry run at a time.
     dry_runs: Arc<Semaphore>,
     reports: (mpsc::Sender<Report>, mpsc::Receiver<Report>),
@@ -215,6 +219,7 @@ impl Driver {
             restart_note: None,
             checks: HashMap::new(),
             asked: HashMap::new(),
+            machine_problems: Vec::new(),
             dry_runs: Arc::new(Semaphore::new(1)),
             reports,
             ended: None,
@@ -257,11 +262,7 @@ impl Driver {
                     }
                 }
                 Some(command) = self.commands.recv() => self.command(command),
-                Some(asked) = self.status.recv() => {
-                    let mut status = self.node.status();
-                    status.certificates = self.prober.expiring(self.clock.now().wall);
-                    drop(asked.send(status));
-                }
+                Some(asked) = self.status.recv() => drop(asked.send(self.status())),
                 () = sleep => {
                     // Inputs come before timers: after a stall, the answer to a suspicion may be in the socket although
                     // its deadline has passed.
@@ -376,6 +377,7 @@ impl Driver {
                 }
                 Output::RollBack { handler } => {
                     self.handlers.roll_back(&handler);
+                    self.tell_notifies(&handler);
                     self.tell_rights(handler);
                 }
                 Output::RaiseGeneration(generation) => {
@@ -386,6 +388,7 @@ impl Driver {
                 Output::Remember(members) => self.state.remember(&members),
                 Output::KeepClaimed(claimed) => self.state.keep_claimed(&claimed),
                 Output::KeepReceipts(receipts) => self.state.keep_receipts(&receipts),
+                Output::KeepNotified(notified) => self.state.keep_notified(&notified),
                 Output::Maintain(apps) => self.state.keep_maintenance(&apps),
                 Output::Hold(held) => self.state.keep_holds(&held),
                 Output::PersistValues { digest, store } => {
@@ -436,10 +439,19 @@ impl Driver {
             }
             _ => None,
         };
+        if let Some(handler) = &ready {
+            self.tell_notifies(handler);
+        }
         self.node.handle(self.clock.now(), input);
         if let Some(handler) = ready {
             self.tell_rights(handler);
         }
+    }
+
+    /// Whether the running version asks for incidents.
+    fn tell_notifies(&mut self, handler: &HandlerName) {
+        let is_notifier = self.handlers.current(handler).is_some_and(|loaded| loaded.description().is_notifier);
+        self.node.handle(self.clock.now(), Input::HandlerNotifies { handler: handler.clone(), is_notifier });
     }
 
     /// What the running version asks for and is not granted, and its entry in the lock.

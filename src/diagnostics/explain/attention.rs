@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use picored_core::types::dns_status::DnsStatus;
 use picored_core::types::status::{
-    CertificateStatus, DeliveryStatus, FailingStatus, HandlerStatus, MemberStatus, MismatchStatus, OperatorHoldStatus,
-    ProblemStatus, Status, all,
+    AbsentHandler, CertificateStatus, DeliveryStatus, FailingStatus, HandlerStatus, MemberStatus, MismatchStatus,
+    OperatorHoldStatus, ProblemStatus, Status, all,
 };
+use picored_core::types::text::list;
 use picored_core::types::time::Wall;
 
 use super::when::{day_to_come, moment};
@@ -21,6 +23,7 @@ pub(crate) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Fin
     found.extend(status.problems.iter().map(|ProblemStatus { since, text, remedy, .. }| {
         (format!("since {}: {text}", moment(since, now)), remedy.clone())
     }));
+    found.extend(dns_warnings(status));
     found.extend(last_majority(status));
     found.extend(not_returned(status));
     found.extend(status.witness.iter().filter(|witness| witness.state == "down").map(|witness| {
@@ -32,29 +35,49 @@ pub(crate) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Fin
     }));
     found.extend(status.certificates.iter().map(|it| certificate(it, &status.node, now)));
     found.extend(status.handlers.iter().flat_map(|handler| of_handler(handler, status)));
+    found.extend(status.absent_handlers.iter().map(|handler| absent(handler, &status.node)));
     found.extend(failures(status, deliveries, false, now));
     found.extend(status.operator_holds.iter().map(|OperatorHoldStatus { name, node, until }| {
         let until = until.as_ref().map_or_else(String::new, |until| format!(" until {}", moment(until, now)));
-        let text = format!("an operator holds {name} on {node}{until}: what fails of it stays in DNS");
+        let text = format!("an operator holds {name} on {node}{until}: it stays {} if it fails", place(status));
         (text, format!("To end this, run `picored release {name}` on {node}."))
     }));
     found
+}
+
+/// Where a server is while handlers get it as an endpoint.
+fn place(status: &Status) -> &'static str {
+    if super::has_dns(status) { "in DNS" } else { "published" }
+}
+
+/// Problems that DNS handlers found in runs that succeeded, such as a zone whose serial does not move.
+fn dns_warnings(status: &Status) -> Vec<Finding> {
+    let warning = |dns: &DnsStatus| Some((format!("{}: {}", all(&dns.records), dns.warning.as_ref()?), String::new()));
+    status.dns.iter().filter_map(warning).collect()
+}
+
+fn absent(AbsentHandler { name, nodes }: &AbsentHandler, own: &str) -> Finding {
+    let handler = name.as_ref().map_or_else(|| "a handler".to_owned(), |name| format!("the handler {name}"));
+    let (servers, verb) = (list(nodes, 3), if nodes.len() == 1 { "has" } else { "have" });
+    let text = format!("{own} lacks {handler}, which {servers} {verb}, so {own} cannot take over its work");
+    (text, format!("Copy its [[handler]] section to the config of {own}, and run `picored reload`."))
 }
 
 /// Warns if one more failure would cost the cluster its majority.
 fn last_majority(status: &Status) -> Option<Finding> {
     let (seen, size) = (super::seen(status), status.known_size);
     let is_last = status.quorum && size > 2 && seen < size && (seen - 1) * 2 <= size;
-    let text =
-        format!("only {seen} of {} are there: if one more dies now, it stays in DNS", super::plural(size, "server"));
+    let (total, place) = (super::plural(size, "server"), place(status));
+    let text = format!("only {seen} of {total} are there: if one more dies now, it stays {place}");
     let remedy = format!("Repair the others. If they are gone for good, run {}.", super::forget(status));
     is_last.then_some((text, remedy))
 }
 
 /// Reports members that have not returned from a power cut. No server list shows them, because only their names are
 /// known.
-fn not_returned(Status { node, state, unseen, .. }: &Status) -> Option<Finding> {
-    let text = format!("{node} has not seen {} since it started: such servers may still be in DNS", all(unseen));
+fn not_returned(status @ Status { node, state, unseen, .. }: &Status) -> Option<Finding> {
+    let text =
+        format!("{node} has not seen {} since it started: such servers may still be {}", all(unseen), place(status));
     let remedy = format!("Start them. If they are gone for good, run `picored forget {}`.", unseen.join(" "));
     (state == "joined" && !unseen.is_empty()).then_some((text, remedy))
 }
@@ -70,7 +93,7 @@ fn mismatch(handler: &str, MismatchStatus { node, differs }: &MismatchStatus, st
         let text = format!("{node} does not run {handler} yet, as the servers have picored {releases}");
         return (text, "Go on with the upgrade, until all have the same.".into());
     }
-    let text = format!("{node} does not run {handler}: its {differs} differs from most nodes'");
+    let text = format!("{node} does not run {handler}: its {differs} differs from that of most servers");
     (text, format!("Give {node} the same [[handler]] section and component as the others."))
 }
 
@@ -83,10 +106,16 @@ fn certificate(CertificateStatus { app, handler, host, until }: &CertificateStat
     (text, format!("Renew it where {host} is served, and reload the server there."))
 }
 
-/// Reports failed runs, both pending retries and dead letters. Unless `all` is set, a dead letter is omitted once a
-/// later run has succeeded.
+/// Reports failed runs, both pending retries and dead letters. Unless `all` is set, a failure is omitted once a
+/// later run has succeeded, or its handler or application is gone.
 pub(crate) fn failures(status: &Status, deliveries: &Deliveries, all: bool, now: Wall) -> Vec<Finding> {
-    let retried = deliveries.pending.iter().filter_map(|delivery| {
+    let is_current = |DeliveryStatus { handler, scope, .. }: &DeliveryStatus| {
+        let has_scope = scope == handler || super::apps(status).contains(scope.as_str());
+        has_scope && status.handlers.iter().any(|it| it.name == *handler)
+    };
+    let is_taken_over = |it: &DeliveryStatus| has_stand_in(status, &it.handler, Some(&it.scope));
+    let pending = deliveries.pending.iter().filter(|it| all || is_current(it) && !is_taken_over(it));
+    let retried = pending.filter_map(|delivery| {
         let DeliveryStatus { handler, scope, attempt, time, state, last, .. } = delivery;
         let last = last.as_ref()?;
         let next =
@@ -98,27 +127,29 @@ pub(crate) fn failures(status: &Status, deliveries: &Deliveries, all: bool, now:
     let is_same = |a: &DeliveryStatus, b: &DeliveryStatus| (&a.handler, &a.scope) == (&b.handler, &b.scope);
     let is_open = |index: usize, letter: &DeliveryStatus| {
         let later = deliveries.dead[index + 1..].iter().chain(&deliveries.pending);
-        !is_made_up_for(letter, status) && !later.clone().any(|it| is_same(it, letter))
+        is_current(letter) && !status.is_made_up_for(letter) && !later.clone().any(|it| is_same(it, letter))
     };
     let given_up = deliveries.dead.iter().enumerate().filter(|(index, letter)| all || is_open(*index, letter));
     let given_up = given_up.map(|(_, letter)| {
         let DeliveryStatus { delivery, handler, scope, attempt, time, last, .. } = letter;
         let last = last.as_ref().map_or_else(String::new, |last| format!(": {}: {}", last.ended_as, last.text));
-        let text = format!("{handler} gave up on {scope} at {} after {attempt} tries{last}", moment(time, now));
+        let tries = if *attempt == 1 { "1 try".into() } else { format!("{attempt} tries") };
+        let text = format!("{handler} gave up on {scope} at {} after {tries}{last}", moment(time, now));
         (text, format!("When the cause is repaired, run `picored redeliver {delivery}`."))
     });
     retried.chain(given_up).collect()
 }
 
-/// Whether a later run succeeded. Each run writes the whole published set, so that one did this one's work too.
-fn is_made_up_for(letter: &DeliveryStatus, status: &Status) -> bool {
-    let is_later = |time: &str| time > letter.time.as_str();
-    let receipts =
-        status.receipts.iter().filter(|it| it.handler.as_ref() == Some(&letter.handler) && it.app == letter.scope);
-    let runs =
-        status.handlers.iter().filter(|handler| handler.name == letter.handler).filter_map(|it| it.last.as_ref());
-    let mut runs = runs.filter(|run| run.scope == letter.scope && run.outcome == "done");
-    receipts.filter(|it| !it.revision.is_empty()).any(|it| is_later(&it.time)) || runs.any(|run| is_later(&run.time))
+/// Whether the handler fails on some nodes in `scope`, or in all its scopes, and another node has done their work.
+fn has_stand_in(status: &Status, handler: &str, scope: Option<&str>) -> bool {
+    let concerns =
+        |name: &Option<String>, app: &str| name.as_deref() == Some(handler) && scope.is_none_or(|it| it == app);
+    let failing = status.handlers.iter().filter(|it| it.name == handler).flat_map(|it| &it.failing);
+    let failing: Vec<_> =
+        failing.filter(|it| it.scope.is_none() || it.scope.as_deref() == scope).map(|it| &it.node).collect();
+    let mut receipts = status.receipts.iter().filter(|it| concerns(&it.handler, &it.app)).peekable();
+    let still_fails = status.dns.iter().any(|dns| concerns(&dns.handler, &dns.app) && dns.failure.is_some());
+    !failing.is_empty() && !still_fails && receipts.peek().is_some() && receipts.all(|it| !failing.contains(&&it.node))
 }
 
 fn of_handler(handler: &HandlerStatus, status: &Status) -> Vec<Finding> {
@@ -140,7 +171,7 @@ fn of_handler(handler: &HandlerStatus, status: &Status) -> Vec<Finding> {
         found.push((text, "`picored handler list` shows the lines that grant them.".into()));
     }
     found.extend(mismatches.iter().map(|it| mismatch(name, it, status)));
-    found.extend(stand_ins(name, failing.iter()));
+    found.extend(stand_ins(name, failing.iter().filter(|it| !has_stand_in(status, name, it.scope.as_deref()))));
     found
 }
 
@@ -153,7 +184,7 @@ pub(crate) fn stand_ins<'a>(handler: &str, failing: impl Iterator<Item = &'a Fai
     let finding = |(scope, nodes): (Option<&str>, Vec<&str>)| {
         let (scope, nodes) = (scope.map_or_else(String::new, |scope| format!(" for {scope}")), nodes.join(", "));
         let text = format!(
-            "{handler} fails{scope} on {nodes}, or runs there much too slowly: other nodes try it for five minutes"
+            "{handler} fails{scope} on {nodes}, or runs there much too slowly: other servers try it for five minutes"
         );
         (text, format!("The log of {nodes} says why."))
     };
@@ -169,7 +200,38 @@ mod tests {
 
     /// A site with no dead members.
     fn site() -> Status {
-        Status { known_size: 3, ..with_dead_server() }
+        let handlers = vec![HandlerStatus { name: "dns".into(), state: "ready".into(), ..HandlerStatus::default() }];
+        Status { known_size: 3, handlers, ..with_dead_server() }
+    }
+
+    #[test]
+    fn failure_of_a_removed_handler_or_application_is_omitted() {
+        let dead = Deliveries { pending: Vec::new(), dead: vec![delivery("dead", "2026-01-31T11:51:00.000Z")] };
+        assert_eq!(of(&site(), &dead, noon()).len(), 1);
+        assert_eq!(of(&Status { handlers: Vec::new(), ..site() }, &dead, noon()), []);
+        let mut status = site();
+        status.members.iter_mut().for_each(|member| member.apps.clear());
+        assert_eq!(of(&status, &dead, noon()), []);
+    }
+
+    #[test]
+    fn failure_is_omitted_while_another_server_does_the_work() {
+        let retried = Deliveries { pending: vec![delivery("waiting", "2026-01-31T12:00:30.000Z")], dead: Vec::new() };
+        let mut status = site();
+        status.handlers[0].failing = vec![FailingStatus { node: "web1".into(), scope: Some("www".into()) }];
+        assert_eq!(of(&status, &retried, noon()), [], "web4 has written the record");
+        status.dns[0].failure = Some(Default::default());
+        assert_eq!(of(&status, &retried, noon()).len(), 2);
+    }
+
+    #[test]
+    fn zone_warning_and_absent_handler_are_listed() {
+        let mut status = site();
+        status.dns[0].warning = Some("the serial does not move".into());
+        status.absent_handlers = vec![AbsentHandler { name: Some("chat".into()), nodes: vec!["web2".into()] }];
+        let found: Vec<_> = of(&status, &Deliveries::default(), noon()).into_iter().map(|(text, _)| text).collect();
+        let absent = "web1 lacks the handler chat, which web2 has, so web1 cannot take over its work";
+        assert_eq!(found, ["www.example.org: the serial does not move", absent]);
     }
 
     #[test]
@@ -230,6 +292,9 @@ mod tests {
         let text = "dns gave up on www at 11:51:00 UTC (9 min ago) after 4 tries: retry: connection refused";
         let remedy = "When the cause is repaired, run `picored redeliver dns/3`.";
         assert_eq!(of(&site(), &after, noon()), [(text.into(), remedy.into())]);
+        let mut unchanged = site();
+        unchanged.handlers[0].succeeded.insert("www".into(), "2026-01-31T11:52:00.000Z".into());
+        assert_eq!(of(&unchanged, &after, noon()), [], "a success without a new receipt counts too");
         let retried = Deliveries { pending: vec![delivery("waiting", "2026-01-31T12:00:30.000Z")], ..after };
         assert!(of(&site(), &retried, noon())[0].0.starts_with("dns failed for www"), "the next run is under way");
         assert_eq!(of(&site(), &retried, noon()).len(), 1);
@@ -271,8 +336,8 @@ mod tests {
             [
                 "dns cannot run on web1: there is no such file",
                 "dns asks for 1 right that it is not granted",
-                "web2 does not run dns: its config differs from most nodes'",
-                "dns fails for www on web3, web4, or runs there much too slowly: other nodes try it for five minutes",
+                "web2 does not run dns: its config differs from that of most servers",
+                "dns fails for www on web3, web4, or runs there much too slowly: other servers try it for five minutes",
             ]
         );
         assert!(found.iter().all(|(_, remedy)| !remedy.is_empty()));

@@ -3,6 +3,7 @@
 
 pub(crate) mod attention;
 pub(crate) mod standing;
+pub(crate) mod verdict;
 pub(crate) mod when;
 
 use std::collections::BTreeSet;
@@ -12,6 +13,7 @@ use picored_core::types::time::Wall;
 use serde::Serialize;
 
 use self::standing::{Standing, receipts};
+use self::verdict::Level;
 use self::when::moment;
 use crate::admin::Deliveries;
 use crate::telemetry::log::{add_line, printable};
@@ -24,10 +26,15 @@ pub(crate) fn apps(status: &Status) -> BTreeSet<&str> {
     status.members.iter().flat_map(|member| &member.apps).map(|app| app.name.as_str()).collect()
 }
 
-/// Whether every application is healthy on all servers, and in DNS there.
-pub(crate) fn is_well(status: &Status) -> bool {
-    let is_well = |member: &MemberStatus| member.apps.iter().all(|it| Standing::of(member, Some(it), status).is_well());
-    status.quorum && status.members.iter().all(is_well)
+/// The state of `app` on each server that has it.
+fn standings(status: &Status, app: &str) -> Vec<Standing> {
+    let having = status.members.iter().flat_map(|member| member.apps.iter().map(move |it| (member, it)));
+    having.filter(|(_, it)| it.name == app).map(|(member, app)| Standing::of(member, Some(app), status)).collect()
+}
+
+/// Whether any node has a DNS handler.
+fn has_dns(status: &Status) -> bool {
+    !status.dns.is_empty() || status.receipts.iter().any(|receipt| receipt.record.is_some())
 }
 
 /// The state of one application, in words.
@@ -58,15 +65,12 @@ struct Server {
 
 impl Application {
     fn of(status: &Status, app: &str, now: Wall) -> Self {
-        let having = status.members.iter().flat_map(|member| member.apps.iter().map(move |it| (member, it)));
-        let having = having.filter(|(_, it)| it.name == app);
-        let standings: Vec<_> = having.map(|(member, app)| Standing::of(member, Some(app), status)).collect();
-        let receipts = receipts(status, app);
+        let (standings, receipts) = (standings(status, app), receipts(status, app));
         let written = receipts.iter().map(|receipt| written(receipt, receipts.len() > 1, now));
         let foreign = status.foreign.iter().filter(|foreign| foreign.app == app).map(ToString::to_string);
         Self {
             name: app.to_owned(),
-            heading: heading(app, &standings, &receipts),
+            heading: heading(status, app, &standings, &receipts),
             notes: written.chain(foreign).collect(),
             servers: standings.into_iter().map(|standing| Server::of(standing, now)).collect(),
         }
@@ -97,6 +101,10 @@ pub(crate) struct Site<'a> {
     leader: Option<String>,
     /// Why this node changes nothing.
     cut_off: Option<String>,
+    /// The level of the worst problem.
+    level: Level,
+    /// Why DNS does not follow the servers' health, including `cut_off`.
+    alarms: Vec<String>,
     apps: Vec<Application>,
     /// What is wrong, and what to do.
     attention: Vec<(String, String)>,
@@ -107,14 +115,17 @@ pub(crate) struct Site<'a> {
 impl<'a> Site<'a> {
     /// As the node sees it at the time `now`.
     pub(crate) fn of(status: &'a Status, now: Wall) -> Self {
+        let deliveries = Deliveries::of(status);
         Self {
+            level: verdict::problems(status, &deliveries, now).first().map_or(Level::Ok, |(level, _)| *level),
+            alarms: verdict::alarms(status, None, now),
             cluster: &status.cluster,
             node: &status.node,
             quorum: status.quorum,
             leader: status.leader.as_ref().map(|it| format!("{it}, since {}", moment(&it.since, now))),
             cut_off: cut_off(status),
             apps: apps(status).into_iter().map(|app| Application::of(status, app, now)).collect(),
-            attention: attention::of(status, &Deliveries::of(status), now),
+            attention: attention::of(status, &deliveries, now),
             members: &status.members,
             handlers: &status.handlers,
         }
@@ -138,18 +149,20 @@ pub(crate) fn text(status: &Status, app: &str, all: bool, now: Wall) -> String {
     text
 }
 
-fn heading(app: &str, servers: &[Standing], receipts: &[&ReceiptStatus]) -> String {
-    let total = servers.len();
-    let records: BTreeSet<_> =
-        receipts.iter().filter_map(|it| Some(it.record.as_ref()?.trim_end_matches('.'))).collect();
-    let records: Vec<_> = records.into_iter().collect();
-    let app = if records.is_empty() { app.to_owned() } else { format!("{app} ({})", records.join(", ")) };
+fn heading(status: &Status, app: &str, servers: &[Standing], receipts: &[&ReceiptStatus]) -> String {
+    let confirmed = receipts.iter().filter_map(|it| Some(it.record.as_ref()?.trim_end_matches('.')));
+    let maintained = status.dns.iter().filter(|dns| dns.app == app).flat_map(|dns| &dns.records);
+    let mut records: Vec<_> = confirmed.chain(maintained.map(String::as_str)).collect();
+    records.sort_by_key(|record| record.to_ascii_lowercase());
+    records.dedup_by(|a, b| a.eq_ignore_ascii_case(b));
+    let total = plural(servers.len(), "server");
     let healthy = servers.iter().filter(|it| it.is_healthy()).count();
     let published = servers.iter().filter(|it| it.published == Some(true)).count();
-    let none = if healthy == 0 { "; NONE is healthy" } else { "" };
-    match receipts {
-        [] => format!("{app}: {healthy} of {} up; no node has reported a DNS record", plural(total, "server")),
-        _ => format!("{app}: {published} of {} in DNS{none}", plural(total, "server")),
+    let (none, names) = (if healthy == 0 { "; NONE is healthy" } else { "" }, records.join(", "));
+    match (receipts, &records[..]) {
+        (_, []) => format!("{app}: {healthy} of {total} up"),
+        ([], _) => format!("{app} ({names}): {healthy} of {total} up; no handler has confirmed the record"),
+        _ => format!("{app} ({names}): {published} of {total} in DNS{none}"),
     }
 }
 
@@ -196,7 +209,7 @@ fn seen(status: &Status) -> usize {
 pub(crate) fn cut_off(status: &Status) -> Option<String> {
     let Status { node, known_size: size, members, unseen, .. } = status;
     let seen = seen(status);
-    let counts = format!("{node} sees {seen} of {}", plural(*size, "member"));
+    let counts = format!("{node} sees {seen} of {}", plural(*size, "server"));
     match status.state.as_str() {
         _ if status.quorum => None,
         "joining" if unseen.is_empty() => Some(format!("{counts}; changes nothing until one of its seeds answers.")),
@@ -244,6 +257,7 @@ fn forget(Status { members, unseen, .. }: &Status) -> String {
 #[cfg(test)]
 pub(crate) mod tests {
     use picored_core::publisher::governor::Gate;
+    use picored_core::types::dns_status::DnsStatus;
     use picored_core::types::status::{AppStatus, ForeignStatus, HoldStatus};
 
     use super::*;
@@ -255,12 +269,13 @@ pub(crate) mod tests {
 
     pub(crate) fn server(number: usize, state: &str, app_state: &str) -> MemberStatus {
         let publish = vec![format!("192.0.2.{number}").parse().unwrap()];
-        let app = AppStatus { name: "www".into(), state: app_state.into(), publish, ..AppStatus::default() };
+        let wanted = (state, app_state) == ("alive", "up");
+        let app = AppStatus { name: "www".into(), state: app_state.into(), publish, wanted, ..AppStatus::default() };
         let (name, address) = (format!("web{number}"), format!("192.0.2.{number}:7946"));
         MemberStatus { name, address, state: state.into(), apps: vec![app], ..MemberStatus::default() }
     }
 
-    /// Four servers, of which one is unreachable and another fails its check.
+    /// Four servers: one is unreachable, and another fails its check.
     pub(crate) fn site() -> Status {
         let mut members = vec![
             server(1, "alive", "up"),
@@ -280,7 +295,9 @@ pub(crate) mod tests {
             record: Some("www.example.org.".into()),
         };
         let (node, state) = ("web1".into(), "joined".into());
-        Status { node, state, members, receipts: vec![receipt], quorum: true, known_size: 4, ..Status::default() }
+        let (app, handler, records) = ("www".into(), Some("dns".into()), vec!["www.example.org".into()]);
+        let dns = vec![DnsStatus { app, handler, records, ..DnsStatus::default() }];
+        Status { node, state, members, dns, receipts: vec![receipt], quorum: true, known_size: 4, ..Status::default() }
     }
 
     fn held(status: &mut Status, server: usize, reason: Gate) {
@@ -309,7 +326,7 @@ www (www.example.org): 2 of 4 servers in DNS
   web3  not in DNS  192.0.2.3  since 2026-01-29 08:00 UTC (2 days ago): the server does not answer
   web4  in DNS      192.0.2.4
   last written by web4 at 11:50:00 UTC (10 min ago)
-  www.example.org also has 198.51.100.9, which belongs to no member. picored never removes it: if visitors must not be \
+  www.example.org also has 198.51.100.9, which belongs to no server of this cluster. picored never removes it: if visitors must not be \
              sent there, delete it at the DNS provider. If picored runs there, join the two \
              clusters: use one name and key, add that server to cluster.seeds, and restart
 "
@@ -359,12 +376,31 @@ www (www.example.org): 1 of 4 servers in DNS
         status.quorum = false;
         let text = super::text(&status, "www", false, noon());
         assert!(text.contains("its check fails; it will be removed when there is a majority\n"), "{text}");
-        status.receipts.clear();
-        let text = super::text(&status, "www", false, noon());
-        assert!(
-            text.starts_with("www: 2 of 4 servers up; no node has reported a DNS record\n  web1  up    192.0.2.1\n"),
-            "{text}"
-        );
+    }
+
+    #[test]
+    fn only_a_dns_handler_confirms_dns() {
+        let mut status = site();
+        (status.receipts[0].handler, status.receipts[0].record) = (Some("chat".into()), None);
+        let unconfirmed = text(&status, "www", false, noon());
+        let expected = "www (www.example.org): 2 of 4 servers up; no handler has confirmed the record\n  web1  up  ";
+        assert!(unconfirmed.starts_with(expected), "{unconfirmed}");
+        status.dns.clear();
+        held(&mut status, 2, Gate::NeverEmpty);
+        let page = serde_json::to_string(&Site::of(&status, noon())).unwrap();
+        let text = text(&status, "www", false, noon());
+        assert!(text.starts_with("www: 2 of 4 servers up\n"), "{text}");
+        assert!(![text, page].iter().any(|it| it.contains("DNS") || it.contains("record")));
+    }
+
+    #[test]
+    fn check_failure_and_disabled_address_are_explained() {
+        let mut status = site();
+        status.members[1].apps[0].check_failure = Some("status 502".into());
+        status.dns[0].disabled = status.members[3].apps[0].publish.clone();
+        let text = text(&status, "www", false, noon());
+        assert!(text.contains("(10 min ago): its check fails (status 502)\n"), "{text}");
+        assert!(text.contains("web4  not in DNS  192.0.2.4  it is healthy, but its addresses are disabled"), "{text}");
     }
 
     #[test]
@@ -403,18 +439,17 @@ www (www.example.org): 38 of 40 servers in DNS
     fn a_node_without_a_majority_says_how_many_members_it_sees() {
         let mut status = site();
         assert_eq!(cut_off(&status), None);
-        assert!(!is_well(&status));
         status.quorum = false;
         let told = |status: &Status| cut_off(status).unwrap();
         assert_eq!(
             told(&status),
-            "web1 sees 3 of 4 members; changes nothing until it has heard from most of them. If the dead ones are gone for \
+            "web1 sees 3 of 4 servers; changes nothing until it has heard from most of them. If the dead ones are gone for \
              good, run `picored forget web3`."
         );
         status.members.iter_mut().skip(1).for_each(|member| member.state = "down".into());
         assert!(
             told(&status)
-                .starts_with("web1 sees 1 of 4 members; changes nothing, and may not know the latest changes. Check")
+                .starts_with("web1 sees 1 of 4 servers; changes nothing, and may not know the latest changes. Check")
         );
         let others = status.members.split_off(1);
         assert!(told(&status).contains("Set up the next server"), "it has never seen another one");
@@ -425,12 +460,12 @@ www (www.example.org): 38 of 40 servers in DNS
         status.known_size = 2;
         assert!(told(&status).contains("run `picored forget web2 web3 web4`"));
         status.state = "joining".into();
-        assert_eq!(told(&status), "web1 sees 1 of 2 members; changes nothing until one of its seeds answers.");
+        assert_eq!(told(&status), "web1 sees 1 of 2 servers; changes nothing until one of its seeds answers.");
         status.members.truncate(1);
         status.unseen = vec!["web7".into()];
         assert_eq!(
             told(&status),
-            "web1 sees 1 of 2 members; changes nothing until it finds another one. If the others are gone for good, run \
+            "web1 sees 1 of 2 servers; changes nothing until it finds another one. If the others are gone for good, run \
              `picored forget web7`."
         );
     }

@@ -2,6 +2,7 @@
 //! wording.
 
 use picored_core::publisher::governor::Gate;
+use picored_core::types::dns_status::DnsStatus;
 use picored_core::types::status::{AppStatus, MemberStatus, ReceiptStatus, Status, all};
 use picored_core::types::time::Wall;
 use serde::Serialize;
@@ -22,7 +23,11 @@ pub(crate) struct Standing {
     /// Whether enough observers agree to mark it down.
     pub(crate) observed_down: bool,
     pub(crate) publish: Vec<String>,
-    /// Whether it was in the last published set; `None` if no node has reported one.
+    /// Why its last check failed.
+    pub(crate) check_failure: Option<String>,
+    /// Whether it should be published.
+    pub(crate) wanted: bool,
+    /// Whether the last successful run of a DNS handler found or left it in DNS; `None` if there was no such run.
     pub(crate) published: Option<bool>,
     /// The reason it is held, if it is.
     pub(crate) reason: Option<String>,
@@ -32,18 +37,26 @@ pub(crate) struct Standing {
     pub(crate) agreed: Vec<String>,
     /// When it came up or went down.
     pub(crate) since: Option<String>,
-    /// Whether there is a majority, so that DNS can change.
     #[serde(skip)]
-    pub(crate) can_change: bool,
+    is_stopping: bool,
+    #[serde(skip)]
+    updates: Updates,
 }
 
-/// The last writes for `app`; only those to DNS records if there are any.
+/// Whether DNS follows a change of its health.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+enum Updates {
+    #[default]
+    Work,
+    NoMajority,
+    Fail,
+    /// The operator of the zone has disabled its addresses.
+    Disabled,
+}
+
+/// The receipts of the DNS handlers of `app`.
 pub(crate) fn receipts<'a>(status: &'a Status, app: &str) -> Vec<&'a ReceiptStatus> {
-    let mut all: Vec<_> = status.receipts.iter().filter(|receipt| receipt.app == app).collect();
-    if all.iter().any(|receipt| receipt.record.is_some()) {
-        all.retain(|receipt| receipt.record.is_some());
-    }
-    all
+    status.receipts.iter().filter(|receipt| receipt.app == app && receipt.record.is_some()).collect()
 }
 
 impl Standing {
@@ -51,16 +64,30 @@ impl Standing {
         let name = app.map(|app| &app.name);
         let hold = status.holds.iter().find(|hold| Some(&hold.app) == name && hold.member == member.name);
         let receipts = name.map(|name| receipts(status, name)).unwrap_or_default();
-        let published = receipts.iter().any(|receipt| receipt.published.contains(&member.name));
+        let dns: Vec<_> = status.dns.iter().filter(|dns| Some(&dns.app) == name).collect();
+        let is_disabled = |dns: &&DnsStatus| {
+            !dns.disabled.is_empty() && app.is_some_and(|app| app.publish.iter().all(|it| dns.disabled.contains(it)))
+        };
+        let updates = match status.quorum {
+            _ if dns.iter().any(is_disabled) => Updates::Disabled,
+            false => Updates::NoMajority,
+            true if dns.iter().any(|dns| dns.failure.is_some()) => Updates::Fail,
+            true => Updates::Work,
+        };
         let gate = hold.and_then(|hold| Gate::ALL.into_iter().find(|it| it.as_str() == hold.reason));
         let holders = status.operator_holds.iter().filter(|held| Some(&held.name) == name || held.name == member.name);
         let releases: Vec<_> =
             holders.map(|held| format!("`picored release {}` on {}", held.name, held.node)).collect();
-        let explain = |gate: Gate| match gate {
-            Gate::Operator => format!("{}; {} ends it", gate.explanation(), releases.join(" and ")),
-            _ => gate.explanation().to_owned(),
+        let explain = |gate: Gate| {
+            let text = match gate {
+                _ if !receipts.is_empty() => gate.explanation(),
+                Gate::NeverEmpty => "it stays published: no server is healthy, and the last set is kept".into(),
+                Gate::Flap => format!("it is not published yet: {}", gate.reason()),
+                _ => format!("it stays published: {}", gate.reason()),
+            };
+            if gate == Gate::Operator { format!("{text}; {} ends it", releases.join(" and ")) } else { text }
         };
-        Self {
+        let standing = Self {
             member: member.name.clone(),
             state: member.state.clone(),
             app: name.cloned(),
@@ -68,14 +95,26 @@ impl Standing {
             unreached_by: app.map(|app| app.unreached_by.clone()).unwrap_or_default(),
             observed_down: app.is_some_and(|app| app.observed_down),
             publish: app.into_iter().flat_map(|app| &app.publish).map(ToString::to_string).collect(),
-            published: (!receipts.is_empty()).then_some(published),
+            check_failure: app.and_then(|app| app.check_failure.clone()),
+            wanted: app.is_some_and(|app| app.wanted),
+            published: None,
             reason: hold.map(|hold| hold.reason.clone()),
             explanation: gate.map(explain),
             evidence: member.evidence.as_ref().map(ToString::to_string),
             agreed: member.agreed.clone(),
             since: app.and_then(|app| app.since.clone()),
-            can_change: status.quorum,
-        }
+            is_stopping: member.stopping,
+            updates,
+        };
+        // If the records of an application differ, the one that is wrong counts.
+        let listed = receipts.iter().map(|receipt| receipt.published.contains(&member.name));
+        let published = if standing.is_healthy() { listed.min() } else { listed.max() };
+        Self { published: published.map(|listed| listed && updates != Updates::Disabled), ..standing }
+    }
+
+    /// Whether an operator has taken it out.
+    pub(crate) fn is_planned(&self) -> bool {
+        self.state == "left" || self.state != "down" && self.app_state.as_deref() == Some("maintenance")
     }
 
     /// Whether the application works there, as far as the cluster knows.
@@ -88,7 +127,7 @@ impl Standing {
         self.is_healthy() && self.published != Some(false) && self.reason.is_none()
     }
 
-    /// `in DNS` or `not in DNS`; `up` or `down` until a node has reported a DNS record.
+    /// `in DNS` or `not in DNS`; `up` or `down` unless a DNS handler has confirmed the record.
     pub(crate) fn place(&self) -> &'static str {
         match (self.published, self.is_healthy()) {
             (Some(true), _) => "in DNS",
@@ -100,16 +139,17 @@ impl Standing {
 
     /// Describes its problem, if any.
     fn trouble(&self) -> Option<String> {
-        let observers = self.unreached_by.join(", ");
+        let reason = self.check_failure.as_ref().map_or_else(String::new, |reason| format!(" ({reason})"));
         match (self.state.as_str(), self.app_state.as_deref()?) {
             ("left", _) => Some("it left the cluster, was forgotten, or picored was stopped there".into()),
             ("down", _) if self.agreed.is_empty() => Some("the server does not answer".into()),
-            ("down", _) => Some(format!("the server does not answer {}", all(&self.agreed))),
+            ("down", _) => Some(format!("{} cannot reach the server", all(&self.agreed))),
             (_, "up") if self.observed_down => {
-                Some(format!("its own check passes, but most observers cannot reach it ({observers})"))
+                Some(format!("its own check passes, but {} cannot reach it{reason}", all(&self.unreached_by)))
             }
             (_, "up") => None,
-            (_, "down") => Some("its check fails".into()),
+            (_, "down") => Some(format!("its check fails{reason}")),
+            (_, "maintenance") if self.is_stopping => Some("picored is stopping there".into()),
             (_, "maintenance") => Some("it is in maintenance".into()),
             _ => Some("picored has just started there and has not checked it yet".into()),
         }
@@ -118,11 +158,17 @@ impl Standing {
     /// Explains why it is or is not in DNS; `None` if there is no problem.
     pub(crate) fn why(&self) -> Option<String> {
         let is_known = self.app_state.as_deref() != Some("unknown");
-        let pending = match (self.published, self.is_healthy(), self.can_change) {
-            (Some(false), true, true) => Some("it is healthy and will be added next"),
-            (Some(false), true, false) => Some("it is healthy and will be added when there is a majority"),
-            (Some(true), false, true) if is_known => Some("it will be removed next"),
-            (Some(true), false, false) if is_known => Some("it will be removed when there is a majority"),
+        let pending = match (self.published, self.is_healthy(), self.updates) {
+            (Some(false), true, Updates::Work) => Some("it is healthy and will be added next"),
+            (Some(false), true, Updates::NoMajority) => {
+                Some("it is healthy and will be added when there is a majority")
+            }
+            (Some(false), true, Updates::Fail) => Some("it is healthy and should be in DNS, but DNS updates fail"),
+            (Some(false), true, Updates::Disabled) => Some("it is healthy, but its addresses are disabled in the zone"),
+            (Some(true), false, _) if !is_known => None,
+            (Some(true), false, Updates::Work) => Some("it will be removed next"),
+            (Some(true), false, Updates::NoMajority) => Some("it will be removed when there is a majority"),
+            (Some(true), false, Updates::Fail) => Some("it should be out of DNS, but DNS updates fail"),
             _ => None,
         };
         let gate = self.explanation.as_deref().or(pending.filter(|_| self.reason.is_none()));

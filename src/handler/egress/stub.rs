@@ -14,6 +14,8 @@ pub(crate) enum Mode {
     Describe,
     /// A real delivery.
     Live,
+    /// A test message: requests are sent without the fence, and nothing is stored.
+    TestNotice,
     /// Reads are sent, because the writes depend on them. Writes are only recorded.
     DryRun,
     /// A trial of the config. The first call notifies the caller, which then ends the run.
@@ -33,7 +35,7 @@ impl Mode {
     /// Whether a granted call gets a stubbed reply instead of leaving the daemon.
     pub(crate) fn stubs(&self, is_write: bool) -> bool {
         match self {
-            Self::Live => false,
+            Self::Live | Self::TestNotice => false,
             Self::DryRun => is_write,
             Self::Describe | Self::Preflight(_) | Self::Case(_) => true,
         }

@@ -45,6 +45,8 @@ pub struct Description {
     pub wants: Vec<Want>,
     /// The numbers that keys of its config usually have.
     pub usual: Vec<Usual>,
+    /// Whether it asks for incidents instead of events, to notify people.
+    pub is_notifier: bool,
     /// The imported interfaces that confer rights, without versions. These are read from the component, not from
     /// `describe`.
     pub imports: Vec<String>,
@@ -141,6 +143,7 @@ pub(crate) async fn describe(
         summary: line(&said.summary),
         wants: said.wants.iter().take(MAX_WANTS).map(want).collect(),
         usual: usual.take(MAX_USUAL).collect(),
+        is_notifier: said.attributes.iter().any(|(name, value)| name == "incidents" && value == "true"),
         imports,
     })
 }

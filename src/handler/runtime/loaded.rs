@@ -144,6 +144,11 @@ impl Loaded {
         (end, Recorded { requests: report.requests, calls: report.calls })
     }
 
+    /// Runs a notifier once with a test message. That changes nothing in the cluster, so it needs no leader.
+    pub async fn test_notice(self: &Arc<Self>, event: Event, snapshot: Arc<Snapshot>) -> RunEnd {
+        self.run_in(Mode::TestNotice, self.handler.clone(), event, 1, snapshot).await.0
+    }
+
     pub(crate) async fn run_in(
         self: &Arc<Self>,
         mode: Mode,

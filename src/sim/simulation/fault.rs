@@ -48,6 +48,7 @@ impl Simulation {
             remembered: remembered.clone(),
             claimed: claimed.clone(),
             receipts: receipts.clone(),
+            notified: Vec::new(),
             profile: self.template.profile,
             expect: self.template.expect,
             two_node: self.template.two_node,

@@ -521,6 +521,8 @@ impl Simulation {
             Output::Maintain(_) | Output::Hold(_) | Output::EndCheck { .. } | Output::Keep(_) | Output::Settled(_) => {}
             Output::Remember(members) => self.machines[machine].remembered = members,
             Output::KeepClaimed(claimed) => self.machines[machine].claimed = claimed,
+            // The simulated handlers are no notifiers.
+            Output::KeepNotified(_) => {}
             Output::KeepReceipts(receipts) => self.machines[machine].receipts = receipts,
             Output::Load(handler) => {
                 let version = Digest::new([1; 32]);

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use picored_core::node::OwnedAddresses;
 use picored_core::protocol::identity::Place;
 use picored_core::protocol::receipt::Receipt;
+use picored_core::protocol::reports::Notified;
 use picored_core::types::name::{AppName, NodeName};
 
 use super::{StateDir, whole_lines};
@@ -71,6 +72,17 @@ impl StateDir {
     /// Persists the receipts of the latest publications.
     pub fn keep_receipts(&self, receipts: &[Receipt]) {
         self.writer.write("receipts", serde_json::to_string(receipts).expect("plain data has a JSON form"));
+    }
+
+    /// Reads the incidents persisted by [`Self::keep_notified`]. The file exists only once a notice was sent.
+    pub fn notified(&self) -> Vec<Notified> {
+        let parse = |text: &str| serde_json::from_str(text).ok();
+        self.read_kept("incidents", RECEIPTS_LIMIT, parse).map(|(notified, _)| notified).unwrap_or_default()
+    }
+
+    /// Persists the incidents that notifiers have reported and not resolved yet.
+    pub fn keep_notified(&self, notified: &[Notified]) {
+        self.writer.write("incidents", serde_json::to_string(notified).expect("plain data has a JSON form"));
     }
 }
 

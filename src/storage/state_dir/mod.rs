@@ -17,6 +17,7 @@ mod key;
 mod members;
 mod orders;
 mod restart;
+mod space;
 mod values;
 mod writer;
 

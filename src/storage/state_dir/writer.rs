@@ -64,6 +64,14 @@ impl Writer {
         }
     }
 
+    /// Queues the files again whose write failed.
+    pub(super) fn retry(&self) {
+        let last = self.0.queue().refused.pop();
+        if let Some((name, text)) = last {
+            self.write(name, text);
+        }
+    }
+
     /// Waits until the queue is empty and returns whether all writes succeeded.
     pub(super) fn written(&self) -> impl Future<Output = bool> + Send + use<> {
         let (waiting, written) = oneshot::channel();

@@ -82,6 +82,13 @@ pub(super) fn metrics(status: &Status) -> Vec<Box<dyn Collector>> {
         "A handler's scopes whose last run on this server failed, unless another server has made up for it",
         &["handler"],
     );
+    let dns =
+        gauge("picored_dns_failing", "1 if the last DNS update for the application failed, on any server", &["app"]);
+    let wrong = gauge("picored_dns_wrong", "Servers that are in DNS and should be out, or the reverse", &["app"]);
+    for app in status.dns.iter().map(|dns| dns.app.as_str()).collect::<BTreeSet<_>>() {
+        dns.with_label_values(&[app]).set(status.dns.iter().any(|it| it.app == app && it.failure.is_some()).into());
+        wrong.with_label_values(&[app]).set(wrong_servers(status, app).try_into().unwrap_or(i64::MAX));
+    }
     let outcomes =
         counter("picored_deliveries_total", "A handler's deliveries that ended, by outcome", &["handler", "outcome"]);
     for handler in &status.handlers {
@@ -112,6 +119,8 @@ pub(super) fn metrics(status: &Status) -> Vec<Box<dyn Collector>> {
         Box::new(apps),
         Box::new(ready),
         Box::new(failing),
+        Box::new(dns),
+        Box::new(wrong),
         Box::new(pending),
         Box::new(dead),
         Box::new(outcomes),
@@ -125,16 +134,21 @@ fn with_zeros<'a>(labels: &'a [&str], counts: &'a BTreeMap<String, u64>) -> impl
     labels.iter().map(|label| (*label, 0)).chain(counts.iter().map(|(label, count)| (label.as_str(), *count)))
 }
 
+/// Counts the servers on which a confirmed DNS record of `app` differs from the published set.
+fn wrong_servers(status: &Status, app: &str) -> usize {
+    let receipts = status.receipts.iter().filter(|receipt| receipt.app == app && receipt.record.is_some());
+    let wrong = status.members.iter().filter(|member| {
+        let is_wanted = member.apps.iter().any(|it| it.name == app && it.wanted);
+        receipts.clone().any(|receipt| receipt.published.contains(&member.name) != is_wanted)
+    });
+    wrong.count()
+}
+
 /// Counts the scopes of `handler` with a failed run and no later success.
 fn unresolved(status: &Status, handler: &HandlerStatus) -> usize {
-    let is_made_up_for = |letter: &DeliveryStatus| {
-        let mut receipts = status.receipts.iter().filter(|it| it.handler.as_ref() == Some(&handler.name));
-        let mut runs = handler.last.iter().filter(|run| run.outcome == "done");
-        receipts.any(|it| it.app == letter.scope && !it.revision.is_empty() && it.time > letter.time)
-            || runs.any(|run| run.scope == letter.scope && run.time > letter.time)
-    };
     let retried = status.deliveries.iter().filter(|it| it.last.is_some()).cloned();
-    let given_up = status.dead.iter().map(|letter| DeliveryStatus::from(&**letter)).filter(|it| !is_made_up_for(it));
+    let given_up =
+        status.dead.iter().map(|letter| DeliveryStatus::from(&**letter)).filter(|it| !status.is_made_up_for(it));
     let failed = retried.chain(given_up).filter(|it| it.handler == handler.name);
     failed.map(|it| it.scope).collect::<BTreeSet<_>>().len()
 }

@@ -29,6 +29,7 @@ pub struct Request {
     inner: http::Request,
     explain: Explain,
     passing: Option<u16>,
+    transient: Option<u16>,
 }
 
 /// Parses the body of a non-2xx response in an API's error format.
@@ -48,13 +49,19 @@ impl Request {
     pub fn new(method: &str, url: &str) -> Self {
         let (method, url) = (method.to_string(), url.to_string());
         let inner = http::Request { method, url, headers: Vec::new(), body: Vec::new() };
-        Self { inner, explain: |_| None, passing: None }.header("user-agent", USER_AGENT)
+        Self { inner, explain: |_| None, passing: None, transient: None }.header("user-agent", USER_AGENT)
     }
 
     /// Adds a header.
     pub fn header(mut self, name: &str, value: &str) -> Self {
         self.inner.headers.push((name.to_string(), value.to_string()));
         self
+    }
+
+    /// Replaces the SDK's user agent.
+    pub fn user_agent(mut self, agent: &str) -> Self {
+        self.inner.headers.retain(|(name, _)| name != "user-agent");
+        self.header("user-agent", agent)
     }
 
     /// Sets the body and its type.
@@ -83,16 +90,30 @@ impl Request {
         self
     }
 
+    /// Makes `status` a failure that the host retries, although it blames the request.
+    pub fn retry_on(mut self, status: u16) -> Self {
+        self.transient = Some(status);
+        self
+    }
+
     /// Sends the request. A status other than 2xx is an error.
     pub fn send(self) -> Result<Response, Failed> {
-        let (subject, explain) = (self.subject(), self.explain);
+        let (subject, explain, transient) = (self.subject(), self.explain, self.transient);
         let again = self.passing.map(|status| (status, self.clone()));
         let mut response = self.exchange()?;
         if let Some((_, request)) = again.filter(|(status, _)| *status == response.status) {
             sleep(PAUSE);
             response = request.exchange()?;
         }
-        if (200..300).contains(&response.status) { Ok(response) } else { Err(bad_status(&subject, &response, explain)) }
+        if (200..300).contains(&response.status) {
+            return Ok(response);
+        }
+        Err(match bad_status(&subject, &response, explain) {
+            Failed { kind, failure: Failure::Permanent(reason) } if transient == Some(response.status) => {
+                Failed { kind, failure: Failure::Retry(reason) }
+            }
+            failed => failed,
+        })
     }
 
     /// Sends the request and returns the response, whatever its status.

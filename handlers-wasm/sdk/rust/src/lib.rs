@@ -37,9 +37,14 @@ pub use bindings::exports::picored::handler::guest::{
 };
 
 impl Event {
-    /// What changed, if the host says so for a `reconcile`. It is only a hint: read the state from the snapshot.
+    /// The value of one of the attributes that the contract lists.
+    pub fn attribute(&self, key: &str) -> Option<&str> {
+        self.attributes.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str())
+    }
+
+    /// Why something is down, or what changed before a `reconcile`. It is only a hint: read the state from the snapshot.
     pub fn cause(&self) -> Option<&str> {
-        self.attributes.iter().find(|(key, _)| key == "cause").map(|(_, value)| value.as_str())
+        self.attribute("cause")
     }
 }
 
@@ -84,6 +89,12 @@ impl Description {
             wants: wants.into_iter().map(|(kind, value, reason)| Want::new(kind, value, reason)).collect(),
             attributes: Vec::new(),
         }
+    }
+
+    /// Asks for incidents instead of events: one delivery for each failure and one for its end, each with a `message`.
+    pub fn with_incidents(mut self) -> Self {
+        self.attributes.push(("incidents".to_string(), "true".to_string()));
+        self
     }
 
     /// Declares the usual values of the config key `key`. `picored check` warns about other numbers.

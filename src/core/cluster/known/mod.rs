@@ -1,6 +1,7 @@
 //! What this node knows of itself and its cluster. All owners read it, but only `peers` and `local` change it.
 
 mod evidence;
+mod handlers;
 mod published;
 
 use std::collections::BTreeSet;
@@ -21,7 +22,7 @@ use crate::protocol::node_state::{NodeState, NodeStates};
 use crate::protocol::receipt::Receipts;
 use crate::protocol::route::{Connection, Route};
 use crate::protocol::wire::Later;
-use crate::types::name::NodeName;
+use crate::types::name::{AppName, NodeName};
 use crate::types::time::{Instant, Now};
 
 pub(crate) use self::published::RETURN_BY;
@@ -45,6 +46,7 @@ pub(crate) struct Known {
     /// The members whose entry in the view may be wrong.
     pub(crate) dirty: Dirty,
     pub(crate) receipts: Receipts,
+    pub(crate) handlers: handlers::Handlers,
     /// The addresses that members have published, also before this node's start.
     pub(crate) claims: OwnedAddresses,
     /// The time of the last call.
@@ -86,6 +88,7 @@ impl Known {
             view: View::default(),
             dirty: Dirty::All,
             receipts: Receipts::default(),
+            handlers: handlers::Handlers::default(),
             claims: std::mem::take(&mut settings.claimed),
             seen: now,
             started: now.at,
@@ -145,6 +148,18 @@ impl Known {
 
     pub(crate) fn handler(&self, key: &ScopeKey) -> Option<&Handler> {
         self.settings.handlers.iter().find(|handler| handler.name == key.handler)
+    }
+
+    /// Why the check of `app` on `member` fails: its own check, or else that of an observer.
+    pub(crate) fn check_failure(&self, app: &AppName, member: &NodeName) -> Option<&str> {
+        let observers = self.view.members().iter().filter(|(_, it)| it.state.is_active() && !it.sees_down.is_empty());
+        let mut checkers = std::iter::once(member).chain(observers.map(|(name, _)| name));
+        checkers.find_map(|checker| self.node_states.get(checker)?.reasons.of(app, member))
+    }
+
+    /// Whether `member` drains in order to stop.
+    pub(crate) fn is_stopping(&self, member: &NodeName) -> bool {
+        self.node_states.get(member).is_some_and(|record| record.is_stopping)
     }
 
     pub(crate) fn merge_state(&mut self, record: NodeState) {

@@ -68,7 +68,8 @@ impl Known {
             }
             None => runners.iter().any(|(_, tag)| *tag == receipt.handler),
         };
-        is_run.then_some(handler)
+        // Notifiers of 0.2.0 have left receipts that nothing replaces.
+        (is_run && !self.is_notifier(receipt.handler)).then_some(handler)
     }
 
     /// The newest receipts, for people.
@@ -76,7 +77,10 @@ impl Known {
         let status = |(receipt, handler): (&Receipt, Option<&Handler>)| {
             let members = self.view.claims(&receipt.app);
             ReceiptStatus {
-                handler: handler.map(|handler| handler.name.to_string()),
+                handler: handler
+                    .map(|handler| &handler.name)
+                    .or_else(|| self.handlers.remote.get(&receipt.handler).map(|info| &info.name))
+                    .map(ToString::to_string),
                 app: receipt.app.to_string(),
                 node: receipt.node.to_string(),
                 time: Wall(receipt.epoch).rfc3339(),

@@ -224,7 +224,7 @@ fn node(table: &Table<'_>, tags: &mut TagReader, findings: &mut Findings) -> Res
         advertise: advertise?,
         state_dir: state_dir?.unwrap_or_else(|| PathBuf::from("/var/lib/picored")),
         admin_socket: admin_socket?,
-        drain: Drain { timeout: drain_timeout?, wait: drain_wait? },
+        drain: Drain { timeout: drain_timeout?, wait: Some(drain_wait?).filter(|_| table.get("drain_wait").is_some()) },
         drain_on_term: drain_on_term?.unwrap_or(false),
         tags: tags?,
     })

@@ -190,7 +190,14 @@ impl Ledger {
         Some(delivery)
     }
 
-    /// Ends a delivery that was started and turned out to be another node's.
+    /// Records the event with which a started delivery runs, so that its retries and its outcome have the same.
+    pub fn update_event(&mut self, delivery: &Delivery) {
+        if let Some(running) = self.lines.get_mut(&delivery.key).and_then(|line| line.running.as_mut()) {
+            running.event.clone_from(&delivery.event);
+        }
+    }
+
+    /// Ends a delivery that was started and turned out to be another node's, or no longer needed.
     pub fn hand_over(&mut self, delivery: &Delivery) {
         if let Some(line) = self.lines.get_mut(&delivery.key) {
             line.running = None;

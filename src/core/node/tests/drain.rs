@@ -8,7 +8,7 @@ use crate::node::Notice;
 use crate::types::event::{EventKind, RunEnd};
 use crate::types::name::AppName;
 
-const RULES: Drain = Drain { timeout: Duration::from_secs(30), wait: Duration::from_secs(20) };
+const RULES: Drain = Drain { timeout: Duration::from_secs(30), wait: Some(Duration::from_secs(20)) };
 
 impl Net {
     /// Starts to drain `slot`, and returns its applications that stay published.

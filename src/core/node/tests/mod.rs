@@ -9,6 +9,7 @@ mod foreign;
 mod govern;
 mod hold;
 mod hostile;
+mod incidents;
 mod name_conflict;
 pub(crate) mod net;
 mod observe;

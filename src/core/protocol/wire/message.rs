@@ -1,9 +1,10 @@
 //! The bytes of messages.
 
-use super::{Wire, alone, fields, kinds};
+use super::{Wire, alone, fields, kinds, read_sized, write_sized};
 use crate::protocol::identity::Identity;
 use crate::protocol::message::{Digest, DigestLine, Entry, Message, Part, Rest, Standing};
-use crate::types::dns_report::RecordNames;
+use crate::protocol::reports::{HandlerInfo, Notified, Reported, RunFailure, RunReport};
+use crate::types::dns_report::DnsReport;
 
 fields!(fixed Identity { name, generation, address });
 fields!(fixed Standing { generation, down, incarnation, suspect });
@@ -12,17 +13,21 @@ fields!(fixed Digest { from, to, reply, joined, lines });
 fields!(fixed Part { to, hash });
 fields!(fixed Entry { member, record });
 fields!(fixed Rest { known, unseen });
+fields!(fixed RunReport { handler, app, epoch, dns, failure });
+fields!(growing DnsReport { foreign, names, ttl, warning, disabled });
+fields!(growing RunFailure { age, is_delay, reason });
+fields!(growing HandlerInfo { name, is_notifier });
+fields!(fixed Notified { handler, epoch, open });
 
-/// An empty list is omitted, so that the message has the bytes of 0.2.0. A field after it would have to change that.
-impl Wire for RecordNames {
+/// One bit for each field.
+impl Wire for Reported {
     fn write(&self, to: &mut Vec<u8>) {
-        if !self.0.is_empty() {
-            self.0.write(to);
-        }
+        to.push(u8::from(self.is_planned) | u8::from(self.is_server_wide) << 1 | u8::from(self.is_in_dns) << 2);
     }
 
     fn read(from: &mut &[u8]) -> Option<Self> {
-        Vec::read(from).map(Self)
+        let bits = u8::read(from)?;
+        Some(Self { is_planned: bits & 1 != 0, is_server_wide: bits & 2 != 0, is_in_dns: bits & 4 != 0 })
     }
 }
 
@@ -40,7 +45,7 @@ kinds!(Message {
     10 Differing(ranges),
     11 Receipts { told, rest },
     12 Claims(claims),
-    13 Foreign { handler, app, addresses, names },
+    13 Foreign { handler, app, addresses },
     14 Unreached { address },
     15 Outdated { latest, scatter },
     16 NameContested { nonce, holder, claimant },
@@ -49,6 +54,10 @@ kinds!(Message {
     19 VoteResponse(answer),
     20 Follow { known, sent },
     21 LeaderUpdate(word),
+    22 RunReport(report),
+    23 DescribeHandlers(names),
+    24 Handlers(handlers),
+    25 Notified(notified),
     26 ValuesRequest { request, after },
     27 ValuesPage(page),
     28 ResultRequest(key),

@@ -27,7 +27,7 @@ use serde::de::DeserializeOwned;
 
 pub use self::node_state::Report;
 use crate::protocol::node_state::ShortDigest;
-use crate::types::name::{AppName, NodeName, TagKey, ValueKey};
+use crate::types::name::{AppName, HandlerName, NodeName, TagKey, ValueKey};
 use crate::types::tag::Text;
 
 /// A value that travels.
@@ -116,7 +116,7 @@ macro_rules! plain {
     )+};
 }
 
-plain!(bool, u16, u64, String, IpAddr, SocketAddr, NodeName, AppName, ShortDigest, TagKey, ValueKey, Text);
+plain!(bool, u16, u64, String, IpAddr, SocketAddr, NodeName, AppName, HandlerName, ShortDigest, TagKey, ValueKey, Text);
 
 impl Wire for u8 {
     fn write(&self, to: &mut Vec<u8>) {
@@ -194,6 +194,16 @@ impl Wire for Duration {
 
     fn read(from: &mut &[u8]) -> Option<Self> {
         u64::read(from).map(Self::from_millis)
+    }
+}
+
+impl<T: Wire> Wire for Box<T> {
+    fn write(&self, to: &mut Vec<u8>) {
+        T::write(self, to);
+    }
+
+    fn read(from: &mut &[u8]) -> Option<Self> {
+        T::read(from).map(Self::new)
     }
 }
 

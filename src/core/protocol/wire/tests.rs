@@ -10,11 +10,14 @@ use crate::protocol::node_state::{
     ROOM_FOR_APPS, Release,
 };
 use crate::protocol::reasons::Reasons;
+use crate::protocol::reports::{
+    HandlerInfo, MAX_HANDLER_INFOS, MAX_OPEN_INCIDENTS, MAX_REASON, Notified, Reported, RunFailure, RunReport,
+};
 use crate::protocol::vote::{
     Agreed, Ballot, LATEST, LeaderUpdate, MAX_AGREED, MAX_OUT, MAX_VOTERS, Out, Phase, State, VoteRequest,
     VoteResponse, Voters,
 };
-use crate::types::dns_report::{DnsReport, RecordNames};
+use crate::types::dns_report::DnsReport;
 
 /// One message of each kind, in the order of the format.
 fn one_of_each() -> Vec<Message> {
@@ -60,7 +63,6 @@ fn one_of_each() -> Vec<Message> {
             handler: ShortDigest::new(&[7; 32]),
             app: AppName::new("www").unwrap(),
             addresses: vec!["198.51.100.9".parse().unwrap()],
-            names: RecordNames::default(),
         },
         Message::Unreached { address },
         Message::Outdated { latest: 1_700_000_000_000, scatter: 7 },
@@ -93,21 +95,52 @@ fn one_of_each() -> Vec<Message> {
             is_accepted: true,
             state: Some(state),
         }),
+        Message::RunReport(Box::new(RunReport {
+            handler: tag,
+            app: AppName::new("www").unwrap(),
+            epoch: 7,
+            dns: DnsReport {
+                names: vec![("a".into(), 0)],
+                ttl: Some(Duration::from_millis(9)),
+                ..DnsReport::default()
+            },
+            failure: Some(RunFailure { age: Duration::from_millis(8), is_delay: true, reason: "b".into() }),
+        })),
+        Message::DescribeHandlers(vec![tag]),
+        Message::Handlers(vec![HandlerInfo { name: HandlerName::new("a").unwrap(), is_notifier: true }]),
+        Message::Notified(Notified {
+            handler: tag,
+            epoch: 7,
+            open: vec![(tag, Reported { is_in_dns: true, ..Reported::default() })],
+        }),
     ]
 }
 
 #[test]
-fn record_names_extend_the_released_message_and_fit_into_a_datagram() {
-    let names = RecordNames(vec![("x".repeat(75), 2); 99]);
-    let DnsReport { foreign, names } = DnsReport { foreign: vec![[1; 16].into(); 99], names }.validated();
-    let (handler, app) = (ShortDigest::new(&[7; 32]), AppName::new(&"x".repeat(63)).unwrap());
-    let message = |names| Message::Foreign { handler, app: app.clone(), addresses: foreign.clone(), names };
-    let (new, released) = (message(names), message(RecordNames::default()).encode());
-    let bytes = new.encode();
-    assert!(bytes.len() > released.len() + 600 && bytes.starts_with(&released));
-    assert_eq!(Message::decode(&bytes), Some(new));
-    let overhead = crate::protocol::envelope::overhead(&NodeName::new(&"x".repeat(63)).unwrap());
-    assert!(bytes.len() + overhead <= crate::protocol::envelope::MAX_DATAGRAM, "{}", bytes.len());
+fn largest_reports_fit_into_a_datagram() {
+    let (longest, handler) = ("x".repeat(63), ShortDigest::new(&[7; 32]));
+    let found = DnsReport {
+        foreign: vec![[1; 16].into(); 99],
+        names: vec![("x".repeat(50), 2); 99],
+        disabled: vec![[1; 16].into(); 99],
+        ttl: Some(Duration::MAX),
+        warning: Some("x".repeat(999)),
+    };
+    let (app, dns) = (AppName::new(&longest).unwrap(), found.validated());
+    let failure = Some(RunFailure { age: Duration::MAX, is_delay: false, reason: "x".repeat(MAX_REASON) });
+    let names = DnsReport { names: dns.names.clone(), ..DnsReport::default() };
+    let success = RunReport { handler, app, epoch: u64::MAX, dns, failure: None };
+    let info = HandlerInfo { name: HandlerName::new(&longest).unwrap(), is_notifier: true };
+    let open = vec![(handler, Reported::default()); MAX_OPEN_INCIDENTS];
+    let overhead = crate::protocol::envelope::overhead(&NodeName::new(&longest).unwrap());
+    for message in [
+        Message::RunReport(Box::new(RunReport { dns: names, failure, ..success.clone() })),
+        Message::RunReport(Box::new(success)),
+        Message::Handlers(vec![info; MAX_HANDLER_INFOS]),
+        Message::Notified(Notified { handler, epoch: u64::MAX, open }),
+    ] {
+        assert!(message.encode().len() + overhead <= crate::protocol::envelope::MAX_DATAGRAM, "{message:?}");
+    }
 }
 
 #[test]

@@ -74,17 +74,20 @@ impl Gate {
         }
     }
 
-    /// An explanation for people.
-    pub const fn explanation(self) -> &'static str {
+    /// An explanation for people: what the gate does, and why.
+    pub fn explanation(self) -> String {
+        format!("it stays {} DNS: {}", if self == Self::Flap { "out of" } else { "in" }, self.reason())
+    }
+
+    /// Why the gate is closed.
+    pub const fn reason(self) -> &'static str {
         match self {
-            Self::NeverEmpty => "it stays in DNS: no server is healthy, and a record is never emptied",
-            Self::Operator => "it stays in DNS: an operator holds it",
-            Self::Quorum => "it stays in DNS: no majority of the cluster agrees that it is down",
-            Self::Flap => "it stays out of DNS: it failed repeatedly, and must stay healthy for a while first",
-            Self::Budget => {
-                "it stays in DNS: only its observers report it down, and too many others were removed within 5 minutes"
-            }
-            Self::Panic => "it stays in DNS: too many checks fail at once to be believed",
+            Self::NeverEmpty => "no server is healthy, and a record is never emptied",
+            Self::Operator => "an operator holds it",
+            Self::Quorum => "no majority of the cluster agrees that it is down",
+            Self::Flap => "it failed repeatedly, and must stay healthy for a while first",
+            Self::Budget => "only its observers report it down, and too many others were removed within 5 minutes",
+            Self::Panic => "too many checks fail at once to be believed",
         }
     }
 }

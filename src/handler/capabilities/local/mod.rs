@@ -151,7 +151,7 @@ impl Local {
         match self.egress.mode() {
             Mode::DryRun => self.dry_run.record(&call, &result, self.egress.secrets()),
             Mode::Case(_) => self.case.record(call, &result),
-            Mode::Describe | Mode::Live | Mode::Preflight(_) => {}
+            Mode::Describe | Mode::Live | Mode::TestNotice | Mode::Preflight(_) => {}
         }
         result
     }

@@ -119,6 +119,15 @@ impl Secrets {
         self.entries.iter().filter_map(warning).collect()
     }
 
+    /// Returns an error for each secret whose file cannot be read any more.
+    pub(crate) fn unreadable(&self) -> Vec<SecretError> {
+        let error = |(name, entry): (&SecretName, &Mutex<Entry>)| match &lock(entry).place {
+            Place::File(path) => value::from_file(name, path).err(),
+            Place::Env(_) => None,
+        };
+        self.entries.iter().filter_map(error).collect()
+    }
+
     /// Returns the secret's current value. Checks whether its file changed, which costs one system call.
     fn value(&self, name: &SecretName) -> Option<Arc<Value>> {
         let mut entry = lock(self.entries.get(name)?);

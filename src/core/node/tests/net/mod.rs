@@ -12,7 +12,7 @@ use rand::{RngExt, SeedableRng};
 
 pub(super) use self::report::{Line, What, wanted};
 use self::start::published;
-pub(super) use self::start::{address, names, node_name, www};
+pub(super) use self::start::{CHAT, address, names, node_name, www};
 use super::super::{Held, Input, Invocation, Maintained, Node, Output, OwnedAddresses, Reconfiguration, SettingsError};
 use super::tcp::Tcp;
 use crate::config::TwoNode;
@@ -20,6 +20,7 @@ use crate::dispatcher::stored_delivery::StoredDelivery;
 pub(crate) use crate::node::tests::seeds::seeds;
 use crate::protocol::identity::Place;
 use crate::protocol::receipt::Receipt;
+use crate::protocol::reports::Notified;
 use crate::protocol::values::Store;
 use crate::types::digest::Digest;
 use crate::types::event::{DeliveryId, RunEnd};
@@ -65,6 +66,10 @@ pub(super) struct Net {
     pub(super) tcp: Tcp,
     /// How the runs of a node end. They succeed if there is no entry.
     pub(super) run_ends: BTreeMap<usize, RunEnd>,
+    /// How the runs of the notifier end, unless they succeed.
+    pub(super) chat_end: Option<RunEnd>,
+    /// The messages that the notifier has sent, each with the members in the DNS record at that moment.
+    pub(super) chat: Vec<(String, Vec<String>)>,
     pub(super) run_takes: Duration,
     /// The versions of the handler on each node: the one that runs, then the one before.
     pub(super) versions: BTreeMap<usize, Vec<Digest>>,
@@ -101,6 +106,7 @@ pub(super) struct Net {
     /// The values that each disk keeps, and the disks that never finish writing them.
     pub(super) values: BTreeMap<usize, Store>,
     pub(super) stalled_disks: BTreeSet<usize>,
+    notified: BTreeMap<usize, Vec<Notified>>,
     /// A version whose runs all end like this.
     pub(super) bad_version: Option<(Digest, RunEnd)>,
     /// Nodes whose runs take nine seconds.
@@ -144,6 +150,8 @@ impl Net {
             no_datagrams: BTreeSet::new(),
             tcp: Tcp::default(),
             run_ends: BTreeMap::new(),
+            chat_end: None,
+            chat: Vec::new(),
             run_takes: Duration::from_millis(20),
             versions: BTreeMap::new(),
             clock: 0,
@@ -165,6 +173,7 @@ impl Net {
             receipts: BTreeMap::new(),
             values: BTreeMap::new(),
             stalled_disks: BTreeSet::new(),
+            notified: BTreeMap::new(),
             bad_version: None,
             slow: BTreeSet::new(),
             trace: Vec::new(),
@@ -347,6 +356,7 @@ impl Net {
                     self.tell_later(slot, Input::ValuesPersisted { digest, is_saved: true });
                 }
                 Output::KeepClaimed(claimed) => drop(self.claimed.insert(slot, claimed)),
+                Output::KeepNotified(notified) => drop(self.notified.insert(slot, notified)),
                 Output::KeepReceipts(receipts) => drop(self.receipts.insert(slot, receipts)),
             }
         }
@@ -442,6 +452,17 @@ impl Net {
                 if self.slots[node].life == life {
                     let result = if good { Ok(()) } else { Err("timed out".into()) };
                     self.handle(node, Input::CheckDone { number, result });
+                }
+            }
+            Arrival::RunDone { node, life, run, version } if run.delivery.key.handler.as_str() == CHAT => {
+                if self.slots[node].life == life {
+                    let message = run.delivery.event.attributes.iter().find(|(key, _)| key == "message");
+                    self.chat.extend(
+                        message.filter(|_| self.chat_end.is_none()).map(|it| (it.1.clone(), self.record.clone())),
+                    );
+                    let done = RunEnd::Done { changed: true, text: String::new(), attributes: Vec::new() };
+                    let (id, end) = (run.delivery.id.clone(), self.chat_end.clone().unwrap_or(done));
+                    self.handle(node, Input::RunDone { id, end, took: self.run_takes, version });
                 }
             }
             Arrival::RunDone { node, life, run, version } => {

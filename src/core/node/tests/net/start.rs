@@ -19,6 +19,9 @@ use crate::types::event::EventKind;
 use crate::types::name::{AppName, ClusterName, HandlerName, NodeName};
 use crate::types::tag::Tags;
 
+/// The handler with this name is a notifier. Its runs end as [`Net::chat_end`] says.
+pub(crate) const CHAT: &str = "chat";
+
 pub(crate) fn address(slot: usize) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, slot as u8 + 1], 7946))
 }
@@ -67,6 +70,7 @@ impl Net {
             remembered: self.remembered.get(&slot).cloned().unwrap_or_default(),
             claimed: self.claimed.get(&slot).cloned().unwrap_or_default(),
             receipts: self.receipts.get(&slot).cloned().unwrap_or_default(),
+            notified: self.notified.get(&slot).cloned().unwrap_or_default(),
             profile: Profile::Lan,
             expect: 1,
             two_node: self.two_node,
@@ -182,6 +186,8 @@ impl Net {
         if versions.first() != Some(&version) {
             versions.insert(0, version);
         }
+        let is_notifier = handler.as_str() == CHAT;
+        self.handle(slot, Input::HandlerNotifies { handler: handler.clone(), is_notifier });
         self.handle(slot, Input::HandlerReady { handler, version, takeover });
     }
 }

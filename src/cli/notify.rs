@@ -1,0 +1,71 @@
+//! `picored notify test`: sends a test message through the chat handlers of this server.
+
+use std::process::ExitCode;
+
+use anyhow::bail;
+use picored_core::types::name::HandlerName;
+
+use super::client::Daemon;
+use crate::admin::{HandlerRun, TestNotice, client};
+use crate::telemetry::log::add_line;
+
+/// Try the notices that picored sends to people
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Verb {
+    Test(TestArgs),
+}
+
+/// Send a message that is marked as a test
+///
+/// The message is sent from this server, also if it is not the leader or has no majority. It is not retried.
+///
+/// With --json: a list with one object for each handler, as for `picored handler run`.
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Examples:\n  picored notify test\n  picored notify test people\n\nExit code 1 if a message was not sent."
+)]
+struct TestArgs {
+    /// The handler's name in the config [default: all handlers that send notices]
+    name: Option<HandlerName>,
+    #[command(flatten)]
+    daemon: Daemon,
+}
+
+pub(super) fn run(Args { verb: Verb::Test(args) }: &Args) -> anyhow::Result<ExitCode> {
+    let handlers = match &args.name {
+        Some(name) => vec![name.clone()],
+        None => notifiers(&args.daemon)?,
+    };
+    let runs = handlers.into_iter().map(|handler| args.daemon.send(&TestNotice { handler }));
+    let runs = runs.collect::<anyhow::Result<Vec<_>>>()?;
+    let is_sent = |run: &HandlerRun| run.ended_as.as_deref() == Some("done");
+    if args.daemon.json {
+        super::print_json(&runs)?;
+    } else {
+        let mut text = String::new();
+        for run in &runs {
+            let result = if is_sent(run) { "test message sent".into() } else { format!("not sent: {}", run.text) };
+            add_line(&mut text, &format!("{}: {result}", run.handler));
+        }
+        super::print(&text)?;
+    }
+    Ok(if runs.iter().all(is_sent) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// The handlers of the daemon that send notices.
+fn notifiers(daemon: &Daemon) -> anyhow::Result<Vec<HandlerName>> {
+    let status = daemon.ask(async |socket| client::status(&socket).await)?.status;
+    let notifiers = status.handlers.iter().filter(|handler| handler.notifier);
+    let names: Vec<_> = notifiers.filter_map(|handler| handler.name.parse().ok()).collect();
+    match status.handlers.iter().find(|handler| handler.version.is_none()) {
+        _ if !names.is_empty() => Ok(names),
+        Some(handler) => bail!("the handler {} is not loaded yet: see `picored status`, then try again", handler.name),
+        None => bail!("{} has no handler that sends notices: add one with source = \"builtin:notify\"", status.node),
+    }
+}

@@ -1,0 +1,57 @@
+//! What this node knows about handlers beyond its own config: which ones are notifiers, and those of other nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Known;
+use crate::config::Handler;
+use crate::protocol::node_state::ShortDigest;
+use crate::protocol::reports::HandlerInfo;
+use crate::types::event::EventKind;
+use crate::types::name::{HandlerName, NodeName};
+use crate::types::status::AbsentHandler;
+
+#[derive(Debug, Default)]
+pub(crate) struct Handlers {
+    /// This node's handlers whose component asks for incidents instead of events.
+    pub(crate) notifiers: BTreeSet<HandlerName>,
+    /// The handlers that only other nodes have, as far as these have described them.
+    pub(crate) remote: BTreeMap<ShortDigest, HandlerInfo>,
+}
+
+impl Known {
+    /// Whether the handler with this name is a notifier, here or on other nodes.
+    pub(crate) fn is_notifier(&self, handler: ShortDigest) -> bool {
+        let Handlers { notifiers, remote } = &self.handlers;
+        notifiers.iter().any(|name| ShortDigest::of_name(name) == handler)
+            || remote.get(&handler).is_some_and(|info| info.is_notifier)
+    }
+
+    /// Whether each run of `handler` acts on the current state, so that any node can make up for a missed event.
+    pub(crate) fn follows_state(&self, handler: &Handler) -> bool {
+        handler.on.contains(&EventKind::Reconcile) || self.handlers.notifiers.contains(&handler.name)
+    }
+
+    /// The handlers that only other nodes have, each with the active nodes that have it.
+    pub(crate) fn remote_handlers(&self) -> BTreeMap<ShortDigest, Vec<&NodeName>> {
+        let own: Vec<_> = self.settings.handlers.iter().map(|handler| ShortDigest::of_name(&handler.name)).collect();
+        let mut remote: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let others =
+            self.view.members().iter().filter(|(name, it)| **name != self.settings.name && it.state.is_active());
+        for (name, member) in others {
+            for tag in member.handlers.iter().flatten().filter(|tag| !own.contains(&tag.name)) {
+                remote.entry(tag.name).or_default().push(name);
+            }
+        }
+        remote
+    }
+
+    pub(crate) fn absent_handlers(&self) -> Vec<AbsentHandler> {
+        let remote = self.remote_handlers().into_iter().map(|(tag, nodes)| (self.handlers.remote.get(&tag), nodes));
+        remote
+            .map(|(info, nodes)| AbsentHandler {
+                name: info.map(|info| info.name.to_string()),
+                nodes: nodes.into_iter().map(ToString::to_string).collect(),
+            })
+            .collect()
+    }
+}

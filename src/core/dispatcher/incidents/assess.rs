@@ -1,0 +1,212 @@
+//! Finds the next notice of a notifier: a difference between the site as it is and the incidents reported so far.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::condition::{Cause, Condition, Health, Obstacle, lasting_failure};
+use super::wording::{self, Attributes};
+use crate::cluster::known::Known;
+use crate::cluster::view::Member;
+use crate::config::Handler;
+use crate::dispatcher::Facts;
+use crate::dispatcher::records::Records;
+use crate::dispatcher::rendezvous;
+use crate::protocol::node_state::ShortDigest;
+use crate::protocol::reports::Reported;
+use crate::publisher::governor::Gate;
+use crate::types::event::EventKind;
+use crate::types::name::{AppName, NodeName};
+use crate::types::time::Instant;
+
+/// How long a notice waits for DNS to follow, or for the other applications of a returning server.
+const MAX_WAIT: Duration = Duration::from_secs(30);
+
+/// Changes to the open incidents. `None` resolves one.
+pub(super) type Changes = Vec<(ShortDigest, Option<Reported>)>;
+
+/// One message.
+pub(super) struct Notice {
+    pub(super) kind: EventKind,
+    pub(super) app: Option<AppName>,
+    /// `None` for a notice about DNS.
+    pub(super) server: Option<NodeName>,
+    /// `open`, `update` or `resolved`.
+    pub(super) state: &'static str,
+    pub(super) attributes: Attributes,
+    /// What counts as reported once it is sent.
+    pub(super) changes: Changes,
+}
+
+/// What an assessment reads, and the waits that it finds.
+pub(super) struct Assessment<'a> {
+    pub(super) known: &'a Known,
+    pub(super) facts: &'a Facts<'a>,
+    pub(super) handler: &'a Handler,
+    pub(super) records: &'a [Records<'a>],
+    pub(super) open: BTreeMap<ShortDigest, Reported>,
+    /// The servers that have lately stopped, or whose applications have lately gone down.
+    pub(super) recent: BTreeSet<&'a NodeName>,
+    /// Since when the notices about each server, and about DNS, have waited: before and after this assessment.
+    pub(super) waited: BTreeMap<Option<NodeName>, Instant>,
+    pub(super) waiting: BTreeMap<Option<NodeName>, Instant>,
+}
+
+/// The subject of an incident on a server.
+pub(super) fn subject(server: &NodeName, app: Option<&AppName>) -> ShortDigest {
+    app.map_or_else(|| ShortDigest::of_node(server), |app| ShortDigest::of_sight(app, server))
+}
+
+fn key(condition: &Condition<'_>) -> ShortDigest {
+    subject(condition.server, condition.app)
+}
+
+impl<'a> Assessment<'a> {
+    /// Whether a notice about `subject` may still wait. Each call continues that wait.
+    fn may_wait(&mut self, subject: Option<&NodeName>) -> bool {
+        let (now, subject) = (self.known.seen.at, subject.cloned());
+        let since = self.waited.get(&subject).copied().unwrap_or(now);
+        self.waiting.insert(subject, since);
+        now.since(since) < MAX_WAIT
+    }
+
+    /// Whether a change of `records` is under way, or its receipt has not arrived yet.
+    fn is_changing(&self, records: &Records<'_>) -> bool {
+        let wanted = rendezvous::revision(self.facts.governor.wanted(&records.scope.1).unwrap_or_default());
+        records.failure.is_none() && records.receipt.is_some_and(|receipt| receipt.revision != wanted)
+    }
+
+    /// Whether a notice about `condition` would soon be outdated.
+    fn is_unsettled(&self, condition: &Condition<'_>) -> bool {
+        condition.obstacle == Some(Obstacle::Pending) || condition.records.iter().any(|it| self.is_changing(it))
+    }
+
+    /// The next notice about one server.
+    pub(super) fn server(&mut self, server: &'a NodeName, member: &'a Member) -> Option<Notice> {
+        let apps = member.apps.keys().filter(|app| self.handler.sees(app)).map(Some);
+        // A handler for certain applications only hears of the servers that have them.
+        let itself = (member.apps.is_empty() && self.handler.apps.is_empty()).then_some(None);
+        let of = |app| Condition::of(self.known, self.facts, self.records, (server, member), app);
+        let conditions: Vec<_> = apps.chain(itself).map(of).collect();
+        let failure = self.failure(server, &conditions);
+        failure.or_else(|| self.removal(&conditions)).or_else(|| self.recovery(server, &conditions))
+    }
+
+    /// The event kind under which the handler subscribes to a failure, if it does.
+    fn failure_kind(&self, condition: &Condition<'_>, cause: Cause<'_>) -> Option<EventKind> {
+        let of_server = match cause {
+            Cause::Unreachable => Some(EventKind::MemberDown),
+            Cause::Stop => Some(EventKind::MemberLeft),
+            _ => None,
+        };
+        let kinds = condition.app.map(|_| EventKind::AppDown).into_iter().chain(of_server);
+        kinds.into_iter().find(|kind| self.handler.on.contains(kind))
+    }
+
+    /// New failures. Their notice waits until it can say what has happened to DNS.
+    fn failure(&mut self, server: &NodeName, conditions: &[Condition<'_>]) -> Option<Notice> {
+        let (mut new, mut changes, mut kind, mut is_unsettled) = (Vec::new(), Changes::new(), None, false);
+        for condition in conditions {
+            let Health::Down(cause) = condition.health else { continue };
+            let before = self.open.get(&key(condition));
+            let is_new = match before {
+                // A server that left long ago is no news.
+                None => !cause.is_planned() || self.recent.contains(server),
+                Some(before) => before.is_planned && !cause.is_planned(),
+            };
+            let Some(subscribed) = self.failure_kind(condition, cause).filter(|_| is_new) else { continue };
+            // After planned work, an application may need a moment to start.
+            is_unsettled |= before.is_some() || self.is_unsettled(condition);
+            // The all-clear of a DNS failure says what the records have then.
+            let is_in_dns = matches!(condition.obstacle, Some(Obstacle::Gate(_) | Obstacle::Pending));
+            let reported =
+                Reported { is_planned: cause.is_planned(), is_server_wide: cause.is_server_wide(), is_in_dns };
+            changes.push((key(condition), Some(reported)));
+            new.push(condition);
+            kind.get_or_insert(subscribed);
+        }
+        let kind = kind.filter(|_| !(is_unsettled && self.may_wait(Some(server))))?;
+        Some(self.notice(kind, "open", "", &new, changes))
+    }
+
+    /// Failed applications that have left DNS after their notice said that they were still there.
+    fn removal(&self, conditions: &[Condition<'_>]) -> Option<Notice> {
+        let (mut removed, mut changes, mut kind) = (Vec::new(), Changes::new(), None);
+        for condition in conditions.iter().filter(|it| it.obstacle.is_none() && !it.records.is_empty()) {
+            if let (Health::Down(cause), Some(before)) = (condition.health, self.open.get(&key(condition)))
+                && before.is_in_dns
+            {
+                changes.push((key(condition), Some(Reported { is_in_dns: false, ..*before })));
+                removed.push(condition);
+                kind = kind.or(self.failure_kind(condition, cause));
+            }
+        }
+        Some(self.notice(kind?, "update", "Update: ", &removed, changes))
+    }
+
+    /// Incidents that are over. A flapping server has its all-clear when it is back in DNS.
+    fn recovery(&mut self, server: &NodeName, conditions: &[Condition<'_>]) -> Option<Notice> {
+        let open = conditions.iter().filter(|it| self.open.contains_key(&key(it)));
+        let (over, left): (Vec<_>, Vec<_>) =
+            open.partition(|it| it.health == Health::Up && it.obstacle != Some(Obstacle::Gate(Gate::Flap)));
+        let kind = if over.first()?.app.is_some() && self.handler.on.contains(&EventKind::AppUp) {
+            EventKind::AppUp
+        } else {
+            EventKind::MemberUp
+        };
+        let is_unsettled =
+            over.iter().any(|it| self.is_unsettled(it)) || left.iter().any(|it| self.open[&key(it)].is_server_wide);
+        if is_unsettled && self.may_wait(Some(server)) {
+            return None;
+        }
+        let changes = over.iter().map(|it| (key(it), None)).collect();
+        let is_clear = left.is_empty() && over.iter().all(|it| it.obstacle.is_none());
+        let state = if left.is_empty() { "resolved" } else { "update" };
+        Some(self.notice(
+            kind,
+            state,
+            if is_clear { "All clear: " } else { "Update: " },
+            &[over, left].concat(),
+            changes,
+        ))
+    }
+
+    fn notice(
+        &self,
+        kind: EventKind,
+        state: &'static str,
+        prefix: &str,
+        conditions: &[&Condition<'_>],
+        changes: Changes,
+    ) -> Notice {
+        let mut attributes = wording::attributes(conditions[0]);
+        attributes.push(wording::message(&(prefix.to_owned() + &wording::conditions(self.known, conditions))));
+        let (app, server) = (conditions[0].app.cloned(), Some(conditions[0].server.clone()));
+        Notice { kind, app, server, state, attributes, changes }
+    }
+
+    /// The next notice about DNS updates. Records that fail together, as with one revoked token, share it.
+    pub(super) fn dns(&mut self) -> Option<Notice> {
+        let key = |records: &Records<'_>| ShortDigest::of_records(records.scope.0, &records.scope.1);
+        let seen = self.records.iter().filter(|records| self.handler.sees(&records.scope.1));
+        let (open, others): (Vec<_>, Vec<_>) = seen.partition(|records| self.open.contains_key(&key(records)));
+        let failing: Vec<_> = others.into_iter().filter(|records| records.failure.is_some()).collect();
+        let (working, left): (Vec<_>, Vec<_>) = open.into_iter().partition(|records| records.works);
+        let is_unsettled = !left.is_empty() || working.iter().any(|records| self.is_changing(records));
+        let (state, text, records, reported) = if failing.iter().any(|it| lasting_failure(self.known, it).is_some()) {
+            ("open", wording::dns_failure(self.known, self.facts, &failing), failing, Some(Reported::default()))
+        } else if working.is_empty() || is_unsettled && self.may_wait(None) {
+            return None;
+        } else {
+            let state = if left.is_empty() { "resolved" } else { "update" };
+            (state, wording::dns_recovery(self.known, &working), working, None)
+        };
+        Some(Notice {
+            kind: EventKind::Reconcile,
+            app: Some(records[0].scope.1.clone()),
+            server: None,
+            state,
+            attributes: vec![("cause".into(), "dns".into()), wording::message(&text)],
+            changes: records.iter().map(|records| (key(records), reported)).collect(),
+        })
+    }
+}

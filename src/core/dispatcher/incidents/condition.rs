@@ -1,0 +1,123 @@
+//! The condition of an application on a server: whether it works, why not, and whether DNS reflects that.
+
+use std::time::Duration;
+
+use crate::cluster::known::Known;
+use crate::cluster::view::Member;
+use crate::dispatcher::Facts;
+use crate::dispatcher::records::Records;
+use crate::dispatcher::reports::Failure;
+use crate::protocol::node_state::AppState;
+use crate::publisher::governor::Gate;
+use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::MemberState;
+
+/// A DNS failure is worth a notice after this time. Before, a retry or another node may still make up for it.
+const LASTING_FAILURE: Duration = Duration::from_secs(10);
+
+/// Why something is down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause<'a> {
+    /// Its own check fails, for this reason.
+    Check(Option<&'a str>),
+    /// The checks of its observers fail.
+    Observers(Option<&'a str>),
+    Unreachable,
+    Maintenance,
+    Stop,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Health<'a> {
+    Up,
+    Down(Cause<'a>),
+    /// It is suspected, or has not been checked yet.
+    Unknown,
+}
+
+/// Why DNS does not reflect the health.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Obstacle<'a> {
+    Gate(Gate),
+    /// The DNS handler keeps failing, for this reason.
+    Failure(&'a str),
+    /// The operator of the zone has disabled its addresses.
+    Disabled,
+    /// The change is under way.
+    Pending,
+}
+
+/// An application on a server, or a server without applications.
+pub(super) struct Condition<'a> {
+    pub(super) server: &'a NodeName,
+    pub(super) app: Option<&'a AppName>,
+    pub(super) health: Health<'a>,
+    /// Without an obstacle, all records of the application; otherwise those that do not reflect the health. Empty if
+    /// the application has no DNS handler.
+    pub(super) records: Vec<&'a Records<'a>>,
+    /// Whether any of these records has the server. `None` if none is known to have it, and one was never read.
+    pub(super) is_in_dns: Option<bool>,
+    pub(super) obstacle: Option<Obstacle<'a>>,
+}
+
+impl Cause<'_> {
+    pub(super) const fn is_planned(self) -> bool {
+        matches!(self, Self::Maintenance | Self::Stop)
+    }
+
+    pub(super) const fn is_server_wide(self) -> bool {
+        matches!(self, Self::Unreachable | Self::Stop)
+    }
+}
+
+impl<'a> Condition<'a> {
+    pub(super) fn of(
+        known: &'a Known,
+        facts: &Facts<'_>,
+        all: &'a [Records<'a>],
+        (server, member): (&'a NodeName, &Member),
+        app: Option<&'a AppName>,
+    ) -> Self {
+        let health = health(known, server, member, app);
+        let mut records: Vec<_> = all.iter().filter(|it| Some(&it.scope.1) == app && it.has_receipts).collect();
+        let is_right = |it: &Records<'_>| it.has(known, server) == Some(health == Health::Up);
+        let obstacle = app.filter(|_| !records.iter().all(|it| is_right(it))).map(|app| {
+            records.retain(|it| !is_right(it));
+            if let Some((_, gate)) = facts.governor.delays(app).find(|(name, _)| *name == server) {
+                Obstacle::Gate(gate)
+            } else if let Some(failure) = records.iter().find_map(|it| lasting_failure(known, it)) {
+                Obstacle::Failure(&failure.reason)
+            } else if records.iter().all(|it| it.is_disabled(known, server)) {
+                Obstacle::Disabled
+            } else {
+                Obstacle::Pending
+            }
+        });
+        let listed: Vec<_> = records.iter().map(|it| it.has(known, server)).collect();
+        let is_in_dns = if listed.contains(&Some(true)) { Some(true) } else { listed.into_iter().min().flatten() };
+        Self { server, app, health, records, is_in_dns, obstacle }
+    }
+}
+
+/// The failure of `records`, if it has lasted long enough for a notice.
+pub(super) fn lasting_failure<'a>(known: &Known, records: &Records<'a>) -> Option<&'a Failure> {
+    records.failure.filter(|failure| known.seen.at.since(failure.since) >= LASTING_FAILURE)
+}
+
+fn health<'a>(known: &'a Known, server: &NodeName, member: &Member, app: Option<&AppName>) -> Health<'a> {
+    let state = app.and_then(|name| Some((name, member.apps.get(name)?)));
+    Health::Down(match (member.state, state) {
+        (MemberState::Left, _) => Cause::Stop,
+        (MemberState::Down, _) => Cause::Unreachable,
+        (MemberState::Suspect, _) => return Health::Unknown,
+        (_, None) => return Health::Up,
+        (_, Some((name, app))) => match app.state {
+            _ if app.up => return Health::Up,
+            AppState::Unknown => return Health::Unknown,
+            AppState::Maintenance if known.is_stopping(server) => Cause::Stop,
+            AppState::Maintenance => Cause::Maintenance,
+            AppState::Down => Cause::Check(known.check_failure(name, server)),
+            AppState::Up => Cause::Observers(known.check_failure(name, server)),
+        },
+    })
+}

@@ -1,0 +1,301 @@
+//! Incidents, for handlers that notify people. Such a notifier gets one delivery for each failure and one for its end,
+//! instead of the events.
+//!
+//! A notice is the difference between the site as it is and the incidents reported so far. It is worded when its run
+//! starts, also for a retry, so it is true when it is sent. All nodes persist the list of reported incidents, so a new
+//! runner neither repeats nor loses one.
+
+mod assess;
+mod condition;
+mod wording;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use self::assess::{Assessment, Changes, Notice};
+use self::condition::{Condition, Health};
+use super::{Dispatcher, Facts};
+use crate::cluster::known::Known;
+use crate::config::{Handler, RunOn};
+use crate::dispatcher::ledger::{Delivery, ScopeKey};
+use crate::node::boundary::Output;
+use crate::node::effect::Effect;
+use crate::protocol::message::Message;
+use crate::protocol::node_state::ShortDigest;
+use crate::protocol::receipt::LAST_EPOCH;
+use crate::protocol::reports::{MAX_OPEN_INCIDENTS, Notified};
+use crate::types::event::{Event, EventKind, Outcome};
+use crate::types::name::{HandlerName, NodeName};
+use crate::types::snapshot::MemberState;
+use crate::types::time::{Instant, Now};
+
+/// Planned work is reported only if it began this recently.
+const RECENT: Duration = Duration::from_secs(300);
+/// How often the runner sends a changed list of incidents again, once a second, because datagrams may be lost.
+const REPEATS: u8 = 2;
+
+#[derive(Debug, Default)]
+pub(crate) struct Incidents {
+    /// Whether the site may have changed since the last assessment.
+    is_changed: bool,
+    /// Whether time alone may lead to a notice.
+    is_timed: bool,
+    /// When each server last stopped, or an application on it went down while it ran.
+    recent: BTreeMap<NodeName, Instant>,
+    /// By handler, for all of this node's handlers that have reported anything.
+    notified: BTreeMap<ShortDigest, Notified>,
+    notifiers: BTreeMap<HandlerName, Notifier>,
+}
+
+#[derive(Debug, Default)]
+struct Notifier {
+    waiting: BTreeMap<Option<NodeName>, Instant>,
+    /// What the current run reports.
+    draft: Option<Changes>,
+    /// After a delivery was given up, the next one starts no sooner than this.
+    paused_until: Instant,
+    repeats: u8,
+}
+
+impl Incidents {
+    pub(crate) fn new(notified: Vec<Notified>) -> Self {
+        Self { notified: notified.into_iter().map(|it| (it.handler, it)).collect(), ..Self::default() }
+    }
+
+    pub(crate) const fn mark_changed(&mut self) {
+        self.is_changed = true;
+    }
+
+    /// Lets notifiers that have given up try again, because their config or their component has changed.
+    pub(super) fn resume(&mut self) {
+        self.notifiers.values_mut().for_each(|notifier| notifier.paused_until = Instant::default());
+        self.is_changed = true;
+    }
+
+    pub(super) fn record_events(&mut self, known: &Known, now: Instant, events: &[Event]) {
+        self.is_changed = true;
+        let down = events.iter().filter(|it| matches!(it.kind, EventKind::AppDown | EventKind::MemberLeft));
+        for server in down.filter_map(|event| event.member.as_ref()) {
+            self.recent.insert(server.clone(), now);
+        }
+        // A dead server that is forgotten has not stopped on purpose.
+        let is_dead = |name: &NodeName| known.view.members().get(name).is_none_or(|it| it.state == MemberState::Down);
+        self.recent.retain(|name, time| now.since(*time) < RECENT && !is_dead(name));
+    }
+}
+
+impl Dispatcher {
+    /// Whether `delivery` is for a notifier, and stands for its next notice. Only a manual run keeps its event.
+    pub(super) fn is_notice(known: &Known, delivery: &Delivery) -> bool {
+        known.handlers.notifiers.contains(&delivery.key.handler)
+            && !delivery.event.id.starts_with(super::manual::ID_PREFIX)
+    }
+
+    /// Whether [`Self::queue_notices`] has anything to do.
+    pub(crate) fn has_incident_news(&self, known: &Known) -> bool {
+        self.incidents.is_changed && !known.handlers.notifiers.is_empty()
+    }
+
+    /// Queues a delivery for each idle notifier that has something to report.
+    pub(crate) fn queue_notices(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+        (self.incidents.is_changed, self.incidents.is_timed) = (false, false);
+        for handler in known.settings.handlers.iter().filter(|it| known.handlers.notifiers.contains(&it.name)) {
+            let is_paused = self.incidents.notifiers.get(&handler.name).is_some_and(|it| now.at < it.paused_until);
+            self.incidents.is_timed |= is_paused;
+            if !is_paused
+                && self.ledger.pending(&handler.name) == 0
+                && let Some((event, _)) = self.next_notice(known, facts, now, handler)
+            {
+                self.ledger.offer(now.at, ScopeKey { handler: handler.name.clone(), app: None }, event);
+            }
+        }
+    }
+
+    /// Words the notice of a delivery that starts now. False if there is nothing to report any more.
+    pub(super) fn draft_notice(&mut self, known: &Known, facts: &Facts<'_>, now: Now, delivery: &mut Delivery) -> bool {
+        // Events that were queued before the component was known are in the scopes of applications.
+        let handler = known.handler(&delivery.key).filter(|_| delivery.key.app.is_none());
+        let Some((event, changes)) = handler.and_then(|it| self.next_notice(known, facts, now, it)) else {
+            self.incidents.is_timed = true;
+            return false;
+        };
+        self.incidents.notifiers.entry(delivery.key.handler.clone()).or_default().draft = Some(changes);
+        delivery.event = event;
+        true
+    }
+
+    /// The next notice that this node must send for `handler`. Records those that the handler does not subscribe to.
+    fn next_notice(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        now: Now,
+        handler: &Handler,
+    ) -> Option<(Event, Changes)> {
+        loop {
+            let Notice { kind, app, server, state, mut attributes, changes } = self.assess(known, facts, handler)?;
+            if server.is_some() && !handler.on.contains(&kind) {
+                self.record_notified(known, now, handler, changes);
+                continue;
+            }
+            let incident = server.as_ref().map_or_else(|| "dns".to_owned(), |server| format!("server/{server}"));
+            let epoch = self.incidents.notified.get(&ShortDigest::of_name(&handler.name)).map_or(0, |it| it.epoch);
+            let id = format!("incident/{incident}/{state}/{epoch}");
+            attributes.extend([("incident".into(), incident), ("incident-state".into(), state.into())]);
+            return Some((Event { attributes, ..Event::new(id, kind, app, server, now.wall) }, changes));
+        }
+    }
+
+    fn assess(&mut self, known: &Known, facts: &Facts<'_>, handler: &Handler) -> Option<Notice> {
+        let key = ScopeKey { handler: handler.name.clone(), app: None };
+        let waited = std::mem::take(&mut self.incidents.notifiers.entry(handler.name.clone()).or_default().waiting);
+        if self.runner(known, facts, &key) != Some(&known.settings.name) {
+            return None;
+        }
+        if !(known.is_ready() && facts.has_quorum) {
+            self.incidents.is_timed = true;
+            self.incidents.notifiers.entry(key.handler).or_default().waiting = waited;
+            return None;
+        }
+        let records = self.records(known);
+        let notified = self.incidents.notified.get(&ShortDigest::of_name(&handler.name));
+        let mut assessment = Assessment {
+            known,
+            facts,
+            handler,
+            records: &records,
+            open: notified.into_iter().flat_map(|it| it.open.iter().copied()).collect(),
+            recent: self.incidents.recent.keys().collect(),
+            waited,
+            waiting: BTreeMap::new(),
+        };
+        let is_subject = handler.run_on == RunOn::Subject;
+        let mut first = if is_subject { None } else { assessment.dns() };
+        // Every server is assessed, so that each wait continues.
+        for (server, member) in known.view.members().iter().filter(|(it, _)| !is_subject || **it == known.settings.name)
+        {
+            first = first.or(assessment.server(server, member));
+        }
+        let waiting = assessment.waiting;
+        let has_failure = self.reports.iter().any(|(scope, runs)| runs.failure(known, scope).is_some());
+        self.incidents.is_timed |= has_failure || !waiting.is_empty();
+        self.incidents.notifiers.entry(key.handler).or_default().waiting = waiting;
+        first
+    }
+
+    /// Records the end of a notifier's run.
+    pub(super) fn end_notice(&mut self, known: &Known, now: Now, key: &ScopeKey, outcome: Outcome) {
+        self.incidents.is_changed = true;
+        let (Some(handler), Some(notifier)) = (known.handler(key), self.incidents.notifiers.get_mut(&key.handler))
+        else {
+            return;
+        };
+        match (notifier.draft.take(), outcome) {
+            (Some(changes), Outcome::Done) => self.record_notified(known, now, handler, changes),
+            (Some(_), Outcome::Dead | Outcome::Permanent) => notifier.paused_until = now.at + handler.reconcile_every,
+            _ => {}
+        }
+    }
+
+    fn record_notified(&mut self, known: &Known, now: Now, handler: &Handler, changes: Changes) {
+        let tag = ShortDigest::of_name(&handler.name);
+        let notified =
+            self.incidents.notified.entry(tag).or_insert(Notified { handler: tag, epoch: 0, open: Vec::new() });
+        notified.epoch = now.wall.0.max(notified.epoch + 1);
+        notified.open.retain(|(subject, _)| changes.iter().all(|(changed, _)| changed != subject));
+        // The newest come first, because a message may not have room for all.
+        notified.open.splice(..0, changes.into_iter().filter_map(|(subject, reported)| Some((subject, reported?))));
+        if notified.open.len() > MAX_OPEN_INCIDENTS {
+            let subjects = subjects(known, &self.reports);
+            notified.open.retain(|(subject, _)| subjects.contains(subject));
+        }
+        self.persist_notified();
+        if let Some(message) = self.notified_message(handler) {
+            self.tell_all(known, &message);
+            self.incidents.notifiers.entry(handler.name.clone()).or_default().repeats = REPEATS;
+        }
+    }
+
+    fn persist_notified(&mut self) {
+        self.out.output(Output::KeepNotified(self.incidents.notified.values().cloned().collect()));
+    }
+
+    /// The list of `handler` for other nodes, unless each node runs the handler for itself.
+    fn notified_message(&self, handler: &Handler) -> Option<Message> {
+        let notified = self.incidents.notified.get(&ShortDigest::of_name(&handler.name));
+        let mut notified = notified.filter(|_| handler.run_on == RunOn::One)?.clone();
+        notified.open.truncate(MAX_OPEN_INCIDENTS);
+        Some(Message::Notified(notified))
+    }
+
+    /// Stores another node's list, if it is newer and this node has the handler.
+    pub(crate) fn on_notified(&mut self, known: &Known, notified: Notified) {
+        let is_shared = |it: &Handler| it.run_on == RunOn::One && ShortDigest::of_name(&it.name) == notified.handler;
+        let epoch = self.incidents.notified.get(&notified.handler).map_or(0, |it| it.epoch);
+        if known.settings.handlers.iter().any(is_shared) && (epoch + 1..LAST_EPOCH).contains(&notified.epoch) {
+            self.incidents.notified.insert(notified.handler, notified);
+            self.incidents.is_changed = true;
+            self.persist_notified();
+        }
+    }
+
+    /// Sends the lists to a member that has just come up. While a third node leads, that one does it.
+    pub(crate) fn send_notified(&mut self, known: &Known, facts: &Facts<'_>, member: &NodeName) {
+        for handler in &known.settings.handlers {
+            let Some(message) = self.notified_message(handler) else { continue };
+            let runner = self.runner(known, facts, &ScopeKey { handler: handler.name.clone(), app: None });
+            if runner.is_none_or(|runner| runner == member || *runner == known.settings.name) {
+                self.out.push(Effect::Tell(member.clone(), message));
+            }
+        }
+    }
+
+    /// Called about once a second.
+    pub(crate) fn tick_incidents(&mut self, known: &Known) {
+        self.incidents.is_changed |= self.incidents.is_timed;
+        for handler in &known.settings.handlers {
+            if let Some(notifier) = self.incidents.notifiers.get_mut(&handler.name).filter(|it| it.repeats > 0) {
+                notifier.repeats -= 1;
+                self.notified_message(handler).iter().for_each(|message| self.tell_all(known, message));
+            }
+        }
+    }
+
+    /// The attributes of an ordinary event: the condition of its subject now, if that still matches the event.
+    pub(super) fn event_attributes(&self, known: &Known, facts: &Facts<'_>, event: &Event) -> Vec<(String, String)> {
+        let Some(server) = event.member.as_ref().and_then(|name| known.view.members().get_key_value(name)) else {
+            return Vec::new();
+        };
+        let (records, app) = (self.records(known), event.app.as_ref().filter(|app| server.1.apps.contains_key(*app)));
+        let condition = Condition::of(known, facts, &records, server, app);
+        let is_current = match event.kind {
+            EventKind::AppUp | EventKind::MemberUp => condition.health == Health::Up,
+            _ => matches!(condition.health, Health::Down(_)),
+        };
+        if !is_current {
+            return Vec::new();
+        }
+        let mut attributes = wording::attributes(&condition);
+        attributes.push(wording::message(&wording::conditions(known, &[&condition])));
+        attributes
+    }
+
+    /// The event of `picored notify test`.
+    pub(crate) fn test_notice(known: &Known, now: Now) -> Event {
+        let (server, cluster) = (&known.settings.name, &known.settings.cluster);
+        let text =
+            format!("Test: this is a test message from picored on {server} (cluster {cluster}). No action is needed.");
+        let attributes =
+            vec![wording::message(&text), ("incident".into(), "test".into()), ("incident-state".into(), "test".into())];
+        let id = format!("incident/test/{server}/{}", now.wall.0);
+        Event { attributes, ..Event::new(id, EventKind::Reconcile, None, None, now.wall) }
+    }
+}
+
+/// Everything that can have an incident now.
+fn subjects(known: &Known, reports: &super::reports::Reports) -> BTreeSet<ShortDigest> {
+    let servers = known.view.members().iter().flat_map(|(server, member)| {
+        member.apps.keys().map(Some).chain([None]).map(move |app| assess::subject(server, app))
+    });
+    servers.chain(reports.keys().map(|(handler, app)| ShortDigest::of_records(*handler, app))).collect()
+}

@@ -1,0 +1,174 @@
+//! The sentences of a notice, and the attributes that give handlers the same facts.
+
+use super::condition::{Cause, Condition, Health, Obstacle};
+use crate::cluster::known::Known;
+use crate::dispatcher::Facts;
+use crate::dispatcher::records::Records;
+use crate::types::name::NodeName;
+use crate::types::text::{list, shorten};
+
+/// The maximum length of a message in bytes. Every chat service accepts this, also after escaping.
+const MAX_MESSAGE: usize = 1500;
+/// A list of servers or applications names this many.
+const MAX_NAMES: usize = 10;
+/// A sentence describes this many DNS records.
+const MAX_RECORDS: usize = 4;
+
+pub(super) type Attributes = Vec<(String, String)>;
+
+/// The attribute `message`.
+pub(super) fn message(text: &str) -> (String, String) {
+    ("message".into(), shorten(text, MAX_MESSAGE))
+}
+
+/// The attributes `cause`, `reason`, `dns` and `dns-reason`, as far as they apply.
+pub(super) fn attributes(condition: &Condition<'_>) -> Attributes {
+    let (cause, reason) = match condition.health {
+        Health::Down(Cause::Check(reason)) => (Some("check"), reason),
+        Health::Down(Cause::Observers(reason)) => (Some("observers"), reason),
+        Health::Down(Cause::Unreachable) => (Some("unreachable"), None),
+        Health::Down(Cause::Maintenance) => (Some("maintenance"), None),
+        Health::Down(Cause::Stop) => (Some("stop"), None),
+        Health::Up | Health::Unknown => (None, None),
+    };
+    let dns = (!condition.records.is_empty()).then(|| match condition.is_in_dns {
+        Some(true) => "in",
+        Some(false) => "out",
+        None => "unknown",
+    });
+    let dns_reason = condition.obstacle.map(obstacle);
+    let all = [("cause", cause), ("reason", reason), ("dns", dns), ("dns-reason", dns_reason.as_deref())];
+    all.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned()))).collect()
+}
+
+/// Describes conditions on one server: first their health, then what DNS has.
+pub(super) fn conditions(known: &Known, conditions: &[&Condition<'_>]) -> String {
+    let health = groups(conditions, |it| it.health).into_iter().map(|group| health_sentence(&group));
+    let with_dns: Vec<_> = conditions.iter().copied().filter(|it| !it.records.is_empty()).collect();
+    let dns = groups(&with_dns, |it| (it.is_in_dns, it.obstacle, it.health == Health::Up));
+    health.chain(dns.iter().map(|group| dns_sentence(known, group))).collect::<Vec<_>>().join(" ")
+}
+
+/// Groups the conditions that have the same key, in the order of their first appearance.
+fn groups<'c, 'a, K: PartialEq>(
+    conditions: &[&'c Condition<'a>],
+    key: impl Fn(&Condition<'a>) -> K,
+) -> Vec<Vec<&'c Condition<'a>>> {
+    let mut groups: Vec<Vec<&Condition<'_>>> = Vec::new();
+    for condition in conditions {
+        match groups.iter_mut().find(|group| key(group[0]) == key(condition)) {
+            Some(group) => group.push(condition),
+            None => groups.push(vec![condition]),
+        }
+    }
+    groups
+}
+
+fn health_sentence(group: &[&Condition<'_>]) -> String {
+    let Condition { server, health, .. } = group[0];
+    let apps: Vec<_> = group.iter().filter_map(|it| it.app).map(|app| app.as_str()).collect();
+    let state = |state: &str| match apps.len() {
+        0 => format!("{server} is {state}"),
+        1 => format!("{} is {state} on {server}", apps[0]),
+        _ => format!("{} are {state} on {server}", list(&apps, MAX_NAMES)),
+    };
+    let with = |text: &str, reason: Option<&str>| reason.map_or_else(|| text.to_owned(), |it| format!("{text} ({it})"));
+    let cause = match *health {
+        Health::Up => return state("up") + ".",
+        Health::Unknown => return state("not checked yet") + ".",
+        Health::Down(Cause::Check(reason)) => with("the check failed", reason),
+        Health::Down(Cause::Observers(reason)) => with("the checks from other servers failed", reason),
+        Health::Down(Cause::Unreachable) => "the server is unreachable".into(),
+        Health::Down(Cause::Maintenance) => "maintenance".into(),
+        Health::Down(Cause::Stop) => "planned stop".into(),
+    };
+    format!("{}: {cause}.", state("down"))
+}
+
+fn dns_sentence(known: &Known, group: &[&Condition<'_>]) -> String {
+    let Condition { server, health, obstacle: why, .. } = group[0];
+    let records: Vec<_> = group.iter().flat_map(|it| it.records.iter().copied()).collect();
+    let place = match (group[0].is_in_dns, *health == Health::Up, why.is_some()) {
+        (Some(true), false, _) => "is still in DNS",
+        (Some(true), true, _) => "is in DNS",
+        (Some(false), true, _) | (Some(false), _, true) => "is not in DNS",
+        (Some(false), false, false) => "is out of DNS",
+        (None, false, _) => "may still be in DNS",
+        (None, true, _) => "may not be in DNS",
+    };
+    match why {
+        None => format!("{server} {place}: {}.", contents(known, &records)),
+        Some(why) => format!("{server} {place} ({}): {}.", names(&records), obstacle(*why)),
+    }
+}
+
+fn obstacle(obstacle: Obstacle<'_>) -> String {
+    match obstacle {
+        Obstacle::Gate(gate) => gate.reason().into(),
+        Obstacle::Failure(reason) => format!("the DNS update failed: {reason}"),
+        Obstacle::Disabled => "its addresses are disabled in the zone".into(),
+        Obstacle::Pending => "the DNS update has not finished yet".into(),
+    }
+}
+
+fn names(records: &[&Records<'_>]) -> String {
+    list(&records.iter().flat_map(|it| &it.names).collect::<Vec<_>>(), MAX_RECORDS)
+}
+
+/// The servers that the last successful run wrote or found.
+fn confirmed<'a>(known: &'a Known, records: &Records<'_>) -> Option<Vec<&'a NodeName>> {
+    let app = records.receipt.and(Some(&records.scope.1))?;
+    let having = known.view.members().iter().filter(|(_, member)| member.apps.contains_key(app));
+    Some(having.map(|(name, _)| name).filter(|name| records.has(known, name) == Some(true)).collect())
+}
+
+fn servers(names: &[&NodeName]) -> String {
+    list(&names.iter().map(|name| name.as_str()).collect::<Vec<_>>(), MAX_NAMES)
+}
+
+/// `www.example.org has web1 and web2`
+fn contents(known: &Known, records: &[&Records<'_>]) -> String {
+    let content = |records: &&Records<'_>| {
+        let (names, verb) = (names(&[records]), if records.names.len() == 1 { "has" } else { "have" });
+        match confirmed(known, records).filter(|servers| !servers.is_empty()) {
+            Some(confirmed) => format!("{names} {verb} {}", servers(&confirmed)),
+            None => format!("{names} {verb} been updated"),
+        }
+    };
+    let more = (records.len() > MAX_RECORDS).then(|| format!("{} more records", records.len() - MAX_RECORDS));
+    records.iter().take(MAX_RECORDS).map(content).chain(more).collect::<Vec<_>>().join("; ")
+}
+
+/// Describes records whose handlers fail, and how they differ from the published sets.
+pub(super) fn dns_failure(known: &Known, facts: &Facts<'_>, records: &[&Records<'_>]) -> String {
+    let (mut stale, mut missing, mut is_known) = (Vec::new(), Vec::new(), true);
+    for records in records {
+        let wanted: Vec<_> = facts.governor.published(&records.scope.1).collect();
+        let Some(confirmed) = confirmed(known, records) else {
+            is_known = false;
+            continue;
+        };
+        stale.extend(confirmed.iter().filter(|name| !wanted.contains(name)));
+        missing.extend(wanted.iter().filter(|name| !confirmed.contains(name)));
+    }
+    let differences = [(stale, "still in DNS and should be out"), (missing, "missing from DNS")];
+    let differences = differences.into_iter().filter(|(names, _)| !names.is_empty()).map(|(mut names, state)| {
+        names.sort_unstable();
+        names.dedup();
+        format!("{} {} {state}", servers(&names), if names.len() == 1 { "is" } else { "are" })
+    });
+    let state = match differences.collect::<Vec<_>>().join("; ") {
+        differences if !differences.is_empty() => format!("DNS is wrong: {differences}."),
+        _ if is_known => "DNS was right at the last update, but a failover would not work now.".into(),
+        _ => "DNS may be wrong.".into(),
+    };
+    let error = records.iter().find_map(|it| Some((it.handler, it.failure?))).map(|(handler, failure)| {
+        let handler = handler.map_or_else(|| "The handler".into(), |name| format!("Handler {name}"));
+        format!(" {handler} on {} reports: {}", failure.node, failure.reason)
+    });
+    format!("DNS updates fail for {}. {state}{}", names(records), error.unwrap_or_default())
+}
+
+pub(super) fn dns_recovery(known: &Known, records: &[&Records<'_>]) -> String {
+    format!("All clear: DNS updates work again: {}.", contents(known, records))
+}

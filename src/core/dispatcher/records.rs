@@ -1,0 +1,161 @@
+//! The DNS records of the site: their names, their last confirmed content, and whether they can be written.
+//!
+//! Only a DNS handler has records. Its runs name them in their attributes, or its config does (see `compat`). The
+//! receipts of other handlers say nothing about DNS.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use super::reports::{Failure, Success, handler_of};
+use super::{Dispatcher, compat};
+use crate::cluster::known::Known;
+use crate::config::{Handler, RunOn};
+use crate::protocol::node_state::ShortDigest;
+use crate::protocol::receipt::{Receipt, Scope};
+use crate::types::dns_status::{DnsFailure, DnsStatus};
+use crate::types::event::EventKind;
+use crate::types::name::{AppName, HandlerName, NodeName};
+use crate::types::status::ForeignStatus;
+
+/// A pause that the provider asks for counts as a failure after this time.
+const MAX_DELAY: Duration = Duration::from_secs(60);
+
+/// The records that one handler maintains for one application.
+pub(super) struct Records<'a> {
+    pub(super) scope: Scope,
+    pub(super) handler: Option<&'a HandlerName>,
+    /// Never empty.
+    pub(super) names: Vec<String>,
+    /// Whether the handler's runs have receipts.
+    pub(super) has_receipts: bool,
+    pub(super) receipt: Option<&'a Receipt>,
+    pub(super) success: Option<&'a Success>,
+    pub(super) failure: Option<&'a Failure>,
+    /// Whether the last run that this node has heard of since its start succeeded.
+    pub(super) works: bool,
+    ttl: Option<Duration>,
+}
+
+impl Records<'_> {
+    fn disabled(&self) -> &[IpAddr] {
+        self.success.map_or(&[], |success| &success.dns.disabled)
+    }
+
+    /// Whether the zone's operator has disabled all addresses of `member`.
+    pub(super) fn is_disabled(&self, known: &Known, member: &NodeName) -> bool {
+        let app = || known.view.members().get(member)?.apps.get(&self.scope.1);
+        !self.disabled().is_empty()
+            && app().is_some_and(|app| app.publish.iter().all(|it| self.disabled().contains(it)))
+    }
+
+    /// Whether the last successful run found or left `member` in the records. `None` before any has succeeded.
+    pub(super) fn has(&self, known: &Known, member: &NodeName) -> Option<bool> {
+        Some(self.receipt?.has_published(member) && !self.is_disabled(known, member))
+    }
+}
+
+impl Dispatcher {
+    /// The names of the records in `scope`. Empty unless its handler is a DNS handler.
+    pub(super) fn record_names(&self, known: &Known, scope: &Scope) -> Vec<String> {
+        let runs = self.reports.get(scope);
+        let success = runs.and_then(|runs| runs.success.as_ref()).filter(|success| !success.is_partial);
+        let reported = success.map(|it| &it.dns.names).or_else(|| Some(&runs?.failure(known, scope)?.names));
+        match (reported, handler_of(known, scope)) {
+            (Some(names), _) => names.iter().map(|(name, _)| name.clone()).collect(),
+            (None, Some(handler)) => compat::record(&handler.config, &scope.1).into_iter().collect(),
+            (None, None) => Vec::new(),
+        }
+    }
+
+    /// The records of all applications, of handlers that this node or another one has now.
+    pub(super) fn records<'a>(&'a self, known: &'a Known) -> Vec<Records<'a>> {
+        let (apps, remote): (Vec<_>, _) = (known.view.apps().collect(), known.remote_handlers());
+        let own = known.settings.handlers.iter().flat_map(|handler| {
+            let tag = ShortDigest::of_name(&handler.name);
+            apps.iter().filter(|app| handler.sees(app)).map(move |app| (tag, (*app).clone()))
+        });
+        let others = self.reports.keys().filter(|(tag, app)| remote.contains_key(tag) && apps.contains(&app));
+        let scopes: BTreeSet<_> = own.chain(others.cloned()).collect();
+        scopes.into_iter().filter_map(|scope| self.records_of(known, scope)).collect()
+    }
+
+    fn records_of<'a>(&'a self, known: &'a Known, scope: Scope) -> Option<Records<'a>> {
+        let names = Some(self.record_names(known, &scope)).filter(|names| !names.is_empty())?;
+        let (now, own, runs) = (known.seen.at, handler_of(known, &scope), self.reports.get(&scope));
+        let success = runs.and_then(|runs| runs.success.as_ref());
+        let failure = runs.and_then(|runs| runs.failure(known, &scope));
+        let has_receipts = own.is_none_or(has_receipts);
+        let reported_ttl = success.and_then(|it| Some(it.dns.ttl?.max(it.cached_until.since(now))));
+        Some(Records {
+            handler: own.map(|it| &it.name).or_else(|| known.handlers.remote.get(&scope.0).map(|it| &it.name)),
+            names,
+            has_receipts,
+            receipt: known.receipts.get(&scope).filter(|_| has_receipts),
+            success,
+            works: runs.is_some() && failure.is_none(),
+            failure: failure.filter(|it| !it.is_delay || now.since(it.since) >= MAX_DELAY),
+            ttl: reported_ttl.or_else(|| compat::ttl(&own?.config)),
+            scope,
+        })
+    }
+
+    /// For how long resolvers may use an earlier answer for one of this node's applications, if that is known.
+    pub(crate) fn own_ttl(&self, known: &Known) -> Option<Duration> {
+        let is_own = |records: &Records<'_>| known.settings.apps.iter().any(|app| app.name == records.scope.1);
+        self.records(known).into_iter().filter(is_own).filter_map(|records| records.ttl).max()
+    }
+
+    /// The name of the DNS record that `receipt` is about. If the handler has several, this is the first.
+    pub(crate) fn record_name(&self, known: &Known, receipt: &Receipt) -> Option<String> {
+        let scope = receipt.scope();
+        let name = self.record_names(known, &scope).into_iter().next()?;
+        Some(compat::spelling(name, handler_of(known, &scope).map(|handler| &handler.config)))
+    }
+
+    pub(crate) fn dns_status(&self, known: &Known) -> Vec<DnsStatus> {
+        let status = |records: Records<'_>| DnsStatus {
+            app: records.scope.1.to_string(),
+            handler: records.handler.map(ToString::to_string),
+            disabled: records.disabled().to_vec(),
+            ttl: records.ttl.map(|ttl| ttl.as_millis().div_ceil(1000) as u64),
+            failure: records.failure.map(|failure| DnsFailure {
+                node: failure.node.to_string(),
+                since: known.seen.wall.before(known.seen.at.since(failure.since)).rfc3339(),
+                reason: failure.reason.clone(),
+            }),
+            warning: records.success.and_then(|success| success.dns.warning.clone()),
+            records: records.names,
+        };
+        self.records(known).into_iter().map(status).collect()
+    }
+
+    pub(crate) fn foreign_status(&self, known: &Known) -> Vec<ForeignStatus> {
+        let claimed = |app: &AppName| known.claims.get(app).into_iter().flatten();
+        let is_claimed = |app: &AppName, address: &IpAddr| claimed(app).any(|(claimed, _)| claimed == address);
+        let mut all = Vec::new();
+        for (scope @ (_, app), runs) in &self.reports {
+            let Some(success) = runs.success.as_ref().filter(|it| it.expires > known.seen.at) else { continue };
+            let config = handler_of(known, scope).map(|handler| &handler.config);
+            all.extend(success.dns.records().map(|(name, foreign)| {
+                let name = name.map(str::to_owned).or_else(|| compat::record(config?, app));
+                ForeignStatus {
+                    app: app.to_string(),
+                    record: name.map(|name| compat::spelling(name, config)),
+                    node: success.node.to_string(),
+                    time: success.time.wall.rfc3339(),
+                    // An address that a member had before this node started may stay in the DNS record for a while.
+                    addresses: foreign.iter().filter(|address| !is_claimed(app, address)).copied().collect(),
+                }
+            }));
+        }
+        all.retain(|status| !status.addresses.is_empty());
+        all
+    }
+}
+
+/// Whether the runs of `handler` have receipts. A handler that only gets single events cannot keep a record complete,
+/// and where each node runs a handler for itself, the others need no receipts.
+pub(super) fn has_receipts(handler: &Handler) -> bool {
+    handler.run_on == RunOn::One && handler.on.contains(&EventKind::Reconcile)
+}

@@ -1,0 +1,227 @@
+//! The result of the last run of each DNS handler, for each application. All nodes know it.
+//!
+//! The runner sends a report to all members after each run, so the next run makes up for a lost message. Failures are
+//! also repeated regularly, and a later receipt ends them. `records` combines the reports with the receipts.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use super::{Dispatcher, compat};
+use crate::cluster::known::Known;
+use crate::config::{Handler, RunOn};
+use crate::dispatcher::ledger::ScopeKey;
+use crate::node::effect::Effect;
+use crate::protocol::message::Message;
+use crate::protocol::node_state::ShortDigest;
+use crate::protocol::receipt::{MAX_SCOPES, Scope};
+use crate::protocol::reports::{MAX_REASON, RunFailure, RunReport};
+use crate::types::dns_report::DnsReport;
+use crate::types::event::{RunEnd, StopReason};
+use crate::types::name::NodeName;
+use crate::types::text::shorten;
+use crate::types::time::{Instant, Now};
+
+/// On a node without the handler, foreign addresses expire after this time. Otherwise they expire after three runs.
+const KEEP: Duration = Duration::from_secs(3600);
+
+/// What is known about the runs in one scope.
+#[derive(Debug, Default)]
+pub(super) struct Runs {
+    /// The epoch of the newest report.
+    pub(super) epoch: u64,
+    /// Whether the newest report is this node's.
+    is_own: bool,
+    pub(super) success: Option<Success>,
+    /// The failure since that success.
+    failure: Option<Failure>,
+}
+
+/// The last successful run.
+#[derive(Debug)]
+pub(super) struct Success {
+    pub(super) node: NodeName,
+    pub(super) time: Now,
+    pub(super) dns: DnsReport,
+    /// Whether a node of 0.2.0 has sent it, so that it has only the foreign addresses.
+    pub(super) is_partial: bool,
+    pub(super) expires: Instant,
+    /// Until when resolvers may use an answer from before that run. A TTL that was lowered since still counts.
+    pub(super) cached_until: Instant,
+}
+
+/// The last failed run.
+#[derive(Debug)]
+pub(super) struct Failure {
+    pub(super) node: NodeName,
+    /// The time of the first failure in this series.
+    pub(super) since: Instant,
+    pub(super) is_delay: bool,
+    pub(super) reason: String,
+    pub(super) names: Vec<(String, u8)>,
+}
+
+pub(super) type Reports = BTreeMap<Scope, Runs>;
+
+impl Runs {
+    /// The failure, unless the receipt of a later run has arrived.
+    pub(super) fn failure(&self, known: &Known, scope: &Scope) -> Option<&Failure> {
+        let is_later = known.receipts.get(scope).is_some_and(|it| !it.revision.is_empty() && it.epoch > self.epoch);
+        self.failure.as_ref().filter(|_| !is_later)
+    }
+
+    /// The messages that describe the last run.
+    fn messages(&self, known: &Known, scope: &Scope) -> Vec<Message> {
+        let (handler, app) = scope.clone();
+        let report = |dns, failure| {
+            Message::RunReport(Box::new(RunReport { handler, app: app.clone(), epoch: self.epoch, dns, failure }))
+        };
+        match (&self.failure, &self.success) {
+            (Some(Failure { since, is_delay, reason, names, .. }), _) => {
+                let failure =
+                    RunFailure { age: known.seen.at.since(*since), is_delay: *is_delay, reason: reason.clone() };
+                vec![report(DnsReport { names: names.clone(), ..DnsReport::default() }, Some(failure))]
+            }
+            (None, Some(Success { dns, .. })) if dns.foreign.is_empty() => vec![report(dns.clone(), None)],
+            (None, Some(Success { dns, .. })) => {
+                let for_older_nodes = Message::Foreign { handler, app: app.clone(), addresses: dns.foreign.clone() };
+                vec![for_older_nodes, report(dns.clone(), None)]
+            }
+            (None, None) => Vec::new(),
+        }
+    }
+}
+
+impl Dispatcher {
+    /// Stores and sends the report of a run on this node, if its handler maintains DNS records.
+    pub(super) fn report_run(&mut self, known: &Known, now: Now, key: &ScopeKey, end: &RunEnd) {
+        let (Some(app), Some(handler)) = (&key.app, known.handler(key)) else { return };
+        let scope = (ShortDigest::of_name(&key.handler), app.clone());
+        let before = self.reports.get(&scope);
+        let names = self.record_names(known, &scope);
+        let (dns, failure) = match end {
+            RunEnd::Done { text, attributes, .. } => {
+                let reported = DnsReport::from_attributes(attributes).map(|dns| compat::complete(dns, &handler.config));
+                (reported.unwrap_or_else(|| compat::report(text, &handler.config, app)), None)
+            }
+            // A fenced run says nothing about the provider.
+            RunEnd::Stopped(StopReason::Fenced, _) => return,
+            _ if names.is_empty() => return,
+            _ => {
+                let earlier = before.and_then(|runs| runs.failure(known, &scope));
+                let age = earlier.map_or(Duration::ZERO, |earlier| now.at.since(earlier.since));
+                let failure =
+                    RunFailure { age, is_delay: matches!(end, RunEnd::RetryAfter(..)), reason: end.text().to_owned() };
+                let names = names.iter().map(|name| (name.clone(), 0)).collect();
+                (DnsReport { names, ..DnsReport::default() }, Some(failure))
+            }
+        };
+        if dns == DnsReport::default() && names.is_empty() && before.is_none() {
+            return;
+        }
+        let had_foreign = before.and_then(|runs| runs.success.as_ref()).is_some_and(|it| !it.dns.foreign.is_empty());
+        let clears_foreign = had_foreign && failure.is_none() && dns.foreign.is_empty();
+        let epoch = self.next_epoch(known, now, &scope);
+        let report = RunReport { handler: scope.0, app: app.clone(), epoch, dns, failure };
+        self.store_report(known, now, known.settings.name.clone(), report);
+        if let Some(runs) = self.reports.get(&scope).filter(|_| handler.run_on == RunOn::One) {
+            let cleared = Message::Foreign { handler: scope.0, app: app.clone(), addresses: Vec::new() };
+            for message in clears_foreign.then_some(cleared).into_iter().chain(runs.messages(known, &scope)) {
+                self.tell_all(known, &message);
+            }
+        }
+    }
+
+    pub(super) fn tell_all(&mut self, known: &Known, message: &Message) {
+        for member in known.membership.active() {
+            self.out.push(Effect::Tell(member.name.clone(), message.clone()));
+        }
+    }
+
+    /// An epoch that is later than all receipts, and than the reports in `scope`.
+    pub(super) fn next_epoch(&self, known: &Known, now: Now, scope: &Scope) -> u64 {
+        let reported = self.reports.get(scope).map_or(0, |runs| runs.epoch);
+        known.receipts.next_epoch(now.wall).max(reported + 1)
+    }
+
+    /// Stores the report of a run on `node`, if it is the newest.
+    pub(crate) fn store_report(&mut self, known: &Known, now: Now, node: NodeName, report: RunReport) {
+        let RunReport { handler, app, epoch, dns, failure } = report;
+        let scope = (handler, app);
+        let expires = expiry(known, now.at, &scope);
+        let is_valid = epoch < crate::protocol::receipt::LAST_EPOCH;
+        let Some(runs) = self.runs_of(scope).filter(|runs| is_valid && epoch > runs.epoch) else { return };
+        let dns = dns.validated();
+        (runs.epoch, runs.is_own) = (epoch, node == known.settings.name);
+        if let Some(RunFailure { age, is_delay, reason }) = failure {
+            let (since, reason) = (now.at.before(age), shorten(&reason, MAX_REASON));
+            runs.failure = Some(Failure { node, since, is_delay, reason, names: dns.names });
+        } else {
+            let earlier = runs.success.as_ref().map(|success| success.cached_until).unwrap_or_default();
+            let cached_until = earlier.max(now.at + dns.ttl.unwrap_or_default());
+            runs.success = Some(Success { node, time: now, dns, is_partial: false, expires, cached_until });
+            runs.failure = None;
+        }
+        self.incidents.mark_changed();
+    }
+
+    /// Stores foreign addresses in the form of 0.2.0. Later releases send the same ones in a full report too.
+    pub(crate) fn store_foreign(
+        &mut self,
+        known: &Known,
+        now: Now,
+        node: NodeName,
+        scope: Scope,
+        foreign: Vec<IpAddr>,
+    ) {
+        let expires = expiry(known, now.at, &scope);
+        let Some(runs) = self.runs_of(scope) else { return };
+        let dns = DnsReport { foreign, ..DnsReport::default() }.validated();
+        match &mut runs.success {
+            Some(success) if success.dns.foreign == dns.foreign => {
+                (success.node, success.time, success.expires) = (node, now, expires);
+            }
+            success => {
+                let cached_until = success.as_ref().map(|it| it.cached_until).unwrap_or_default();
+                *success = Some(Success { node, time: now, dns, is_partial: true, expires, cached_until });
+            }
+        }
+    }
+
+    /// The entry of `scope`. If the table is full, a new one replaces the oldest.
+    fn runs_of(&mut self, scope: Scope) -> Option<&mut Runs> {
+        if self.reports.len() >= MAX_SCOPES && !self.reports.contains_key(&scope) {
+            let oldest = self.reports.iter().min_by_key(|(_, runs)| runs.epoch)?.0.clone();
+            self.reports.remove(&oldest);
+        }
+        Some(self.reports.entry(scope).or_default())
+    }
+
+    /// This node's reports that are still the newest, if other nodes use them.
+    fn own_reports<'a>(&'a self, known: &'a Known) -> impl Iterator<Item = (&'a Scope, &'a Runs)> {
+        let is_shared = |scope: &Scope| handler_of(known, scope).is_some_and(|handler| handler.run_on == RunOn::One);
+        self.reports.iter().filter(move |(scope, runs)| runs.is_own && is_shared(scope))
+    }
+
+    /// Sends this node's reports to a member that has just come up.
+    pub(crate) fn send_reports(&mut self, known: &Known, member: &NodeName) {
+        let messages: Vec<_> = self.own_reports(known).flat_map(|(scope, runs)| runs.messages(known, scope)).collect();
+        messages.into_iter().for_each(|message| self.out.push(Effect::Tell(member.clone(), message)));
+    }
+
+    /// Sends this node's failures again, because a permanent one is not followed by another run soon.
+    pub(crate) fn repeat_failures(&mut self, known: &Known) {
+        let failed = self.own_reports(known).filter(|(scope, runs)| runs.failure(known, scope).is_some());
+        let messages: Vec<_> = failed.flat_map(|(scope, runs)| runs.messages(known, scope)).collect();
+        messages.iter().for_each(|message| self.tell_all(known, message));
+    }
+}
+
+/// This node's handler of `scope`, if it has it.
+pub(super) fn handler_of<'a>(known: &'a Known, (tag, _): &Scope) -> Option<&'a Handler> {
+    known.settings.handlers.iter().find(|handler| ShortDigest::of_name(&handler.name) == *tag)
+}
+
+fn expiry(known: &Known, now: Instant, scope: &Scope) -> Instant {
+    now + handler_of(known, scope).map_or(KEEP, |handler| handler.reconcile_every * 3)
+}

@@ -1,0 +1,258 @@
+//! A notifier sends one message for each failure and one all-clear, and every node knows what DNS really has.
+
+use std::time::Duration;
+
+use super::net::{CHAT, Net, names, node_name, seeds};
+use crate::config::{App, Drain, Handler};
+use crate::node::Settings;
+use crate::types::event::{EventKind, RunEnd};
+use crate::types::name::{AppName, HandlerName};
+use crate::types::status::all;
+
+type Change = fn(usize, &mut Settings);
+
+const UNCHANGED: Change = |_, _| {};
+const REFUSED: &str = "status 401";
+
+impl Net {
+    /// Starts a node with a DNS handler and a notifier.
+    fn start_with_chat(&mut self, slot: usize, change: Change) {
+        let mut settings = self.settings(slot);
+        settings.governor.flap_hold = Duration::ZERO;
+        let chat = Handler { name: HandlerName::new(CHAT).unwrap(), apps: Vec::new(), ..settings.handlers[0].clone() };
+        settings.handlers[0].config = [("record".into(), "www.example.org".into())].into();
+        settings.handlers.push(chat);
+        change(slot, &mut settings);
+        self.start_as(slot, settings);
+    }
+
+    fn with_chat(seed: u64, change: Change) -> Self {
+        let mut net = Self::new(seed);
+        (0..3).for_each(|slot| net.start_with_chat(slot, change));
+        net.run(50_000);
+        assert_eq!(net.chat, [], "a start is no incident");
+        net
+    }
+
+    /// The messages of the next `seconds`.
+    fn messages(&mut self, seconds: u64) -> Vec<String> {
+        self.run(seconds * 1000);
+        self.chat.drain(..).map(|(message, _)| message).collect()
+    }
+
+    fn refuse_writes(&mut self) {
+        self.run_ends = (0..3).map(|slot| (slot, RunEnd::Permanent(REFUSED.into()))).collect();
+    }
+
+    fn leader(&self) -> usize {
+        (0..3).find(|slot| self.is_running(*slot) && self.node(*slot).leads(self.now().at)).unwrap()
+    }
+}
+
+const CHECK_FAILED: &str = "www is down on web3: the check failed (timed out).";
+const OUT: &str = "web3 is out of DNS: www.example.org has web1 and web2.";
+const ALL_CLEAR: &str = "All clear: www is up on web3. web3 is in DNS: www.example.org has web1, web2 and web3.";
+
+#[test]
+fn each_kill_has_one_true_message_and_one_all_clear() {
+    for seed in seeds(3) {
+        let mut net = Net::with_chat(seed, UNCHANGED);
+        net.loss = 0.02;
+        for round in 0..6 {
+            let slot = (net.leader() + round % 2) % 3;
+            let (name, others) = (node_name(slot), names((0..3).filter(|other| *other != slot)));
+            net.kill(slot);
+            net.run(40_000);
+            let down = format!(
+                "www is down on {name}: the server is unreachable. {name} is out of DNS: www.example.org has {}.",
+                all(&others)
+            );
+            assert_eq!(std::mem::take(&mut net.chat), [(down, others)]);
+            net.start_with_chat(slot, UNCHANGED);
+            net.run(40_000);
+            let up = ALL_CLEAR.replacen("web3", name.as_str(), 2);
+            assert_eq!(std::mem::take(&mut net.chat), [(up, names(0..3))]);
+        }
+    }
+}
+
+#[test]
+fn applications_of_one_server_share_their_messages() {
+    let two_apps: Change = |_, settings| {
+        let api = App { name: AppName::new("api").unwrap(), rise: 4, ..settings.apps[0].clone() };
+        settings.apps.push(api);
+        settings.handlers[1].on = vec![EventKind::AppUp, EventKind::AppDown];
+    };
+    let mut net = Net::with_chat(1, two_apps);
+    net.kill(2);
+    assert_eq!(net.messages(40), [format!("api and www are down on web3: the server is unreachable. {OUT}")]);
+    net.start_with_chat(2, two_apps);
+    assert_eq!(net.messages(40), [ALL_CLEAR.replace("www is", "api and www are")]);
+}
+
+#[test]
+fn every_node_knows_why_a_check_fails() {
+    let mut net = Net::with_chat(1, UNCHANGED);
+    net.set_app(2, false);
+    assert_eq!(net.messages(30), [format!("{CHECK_FAILED} {OUT}")]);
+    for slot in 0..3 {
+        let www = net.node(slot).status().members.remove(2).apps.remove(0);
+        assert_eq!((www.check_failure.as_deref(), www.wanted), (Some("timed out"), false));
+    }
+}
+
+#[test]
+fn maintenance_with_a_reboot_is_one_incident() {
+    let mut net = Net::with_chat(1, UNCHANGED);
+    let maintain = |net: &mut Net, on| {
+        let now = net.now();
+        net.slots[2].node.as_mut().unwrap().maintain(now, None, on, None).unwrap();
+        net.drain(2);
+    };
+    maintain(&mut net, true);
+    assert_eq!(net.messages(10), [format!("www is down on web3: maintenance. {OUT}")]);
+    net.leave(2);
+    net.run(20_000);
+    net.start_with_chat(2, UNCHANGED);
+    assert_eq!(net.messages(40), [""; 0]);
+    maintain(&mut net, false);
+    assert_eq!(net.messages(20), [ALL_CLEAR]);
+}
+
+#[test]
+fn drain_is_a_planned_stop_and_waits_for_the_reported_ttl() {
+    let mut net = Net::new(1);
+    let attributes = [("dns-record", "www.example.org"), ("dns-ttl", "300")].map(|(key, it)| (key.into(), it.into()));
+    let done = RunEnd::Done { changed: false, text: String::new(), attributes: attributes.into() };
+    net.run_ends = (0..3).map(|slot| (slot, done.clone())).collect();
+    (0..3).for_each(|slot| net.start_with_chat(slot, UNCHANGED));
+    net.run(50_000);
+    let now = net.now();
+    net.slots[2].node.as_mut().unwrap().drain(now, Drain { timeout: Duration::from_secs(30), wait: None });
+    net.drain(2);
+    assert_eq!(net.messages(295), [format!("www is down on web3: planned stop. {OUT}")]);
+    assert!(!net.has_left(2));
+    assert_eq!(net.messages(15), [""; 0]);
+    assert!(net.has_left(2));
+}
+
+#[test]
+fn refused_writes_are_reported_everywhere_until_they_work() {
+    for seed in seeds(3) {
+        let mut net = Net::with_chat(seed, UNCHANGED);
+        net.refuse_writes();
+        net.set_app(2, false);
+        let messages = net.messages(200);
+        let failure =
+            "DNS updates fail for www.example.org. DNS is wrong: web3 is still in DNS and should be out. Handler dns";
+        assert!(messages[0].starts_with(failure) && messages[0].ends_with(REFUSED), "{messages:?}");
+        let still = format!("{CHECK_FAILED} web3 is still in DNS (www.example.org): the DNS update failed: {REFUSED}.");
+        assert_eq!(messages[1..], [still]);
+        let failures =
+            |net: &Net| [0, 1, 2].map(|slot| net.node(slot).status().dns.remove(0).failure.map(|it| it.reason));
+        assert_eq!(failures(&net), [(); 3].map(|()| Some(REFUSED.to_owned())));
+        net.run_ends.clear();
+        assert_eq!(net.messages(70), ["All clear: DNS updates work again: www.example.org has web1 and web2."]);
+        assert_eq!(failures(&net), [None, None, None]);
+    }
+}
+
+#[test]
+fn failure_that_another_node_makes_up_for_is_no_incident() {
+    let mut net = Net::with_chat(1, UNCHANGED);
+    net.run_ends.insert(net.leader(), RunEnd::Permanent(REFUSED.into()));
+    net.set_app(2, false);
+    assert_eq!(net.messages(60), [format!("{CHECK_FAILED} {OUT}")]);
+    assert!((0..3).all(|slot| net.node(slot).status().dns[0].failure.is_none()));
+}
+
+#[test]
+fn server_that_a_gate_keeps_is_reported_again_when_it_leaves_dns() {
+    let mut net = Net::with_chat(1, UNCHANGED);
+    net.set_app(0, false);
+    net.set_app(1, false);
+    assert_eq!(net.messages(30).len(), 2);
+    net.set_app(2, false);
+    let kept = "web3 is still in DNS (www.example.org): no server is healthy, and a record is never emptied.";
+    assert_eq!(net.messages(30), [format!("{CHECK_FAILED} {kept}")]);
+    net.set_app(0, true);
+    let removed = format!("Update: {CHECK_FAILED} web3 is out of DNS: www.example.org has web1.");
+    assert_eq!(net.messages(30), ["All clear: www is up on web1. web1 is in DNS: www.example.org has web1.", &removed]);
+}
+
+#[test]
+fn open_incident_survives_a_restart_of_all_nodes() {
+    let mut net = Net::with_chat(1, UNCHANGED);
+    net.kill(2);
+    assert_eq!(net.messages(40).len(), 1);
+    (0..2).for_each(|slot| net.kill(slot));
+    (0..3).for_each(|slot| net.start_with_chat(slot, UNCHANGED));
+    assert_eq!(net.messages(60), [ALL_CLEAR]);
+}
+
+#[test]
+fn chat_that_was_broken_gets_the_current_state() {
+    for (end, seconds) in [(RunEnd::Retry("status 500".into()), 30), (RunEnd::Permanent("status 404".into()), 300)] {
+        let mut net = Net::with_chat(1, UNCHANGED);
+        net.chat_end = Some(end);
+        net.set_app(1, false);
+        net.set_app(2, false);
+        net.run(30_000);
+        net.set_app(1, true);
+        net.run(30_000);
+        assert!(net.runs().iter().filter(|(.., run)| run.delivery.key.handler.as_str() == CHAT).count() < 16);
+        net.chat_end = None;
+        assert_eq!(net.messages(seconds), [format!("{CHECK_FAILED} {OUT}")]);
+    }
+}
+
+#[test]
+fn site_without_a_dns_handler_is_not_described_in_dns_terms() {
+    let mut net = Net::with_chat(1, |_, settings| settings.handlers[0].config.clear());
+    net.set_app(2, false);
+    assert_eq!(net.messages(30), [CHECK_FAILED]);
+    let status = net.node(0).status();
+    assert!(status.dns.is_empty() && status.receipts.iter().all(|receipt| receipt.record.is_none()));
+}
+
+#[test]
+fn node_without_the_handlers_names_them_and_knows_the_record() {
+    let mut net = Net::with_chat(1, |slot, settings| settings.handlers.retain(|_| slot != 2));
+    net.refuse_writes();
+    net.set_app(0, false);
+    net.run(30_000);
+    let status = net.node(2).status();
+    let mut absent: Vec<_> = status.absent_handlers.iter().map(|it| (it.name.as_deref(), all(&it.nodes))).collect();
+    absent.sort_unstable();
+    assert_eq!(absent, [CHAT, "dns"].map(|name| (Some(name), "web1 and web2".to_owned())));
+    assert_eq!((status.dns[0].records.concat().as_str(), status.dns[0].failure.is_some()), ("www.example.org", true));
+    assert_eq!(net.node(0).status().absent_handlers, []);
+}
+
+#[test]
+fn other_handlers_get_the_facts_with_each_event() {
+    let mut net = Net::with_chat(1, UNCHANGED);
+    net.set_app(2, false);
+    net.run(30_000);
+    let runs = net.runs();
+    let mut events =
+        runs.iter().filter(|(.., run)| run.delivery.key.handler.as_str() == "dns").map(|it| &it.2.delivery.event);
+    let event = events.find(|event| event.kind == EventKind::AppDown).unwrap();
+    let facts: Vec<_> = event.attributes.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    assert_eq!(
+        facts[..4],
+        ["cause=check", "reason=timed out", "dns=in", "dns-reason=the DNS update has not finished yet"]
+    );
+}
+
+#[test]
+fn different_builds_of_a_stock_handler_agree() {
+    let mut net = Net::new(1);
+    net.components.insert(2, 9);
+    let stock: Change =
+        |_, settings| settings.handlers[0].source = crate::config::Source::Builtin("dns-powerdns".into());
+    (0..3).for_each(|slot| net.start_with_chat(slot, stock));
+    net.run(30_000);
+    let mismatches: Vec<_> = net.node(0).status().handlers.iter().map(|handler| handler.mismatches.len()).collect();
+    assert_eq!(mismatches, [0, 1]);
+}

@@ -1,0 +1,73 @@
+//! What nodes report about their handlers, so that every node can describe the whole site.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::protocol::node_state::ShortDigest;
+use crate::types::dns_report::DnsReport;
+use crate::types::name::{AppName, HandlerName};
+
+/// The maximum length of the reason in a [`RunFailure`], in bytes.
+pub const MAX_REASON: usize = 300;
+/// The maximum number of handlers in one question or answer.
+pub const MAX_HANDLER_INFOS: usize = 12;
+/// The maximum number of open incidents in one message.
+pub const MAX_OPEN_INCIDENTS: usize = 160;
+
+/// How the last run of a DNS handler for one application ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RunReport {
+    /// The handler's name.
+    pub handler: ShortDigest,
+    /// The application.
+    pub app: AppName,
+    /// When the run ended, on the clock of the receipts.
+    pub epoch: u64,
+    /// What the run found. After a failure, only the names of the records.
+    pub dns: DnsReport,
+    /// Why it failed.
+    pub failure: Option<RunFailure>,
+}
+
+/// A failed run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RunFailure {
+    /// How long runs have failed, on any node.
+    pub age: Duration,
+    /// Whether the provider only asked for a pause.
+    pub is_delay: bool,
+    /// The handler's message.
+    pub reason: String,
+}
+
+/// A handler, as described to a node that lacks it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HandlerInfo {
+    /// Its name.
+    pub name: HandlerName,
+    /// Whether it gets incidents instead of events.
+    pub is_notifier: bool,
+}
+
+/// The incidents that a notifier has reported and not resolved yet. The next runner continues from this list.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Notified {
+    /// The handler's name.
+    pub handler: ShortDigest,
+    /// Grows with each change; at least the wall clock in milliseconds.
+    pub epoch: u64,
+    /// The subject of each incident, and what was reported about it.
+    pub open: Vec<(ShortDigest, Reported)>,
+}
+
+/// What was reported about an open incident.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reported {
+    /// An operator caused it.
+    pub is_planned: bool,
+    /// It concerns the whole server, so its applications share one all-clear.
+    pub is_server_wide: bool,
+    /// The server was still in DNS, so its removal is worth another message.
+    pub is_in_dns: bool,
+}

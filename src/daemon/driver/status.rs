@@ -1,0 +1,31 @@
+//! The status for readers: the node's own, with what only the shell can see.
+
+use picored_core::types::status::{ProblemStatus, Status};
+
+use super::Driver;
+
+impl Driver {
+    pub(super) fn status(&mut self) -> Status {
+        let (mut status, now) = (self.node.status(), self.clock.now().wall);
+        status.certificates = self.prober.expiring(now);
+        let problem = |kind: &str, text: String, remedy: &str| {
+            let earlier = self.machine_problems.iter().find(|earlier| earlier.text == text);
+            let since = earlier.map_or_else(|| now.rfc3339(), |earlier| earlier.since.clone());
+            ProblemStatus { kind: kind.into(), since, text, remedy: remedy.into() }
+        };
+        let disk = self.state.disk_problem().map(|state| {
+            let text = format!(
+                "the disk of {} {state}, so {} cannot save its state",
+                self.state.path().display(),
+                status.node
+            );
+            problem("disk", text, "Free disk space, or repair the disk.")
+        });
+        let secrets = self.handlers.host().unreadable_secrets().into_iter().map(|error| {
+            problem("secret", error.to_string(), "Handlers use its last value, but picored would not start again.")
+        });
+        self.machine_problems = disk.into_iter().chain(secrets).collect();
+        status.problems.extend(self.machine_problems.iter().cloned());
+        status
+    }
+}

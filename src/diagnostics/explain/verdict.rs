@@ -1,0 +1,127 @@
+//! How serious the state of the site is. This decides the first lines of `picored status` and `picored why`, the banner
+//! of the page, and the result of `picored status --check`.
+
+use picored_core::types::dns_status::DnsFailure;
+use picored_core::types::status::Status;
+use picored_core::types::text::list;
+use picored_core::types::time::Wall;
+use serde::Serialize;
+
+use super::standing::{Standing, receipts};
+use super::when::moment;
+use super::{apps, attention, cut_off, plural, standings};
+use crate::admin::Deliveries;
+
+/// A list names this many servers or records.
+const MAX_NAMES: usize = 5;
+
+/// The levels of Nagios, with its exit codes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Level {
+    Ok = 0,
+    Warning = 1,
+    Critical = 2,
+}
+
+/// What is wrong with the site, the most serious first. Planned work is not wrong.
+pub(crate) fn problems(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<(Level, String)> {
+    let mut found: Vec<_> = alarms(status, None, now).into_iter().map(|text| (Level::Critical, text)).collect();
+    for app in apps(status) {
+        let mut servers = standings(status, app);
+        servers.retain(|it| !(it.is_planned() && it.published != Some(true)));
+        if !servers.is_empty() && !servers.iter().any(Standing::is_healthy) {
+            found.push((Level::Critical, format!("{app} is healthy on no server")));
+        }
+        for server in servers.iter().filter(|it| !it.is_well()) {
+            // A server that has just restarted is neither healthy nor known to fail.
+            let fails = !server.is_healthy() && server.app_state.as_deref() != Some("unknown");
+            let level = if fails && server.published == Some(true) { Level::Critical } else { Level::Warning };
+            let (name, place, why) = (&server.member, server.place(), server.why().unwrap_or_default());
+            found.push((level, format!("{app} on {name} is {place}: {why}")));
+        }
+    }
+    found.extend(attention::of(status, deliveries, now).into_iter().map(|(text, _)| (Level::Warning, text)));
+    found.sort_by_key(|(level, _)| std::cmp::Reverse(*level));
+    found
+}
+
+/// Why DNS does not follow the servers' health, for `app` or for all applications. These lines come first.
+pub(crate) fn alarms(status: &Status, app: Option<&str>, now: Wall) -> Vec<String> {
+    dns_failure(status, app, now).into_iter().chain(cut_off(status)).collect()
+}
+
+/// One line for all records whose updates fail, because one token usually serves them all.
+fn dns_failure(status: &Status, app: Option<&str>, now: Wall) -> Option<String> {
+    let failing = status.dns.iter().filter(|dns| dns.failure.is_some() && app.is_none_or(|app| dns.app == app));
+    let failing: Vec<_> = failing.collect();
+    let failures = failing.iter().filter_map(|dns| Some((dns.handler.as_deref(), dns.failure.as_ref()?)));
+    let (handler, DnsFailure { node, since, reason }) = failures.min_by_key(|(_, failure)| &failure.since)?;
+    let records: Vec<_> = failing.iter().flat_map(|dns| &dns.records).collect();
+    let servers: Vec<_> = failing.iter().flat_map(|dns| standings(status, &dns.app)).collect();
+    let differences = [(true, "should be out"), (false, "should be in")].into_iter().filter_map(|(is_in, should)| {
+        let wrong = servers.iter().filter(|it| it.published == Some(is_in) && it.wanted != is_in);
+        let mut names: Vec<_> = wrong.map(|it| it.member.as_str()).collect();
+        names.sort_unstable();
+        names.dedup();
+        (!names.is_empty()).then(|| format!("{} {should}", list(&names, MAX_NAMES)))
+    });
+    let is_read = |app, handler| receipts(status, app).iter().any(|receipt| receipt.handler == handler);
+    let state = match differences.collect::<Vec<_>>().join("; ") {
+        differences if !differences.is_empty() => format!("DNS is wrong ({differences})"),
+        _ if failing.iter().all(|dns| is_read(&dns.app, dns.handler.clone())) => "Failover does not work".into(),
+        _ => "DNS may be wrong".into(),
+    };
+    let (records, since, handler) = (list(&records, MAX_NAMES), moment(since, now), handler.unwrap_or("The handler"));
+    Some(format!("{state}: updates of {records} have failed since {since}. {handler} on {node}: {reason}"))
+}
+
+/// The summary of a site without problems.
+pub(crate) fn all_well(status: &Status) -> String {
+    format!("{}, {}", plural(super::seen(status), "server"), plural(apps(status).len(), "application"))
+}
+
+#[cfg(test)]
+mod tests {
+    use picored_core::types::dns_status::DnsStatus;
+
+    use super::super::tests::{noon, site};
+    use super::*;
+
+    fn failing(mut status: Status) -> Status {
+        let failure =
+            DnsFailure { node: "web4".into(), since: "2026-01-31T11:58:00.000Z".into(), reason: "status 401".into() };
+        status.dns = vec![DnsStatus { failure: Some(failure), ..status.dns[0].clone() }];
+        status
+    }
+
+    #[test]
+    fn failed_updates_say_whether_dns_is_wrong() {
+        let first = |status: &Status| alarms(status, None, noon()).remove(0);
+        let mut status = failing(site());
+        assert!(first(&status).starts_with("Failover does not work: updates of www.example.org have failed since"));
+        status.receipts[0].published = vec!["web1".into(), "web3".into()];
+        assert_eq!(
+            first(&status),
+            "DNS is wrong (web3 should be out; web4 should be in): updates of www.example.org have failed since 11:58:00 \
+             UTC (2 min ago). dns on web4: status 401"
+        );
+        assert_eq!(alarms(&status, Some("api"), noon()), [""; 0]);
+        status.receipts.clear();
+        assert!(first(&status).starts_with("DNS may be wrong: "));
+    }
+
+    #[test]
+    fn level_is_that_of_the_worst_problem() {
+        let level = |status: &Status| problems(status, &Deliveries::default(), noon()).first().map(|(level, _)| *level);
+        let mut status = Status { known_size: 3, ..site() };
+        assert_eq!(level(&status), Some(Level::Warning), "two servers have failed, and are out of DNS");
+        status.members[1].apps[0].state = "maintenance".into();
+        status.members[2].state = "left".into();
+        assert_eq!(level(&status), None, "both were taken out on purpose");
+        assert_eq!(level(&failing(status.clone())), Some(Level::Critical));
+        assert_eq!(level(&Status { quorum: false, ..status.clone() }), Some(Level::Critical));
+        status.members[3].apps[0].state = "down".into();
+        assert_eq!(level(&status), Some(Level::Critical), "a failed server is in DNS");
+    }
+}
