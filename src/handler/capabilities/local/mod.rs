@@ -7,7 +7,7 @@
 mod case;
 mod dry_run;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -274,7 +274,8 @@ fn grant<'c>(call: &'c Call, section: &Handler) -> Result<Granted<'c>, String> {
 }
 
 /// What placeholders may stand for: the members, and the endpoints that the handler sees. An application's port also
-/// counts with the address that its member gossips from, which is often the one in the private network.
+/// counts with the address that its member gossips from, which is often the one in the private network, and with those
+/// that were published earlier, so that an action can name a server that has just been removed.
 fn members(snapshot: &Snapshot) -> Members {
     let gossip: BTreeMap<_, _> = snapshot.members.iter().map(|member| (&member.name, member.address)).collect();
     let mut members = Members {
@@ -286,6 +287,12 @@ fn members(snapshot: &Snapshot) -> Members {
         members.addresses.insert(endpoint.address);
         let addresses = [endpoint.address].into_iter().chain(gossip.get(&endpoint.member).copied());
         members.endpoints.extend(addresses.map(|address| SocketAddr::new(address, endpoint.port)));
+    }
+    for set in snapshot.apps.values() {
+        members.addresses.extend(&set.claimed);
+        for port in set.endpoints.iter().map(|endpoint| endpoint.port).collect::<BTreeSet<_>>() {
+            members.endpoints.extend(set.claimed.iter().map(|address| SocketAddr::new(*address, port)));
+        }
     }
     members
 }
@@ -300,5 +307,24 @@ async fn in_task<T: Send + 'static>(
     match task.join_next().await {
         Some(Ok(result)) => result,
         _ => Err(apply::Error { kind: ErrorKind::Failed, reason: "a fault in the host".to_owned() }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use picored_core::config::case::Cases;
+
+    use super::*;
+
+    #[test]
+    fn placeholders_match_published_earlier_and_gossip_addresses() {
+        let text = "[[case]]\nname = \"x\"\nwanted = [\"192.0.2.1\"]\nclaimed = [\"192.0.2.2\"]\nexpect.retry = \"\"";
+        let mut snapshot = Cases::parse(text).unwrap().cases[0].snapshot();
+        for (member, address) in snapshot.members.iter_mut().zip(["10.0.0.1", "10.0.0.2"]) {
+            member.address = address.parse().unwrap();
+        }
+        let Members { addresses, endpoints, .. } = members(&snapshot);
+        assert_eq!(format!("{addresses:?}"), "{10.0.0.1, 10.0.0.2, 192.0.2.1, 192.0.2.2}");
+        assert_eq!(format!("{endpoints:?}"), "{10.0.0.1:80, 192.0.2.1:80, 192.0.2.2:80}");
     }
 }
