@@ -103,7 +103,7 @@ impl Server {
             }
             Ok(_) if is_in_use(path) => {
                 let text = format!(
-                    "another picored is listening on {shown}: stop it, or give this node an admin_socket of its own"
+                    "another picored is listening on {shown}: stop it, or give this server an admin_socket of its own"
                 );
                 return Err(io::Error::new(io::ErrorKind::AddrInUse, text));
             }

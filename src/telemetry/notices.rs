@@ -102,7 +102,7 @@ pub(crate) fn log(notice: &Notice) {
             tracing::warn!(target: "picored::handler", %handler, version, reason, gains, remedy, text, "upgrade-held");
         }
         Notice::Mismatch { handler, node, differs: Some(differs) } => {
-            let (differs, text) = (differs.as_str(), "it differs from most nodes', so it does not run there");
+            let (differs, text) = (differs.as_str(), "it differs from most servers', so it does not run there");
             tracing::warn!(target: "picored::handler", %handler, member = %node, differs, text, "config-mismatch");
         }
         Notice::Mismatch { handler, node, differs: None } => {
@@ -118,7 +118,7 @@ pub(crate) fn log(notice: &Notice) {
             tracing::info!(target: "picored::node", member, text, "leader");
         }
         Notice::Leader(None) => {
-            let text = "no majority of the members is there: nothing changes in DNS";
+            let text = "no majority of the servers is there: nothing changes in DNS";
             tracing::warn!(target: "picored::node", text, "no-leader");
         }
         Notice::Degraded { member, recovered: false } => {
@@ -129,7 +129,7 @@ pub(crate) fn log(notice: &Notice) {
             tracing::info!(target: "picored::gossip", member = %member, "recovered");
         }
         Notice::Observed { app, member, state: AppState::Down, reason } => {
-            let text = "this node observes it and cannot reach it";
+            let text = "this server observes it and cannot reach it";
             tracing::warn!(target: "picored::health", %app, member = %member, reason, text, "observed-down");
         }
         Notice::Observed { app, member, .. } => {
@@ -171,12 +171,12 @@ pub(crate) fn log(notice: &Notice) {
             tracing::warn!(target: "picored::gossip", reason, %from, count, text, "refused");
         }
         Notice::CutOff { lost, left } => {
-            let text = "most members stopped answering at once, so this node may be cut off";
+            let text = "most servers stopped answering at once, so this server may be cut off";
             tracing::warn!(target: "picored::node", lost, left, text, "cut-off");
         }
         Notice::Reunited { members } => tracing::info!(target: "picored::node", members, "reunited"),
         Notice::Rejoined { generation } => {
-            let text = "the others had declared this node dead; it has joined again";
+            let text = "the others had declared this server dead; it has joined again";
             tracing::warn!(target: "picored::node", generation, text, "rejoined");
         }
         Notice::Renewed { generation, status } => {
@@ -229,7 +229,11 @@ fn ended(delivery: &Delivery, outcome: Outcome, end: Option<&RunEnd>, took: Dura
 /// Returns the error that terminates the process, if this notice is fatal.
 pub(crate) fn fatal(notice: &Notice, status: impl FnOnce() -> Status) -> Option<anyhow::Error> {
     let Notice::NameTaken { holder, own, ends: true, .. } = notice else { return None };
-    Some(anyhow::anyhow!("the node {:?} cannot be a member: {}", status().node, name_taken(holder, own.as_ref())))
+    Some(anyhow::anyhow!(
+        "the server {:?} cannot be in the cluster: {}",
+        status().node,
+        name_taken(holder, own.as_ref())
+    ))
 }
 
 #[cfg(test)]

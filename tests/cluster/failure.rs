@@ -86,7 +86,7 @@ async fn a_dead_member_counts_until_it_is_forgotten() {
     let forget = async |member: &'static str| first.told(&["forget", member]).await;
     let (code, _, error) = forget("n2").await;
     assert_eq!(code, Some(1));
-    assert!(error.contains("n2 is alive: only a member that is down can be forgotten"), "{error}");
+    assert!(error.contains("n2 is alive: only a server that is down can be forgotten"), "{error}");
     assert_eq!(forget("n3").await, (Some(0), "n3 is forgotten\n".into(), String::new()));
     for node in [&first, &second] {
         let two = |status: &Status| {
@@ -108,7 +108,7 @@ async fn maintenance_outlives_a_crash() {
     node.shows("www up", state_is("up")).await;
     node.shows("a leader", |status| status.quorum.then_some(())).await;
     let (code, _, error) = node.told(&["maintenance", "on", "shop"]).await;
-    assert!(code == Some(1) && error.ends_with(": this node has no application shop; it has www\n"), "{error}");
+    assert!(code == Some(1) && error.ends_with(": this server has no application shop; it has www\n"), "{error}");
     let (code, text, _) = node.told(&["maintenance", "on", "www"]).await;
     assert_eq!(code, Some(0));
     let kept = "www is in maintenance until `picored maintenance off`; it is healthy on no other server, so its addresses stay in DNS\n";

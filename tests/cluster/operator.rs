@@ -140,7 +140,7 @@ async fn a_hold_survives_a_restart() {
     let node = site.start(&setup);
     node.sees(&["n1"]).await;
     let (code, _, error) = node.told(&["hold", "w3"]).await;
-    assert!(code == Some(1) && error.contains("no application or member is named w3"), "{error}");
+    assert!(code == Some(1) && error.contains("no application or server is named w3"), "{error}");
     let held = "www is held until `picored release www`\n";
     assert_eq!(node.told(&["hold", "www"]).await, (Some(0), held.into(), String::new()));
     let (code, out, _) = node.told(&["hold", "n1", "--for", "1h"]).await;

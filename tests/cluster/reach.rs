@@ -19,6 +19,6 @@ async fn a_node_with_a_wrong_advertise_reports_it() {
     assert_eq!(kinds, ["tcp", "udp"]);
     assert!(lines.iter().all(|line| line["text"].as_str().unwrap().contains(&nowhere.to_string())), "{lines:?}");
     let text = second.told(&["status"]).await.1;
-    assert!(text.contains(&format!(" ago): n1 cannot reach this node at {nowhere} over TCP")), "{text}");
+    assert!(text.contains(&format!(" ago): n1 cannot reach this server at {nowhere} over TCP")), "{text}");
     assert!(first.logged(is_problem).is_empty());
 }

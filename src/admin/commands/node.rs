@@ -155,7 +155,7 @@ impl Command for Hold {
     }
 
     fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
-        let name = parse_name("application or member", &names[0])?;
+        let name = parse_name("application or server", &names[0])?;
         let mut limit = None;
         for (key, value) in form_urlencoded::parse(query.as_bytes()) {
             match &*key {
@@ -184,7 +184,7 @@ impl Command for Release {
     }
 
     fn parse(names: &[String], _: &str) -> Result<Self, Refusal> {
-        Ok(Self { name: parse_name("application or member", &names[0])? })
+        Ok(Self { name: parse_name("application or server", &names[0])? })
     }
 }
 

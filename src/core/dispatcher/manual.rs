@@ -21,10 +21,10 @@ pub(super) const ID_PREFIX: &str = "manual/";
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ManualError {
     /// The config has no handler of this name.
-    #[error("this node has no handler {0}")]
+    #[error("this server has no handler {0}")]
     NoHandler(HandlerName),
     /// The node does not know enough yet, or is leaving.
-    #[error("this node {0}, so it runs no handler now")]
+    #[error("this server {0}, so it runs no handler now")]
     NotReady(&'static str),
     /// The handler sees other applications, or none.
     #[error("the handler sees no application {0}; it sees {1}")]
@@ -33,16 +33,16 @@ pub enum ManualError {
     #[error("the handler sees several applications, say which one: {0}")]
     WhichApp(String),
     /// There is nothing to write.
-    #[error("{0} was never up since this node started, so there is nothing to publish")]
+    #[error("{0} was never up since this server started, so there is nothing to publish")]
     NeverUp(AppName),
     /// Another node runs the scope, and two runs that write one DNS record would race.
     #[error("{1} runs {0}: run this command there")]
     Elsewhere(String, NodeName),
     /// No node can run the scope now.
-    #[error("no node can run {0} now")]
+    #[error("no server can run {0} now")]
     Nowhere(String),
     /// There is no such dead letter.
-    #[error("this node has no dead delivery {0}: see `picored deliveries --dead`")]
+    #[error("this server has no dead delivery {0}: see `picored deliveries --dead`")]
     NotDead(DeliveryId),
     /// A newer delivery of the same scope goes first.
     #[error("{0} has a newer delivery waiting, {1}, which will write everything: wait until it has ended")]

@@ -17,7 +17,7 @@ pub enum BeatError {
     #[error(transparent)]
     NoSuchApp(#[from] NoSuchApp),
     /// This node checks the application itself.
-    #[error("this node checks {0} itself: beats count where the config has check = {{ ttl = \"30s\" }}")]
+    #[error("this server checks {0} itself: beats count where the config has check = {{ ttl = \"30s\" }}")]
     IsChecked(AppName),
 }
 

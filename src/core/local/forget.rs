@@ -16,10 +16,10 @@ use crate::types::time::{Instant, Now};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ForgetError {
     /// No member has this name.
-    #[error("no member is named {0}")]
+    #[error("no server is named {0}")]
     Unknown(NodeName),
     /// The member is not down.
-    #[error("{0} is {1}: only a member that is down can be forgotten; {how}", how = how_to_be_down(*.1))]
+    #[error("{0} is {1}: only a server that is down can be forgotten; {how}", how = how_to_be_down(*.1))]
     NotDown(NodeName, MemberState),
 }
 

@@ -23,12 +23,12 @@ pub type Held = (HoldName, Option<Wall>);
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HoldError {
     /// No application and no member has this name.
-    #[error("no application or member is named {0}")]
+    #[error("no application or server is named {0}")]
     Unknown(HoldName),
     /// The node has as many holds as fit into its node state.
     #[error(
-        "this node already has {MAX_HOLDING} holds, the most possible: release one, or run `picored hold` on another \
-         node"
+        "this server already has {MAX_HOLDING} holds, the most possible: release one, or run `picored hold` on another \
+         server"
     )]
     TooMany,
     /// No node has this hold.
@@ -37,7 +37,7 @@ pub enum HoldError {
     /// The hold was ordered on another node.
     #[error(
         "{name} is held on {holders}, not here: run `picored release {name}` there, or `picored forget NODE` if that \
-         node is gone for good"
+         server is gone for good"
     )]
     HeldElsewhere {
         /// The name of the hold.

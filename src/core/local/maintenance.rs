@@ -17,7 +17,7 @@ pub type Maintained = (AppName, Option<Wall>);
 
 /// This node has no such application.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this node has no application {0}; it has {1}")]
+#[error("this server has no application {0}; it has {1}")]
 pub struct NoSuchApp(AppName, String);
 
 /// The result of a change of maintenance.

@@ -104,12 +104,12 @@ pub struct Settings {
 pub enum SettingsError {
     /// The node's own state is too large to travel.
     #[error(
-        "the applications and handlers of this node take {0} bytes of what it can tell the others, and {MAX_NODE_STATE} are \
+        "the applications and handlers of this server take {0} bytes of what it can tell the others, and {MAX_NODE_STATE} are \
          possible: use shorter names, fewer of them or fewer publish addresses"
     )]
     RecordTooLarge(usize),
     /// The node is leaving, and does nothing else.
-    #[error("this node is leaving its cluster")]
+    #[error("this server is leaving its cluster")]
     Leaving,
 }
 

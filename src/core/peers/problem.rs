@@ -146,7 +146,7 @@ impl Peers {
         let Seed { refused, by_stream, .. } = self.reach.seed(&seed);
         if let Some(refusal) = refused {
             let (what, remedy) = differs(refusal);
-            let text = format!("the seed {seed} has {what} than this node, so they refuse each other's messages");
+            let text = format!("the seed {seed} has {what} than this server, so they refuse each other's messages");
             return (text, format!("{remedy}."));
         }
         let text = match by_stream {
@@ -179,7 +179,7 @@ impl Peers {
         let is_alone = known.membership.active().next().is_none();
         let (from, refusal) = self.reach.stranger(now).filter(|_| is_alone)?;
         let (what, remedy) = differs(refusal);
-        let text = format!("this node is alone, and a node at {from} has {what}, so its messages are refused");
+        let text = format!("this server is alone, and a server at {from} has {what}, so its messages are refused");
         Some((text, format!("If it belongs to this cluster: {remedy}.")))
     }
 
@@ -220,7 +220,7 @@ impl Peers {
         };
         let lone = for_one.map(|handler| &handler.name).filter(|name| is_lone(name));
         let problem = |name: &HandlerName| {
-            let text = format!("only {own} has the handler {name}: if this server dies, no other node runs it");
+            let text = format!("only {own} has the handler {name}: if this server dies, no other server runs it");
             (Subject::Handler(Some(name.clone())), (text, remedy(&format!(" for {name}"))))
         };
         lone.map(problem).collect()

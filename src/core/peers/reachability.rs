@@ -271,7 +271,7 @@ impl Peers {
         let own = known.settings.advertise;
         let words = if self.reach.datagram.is_some_and(|last| now.since(last) < LATELY) {
             (
-                format!("members hear this node, but what they send to {own} over UDP does not arrive"),
+                format!("the others hear this server, but what they send to {own} over UDP does not arrive"),
                 format!(
                     "Check that node.advertise is the address of this server as the others see it, and that UDP port {} \
                      is open and forwarded to node.bind.",
@@ -280,7 +280,7 @@ impl Peers {
             )
         } else {
             (
-                format!("no UDP datagram from a member arrives at {own}: members answer over TCP only"),
+                format!("no UDP datagram from another server arrives at {own}: the others answer over TCP only"),
                 format!("Open port {} for UDP, in both directions, in each firewall between the servers.", own.port()),
             )
         };
@@ -298,6 +298,6 @@ impl Peers {
              and forwarded to node.bind.",
             own.port()
         );
-        Some((format!("{by} cannot reach this node at {own} over TCP"), remedy))
+        Some((format!("{by} cannot reach this server at {own} over TCP"), remedy))
     }
 }

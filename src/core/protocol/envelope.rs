@@ -110,7 +110,7 @@ pub enum Refusal {
     #[error("version: from a release of picored that this one cannot talk to, or not from picored")]
     Version,
     /// From another cluster.
-    #[error("cluster: from a node with another cluster.name; check it on both sides")]
+    #[error("cluster: from a server with another cluster.name; check it on both sides")]
     Cluster,
     /// Sealed with another key.
     #[error("key: sealed with another key; compare the cluster.key_file of both sides")]

@@ -11,13 +11,13 @@ use std::path::{Path, PathBuf};
 pub(super) const FILES: [(&str, &str); 11] = [
     (
         "generation",
-        "the clock decides on this node's generation. If peers refuse this node, its clock is behind: set it right and \
+        "the clock decides on this server's generation. If peers refuse this server, its clock is behind: set it right and \
          start again",
     ),
     ("node.key", "handlers are compiled again, and the journal cannot be read without it"),
     ("journal", "retries, dead letters and what handlers keep are lost"),
     ("history", "`picored events --since` shows nothing from before this start"),
-    ("members", "the node looks for its cluster at the seeds alone"),
+    ("members", "the server looks for its cluster at the seeds alone"),
     ("maintenance", "no application here is in maintenance any more: see `picored maintenance on`"),
     ("holds", "nothing is held here any more: see `picored hold`"),
     (
@@ -25,7 +25,7 @@ pub(super) const FILES: [(&str, &str); 11] = [
         "if a server does not come back, nobody may know that its address was published: see `picored why`, and take it \
          out of the record by hand",
     ),
-    ("receipts", "what was published last is learned from the other nodes"),
+    ("receipts", "what was published last is learned from the other servers"),
     ("values", "the cluster-wide values are fetched from the other servers, if one of them has them"),
     (
         "picored.lock",

@@ -58,7 +58,7 @@ pub enum KeyError {
 
 fn remedy(error: &io::Error) -> &'static str {
     match error.kind() {
-        io::ErrorKind::NotFound => ": copy another node's; if none has one, `picored keygen --out FILE` makes it",
+        io::ErrorKind::NotFound => ": copy another server's; if none has one, `picored keygen --out FILE` makes it",
         io::ErrorKind::PermissionDenied => ": give the user that picored runs as the right to read it",
         _ => "",
     }
@@ -117,7 +117,7 @@ pub(super) fn node_key(dir: &Path, cache: &Path, is_known: bool) -> [u8; 32] {
     if fs::metadata(&path).is_ok_and(|found| found.is_file() && found.mode() & 0o077 != 0) {
         // A user who has read it could have forged compiled code.
         let text = "its permissions are corrected, and handlers are compiled again";
-        tracing::warn!(target: "picored::store", file = %path.display(), text, "other users could read the node's own key");
+        tracing::warn!(target: "picored::store", file = %path.display(), text, "other users could read the server's own key");
         let _ = damage::remove(cache).and_then(|()| make_folder(cache));
     }
     let reason = damage::unusable(&path).map_or_else(|| read_key(&path).map_err(plain), Err);
@@ -140,7 +140,7 @@ pub(super) fn node_key(dir: &Path, cache: &Path, is_known: bool) -> [u8; 32] {
     {
         let text = "the next start can read neither the journal nor the compiled handlers of this one: make room, or see to \
                     the disk";
-        tracing::error!(target: "picored::store", file = %path.display(), %error, text, "the node's own key cannot be kept");
+        tracing::error!(target: "picored::store", file = %path.display(), %error, text, "the server's own key cannot be kept");
     }
     key
 }

@@ -76,7 +76,7 @@ pub enum StateError {
     },
     /// Another daemon uses it.
     #[error(
-        "state_dir {} is in use by another picored{}: stop that one, or give this node a state_dir of its own",
+        "state_dir {} is in use by another picored{}: stop that one, or give this server a state_dir of its own",
         .path.display(), .pid.map(|pid| format!(" (process {pid})")).unwrap_or_default()
     )]
     InUse {
@@ -86,7 +86,7 @@ pub enum StateError {
         pid: Option<u32>,
     },
     /// A generation that cannot be stored.
-    #[error("generation {0} is impossibly high: the clock or the state of a member is wrong")]
+    #[error("generation {0} is impossibly high: the clock or the state of a server is wrong")]
     GenerationTooHigh(u64),
     /// The journal cannot be used.
     #[error(transparent)]
@@ -153,7 +153,7 @@ impl StateDir {
             && is_there
         {
             // A full disk must not keep a healthy server out of the cluster.
-            let text = "make room, or repair the disk; the node starts anyway";
+            let text = "make room, or repair the disk; the server starts anyway";
             tracing::error!(target: "picored::store", %error, text, "the state_dir takes nothing");
         }
         let (mut inventory, is_known) = Inventory::open(path);
@@ -286,7 +286,7 @@ fn make(path: &Path) -> Result<bool, StateError> {
         io::ErrorKind::PermissionDenied => Err(failed("make the state_dir", path)(error)),
         _ => {
             let error = failed("make the state_dir", path)(error);
-            let text = "the node starts anyway, but keeps nothing for its next start: make room, or repair the disk";
+            let text = "the server starts anyway, but keeps nothing for its next start: make room, or repair the disk";
             tracing::error!(target: "picored::store", %error, text, "there is no state_dir");
             Ok(false)
         }

@@ -23,7 +23,7 @@ impl StateDir {
             file.write_all(&serde_json::to_vec(&note)?)
         };
         if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
-            let text = "after its next start this node votes a few seconds later";
+            let text = "after its next start this server votes a few seconds later";
             tracing::warn!(target: "picored::store", %error, text, "the note for the restart cannot be kept");
         }
     }

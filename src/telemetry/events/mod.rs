@@ -152,7 +152,7 @@ impl Happening {
         let some = |text: &dyn std::fmt::Display| Some(text.to_string());
         let kind = |kind: &str| Self { kind: kind.to_owned(), ..Self::default() };
         match notice {
-            Notice::Joined { members } => Self { text: Some(format!("{members} members")), ..kind("joined") },
+            Notice::Joined { members } => Self { text: Some(format!("{members} servers")), ..kind("joined") },
             Notice::Event(event) => Self {
                 id: Some(event.id.clone()),
                 app: event.app.as_ref().map(ToString::to_string),
@@ -204,7 +204,7 @@ impl Happening {
                 Self { handler: some(handler), text: Some(text), ..kind("upgrade-held") }
             }
             Notice::Mismatch { handler, node, differs } => {
-                let text = differs.map(|differs| format!("its {} differs from most nodes'", differs.as_str()));
+                let text = differs.map(|differs| format!("its {} differs from most servers'", differs.as_str()));
                 let happened = if differs.is_some() { "config-mismatch" } else { "config-agreed" };
                 Self { handler: some(handler), member: some(node), text, ..kind(happened) }
             }
@@ -216,7 +216,7 @@ impl Happening {
             },
             Notice::Leader(Some(leader)) => Self { member: some(&leader.name), text: some(leader), ..kind("leader") },
             Notice::Leader(None) => {
-                Self { text: some(&"no majority of the members is there: nothing changes in DNS"), ..kind("no-leader") }
+                Self { text: some(&"no majority of the servers is there: nothing changes in DNS"), ..kind("no-leader") }
             }
             Notice::Degraded { member, recovered } => {
                 let text = (!recovered).then(|| "it answers over TCP only: no UDP packet gets through".to_owned());
@@ -227,7 +227,7 @@ impl Happening {
                 Self {
                     app: some(app),
                     member: some(member),
-                    text: is_down.then(|| format!("this node cannot reach it: {reason}")),
+                    text: is_down.then(|| format!("this server cannot reach it: {reason}")),
                     ..kind(if is_down { "observed-down" } else { "observed-up" })
                 }
             }
@@ -269,12 +269,12 @@ impl Happening {
             }
             Notice::CutOff { lost, left } => {
                 let text =
-                    format!("{lost} members stopped answering at once, {left} are left: this node may be cut off");
+                    format!("{lost} servers stopped answering at once, {left} are left: this server may be cut off");
                 Self { text: Some(text), ..kind("cut-off") }
             }
-            Notice::Reunited { members } => Self { text: Some(format!("{members} members")), ..kind("reunited") },
+            Notice::Reunited { members } => Self { text: Some(format!("{members} servers")), ..kind("reunited") },
             Notice::Rejoined { .. } => {
-                Self { text: some(&"the others had declared this node dead"), ..kind("rejoined") }
+                Self { text: some(&"the others had declared this server dead"), ..kind("rejoined") }
             }
             Notice::Renewed { status, .. } => Self { text: some(status), ..kind("renewed") },
             Notice::NameClaimed(claim) => Self { text: some(claim), ..kind("name-claimed") },

@@ -103,7 +103,7 @@ fn beats_count_only_for_applications_with_a_ttl() {
     let mut net = beating(1);
     let shop = AppName::new("shop").unwrap();
     let unknown = beat(&mut net, 0, &shop, Ok(())).unwrap_err();
-    assert_eq!(unknown.to_string(), "this node has no application shop; it has www");
+    assert_eq!(unknown.to_string(), "this server has no application shop; it has www");
     assert_eq!(beat(&mut net, 1, &www(), Ok(())), Err(BeatError::IsChecked(www())));
     net.maintain(0, true, None).unwrap();
     assert_eq!(well(&mut net), Ok(AppState::Maintenance));

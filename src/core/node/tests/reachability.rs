@@ -80,7 +80,7 @@ fn a_closed_tcp_port_is_reported_until_it_is_open() {
             net.start(3);
             net.run(within);
             assert_eq!(kinds(&net, 3), ["tcp"], "{fate:?}");
-            assert!(text(&net, 3).contains("cannot reach this node at 127.0.0.4:7946 over TCP"), "{}", text(&net, 3));
+            assert!(text(&net, 3).contains("cannot reach this server at 127.0.0.4:7946 over TCP"), "{}", text(&net, 3));
             net.tcp.closed.clear();
             net.run(30_000);
             assert_eq!(kinds(&net, 3), [""; 0]);
