@@ -101,8 +101,11 @@ fn all_nodes_run_within_milliseconds_of_the_decision() {
         let decided = net.ms();
         net.run(5000);
         for slot in (0..5).filter(|slot| *slot != dead) {
-            let [(at, run)] = runs_on(&net, slot)[..] else { panic!("{slot} runs once") };
-            assert_eq!(wanted(run).len(), 4);
+            // A node that gets the decision before its own verdict runs again for the member's new state.
+            let runs = runs_on(&net, slot);
+            let (at, first) = runs[0];
+            assert_eq!(runs.len(), 1 + usize::from(first.snapshot.members[dead].state.is_active()), "{slot}");
+            assert!(runs.iter().all(|(_, run)| wanted(run).len() == 4));
             // The decision and the question to the leader take three datagrams of at most 3 ms each.
             assert!(at - decided <= 10, "{slot}: {} ms", at - decided);
         }
