@@ -108,6 +108,7 @@ fn fail_permanently(minute: u64, status: &mut Status) {
         event: EventKind::Reconcile,
         event_id: "event-1".into(),
         app: Some("www".parse().unwrap()),
+        event_app: None,
         member: None,
         happened: time(minute),
         attempt: 1,
