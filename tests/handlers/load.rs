@@ -91,7 +91,9 @@ fn the_builtin_handlers_are_small() {
     assert!(!components.is_empty());
     for component in components {
         let size = component.metadata().unwrap().len();
-        assert!(size <= 300_000, "{:?} has {size} bytes", component.file_name());
+        // `template` contains a template engine.
+        let limit = if component.file_name() == "template.wasm" { 1_000_000 } else { 300_000 };
+        assert!(size <= limit, "{:?} has {size} bytes", component.file_name());
     }
 }
 

@@ -27,7 +27,7 @@ async fn every_stock_handler_passes_its_cases_and_would_miss_each_field() {
             tried += 1;
         }
     }
-    assert!(tried >= 8, "{tried} files");
+    assert!(tried >= 10, "{tried} files");
 }
 
 #[tokio::test]

@@ -23,6 +23,8 @@ const BUILTIN: &[(&str, &[u8])] = &[
     ("dns-powerdns", include_bytes!("../builtin/dns-powerdns.wasm")),
     ("dns-route53", include_bytes!("../builtin/dns-route53.wasm")),
     ("notify", include_bytes!("../builtin/notify.wasm")),
+    ("on-change", include_bytes!("../builtin/on-change.wasm")),
+    ("template", include_bytes!("../builtin/template.wasm")),
     ("webhook", include_bytes!("../builtin/webhook.wasm")),
 ];
 

@@ -1,0 +1,165 @@
+//! The handler `on-change`: runs an action when a value or an application's set of servers changes.
+//!
+//! It ignores the event, and compares the snapshot with a record of what it has done. So it catches up after the
+//! server was off, and repeats nothing after a restart. The host commits the record only if the run succeeds.
+
+mod arguments;
+
+use std::collections::BTreeSet;
+
+use picored_handler::bindings::wasi::config::store as raw_config;
+use picored_handler::bindings::wasi::keyvalue::store;
+use picored_handler::cluster::{self, Endpoint};
+use picored_handler::{Description, Event, Failure, Handler, Outcome, config, local, log, values};
+
+use crate::arguments::{Arguments, OF_APP, OF_SERVER, OF_VALUE};
+
+/// The host's limit for the actions of one run.
+const MAX_CALLS: usize = 100;
+
+struct OnChange;
+
+picored_handler::export!(OnChange);
+
+impl Handler for OnChange {
+    fn describe() -> Description {
+        picored_handler::describe!([
+            ("event", "reconcile", "Looks for a change at start, and when the cluster changes"),
+            ("action", "{action}", "Runs after a change"),
+            ("value", "{value}", "Optional: the value to watch"),
+            ("cluster", "endpoints", "The servers of the application to watch"),
+            ("keyvalue", "default", "Remembers the last change that it has handled"),
+            ("config", "app", "Optional: the application to watch, instead of a value"),
+            ("config", "value", "Needed if the handler has several values: the one to watch"),
+            ("config", "action", "Needed if the handler has several actions: the one to run"),
+            ("config", "arguments", "Optional: the action's arguments, such as `{value}` or `{change} {member}`"),
+        ])
+    }
+
+    fn handle(_event: Event) -> Result<Outcome, Failure> {
+        let action = local::action("action")?;
+        // An empty text means no arguments here, but `config::optional` takes it for a missing key.
+        let arguments = raw_config::get("arguments").ok().flatten();
+        match (config::optional("app")?, config::optional("value")?) {
+            (Some(_), Some(_)) => Err(config::invalid("app", "a handler watches either `app` or `value`: remove one")),
+            (Some(app), None) => {
+                let arguments = Arguments::parse(&arguments.unwrap_or_default(), &[OF_APP, OF_SERVER].concat())?;
+                watch_app(&action, &app, &arguments)
+            }
+            (None, key) => {
+                let arguments = Arguments::parse(arguments.as_deref().unwrap_or("{value}"), OF_VALUE)?;
+                watch_value(&action, &granted_value(key)?, &arguments)
+            }
+        }
+    }
+}
+
+/// The `configured` key, or else the only one that the handler is granted.
+fn granted_value(configured: Option<String>) -> Result<String, Failure> {
+    let mut granted = values::keys();
+    match configured {
+        Some(key) if granted.contains(&key) => Ok(key),
+        Some(key) => Err(config::invalid("value", format_args!("`{key}` is not in this handler's `values`"))),
+        None if granted.len() == 1 => Ok(granted.remove(0)),
+        None if granted.is_empty() => Err(Failure::Permanent(
+            "nothing to watch: add values = [\"KEY\"] to the handler's section, or `app` to its config".to_string(),
+        )),
+        None => Err(config::invalid("value", "is needed, since this handler has several values")),
+    }
+}
+
+fn watch_value(action: &str, key: &str, arguments: &Arguments) -> Result<Outcome, Failure> {
+    let Some(value) = values::get(key) else {
+        return Ok(Outcome::unchanged(format!("value `{key}` is not set")));
+    };
+    let arguments = arguments.fill(&[("key", key), ("value", &value.text)]);
+    run_once(action, &arguments, &format!("value {key} {}", value.revision))
+}
+
+fn watch_app(action: &str, app: &str, arguments: &Arguments) -> Result<Outcome, Failure> {
+    let Ok(set) = cluster::endpoints(app) else {
+        return Ok(Outcome::unchanged(format!("application `{app}` has nothing to publish")));
+    };
+    let arguments = arguments.fill(&[("app", app)]);
+    if arguments.has_any(OF_SERVER) {
+        return run_for_each_server(action, app, &arguments, &set.endpoints);
+    }
+    let servers: BTreeSet<&String> = set.endpoints.iter().map(|endpoint| &endpoint.member).collect();
+    let arguments = arguments.fill(&[("count", &servers.len().to_string())]);
+    run_once(action, &arguments, &format!("app {app} {}", set.revision))
+}
+
+/// Runs the action unless it has already succeeded for `version`.
+fn run_once(action: &str, arguments: &Arguments, version: &str) -> Result<Outcome, Failure> {
+    let call = format!("{action} {arguments}");
+    let call = call.trim_end();
+    let record = format!("{version}: {call}");
+    if load()? == record {
+        return Ok(Outcome::unchanged(format!("already ran `{call}`")));
+    }
+    local::run(action, &arguments.words())?;
+    save(&record)?;
+    Ok(Outcome::changed(format!("ran `{call}`")))
+}
+
+/// Runs the action for each server that was removed, then for each that was added.
+///
+/// The record has a heading with the config, then a line for each server: its name, and its arguments with `{change}`
+/// left open. Endpoints with equal arguments thus count as one. After a change of the config, all servers are new.
+fn run_for_each_server(
+    action: &str,
+    app: &str,
+    arguments: &Arguments,
+    endpoints: &[Endpoint],
+) -> Result<Outcome, Failure> {
+    let line = |endpoint: &Endpoint| {
+        let (member, port, socket) = (&*endpoint.member, endpoint.port.to_string(), endpoint.socket());
+        let fields = [("member", member), ("ip", &endpoint.address), ("port", &port), ("endpoint", &socket)];
+        format!("{member} {}", arguments.fill(&fields))
+    };
+    let wanted: BTreeSet<String> = endpoints.iter().map(line).collect();
+    let heading = format!("app {app}: {action} {arguments}\n");
+    let record = load()?;
+    let before: BTreeSet<String> = record.strip_prefix(&heading).unwrap_or("").lines().map(str::to_string).collect();
+    let removed = before.difference(&wanted).map(|line| ("removed", line));
+    let changes: Vec<_> = removed.chain(wanted.difference(&before).map(|line| ("added", line))).collect();
+    if changes.is_empty() {
+        return Ok(Outcome::unchanged(format!("the servers of `{app}` have not changed")));
+    }
+
+    let (mut after, mut summary) = (before.clone(), Vec::new());
+    for &(change, line) in changes.iter().take(MAX_CALLS) {
+        let (member, arguments) = line.split_once(' ').unwrap_or((line, ""));
+        match local::run(action, &Arguments::from(arguments).fill(&[("change", change)]).words()) {
+            Ok(()) => summary.push(format!("{change} {member}")),
+            // The shapes never again match a server that the cluster has forgotten, so a failure would block the rest.
+            Err(error) if error.kind == "shape" && cluster::members().iter().all(|known| known.name != member) => {
+                log::warn(&error.reason);
+                summary.push(format!("skipped the forgotten server {member}"));
+            }
+            Err(error) => return Err(error.into()),
+        }
+        if !after.remove(line) {
+            after.insert(line.clone());
+        }
+    }
+    if let later @ 1.. = changes.len().saturating_sub(MAX_CALLS) {
+        summary.insert(0, format!("{later} more changes follow in the next run"));
+    }
+    save(&after.iter().fold(heading, |record, line| record + line + "\n"))?;
+    Ok(Outcome::changed(format!("ran `{action}`: {}", summary.join(", "))))
+}
+
+/// The record of the last successful run; empty if there was none.
+fn load() -> Result<String, Failure> {
+    let stored = store::open("default").and_then(|bucket| bucket.get("done")).map_err(storage_failure)?;
+    Ok(String::from_utf8_lossy(&stored.unwrap_or_default()).into_owned())
+}
+
+fn save(record: &str) -> Result<(), Failure> {
+    store::open("default").and_then(|bucket| bucket.set("done", record.as_bytes())).map_err(storage_failure)
+}
+
+fn storage_failure(error: store::Error) -> Failure {
+    Failure::Retry(format!("cannot access the record of earlier runs: {error:?}"))
+}
