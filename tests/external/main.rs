@@ -1,5 +1,6 @@
-//! Tests that need other programs: Chromium, PowerDNS, a registry, moto, `man`. A missing program is a failure, so
-//! plain `cargo test` leaves this target out. `.ci/install` installs the programs, and `.ci/run` runs the tests.
+//! Tests that need other programs: Chromium, PowerDNS, nginx, a registry, moto, `man` and more. A missing program is a
+//! failure, so plain `cargo test` leaves this target out. `.ci/install` installs the programs, and `.ci/run` runs the
+//! tests.
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a test fails at an unexpected value")]
 
@@ -9,6 +10,7 @@ mod generated;
 mod init;
 mod notices;
 mod page;
+mod recipes;
 mod registry;
 mod route53;
 

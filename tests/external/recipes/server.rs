@@ -1,0 +1,170 @@
+//! One server of the examples: its directory, its config and its programs.
+
+use std::fs::{self, DirBuilder, Permissions};
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::OnceLock;
+
+use picored::handler::Limits;
+use picored::storage::state_dir::create_key_file;
+
+use super::programs::Program;
+use crate::components::version;
+use crate::node::{Node, is};
+use crate::site::{Setup, Site};
+use crate::support::{guest, handler, host_with};
+
+const NODE_KEY: [u8; 32] = [9; 32];
+
+/// Sends the signal of Debian's `ExecReload`, and succeeds while the service is stopped.
+const SYSTEMCTL: &str = r#"#!/bin/sh -e
+[ "$1" = try-reload-or-restart ]
+[ -e "/run/$2.main" ] || exit 0
+case $2 in haproxy) signal=USR2 ;; *) signal=HUP ;; esac
+kill -s $signal "$(cat "/run/$2.main")"
+"#;
+
+/// The server `webN` at 10.0.0.N.
+pub(super) struct Server<'s> {
+    site: &'s Site,
+    number: u8,
+    pub(super) name: String,
+    pub(super) address: String,
+}
+
+impl<'s> Server<'s> {
+    pub(super) fn new(site: &'s Site, number: u8) -> Self {
+        // Workers and actions run as other users.
+        fs::set_permissions(site.path(""), Permissions::from_mode(0o755)).unwrap();
+        let server = Self { site, number, name: format!("web{number}"), address: format!("10.0.0.{number}") };
+        server.create_dir("/run");
+        server.install("/usr/bin/systemctl", SYSTEMCTL);
+        server
+    }
+
+    /// Where this server has the file that the examples call `path`.
+    pub(super) fn path(&self, path: &str) -> PathBuf {
+        self.site.path(&format!("{}{path}", self.name))
+    }
+
+    /// Gives the text of an example, which is written for web1, this server's paths and addresses.
+    fn adapt(&self, text: &str) -> String {
+        let paths = ["/etc/", "/run/", "/srv/", "/usr/local/bin/", "/usr/bin/systemctl"];
+        let text = paths.iter().fold(text.to_owned(), |text, it| text.replace(it, self.path(it).to_str().unwrap()));
+        let networks = ["10.0.0.", "203.0.113.", "2001:db8::"];
+        networks.iter().fold(text, |text, it| text.replace(&format!("{it}1"), &format!("{it}{}", self.number)))
+    }
+
+    pub(super) fn create_dir(&self, path: &str) {
+        DirBuilder::new().recursive(true).mode(0o755).create(self.path(path)).unwrap();
+    }
+
+    /// Writes the adapted `text` to `path`, and returns the real path.
+    pub(super) fn install(&self, path: &str, text: &str) -> PathBuf {
+        self.create_dir(path.rsplit_once('/').unwrap().0);
+        let path = self.path(path);
+        fs::write(&path, self.adapt(text)).unwrap();
+        let mode = if text.starts_with("#!") { 0o755 } else { 0o644 };
+        fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
+        path
+    }
+
+    /// The text of a file; empty if it does not exist.
+    pub(super) fn read(&self, path: &str) -> String {
+        fs::read_to_string(self.path(path)).unwrap_or_default()
+    }
+
+    /// Starts a program that logs to `/run/NAME.log`.
+    pub(super) fn start(&self, name: &str, command: &mut Command) -> Program {
+        Program::start(command, &self.path(&format!("/run/{name}.log")))
+    }
+
+    /// Lets `systemctl` reload a program that has started to handle signals.
+    pub(super) fn register(&self, name: &str, program: &Program) {
+        fs::write(self.path(&format!("/run/{name}.main")), program.pid().to_string()).unwrap();
+    }
+
+    /// Starts the application, which answers with the server's name.
+    pub(super) fn start_backend(&self) -> Program {
+        let server = format!("server {{ listen 10.0.0.1:8080; return 200 {}; }}", self.name);
+        self.start_nginx("backend", "/etc/backend.conf", "master_process off;", &server)
+    }
+
+    /// Starts nginx with a config at `path` that has these directives at its top and in `http`.
+    pub(super) fn start_nginx(&self, name: &str, path: &str, main: &str, http: &str) -> Program {
+        let temporary =
+            ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|it| format!("{it}_temp_path /run/{it};"));
+        let config = format!(
+            "daemon off; pid /run/{name}.pid; error_log stderr notice; {main}\n\
+             events {{}}\nhttp {{ access_log off; {}\n{http}\n}}\n",
+            temporary.concat()
+        );
+        self.start(name, Command::new("/usr/sbin/nginx").arg("-c").arg(self.install(path, &config)))
+    }
+
+    /// A config with `sections`, each once. The state directory has the compiled stock handlers.
+    pub(super) fn setup(&self, sections: &[String]) -> Setup {
+        let is_first = |(at, section): &(usize, &String)| !sections[..*at].contains(section);
+        let text: String = sections.iter().enumerate().filter(is_first).map(|(_, it)| self.adapt(it)).collect();
+        let setup = self.site.setup(&self.name, format!("{}:7946", self.address));
+        let cache = setup.state_dir.join("cache");
+        DirBuilder::new().recursive(true).mode(0o700).create(&cache).unwrap();
+        create_key_file(&setup.state_dir.join("node.key"), &NODE_KEY).unwrap();
+        for entry in compiled() {
+            fs::copy(entry, cache.join(entry.file_name().unwrap())).unwrap();
+        }
+        let seeds = (1..=3).filter(|number| *number != self.number);
+        let setup = seeds.fold(setup, |setup, number| setup.seed(format!("10.0.0.{number}:7946")));
+        setup.in_cluster(&format!("expect = 3\n{text}"))
+    }
+}
+
+/// Asserts that no run of a handler has failed.
+pub(super) fn assert_no_failed_run(node: &Node<'_>) {
+    let ended = node.logged(|line| is(line, "picored::delivery", "ended"));
+    let failed: Vec<_> =
+        ended.iter().filter(|line| line["outcome"] != "done" && line["outcome"] != "superseded").collect();
+    assert!(!ended.is_empty() && failed.is_empty(), "{failed:#?}");
+}
+
+fn repository(path: &str) -> String {
+    fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).unwrap()
+}
+
+/// The sections of these examples that follow `[node]` and `[cluster]`.
+pub(super) fn sections(examples: &[&str]) -> Vec<String> {
+    let of = |name: &&str| {
+        let text = repository(&format!("examples/recipes/{name}.toml"));
+        text.split("\n\n[").skip(3).map(|section| format!("[{section}\n")).collect::<Vec<_>>()
+    };
+    examples.iter().flat_map(of).collect()
+}
+
+/// The first code block in `language` on a recipe's page.
+pub(super) fn block(recipe: &str, language: &str) -> String {
+    let page = repository(&format!("docs/recipes/{recipe}.md"));
+    let code = page.split_once(&format!("```{language}\n")).unwrap().1.split_once("```").unwrap().0;
+    code.lines().map(|line| format!("{}\n", line.strip_prefix("   ").unwrap_or(line))).collect()
+}
+
+/// The cache entries of the two handlers. They are compiled once for all tests and servers.
+fn compiled() -> &'static [PathBuf] {
+    static ENTRIES: OnceLock<Vec<PathBuf>> = OnceLock::new();
+    // On another thread, because the test's thread already has a runtime.
+    ENTRIES.get_or_init(|| std::thread::spawn(compile).join().unwrap())
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn compile() -> Vec<PathBuf> {
+    let cache = Path::new(env!("CARGO_TARGET_TMPDIR")).join("recipes-code");
+    let host = host_with(&cache, Path::new(env!("CARGO_BIN_EXE_picored")), NODE_KEY, Limits::default());
+    let mut entries = Vec::new();
+    for component in ["template", "on-change"].map(guest) {
+        let prefix = version(&fs::read(&component).unwrap());
+        host.load(&handler(component)).await.unwrap();
+        let listing = fs::read_dir(&cache).unwrap().map(Result::unwrap);
+        entries.extend(listing.filter(|it| it.file_name().to_string_lossy().starts_with(&prefix)).map(|it| it.path()));
+    }
+    entries
+}
