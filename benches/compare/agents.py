@@ -153,8 +153,12 @@ class Serf:
             f"-retry-join={seed(node)}",
             "-retry-interval=1s",
             f"-encrypt={self.key}",
-            f"-event-handler=member-failed={self.HANDLER}",
+            f"-event-handler={self.handler(node)}",
         ]
+
+    def handler(self, node: int) -> str:
+        """Returns the events and the script, as `-event-handler` takes them."""
+        return f"member-failed={self.HANDLER}"
 
     def application(self, node: int) -> list[str] | None:
         return None

@@ -27,6 +27,7 @@ class Cluster:
         self.nodes: dict[int, subprocess.Popen[str]] = {}
         self.applications: list[subprocess.Popen[bytes]] = []
         self.events: list[Event] = []
+        self.lines: dict[int, list[str]] = {node: [] for node in hosts}
         self.log: collections.deque[str] = collections.deque(maxlen=MAX_LOG_LINES)
 
     def start_all(self) -> None:
@@ -51,7 +52,8 @@ class Cluster:
         for node in list(self.nodes):
             self.kill(node)
         for application in self.applications:
-            application.kill()
+            # SIGKILL would leave nginx's workers behind.
+            application.terminate()
             application.wait()
 
     def wait_until_ready(self) -> None:
@@ -85,6 +87,7 @@ class Cluster:
     def _read_log(self, node: int, lines: Iterable[str]) -> None:
         for line in lines:
             now = time.monotonic()
+            self.lines[node].append(line)
             self.log.append(f"{name(node)}: {line}")
             if parsed := self.agent.parse(line):
                 self.events.append(Event(now, node, *parsed))
