@@ -7,7 +7,7 @@ use picored_core::types::name::AppName;
 use super::client::Daemon;
 use crate::admin::Beat;
 
-/// Report that an application of this node is healthy, or that it fails
+/// Report that an application of this server is healthy, or that it fails
 ///
 /// For applications with a `ttl` in their check. Such an application is up while it reports at least once in that time,
 /// and down when a report is late or says that it fails. Prints nothing unless something goes wrong, so cron sends no

@@ -8,7 +8,7 @@ use picored_core::types::status::DeliveryStatus;
 use super::client::Daemon;
 use crate::admin::{Deliveries, client};
 
-/// List the events that this node's handlers still have to handle, or gave up on
+/// List the events that this server's handlers still have to handle, or gave up on
 ///
 /// A delivery is one event for one handler. A delivery that fails is tried again, also after a restart of the daemon.
 /// After 16 tries, or when the handler reports that another try is useless, it is given up. For each handler, the newest

@@ -12,7 +12,7 @@ use crate::daemon::driver::wall;
 use crate::telemetry::events::{Happening, Lost, REMEMBERED, Wanted, kinds};
 use crate::telemetry::log::printable;
 
-/// Show what happened lately, as a running node saw it
+/// Show what happened lately, as a running daemon saw it
 ///
 /// Members and applications that come and go, checks that pass or fail, handler runs and how they ended, servers that
 /// stay in DNS or out of it for a reason, upgrades, and trouble in the cluster. Shows the last 128 events since the daemon

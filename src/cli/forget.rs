@@ -8,11 +8,11 @@ use super::client::Daemon;
 use crate::admin::Forget;
 use crate::admin::client::{self, ClientError};
 
-/// Remove members that are gone for good
+/// Remove servers that are gone for good
 ///
-/// A member that is down still counts when the cluster decides whether a majority is alive, and without a majority
-/// nothing is removed from DNS. It is forgotten by itself after 72 hours, except where at least half of all members are
-/// down. This command forgets it now, and its addresses leave DNS at once. If the member comes back, it joins again.
+/// A server that is down still counts when the cluster decides whether a majority is alive, and without a majority
+/// nothing is removed from DNS. It is forgotten by itself after 72 hours, except where at least half of all servers are
+/// down. This command forgets it now, and its addresses leave DNS at once. If the server comes back, it joins again.
 ///
 /// Also remove it from `seeds` and lower `expect` in the configs. Otherwise it counts again after a power cut.
 #[derive(Debug, clap::Args)]
@@ -20,7 +20,7 @@ use crate::admin::client::{self, ClientError};
 pub(super) struct Args {
     #[command(flatten)]
     daemon: Daemon,
-    /// The names in `picored members`; members that were last seen before this node started can be named too
+    /// The names in `picored members`; servers that were last seen before this server started can be named too
     #[arg(required = true, value_name = "MEMBER")]
     members: Vec<NodeName>,
 }

@@ -9,20 +9,20 @@ use super::client::Daemon;
 use super::maintenance::duration;
 use crate::admin::{Held, Hold, Release};
 
-/// Keep an application or a member in DNS, even when it fails
+/// Keep an application or a server in DNS, even when it fails
 ///
-/// No node removes its addresses because of a failed check or a dead server, until `picored release` on this node or
+/// No server removes its addresses because of a failed check or a dead server, until `picored release` on this server or
 /// until the time is over. A restart does not end it. Maintenance, `picored leave` and `picored forget` still remove
 /// them.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  picored hold www --for 2h    all servers of the application\n  picored hold web3           \
-                        all applications of one member\n  picored release www"
+                        all applications of one server\n  picored release www"
 )]
 pub(super) struct HoldArgs {
     #[command(flatten)]
     daemon: Daemon,
-    /// The application or the member
+    /// The application or the server
     name: HoldName,
     /// How long it lasts, such as 30m or 1h30m [default: until it is released]
     #[arg(long = "for", value_name = "TIME", value_parser = duration)]
@@ -31,14 +31,14 @@ pub(super) struct HoldArgs {
 
 /// End a `picored hold`
 ///
-/// Run it on the node where the hold was made; `picored status` names that node. Servers that fail are removed from DNS
+/// Run it on the server where the hold was made; `picored status` names that server. Servers that fail are removed from DNS
 /// again.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  picored status && picored release www")]
 pub(super) struct ReleaseArgs {
     #[command(flatten)]
     daemon: Daemon,
-    /// The application or the member
+    /// The application or the server
     name: HoldName,
 }
 
@@ -62,6 +62,6 @@ fn tell(daemon: &Daemon, held: &[Held]) -> anyhow::Result<ExitCode> {
         None => format!("{name} is held until `picored release {name}`\n"),
     };
     let text: String = held.iter().map(line).collect();
-    super::print(if text.is_empty() { "nothing is held on this node\n" } else { &text })?;
+    super::print(if text.is_empty() { "nothing is held on this server\n" } else { &text })?;
     Ok(ExitCode::SUCCESS)
 }

@@ -10,7 +10,7 @@ use crate::storage::state_dir;
 
 /// Make a new cluster key
 ///
-/// The key is 32 random bytes as one line of base64. All nodes of a cluster share one key: make it once and copy it to
+/// The key is 32 random bytes as one line of base64. All servers of a cluster share one key: make it once and copy it to
 /// each server.
 #[derive(Debug, clap::Args)]
 #[command(
@@ -33,7 +33,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     match state_dir::create_key_file(path, &key) {
         Ok(()) => Ok(ExitCode::SUCCESS),
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => bail!(
-            "{} exists already and was not changed, because nodes with different keys cannot talk to each other. Name \
+            "{} exists already and was not changed, because servers with different keys cannot talk to each other. Name \
              another file, or move this one away first",
             path.display()
         ),

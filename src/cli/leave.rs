@@ -14,9 +14,9 @@ use crate::admin::{Leave, Leaving};
 /// How often to look whether the node has stopped.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// Take this server out of DNS, wait until its visitors are gone, and stop the node
+/// Take this server out of DNS, wait until its visitors are gone, and stop the daemon
 ///
-/// Its addresses leave DNS first. The node then waits until resolvers have forgotten them (the TTL of the
+/// Its addresses leave DNS first. The daemon then waits until resolvers have forgotten them (the TTL of the
 /// record, or `drain_wait` in [node]), and stops. When this command has ended, you can stop the website too. It fails if DNS may still have the
 /// addresses.
 #[derive(Debug, clap::Args)]
@@ -41,7 +41,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         })
         .and_then(|(answer, end)| {
             let node = &answer.node;
-            let Some(last) = end else { bail!("{node} was restarted before it had left, and is still a member. Try again") };
+            let Some(last) = end else { bail!("{node} was restarted before it had left, and is still in the cluster. Try again") };
             let still = last.may_be_published_here(|app| !answer.kept.iter().any(|kept| kept == app));
             if let Some(app) = still.filter(|_| !args.now) {
                 bail!("{node} has left, but its addresses for {app} may still be in DNS. Run `picored why {app}` on another server");

@@ -12,7 +12,7 @@ use super::client::Daemon;
 use crate::admin::client::{self, ClientError};
 use crate::admin::{Maintained, Maintenance};
 
-/// Take this node's applications out of DNS for maintenance, or put them back
+/// Take this server's applications out of DNS for maintenance, or put them back
 ///
 /// It takes effect at once, whatever the checks say, and lasts over a restart. An application that is healthy on no other
 /// server stays in DNS.
@@ -31,7 +31,7 @@ pub(super) struct Args {
     /// `on` to start maintenance, `off` to end it
     #[arg(value_enum)]
     switch: Switch,
-    /// The application [default: all applications of this node]
+    /// The application [default: all applications of this server]
     app: Option<AppName>,
     /// How long it lasts, such as 30m or 1h30m [default: until `off`]
     #[arg(long = "for", value_name = "TIME", value_parser = duration)]
@@ -68,7 +68,9 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let answer = args.daemon.send(&Maintenance { app: args.app.clone(), on, limit: args.limit })?;
     if let Some(wait) = args.wait {
         let apps: Vec<_> = answer.iter().filter(|it| !it.kept).map(|it| it.app.as_str()).collect();
-        args.daemon.ask(async |socket| wait_until_gone(&socket, &apps, wait).await)??;
+        if !apps.is_empty() {
+            args.daemon.ask(async |socket| wait_until_gone(&socket, &apps, wait).await)??;
+        }
     }
     if args.daemon.json {
         super::print_json(&answer)?;
@@ -101,7 +103,7 @@ async fn wait_until_gone(
             break status.dns.iter().filter(|dns| apps.contains(&dns.app.as_str())).filter_map(|dns| dns.ttl).max();
         };
         if Instant::now() >= deadline {
-            let error = anyhow::anyhow!("{app} is in maintenance, but may still be in DNS: see `picored why {app}`");
+            let error = anyhow::anyhow!("{app} is in maintenance, but may still be published: see `picored why {app}`");
             return Ok(Err(error));
         }
         tokio::time::sleep(LOOK_EVERY).await;

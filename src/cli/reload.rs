@@ -7,7 +7,7 @@ use anyhow::bail;
 use super::client::Daemon;
 use crate::admin::{Reload, Reloaded};
 
-/// Apply a changed config to the running node
+/// Apply a changed config to the running daemon
 ///
 /// The daemon reads the file that it was started with again. It applies all changes or none: a file with an error changes
 /// nothing, and neither does a key that needs a restart. If a handler's file holds another component, the old one keeps
@@ -37,7 +37,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     }
     if answer.plan.needs_restart() {
         bail!(
-            "only a restart can apply a change of {}: restart the node, or undo that change",
+            "only a restart can apply a change of {}: restart picored, or undo that change",
             answer.plan.restart.join(", ")
         );
     }

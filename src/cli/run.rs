@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use crate::storage::config_file;
 use crate::telemetry::log;
 
-/// Run the node of this server in the foreground
+/// Run the daemon in the foreground
 ///
 /// It logs to standard output. On SIGTERM or Ctrl-C it leaves the cluster and stops. On SIGUSR1 it stops without leaving,
 /// for a restart within seconds. Paths in the config are relative to the current
@@ -14,7 +14,7 @@ use crate::telemetry::log;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored run\n  picored run --config picored.toml --log-format json")]
 pub(super) struct Args {
-    /// The node's config
+    /// The server's config
     #[arg(long, value_name = "FILE", default_value = config_file::USUAL)]
     config: PathBuf,
     /// The format of the log

@@ -23,7 +23,7 @@ use crate::telemetry::log::add_line;
 ///
 /// With --check, the result is critical if the daemon does not answer, DNS updates fail, there is no majority, an
 /// application is healthy on no server, or a failed server is in DNS. It is a warning if a server has failed or anything
-/// needs attention. Maintenance and planned stops are OK.
+/// needs attention. A server that has left DNS for maintenance or a stop is OK.
 ///
 /// With --json: one object with `version`, `pid`, `node`, `cluster`, `state`, `members` (each with its `apps`, and for
 /// each `wanted`, `check_failure` and `since`, when it came up or went down), `quorum`, `known_size`, `unseen` (servers
@@ -103,7 +103,7 @@ fn text(node: &NodeStatus, deliveries: &Deliveries, now: Wall) -> String {
             add_line(&mut text, &format!("  {remedy}"));
         }
     }
-    text += "\nThis node:\n";
+    text += "\nThis server:\n";
     for (name, value) in figures(node, now) {
         add_line(&mut text, &format!("  {name:<10} {value}"));
     }
@@ -125,10 +125,10 @@ fn figures(node: &NodeStatus, now: Wall) -> Vec<(&'static str, String)> {
         *states.entry(&member.state).or_insert(0) += 1;
     }
     let mut figures = vec![
-        ("node", format!("{name} of cluster {cluster}, {state}")),
+        ("server", format!("{name} of cluster {cluster}, {state}")),
         ("process", format!("{}, picored {}", node.pid, node.version)),
         ("memory", format!("{} resident, {} anonymous", size(node.resident_bytes), size(node.anonymous_bytes))),
-        ("members", counts(&states)),
+        ("servers", counts(&states)),
         ("quorum", format!("{}, of {known_size} known", if *quorum { "seen" } else { "not seen" })),
         ("leader", leader.as_ref().map_or("none".into(), |it| of_leader(it, now))),
         ("datagrams", counts(datagrams)),
@@ -238,11 +238,11 @@ Needs attention:
 - an operator holds web4 on web1: it stays in DNS if it fails
   To end this, run `picored release web4` on web1.
 
-This node:
-  node       web1 of cluster example, joined
+This server:
+  server     web1 of cluster example, joined
   process    17, picored 0.1.0
   memory     9.0 MiB resident, 1.9 MiB anonymous
-  members    3 alive, 1 down
+  servers    3 alive, 1 down
   quorum     seen, of 4 known
   leader     none
   datagrams  10 accepted, 12 sent
@@ -256,6 +256,6 @@ This node:
     fn a_node_without_a_majority_says_so_in_the_first_line() {
         let text = text(&node(Status { quorum: false, ..site() }), &Deliveries::default(), noon());
         assert!(text.starts_with("web1 sees 3 of 4 servers; changes nothing until"), "{text}");
-        assert!(text.contains("\n\nNothing else needs attention.\n\nThis node:\n"), "{text}");
+        assert!(text.contains("\n\nNothing else needs attention.\n\nThis server:\n"), "{text}");
     }
 }

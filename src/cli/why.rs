@@ -5,10 +5,9 @@ use std::ops::ControlFlow;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use picored_core::types::dns_status::DnsStatus;
 use picored_core::types::name::NameError;
 use picored_core::types::status::{
-    DeliveryStatus, Evidence, FailingStatus, ForeignStatus, MemberStatus, ReceiptStatus, Status,
+    DeliveryStatus, DnsStatus, Evidence, FailingStatus, ForeignStatus, MemberStatus, ReceiptStatus, Status,
 };
 use picored_core::types::time::Wall;
 use serde::Serialize;
@@ -27,23 +26,23 @@ const EVENTS: usize = 20;
 /// Nothing older is.
 const LONGEST: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// Show why an application's servers are in DNS or not, or what became of a node
+/// Show why an application's servers are in DNS or not, or what became of a server
 ///
-/// For an application: which servers are in DNS, which are not and why, since when, and which node wrote the record
-/// last. With more than five servers, only those are listed that are out or held. For a node: how it is, and each of its
-/// applications. All of it is what the asked node knows.
+/// For an application: which servers are in DNS, which are not and why, since when, and which server wrote the record
+/// last. With more than five servers, only those are listed that are out or held. For a server: how it is, and each of its
+/// applications. All of it is what the asked server knows.
 ///
 /// With --json: an object with `quorum`, `known_size`, `members` (each with `member`, `state`, `app`, `app_state`,
 /// `unreached_by`, `observed_down`, `check_failure`, `publish`, `wanted`, `published`, `reason`, `explanation`, `evidence` and `since`, when it came
-/// up or went down), `receipts` (what was written last, by which node, and the DNS `record`), `foreign` (addresses in the
-/// DNS record that belong to no member), `dns`, `failing`, `deliveries` and `events`.
+/// up or went down), `receipts` (what was written last, by which server, and the DNS `record`), `foreign` (addresses in the
+/// DNS record that belong to no server), `dns`, `failing`, `deliveries` and `events`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  picored why www\n  picored why web3 --history\n  picored why www --json | jq '.members[] | \
                         select(.published == false)'"
 )]
 pub(super) struct Args {
-    /// An application or a node
+    /// An application or a server
     #[arg(value_name = "NAME", value_parser = name)]
     name: String,
     /// List all servers, all addresses in the DNS record, and failures that a later run made up for
@@ -96,7 +95,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         let apps: Vec<_> = explain::apps(&status).into_iter().collect();
         let nodes: Vec<_> = status.members.iter().map(|member| member.name.as_str()).collect();
         anyhow::bail!(
-            "{} knows no application and no node {}. Applications: {}. Nodes: {}",
+            "{} knows no application and no server {}. Applications: {}. Servers: {}",
             status.node,
             args.name,
             apps.join(", "),

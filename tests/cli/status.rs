@@ -25,7 +25,7 @@ web2  [2001:db8::8]:7946  down   8
     );
     assert!(said(&["members", "--verbose", "--socket", &node.socket]).ends_with(
         "
-web2 down: no answer since 2026-01-31T12:00:00.000Z to web1, web3; this node gave up waiting after 4.1 s
+web2 down: no answer since 2026-01-31T12:00:00.000Z to web1, web3; this server gave up waiting after 4.1 s
 "
     ));
 }

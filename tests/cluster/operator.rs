@@ -157,7 +157,7 @@ async fn a_hold_survives_a_restart() {
     let (_, out, _) = node.told(&["status"]).await;
     assert!(out.contains("\n- an operator holds www on n1: it stays published if it fails\n"), "{out}");
     assert!(node.told(&["release", "n1"]).await.1 == held);
-    assert_eq!(node.told(&["release", "www"]).await.1, "nothing is held on this node\n");
+    assert_eq!(node.told(&["release", "www"]).await.1, "nothing is held on this server\n");
     let (code, _, error) = node.told(&["release", "www"]).await;
     assert!(code == Some(1) && error.contains("nobody holds www"), "{error}");
 }

@@ -54,6 +54,6 @@ async fn every_node_explains_the_record() {
     assert!(text.starts_with("n2 (127.0.0.1:") && text.contains(" is alive\n  www  not in DNS  192.0.2.2  "), "{text}");
     assert!(text.contains("app-down    www on n2"), "{text}");
     let (code, _, error) = nodes[0].told(&["why", "shop"]).await;
-    let expected = "error: n1 knows no application and no node shop. Applications: www. Nodes: n1, n2, n3\n";
+    let expected = "error: n1 knows no application and no server shop. Applications: www. Servers: n1, n2, n3\n";
     assert_eq!((code, error.as_str()), (Some(1), expected));
 }

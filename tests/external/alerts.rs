@@ -12,10 +12,9 @@ use std::sync::Arc;
 
 use picored::telemetry::metrics::Metrics;
 use picored_core::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
-use picored_core::types::dns_status::{DnsFailure, DnsStatus};
 use picored_core::types::event::{EventKind, Outcome};
 use picored_core::types::status::{
-    AppStatus, HandlerStatus, HoldStatus, MemberStatus, ReceiptStatus, Status, WitnessStatus,
+    AppStatus, DnsFailure, DnsStatus, HandlerStatus, HoldStatus, MemberStatus, ReceiptStatus, Status, WitnessStatus,
 };
 use picored_core::types::time::Wall;
 use serde_json::json;

@@ -13,10 +13,9 @@ use crate::cluster::known::Known;
 use crate::config::{Handler, RunOn};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::{Receipt, Scope};
-use crate::types::dns_status::{DnsFailure, DnsStatus};
 use crate::types::event::EventKind;
 use crate::types::name::{AppName, HandlerName, NodeName};
-use crate::types::status::ForeignStatus;
+use crate::types::status::{DnsFailure, DnsStatus, ForeignStatus};
 
 /// A pause that the provider asks for counts as a failure after this time.
 const MAX_DELAY: Duration = Duration::from_secs(60);

@@ -2,7 +2,6 @@
 
 pub mod digest;
 pub mod dns_report;
-pub mod dns_status;
 pub mod dry_run;
 pub mod event;
 pub mod name;

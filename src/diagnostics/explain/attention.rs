@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use picored_core::types::dns_status::DnsStatus;
 use picored_core::types::status::{
-    AbsentHandler, CertificateStatus, DeliveryStatus, FailingStatus, HandlerStatus, MemberStatus, MismatchStatus,
-    OperatorHoldStatus, ProblemStatus, Status, all,
+    AbsentHandler, CertificateStatus, DeliveryStatus, DnsStatus, FailingStatus, HandlerStatus, MemberStatus,
+    MismatchStatus, OperatorHoldStatus, ProblemStatus, Status, all,
 };
 use picored_core::types::text::list;
 use picored_core::types::time::Wall;

@@ -257,8 +257,7 @@ fn forget(Status { members, unseen, .. }: &Status) -> String {
 #[cfg(test)]
 pub(crate) mod tests {
     use picored_core::publisher::governor::Gate;
-    use picored_core::types::dns_status::DnsStatus;
-    use picored_core::types::status::{AppStatus, ForeignStatus, HoldStatus};
+    use picored_core::types::status::{AppStatus, DnsStatus, ForeignStatus, HoldStatus};
 
     use super::*;
 

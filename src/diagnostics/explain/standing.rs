@@ -2,8 +2,7 @@
 //! wording.
 
 use picored_core::publisher::governor::Gate;
-use picored_core::types::dns_status::DnsStatus;
-use picored_core::types::status::{AppStatus, MemberStatus, ReceiptStatus, Status, all};
+use picored_core::types::status::{AppStatus, DnsStatus, MemberStatus, ReceiptStatus, Status, all};
 use picored_core::types::time::Wall;
 use serde::Serialize;
 

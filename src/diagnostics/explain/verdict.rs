@@ -1,8 +1,7 @@
 //! How serious the state of the site is. This decides the first lines of `picored status` and `picored why`, the banner
 //! of the page, and the result of `picored status --check`.
 
-use picored_core::types::dns_status::DnsFailure;
-use picored_core::types::status::Status;
+use picored_core::types::status::{DnsFailure, Status};
 use picored_core::types::text::list;
 use picored_core::types::time::Wall;
 use serde::Serialize;
@@ -29,7 +28,8 @@ pub(crate) fn problems(status: &Status, deliveries: &Deliveries, now: Wall) -> V
     let mut found: Vec<_> = alarms(status, None, now).into_iter().map(|text| (Level::Critical, text)).collect();
     for app in apps(status) {
         let mut servers = standings(status, app);
-        servers.retain(|it| !(it.is_planned() && it.published != Some(true)));
+        // A planned removal is a problem only if a gate delays it.
+        servers.retain(|it| !it.is_planned() || it.reason.is_some());
         if !servers.is_empty() && !servers.iter().any(Standing::is_healthy) {
             found.push((Level::Critical, format!("{app} is healthy on no server")));
         }
@@ -83,7 +83,7 @@ pub(crate) fn all_well(status: &Status) -> String {
 
 #[cfg(test)]
 mod tests {
-    use picored_core::types::dns_status::DnsStatus;
+    use picored_core::types::status::DnsStatus;
 
     use super::super::tests::{noon, site};
     use super::*;

@@ -125,7 +125,7 @@ impl<'a> Assessment<'a> {
             kind.get_or_insert(subscribed);
         }
         let kind = kind.filter(|_| !(is_unsettled && self.may_wait(Some(server))))?;
-        Some(self.notice(kind, "open", "", &new, changes))
+        Some(Self::notice(kind, "open", &wording::conditions(self.known, &new), new[0], changes))
     }
 
     /// Failed applications that have left DNS after their notice said that they were still there.
@@ -140,7 +140,9 @@ impl<'a> Assessment<'a> {
                 kind = kind.or(self.failure_kind(condition, cause));
             }
         }
-        Some(self.notice(kind?, "update", "Update: ", &removed, changes))
+        // The cause was in the first notice. It may look different now: a forgotten server has left.
+        let text = format!("Update: {}", wording::dns(self.known, &removed));
+        Some(Self::notice(kind?, "update", &text, removed[0], changes))
     }
 
     /// Incidents that are over. A flapping server has its all-clear when it is back in DNS.
@@ -161,27 +163,20 @@ impl<'a> Assessment<'a> {
         let changes = over.iter().map(|it| (key(it), None)).collect();
         let is_clear = left.is_empty() && over.iter().all(|it| it.obstacle.is_none());
         let state = if left.is_empty() { "resolved" } else { "update" };
-        Some(self.notice(
+        let text = wording::conditions(self.known, &[&over[..], &left].concat());
+        Some(Self::notice(
             kind,
             state,
-            if is_clear { "All clear: " } else { "Update: " },
-            &[over, left].concat(),
+            &format!("{}: {text}", if is_clear { "All clear" } else { "Update" }),
+            over[0],
             changes,
         ))
     }
 
-    fn notice(
-        &self,
-        kind: EventKind,
-        state: &'static str,
-        prefix: &str,
-        conditions: &[&Condition<'_>],
-        changes: Changes,
-    ) -> Notice {
-        let mut attributes = wording::attributes(conditions[0]);
-        attributes.push(wording::message(&(prefix.to_owned() + &wording::conditions(self.known, conditions))));
-        let (app, server) = (conditions[0].app.cloned(), Some(conditions[0].server.clone()));
-        Notice { kind, app, server, state, attributes, changes }
+    fn notice(kind: EventKind, state: &'static str, text: &str, first: &Condition<'_>, changes: Changes) -> Notice {
+        let mut attributes = wording::attributes(first);
+        attributes.push(wording::message(text));
+        Notice { kind, app: first.app.cloned(), server: Some(first.server.clone()), state, attributes, changes }
     }
 
     /// The next notice about DNS updates. Records that fail together, as with one revoked token, share it.
@@ -198,7 +193,7 @@ impl<'a> Assessment<'a> {
             return None;
         } else {
             let state = if left.is_empty() { "resolved" } else { "update" };
-            (state, wording::dns_recovery(self.known, &working), working, None)
+            (state, wording::dns_recovery(self.known, &working, &left), working, None)
         };
         Some(Notice {
             kind: EventKind::Reconcile,

@@ -44,9 +44,15 @@ pub(super) fn attributes(condition: &Condition<'_>) -> Attributes {
 /// Describes conditions on one server: first their health, then what DNS has.
 pub(super) fn conditions(known: &Known, conditions: &[&Condition<'_>]) -> String {
     let health = groups(conditions, |it| it.health).into_iter().map(|group| health_sentence(&group));
+    let dns = Some(dns(known, conditions)).filter(|text| !text.is_empty());
+    health.chain(dns).collect::<Vec<_>>().join(" ")
+}
+
+/// Describes what DNS has of conditions on one server. Empty if they have no DNS handler.
+pub(super) fn dns(known: &Known, conditions: &[&Condition<'_>]) -> String {
     let with_dns: Vec<_> = conditions.iter().copied().filter(|it| !it.records.is_empty()).collect();
-    let dns = groups(&with_dns, |it| (it.is_in_dns, it.obstacle, it.health == Health::Up));
-    health.chain(dns.iter().map(|group| dns_sentence(known, group))).collect::<Vec<_>>().join(" ")
+    let groups = groups(&with_dns, |it| (it.is_in_dns, it.obstacle, it.health == Health::Up));
+    groups.iter().map(|group| dns_sentence(known, group)).collect::<Vec<_>>().join(" ")
 }
 
 /// Groups the conditions that have the same key, in the order of their first appearance.
@@ -169,6 +175,11 @@ pub(super) fn dns_failure(known: &Known, facts: &Facts<'_>, records: &[&Records<
     format!("DNS updates fail for {}. {state}{}", names(records), error.unwrap_or_default())
 }
 
-pub(super) fn dns_recovery(known: &Known, records: &[&Records<'_>]) -> String {
-    format!("All clear: DNS updates work again: {}.", contents(known, records))
+/// Describes records whose handlers work again, while those of `left` do not yet.
+pub(super) fn dns_recovery(known: &Known, records: &[&Records<'_>], left: &[&Records<'_>]) -> String {
+    let contents = contents(known, records);
+    match left {
+        [] => format!("All clear: DNS updates work again: {contents}."),
+        _ => format!("Update: some DNS updates work again: {contents}. None has succeeded yet for {}.", names(left)),
+    }
 }

@@ -176,8 +176,8 @@ fn server_that_a_gate_keeps_is_reported_again_when_it_leaves_dns() {
     let kept = "web3 is still in DNS (www.example.org): no server is healthy, and a record is never emptied.";
     assert_eq!(net.messages(30), [format!("{CHECK_FAILED} {kept}")]);
     net.set_app(0, true);
-    let removed = format!("Update: {CHECK_FAILED} web3 is out of DNS: www.example.org has web1.");
-    assert_eq!(net.messages(30), ["All clear: www is up on web1. web1 is in DNS: www.example.org has web1.", &removed]);
+    let removed = "Update: web3 is out of DNS: www.example.org has web1.";
+    assert_eq!(net.messages(30), ["All clear: www is up on web1. web1 is in DNS: www.example.org has web1.", removed]);
 }
 
 #[test]
