@@ -72,7 +72,7 @@ fn print(answer: &Leaving) {
         // The reader may have gone; the node leaves anyway.
         let _ = super::print(&format!("{app} is healthy on no other server, so its addresses stay in DNS\n"));
     }
-    if let Some(wait) = answer.drain_wait_ms {
+    if let Some(wait) = answer.drain_wait_ms.filter(|_| answer.kept.is_empty()) {
         let wait = Duration::from_millis(wait);
         let _ =
             super::print(&format!("{} is leaving: it stops {wait:?} after its addresses have left DNS\n", answer.node));

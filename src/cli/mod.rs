@@ -70,7 +70,7 @@ enum Verb {
     Run(run::Args),
     #[command(about = "Watch a cluster of three servers fail and recover, on this machine only")]
     Demo(crate::demo::DemoArgs),
-    Init(init::Args),
+    Init(Box<init::Args>),
     Check(check::Args),
     Keygen(keygen::Args),
     Members(members::Args),
@@ -153,7 +153,7 @@ fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
         Verb::Notify(args) => notify::run(&args),
         Verb::Handler(args) => handler::run(&args),
         Verb::Sim(args) => sim::run(&args),
-        Verb::Init(args) => init::run(args),
+        Verb::Init(args) => init::run(*args),
         Verb::Completions(args) => completions::run(&args, &mut command()),
         Verb::Man(man::Args {}) => man::run(command()),
         Verb::CompileComponent => Ok(crate::handler::load::compile::child_main()),

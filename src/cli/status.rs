@@ -233,7 +233,7 @@ www (www.example.org): 2 of 4 servers in DNS
 Needs attention:
 - since 11:58:00 UTC (2 min ago): the seed 192.0.2.9:7946 does not answer over UDP
   Check the address in cluster.seeds.
-- only 3 of 4 servers are there: if one more dies now, it stays in DNS
+- only 3 of 4 servers are reachable: if one more dies now, it stays in DNS
   Repair the others. If they are gone for good, run `picored forget web3`.
 - an operator holds web4 on web1: it stays in DNS if it fails
   To end this, run `picored release web4` on web1.

@@ -164,7 +164,7 @@ fn test_shows_where_a_case_failed() {
         "failed: an event is told as another ({shown})
   request 1, header idempotency-key
     expected  \"app-up:*
-    found     \"reconcile:www:event-1\"
+    found     \"reconcile:www:event-1:c9155a40207420fa\"
   request 2
     expected  GET https://ops.example.org/
     found     nothing

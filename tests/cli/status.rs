@@ -40,17 +40,19 @@ fn members_is_json_for_programs() {
         value,
         serde_json::json!([
             {
-                "name": "web1", "address": "[2001:db8::7]:7946", "state": "alive", "generation": 7,
+                "name": "web1", "address": "[2001:db8::7]:7946", "state": "alive", "generation": 7, "stopping": false,
                 "apps": [{
                     "name": "www",
                     "state": "up",
                     "publish": ["203.0.113.5", "2001:db8::5"],
+                    "wanted": false,
                     "unreached_by": [],
                     "observed_down": false,
                 }],
             },
             {
                 "name": "web2", "address": "[2001:db8::8]:7946", "state": "down", "generation": 8, "apps": [],
+                "stopping": false,
                 "evidence": {
                     "suspected_since": "2026-01-31T12:00:00.000Z",
                     "accusers": [
@@ -80,18 +82,18 @@ fn status_shows_the_site_first_and_then_the_node() {
     let site = "\
 www: 1 of 1 server up
   web1  up  203.0.113.5 2001:db8::5
-  the DNS record of www also has 198.51.100.9 2001:db8::9, which belong to no member. picored never removes them: if \
-         visitors must not be sent there, delete them at the DNS provider. If picored runs there, join the two \
+  the DNS record of www also has 198.51.100.9 2001:db8::9, which belong to no server of this cluster. picored never \
+         removes them: if visitors must not be sent there, delete them at the DNS provider. If picored runs there, join the two \
          clusters: use one name and key, add that server to cluster.seeds, and restart
 
 Needs attention:
 - since 2026-01-31 12:00 UTC (";
     assert!(text.starts_with(site), "{text}");
     let line = |name: &str| text.lines().find_map(|line| line.trim_start().strip_prefix(name)).map(str::trim_start);
-    assert_eq!(line("node "), Some("web1 of cluster example, joined"));
+    assert_eq!(line("server "), Some("web1 of cluster example, joined"));
     let process = format!("{}, picored {}", std::process::id(), env!("CARGO_PKG_VERSION"));
     assert_eq!(line("process"), Some(process.as_str()));
-    assert_eq!((line("members"), line("quorum")), (Some("1 alive, 1 down"), Some("seen, of 3 known")));
+    assert_eq!((line("servers"), line("quorum")), (Some("1 alive, 1 down"), Some("seen, of 3 known")));
     assert_eq!(line("datagrams"), Some("10 accepted, 12 sent"));
     assert!(cfg!(not(target_os = "linux")) || line("memory").unwrap().contains(" MiB resident, "), "{text}");
     for part in [
@@ -115,10 +117,12 @@ fn status_json_has_everything() {
     let mut keys: Vec<_> = value.as_object().unwrap().keys().map(String::as_str).collect();
     keys.sort_unstable();
     let expected = [
+        "absent_handlers",
         "anonymous_bytes",
         "certificates",
         "cluster",
         "datagrams",
+        "dns",
         "foreign",
         "handlers",
         "holds",

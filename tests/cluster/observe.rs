@@ -28,7 +28,11 @@ async fn a_server_that_observers_cannot_reach_is_removed() {
     let of = |slot: usize| {
         let address = public[slot].0.address().ip().to_string();
         let setup = site.setup(&format!("n{}", slot + 1), "127.0.0.1:0").app(&own, &address, &app);
-        setup.handler("dns", &fixture("ok"), "on = [\"app-*\", \"reconcile\"]")
+        setup.handler(
+            "dns",
+            &fixture("ok"),
+            "on = [\"app-*\", \"reconcile\"]\nconfig = { record = \"www.example.org\" }",
+        )
     };
     let n1 = site.start(&of(0));
     let seed = n1.address().await;
@@ -50,7 +54,7 @@ async fn a_server_that_observers_cannot_reach_is_removed() {
     let down = sees(&n2, "observed-down", 1).await;
     assert_eq!(down[0]["reason"], "status 503, expected 200-399", "{down:?}");
     let text = n1.told(&["why", "www"]).await.1;
-    let why = "its own check passes, but most observers cannot reach it (n2, n3)\n";
+    let why = "its own check passes, but n2 and n3 cannot reach it (status 503, expected 200-399)\n";
     assert!(text.contains("  n1  not in DNS  127.0.43.1  since ") && text.contains(why), "{text}");
     let text = n1.told(&["members"]).await.1;
     assert!(text.contains("www up, observed-down (127.0.43.1)"), "{text}");

@@ -35,10 +35,16 @@ pub(super) fn complete(report: DnsReport, config: &Settings) -> DnsReport {
     DnsReport { ttl: report.ttl.or_else(|| ttl(config).filter(|_| !report.names.is_empty())), ..report }
 }
 
-/// The configured name of the record of `app`, without the final dot.
+/// The configured name of the record of `app`, with its `zone` and without the final dot.
 pub(super) fn record(config: &Settings, app: &AppName) -> Option<String> {
     let name = config.get("record").filter(|_| config.get("app").is_none_or(|only| only == app.as_str()))?;
-    Some(name.trim_end_matches('.').to_owned())
+    let zone = config.get("zone").map(|zone| zone.trim_end_matches('.'));
+    let is_in = |zone: &str| format!(".{}", name.to_lowercase()).ends_with(&format!(".{}", zone.to_lowercase()));
+    Some(match zone {
+        Some(zone) if name == "@" => zone.to_owned(),
+        Some(zone) if !name.ends_with('.') && !is_in(zone) => format!("{name}.{zone}"),
+        _ => name.trim_end_matches('.').to_owned(),
+    })
 }
 
 pub(super) fn ttl(config: &Settings) -> Option<Duration> {
@@ -74,6 +80,10 @@ mod tests {
         assert_eq!(report("sent", &Settings::from([("ttl".into(), "300".into())]), &www), DnsReport::default());
         let other = Settings::from([("record".into(), "api.example.org".into()), ("app".into(), "api".into())]);
         assert_eq!(report("skipped", &other, &www), DnsReport::default());
+        for (name, full) in [("www", "www.a.org"), ("@", "a.org"), ("A.org", "A.org"), ("www.a.org.", "www.a.org")] {
+            let config = Settings::from([("record".into(), name.into()), ("zone".into(), "a.org.".into())]);
+            assert_eq!(record(&config, &www).as_deref(), Some(full));
+        }
         assert_eq!(spelling("www.example.org".into(), Some(&config)), "WWW.example.org.");
         assert_eq!(spelling("api.example.org".into(), Some(&config)), "api.example.org");
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::single_scope::{has_single_scope, is_per_node};
+use super::single_scope::has_single_scope;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::{Handler, RunOn};
@@ -45,16 +45,14 @@ impl Dispatcher {
             if !handler.on.contains(&event.kind) || known.handlers.notifiers.contains(&handler.name) {
                 continue;
             }
-            let may_be_lost = handler.run_on == RunOn::One && !handler.on.contains(&EventKind::Reconcile);
+            // Without `reconcile`, no later run makes up for a lost event.
+            let is_one_shot = !handler.on.contains(&EventKind::Reconcile);
             for (key, event) in Self::scopes_of(known, facts, handler, event) {
-                if may_be_lost {
+                let is_own = self.runs(known, facts, &key, event.member.as_ref());
+                if is_one_shot && (handler.run_on == RunOn::One || is_own && has_single_scope(handler)) {
                     self.undelivered.push_front((now.at, key, event));
-                } else if self.runs(known, facts, &key, event.member.as_ref()) {
-                    self.enqueue(now, key.clone(), event);
-                    // No run at the next start would make up for this one.
-                    if is_per_node(handler) && !handler.on.contains(&EventKind::Reconcile) {
-                        self.persist_waiting(now, &key);
-                    }
+                } else if is_own {
+                    self.enqueue(now, key, event);
                 }
             }
         }

@@ -34,8 +34,8 @@ impl Dispatcher {
         });
         let in_line = in_line.filter(|it| hears_single(&it.key)).map(|it| now.since(it.since));
         let in_line = in_line.filter(|age| *age < Self::remembered_for(known)).max();
-        let oldest =
-            self.undelivered.iter().rev().find(|(_, key, event)| self.runs(known, facts, key, event.member.as_ref()));
+        let mut shared = self.undelivered.iter().rev().filter(|(_, key, _)| hears_single(key));
+        let oldest = shared.find(|(_, key, event)| self.runs(known, facts, key, event.member.as_ref()));
         oldest.map(|(since, ..)| now.since(*since)).max(in_line).unwrap_or_default()
     }
 

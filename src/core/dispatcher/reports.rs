@@ -25,6 +25,9 @@ use crate::types::time::{Instant, Now};
 /// On a node without the handler, foreign addresses expire after this time. Otherwise they expire after three runs.
 const KEEP: Duration = Duration::from_secs(3600);
 
+/// While the runs of all nodes fail, each node tries again within this time.
+const ALL_RETRY_BY: Duration = Duration::from_secs(75);
+
 /// What is known about the runs in one scope.
 #[derive(Debug, Default)]
 pub(super) struct Runs {
@@ -56,6 +59,7 @@ pub(super) struct Failure {
     pub(super) node: NodeName,
     /// The time of the first failure in this series.
     pub(super) since: Instant,
+    last: Instant,
     pub(super) is_delay: bool,
     pub(super) reason: String,
     pub(super) names: Vec<(String, u8)>,
@@ -64,10 +68,12 @@ pub(super) struct Failure {
 pub(super) type Reports = BTreeMap<Scope, Runs>;
 
 impl Runs {
-    /// The failure, unless the receipt of a later run has arrived.
+    /// The failure, unless a later run has succeeded.
     pub(super) fn failure(&self, known: &Known, scope: &Scope) -> Option<&Failure> {
         let is_later = known.receipts.get(scope).is_some_and(|it| !it.revision.is_empty() && it.epoch > self.epoch);
-        self.failure.as_ref().filter(|_| !is_later)
+        let is_over =
+            |failure: &Failure| known.seen.at.since(failure.last) > ALL_RETRY_BY && has_silent_runner(known, scope);
+        self.failure.as_ref().filter(|failure| !is_later && !is_over(failure))
     }
 
     /// The messages that describe the last run.
@@ -155,7 +161,7 @@ impl Dispatcher {
         (runs.epoch, runs.is_own) = (epoch, node == known.settings.name);
         if let Some(RunFailure { age, is_delay, reason }) = failure {
             let (since, reason) = (now.at.before(age), shorten(&reason, MAX_REASON));
-            runs.failure = Some(Failure { node, since, is_delay, reason, names: dns.names });
+            runs.failure = Some(Failure { node, since, last: now.at, is_delay, reason, names: dns.names });
         } else {
             let earlier = runs.success.as_ref().map(|success| success.cached_until).unwrap_or_default();
             let cached_until = earlier.max(now.at + dns.ttl.unwrap_or_default());
@@ -220,6 +226,14 @@ impl Dispatcher {
 /// This node's handler of `scope`, if it has it.
 pub(super) fn handler_of<'a>(known: &'a Known, (tag, _): &Scope) -> Option<&'a Handler> {
     known.settings.handlers.iter().find(|handler| ShortDigest::of_name(&handler.name) == *tag)
+}
+
+/// Whether a node of 0.2.0 can run `scope` and does not fail. Its successes have no report, nor a receipt if they change
+/// nothing. Such a node is known by its lack of values.
+fn has_silent_runner(known: &Known, (handler, _): &Scope) -> bool {
+    let mut able =
+        known.view.members().iter().filter(|(_, it)| it.handler(*handler).is_some() && it.failing.is_empty());
+    able.any(|(name, _)| known.node_states.get(name).is_some_and(|record| record.values.is_none()))
 }
 
 fn expiry(known: &Known, now: Instant, scope: &Scope) -> Instant {

@@ -70,7 +70,7 @@ impl Dispatcher {
             // A node's own files follow a decision at once. If no majority confirms it, the next run corrects them. The
             // decision may also arrive before this node sees its reason, and then looks as if another were to come.
             let mut sets = runs.and_then(|runs| runs.started.as_ref()).into_iter().flat_map(|run| &run.apps);
-            let has_decision = sets.any(|(app, set)| facts.governor.wanted(app) != Some(&set.endpoints[..]));
+            let has_decision = sets.any(|(app, set)| facts.governor.wanted(app).is_some_and(|it| it != set.endpoints));
             return facts.may_start && (facts.is_stable || has_decision);
         }
         let values = Self::granted_values(facts, handler);

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use super::single_scope::has_single_scope;
 use super::{Dispatcher, Facts, rendezvous};
+use crate::cluster::app_health::AppCondition;
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
 use crate::config::Handler;
 use crate::types::name::{AppName, NodeName, ValueKey};
-use crate::types::snapshot::{EndpointSet, MemberInfo, MemberState, Snapshot, Value};
+use crate::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot, Value};
 use crate::types::tag::Tags;
 
 impl Dispatcher {
@@ -17,7 +18,7 @@ impl Dispatcher {
     pub(crate) fn snapshot(known: &Known, facts: &Facts<'_>, handler: &Handler, about: Option<&AppName>) -> Snapshot {
         let gone = about.filter(|about| !known.view.apps().any(|app| app == *about));
         let sets = known.view.apps().chain(gone).filter(|app| handler.sees(app)).filter_map(|app| {
-            let endpoints = facts.governor.wanted(app)?.to_vec();
+            let endpoints = facts.governor.wanted(app).map(<[_]>::to_vec).or_else(|| taken_out(known, handler, app))?;
             let revision = rendezvous::revision(&endpoints);
             Some((app.clone(), EndpointSet { revision, endpoints, claimed: known.claimed(known.seen.at, app) }))
         });
@@ -47,6 +48,18 @@ impl Dispatcher {
     pub(super) fn granted_values(facts: &Facts<'_>, handler: &Handler) -> BTreeMap<ValueKey, Value> {
         handler.values.iter().filter_map(|key| Some((key.clone(), facts.values.value(key)?))).collect()
     }
+}
+
+/// The endpoints of the members that have left or are in maintenance. A node that starts after the last server of `app`
+/// was taken out has no published set for it, and must not write a file with an empty list.
+fn taken_out(known: &Known, handler: &Handler, app: &AppName) -> Option<Vec<Endpoint>> {
+    if handler.files.is_empty() {
+        return None;
+    }
+    let claims = known.view.claims(app).into_values().filter(|claim| claim.standing == AppCondition::TakenOut);
+    let mut endpoints: Vec<_> = claims.flat_map(|claim| claim.endpoints).collect();
+    endpoints.sort();
+    (!endpoints.is_empty()).then_some(endpoints)
 }
 
 fn granted(handler: &Handler, tags: Option<&Tags>) -> Tags {

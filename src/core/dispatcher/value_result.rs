@@ -31,14 +31,17 @@ impl Dispatcher {
         let value = facts.values.value(key);
         let has_read = |run: &&Ended| run.values.get(key) == value.as_ref();
         let runs = self.books.get(&handler.name).map(|book| &book.runs);
-        if let Some(run) = runs.and_then(|runs| runs.done.as_ref()).filter(has_read) {
+        let scope = ScopeKey { handler: handler.name.clone(), app: None };
+        let is_running = self.ledger.all_pending().any(|it| matches!(it, Pending::Running(run) if run.key == scope));
+        // An unset key has no revision, so a run from before it was set looks the same. Only the latest run counts then.
+        let counts = value.is_some() || !is_running && runs.is_some_and(|runs| runs.failed.is_none());
+        if let Some(run) = runs.and_then(|runs| runs.done.as_ref()).filter(has_read).filter(|_| counts) {
             return (ResultState::Done, &run.text);
         }
         if let Some(run) = runs.and_then(|runs| runs.failed.as_ref()).filter(has_read) {
             return (ResultState::Failed, &run.text);
         }
-        let scope = ScopeKey { handler: handler.name.clone(), app: None };
-        if self.ledger.all_pending().any(|pending| matches!(pending, Pending::Running(run) if run.key == scope)) {
+        if is_running {
             return (ResultState::Pending, "still running");
         }
         match self.runner(known, facts, &scope) {

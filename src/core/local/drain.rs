@@ -76,7 +76,8 @@ impl Local {
                     // If no handler publishes the applications, no client has to forget them. Otherwise `SHOWN` lets
                     // the waiting command see the result.
                     let waits = Self::is_handled(known) && !draining.is_brief;
-                    let wait = if waits { draining.rules.wait_for(ttl).max(SHOWN) } else { Duration::ZERO };
+                    let wait =
+                        if waits { draining.rules.wait_for(ttl.filter(|_| is_out)).max(SHOWN) } else { Duration::ZERO };
                     self.draining = Some(Draining { leaves_at: Some(now + wait), ..*draining });
                     self.out.notice(Notice::Drained { is_out, wait });
                 }

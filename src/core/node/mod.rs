@@ -175,7 +175,7 @@ impl Node {
                 self.dispatcher(now, |it, _, _| it.on_handler_asks(&handler, missing));
             }
             Input::HandlerNotifies { handler, is_notifier } => {
-                Local::set_notifier(&mut self.known, handler, is_notifier)
+                Local::set_notifier(&mut self.known, handler, is_notifier);
             }
             Input::HandlerLock { handler, pinned, held } => {
                 self.dispatcher(now, |it, _, _| it.on_lock(&handler, pinned, held));

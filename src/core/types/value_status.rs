@@ -34,6 +34,8 @@ pub enum ResultState {
     Unreachable,
     /// Its release has no values.
     TooOld,
+    /// It was stopped, or has left for good.
+    Stopped,
 }
 
 impl ResultState {
@@ -46,6 +48,7 @@ impl ResultState {
             Self::Failed => "failed",
             Self::Unreachable => "unreachable",
             Self::TooOld => "too-old",
+            Self::Stopped => "stopped",
         }
     }
 }

@@ -53,7 +53,7 @@ impl Values {
         }
         let members = known.view.members().iter().map(|(name, member)| (name, member.state));
         for (name, state) in members.chain(unseen.iter().map(|name| (name, MemberState::Down))) {
-            if state == MemberState::Left || results.contains_key(name) {
+            if results.contains_key(name) {
                 continue;
             }
             let is_too_old = known.node_states.get(name).is_some_and(|record| record.values.is_none());
@@ -61,6 +61,9 @@ impl Values {
                 Some(answer) if matches!(answer.state, ResultState::Done | ResultState::NoHandler) => answer.clone(),
                 _ if state == MemberState::Down => {
                     ValueResult::new(ResultState::Unreachable, "it is down, and gets the value when it is back")
+                }
+                _ if state == MemberState::Left => {
+                    ValueResult::new(ResultState::Stopped, "it has left, and gets the value if it comes back")
                 }
                 _ if is_too_old => {
                     ValueResult::new(ResultState::TooOld, "its release of picored has no values: upgrade it")

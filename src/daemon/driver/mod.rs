@@ -308,7 +308,7 @@ impl Driver {
             self.state.written().await;
         };
         if tokio::time::timeout(LAST_WRITES, written).await.is_err() {
-            let text = "the node's latest state may be missing at its next start: repair the disk";
+            let text = "this server's latest state may be missing at its next start: repair the disk";
             tracing::error!(target: "picored::store", text, "the disk takes more than {LAST_WRITES:?}; not waiting");
         }
         for (word, time) in self.kept.rest() {

@@ -36,11 +36,14 @@ pub(crate) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Fin
     found.extend(status.handlers.iter().flat_map(|handler| of_handler(handler, status)));
     found.extend(status.absent_handlers.iter().map(|handler| absent(handler, &status.node)));
     found.extend(failures(status, deliveries, false, now));
-    found.extend(status.operator_holds.iter().map(|OperatorHoldStatus { name, node, until }| {
-        let until = until.as_ref().map_or_else(String::new, |until| format!(" until {}", moment(until, now)));
-        let text = format!("an operator holds {name} on {node}{until}: it stays {} if it fails", place(status));
-        (text, format!("To end this, run `picored release {name}` on {node}."))
-    }));
+    let has_left = |name: &str| status.members.iter().any(|member| member.name == name && member.state == "left");
+    found.extend(status.operator_holds.iter().filter(|hold| !has_left(&hold.name)).map(
+        |OperatorHoldStatus { name, node, until }| {
+            let until = until.as_ref().map_or_else(String::new, |until| format!(" until {}", moment(until, now)));
+            let text = format!("an operator holds {name} on {node}{until}: it stays {} if it fails", place(status));
+            (text, format!("To end this, run `picored release {name}` on {node}."))
+        },
+    ));
     found
 }
 
@@ -67,7 +70,7 @@ fn last_majority(status: &Status) -> Option<Finding> {
     let (seen, size) = (super::seen(status), status.known_size);
     let is_last = status.quorum && size > 2 && seen < size && (seen - 1) * 2 <= size;
     let (total, place) = (super::plural(size, "server"), place(status));
-    let text = format!("only {seen} of {total} are there: if one more dies now, it stays {place}");
+    let text = format!("only {seen} of {total} are reachable: if one more dies now, it stays {place}");
     let remedy = format!("Repair the others. If they are gone for good, run {}.", super::forget(status));
     is_last.then_some((text, remedy))
 }
@@ -119,7 +122,7 @@ pub(crate) fn failures(status: &Status, deliveries: &Deliveries, all: bool, now:
         let last = last.as_ref()?;
         let next =
             if state == "running" { "runs again now".into() } else { format!("runs again at {}", moment(time, now)) };
-        let text = format!("{handler} failed for {scope}: {}: {}", last.ended_as, last.text);
+        let text = format!("{handler} failed{}: {}: {}", about(handler, "for", scope), last.ended_as, last.text);
         Some((text, format!("It {next} (try {attempt}).")))
     });
     // Each run writes the whole published set, so only the newest one for a handler and an application counts.
@@ -133,10 +136,16 @@ pub(crate) fn failures(status: &Status, deliveries: &Deliveries, all: bool, now:
         let DeliveryStatus { delivery, handler, scope, attempt, time, last, .. } = letter;
         let last = last.as_ref().map_or_else(String::new, |last| format!(": {}: {}", last.ended_as, last.text));
         let tries = if *attempt == 1 { "1 try".into() } else { format!("{attempt} tries") };
-        let text = format!("{handler} gave up on {scope} at {} after {tries}{last}", moment(time, now));
+        let text =
+            format!("{handler} gave up{} at {} after {tries}{last}", about(handler, "on", scope), moment(time, now));
         (text, format!("When the cause is repaired, run `picored redeliver {delivery}`."))
     });
     retried.chain(given_up).collect()
+}
+
+/// Names the application of a failure. A scope without one has the handler's name.
+fn about(handler: &str, preposition: &str, scope: &str) -> String {
+    if scope == handler { String::new() } else { format!(" {preposition} {scope}") }
 }
 
 /// Whether the handler fails on some nodes in `scope`, or in all its scopes, and another node has done their work.
@@ -181,10 +190,8 @@ pub(crate) fn stand_ins<'a>(handler: &str, failing: impl Iterator<Item = &'a Fai
         nodes.entry(scope.as_deref()).or_default().push(node);
     }
     let finding = |(scope, nodes): (Option<&str>, Vec<&str>)| {
-        let (scope, nodes) = (scope.map_or_else(String::new, |scope| format!(" for {scope}")), nodes.join(", "));
-        let text = format!(
-            "{handler} fails{scope} on {nodes}, or runs there much too slowly: other servers try it for five minutes"
-        );
+        let (scope, nodes) = (scope.map_or_else(String::new, |scope| about(handler, "for", scope)), nodes.join(", "));
+        let text = format!("{handler} fails{scope} on {nodes}, or runs there much too slowly");
         (text, format!("The log of {nodes} says why."))
     };
     nodes.into_iter().map(finding).collect()
@@ -235,7 +242,7 @@ mod tests {
 
     #[test]
     fn warns_when_one_more_failure_would_lose_the_majority() {
-        let text = "only 3 of 4 servers are there: if one more dies now, it stays in DNS";
+        let text = "only 3 of 4 servers are reachable: if one more dies now, it stays in DNS";
         let remedy = "Repair the others. If they are gone for good, run `picored forget web3`.";
         assert_eq!(of(&with_dead_server(), &Deliveries::default(), noon()), [(text.into(), remedy.into())]);
         let mut status = with_dead_server();
@@ -336,7 +343,7 @@ mod tests {
                 "dns cannot run on web1: there is no such file",
                 "dns asks for 1 right that it is not granted",
                 "web2 does not run dns: its config differs from that of most servers",
-                "dns fails for www on web3, web4, or runs there much too slowly: other servers try it for five minutes",
+                "dns fails for www on web3, web4, or runs there much too slowly",
             ]
         );
         assert!(found.iter().all(|(_, remedy)| !remedy.is_empty()));

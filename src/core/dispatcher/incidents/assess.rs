@@ -46,6 +46,7 @@ pub(super) struct Assessment<'a> {
     pub(super) open: BTreeMap<ShortDigest, Reported>,
     /// The servers that have lately stopped, or whose applications have lately gone down.
     pub(super) recent: BTreeSet<&'a NodeName>,
+    pub(super) dead: &'a BTreeSet<NodeName>,
     /// Since when the notices about each server, and about DNS, have waited: before and after this assessment.
     pub(super) waited: BTreeMap<Option<NodeName>, Instant>,
     pub(super) waiting: BTreeMap<Option<NodeName>, Instant>,
@@ -85,10 +86,10 @@ impl<'a> Assessment<'a> {
         let apps = member.apps.keys().filter(|app| self.handler.sees(app)).map(Some);
         // A handler for certain applications only hears of the servers that have them.
         let itself = (member.apps.is_empty() && self.handler.apps.is_empty()).then_some(None);
-        let of = |app| Condition::of(self.known, self.facts, self.records, (server, member), app);
+        let of = |app| Condition::of(self.known, self.facts, (self.records, self.dead), (server, member), app);
         let conditions: Vec<_> = apps.chain(itself).map(of).collect();
         let failure = self.failure(server, &conditions);
-        failure.or_else(|| self.removal(&conditions)).or_else(|| self.recovery(server, &conditions))
+        failure.or_else(|| self.removal(server, &conditions)).or_else(|| self.recovery(server, &conditions))
     }
 
     /// The event kind under which the handler subscribes to a failure, if it does.
@@ -129,7 +130,7 @@ impl<'a> Assessment<'a> {
     }
 
     /// Failed applications that have left DNS after their notice said that they were still there.
-    fn removal(&self, conditions: &[Condition<'_>]) -> Option<Notice> {
+    fn removal(&mut self, server: &NodeName, conditions: &[Condition<'_>]) -> Option<Notice> {
         let (mut removed, mut changes, mut kind) = (Vec::new(), Changes::new(), None);
         for condition in conditions.iter().filter(|it| it.obstacle.is_none() && !it.records.is_empty()) {
             if let (Health::Down(cause), Some(before)) = (condition.health, self.open.get(&key(condition)))
@@ -140,9 +141,10 @@ impl<'a> Assessment<'a> {
                 kind = kind.or(self.failure_kind(condition, cause));
             }
         }
-        // The cause was in the first notice. It may look different now: a forgotten server has left.
+        let kind =
+            kind.filter(|_| !(conditions.iter().any(|it| self.is_unsettled(it)) && self.may_wait(Some(server))))?;
         let text = format!("Update: {}", wording::dns(self.known, &removed));
-        Some(Self::notice(kind?, "update", &text, removed[0], changes))
+        Some(Self::notice(kind, "update", &text, removed[0], changes))
     }
 
     /// Incidents that are over. A flapping server has its all-clear when it is back in DNS.

@@ -1,5 +1,6 @@
 //! The condition of an application on a server: whether it works, why not, and whether DNS reflects that.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::cluster::known::Known;
@@ -71,14 +72,16 @@ impl Cause<'_> {
 }
 
 impl<'a> Condition<'a> {
+    /// The condition of `app` on a server, given all records and the servers that have died.
     pub(super) fn of(
         known: &'a Known,
         facts: &Facts<'_>,
-        all: &'a [Records<'a>],
+        (all, dead): (&'a [Records<'a>], &BTreeSet<NodeName>),
         (server, member): (&'a NodeName, &Member),
         app: Option<&'a AppName>,
     ) -> Self {
-        let health = health(known, server, member, app);
+        let health =
+            if dead.contains(server) { Health::Down(Cause::Unreachable) } else { health(known, server, member, app) };
         let mut records: Vec<_> = all.iter().filter(|it| Some(&it.scope.1) == app && it.has_receipts).collect();
         let is_right = |it: &Records<'_>| it.has(known, server) == Some(health == Health::Up);
         let obstacle = app.filter(|_| !records.iter().all(|it| is_right(it))).map(|app| {

@@ -26,11 +26,12 @@ use crate::protocol::receipt::LAST_EPOCH;
 use crate::protocol::reports::{MAX_OPEN_INCIDENTS, Notified};
 use crate::types::event::{Event, EventKind, Outcome};
 use crate::types::name::{HandlerName, NodeName};
-use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now};
 
 /// Planned work is reported only if it began this recently.
 const RECENT: Duration = Duration::from_secs(300);
+/// After a delivery was given up, the notifier pauses for this long, or until something else happens.
+const PAUSE: Duration = Duration::from_secs(60);
 /// How often the runner sends a changed list of incidents again, once a second, because datagrams may be lost.
 const REPEATS: u8 = 2;
 
@@ -42,6 +43,8 @@ pub(crate) struct Incidents {
     is_timed: bool,
     /// When each server last stopped, or an application on it went down while it ran.
     recent: BTreeMap<NodeName, Instant>,
+    /// The servers that have died and not returned. A dead server that is forgotten has left, but not on purpose.
+    dead: BTreeSet<NodeName>,
     /// By handler, for all of this node's handlers that have reported anything.
     notified: BTreeMap<ShortDigest, Notified>,
     notifiers: BTreeMap<HandlerName, Notifier>,
@@ -66,7 +69,7 @@ impl Incidents {
         self.is_changed = true;
     }
 
-    /// Lets notifiers that have given up try again, because their config or their component has changed.
+    /// Lets notifiers that have given up try again, because something has changed.
     pub(super) fn resume(&mut self) {
         self.notifiers.values_mut().for_each(|notifier| notifier.paused_until = Instant::default());
         self.is_changed = true;
@@ -74,13 +77,17 @@ impl Incidents {
 
     pub(super) fn record_events(&mut self, known: &Known, now: Instant, events: &[Event]) {
         self.is_changed = true;
-        let down = events.iter().filter(|it| matches!(it.kind, EventKind::AppDown | EventKind::MemberLeft));
-        for server in down.filter_map(|event| event.member.as_ref()) {
-            self.recent.insert(server.clone(), now);
+        for (kind, server) in events.iter().filter_map(|event| Some((event.kind, event.member.as_ref()?))) {
+            self.resume();
+            match kind {
+                EventKind::AppDown | EventKind::MemberLeft => drop(self.recent.insert(server.clone(), now)),
+                EventKind::MemberDown => drop(self.dead.insert(server.clone())),
+                EventKind::MemberUp => drop(self.dead.remove(server)),
+                EventKind::AppUp | EventKind::Reconcile => {}
+            }
         }
-        // A dead server that is forgotten has not stopped on purpose.
-        let is_dead = |name: &NodeName| known.view.members().get(name).is_none_or(|it| it.state == MemberState::Down);
-        self.recent.retain(|name, time| now.since(*time) < RECENT && !is_dead(name));
+        self.recent.retain(|_, time| now.since(*time) < RECENT);
+        self.dead.retain(|name| known.view.members().contains_key(name));
     }
 }
 
@@ -166,6 +173,7 @@ impl Dispatcher {
             records: &records,
             open: notified.into_iter().flat_map(|it| it.open.iter().copied()).collect(),
             recent: self.incidents.recent.keys().collect(),
+            dead: &self.incidents.dead,
             waited,
             waiting: BTreeMap::new(),
         };
@@ -191,8 +199,11 @@ impl Dispatcher {
             return;
         };
         match (notifier.draft.take(), outcome) {
-            (Some(changes), Outcome::Done) => self.record_notified(known, now, handler, changes),
-            (Some(_), Outcome::Dead | Outcome::Permanent) => notifier.paused_until = now.at + handler.reconcile_every,
+            (Some(changes), Outcome::Done) => {
+                notifier.paused_until = now.at;
+                self.record_notified(known, now, handler, changes);
+            }
+            (Some(_), Outcome::Dead | Outcome::Permanent) => notifier.paused_until = now.at + PAUSE,
             _ => {}
         }
     }
@@ -267,7 +278,7 @@ impl Dispatcher {
             return Vec::new();
         };
         let (records, app) = (self.records(known), event.app.as_ref().filter(|app| server.1.apps.contains_key(*app)));
-        let condition = Condition::of(known, facts, &records, server, app);
+        let condition = Condition::of(known, facts, (&records, &self.incidents.dead), server, app);
         let is_current = match event.kind {
             EventKind::AppUp | EventKind::MemberUp => condition.health == Health::Up,
             _ => matches!(condition.health, Health::Down(_)),

@@ -31,7 +31,7 @@ pub(super) fn attributes(condition: &Condition<'_>) -> Attributes {
         Health::Down(Cause::Stop) => (Some("stop"), None),
         Health::Up | Health::Unknown => (None, None),
     };
-    let dns = (!condition.records.is_empty()).then(|| match condition.is_in_dns {
+    let dns = (!condition.records.is_empty()).then_some(match condition.is_in_dns {
         Some(true) => "in",
         Some(false) => "out",
         None => "unknown",
@@ -104,6 +104,10 @@ fn dns_sentence(known: &Known, group: &[&Condition<'_>]) -> String {
     };
     match why {
         None => format!("{server} {place}: {}.", contents(known, &records)),
+        Some(Obstacle::Pending) if group[0].is_in_dns.is_some() => {
+            let change = if *health == Health::Up { "added to" } else { "removed from" };
+            format!("{server} is being {change} DNS ({}), but the update has not finished yet.", names(&records))
+        }
         Some(why) => format!("{server} {place} ({}): {}.", names(&records), obstacle(*why)),
     }
 }

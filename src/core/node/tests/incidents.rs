@@ -192,7 +192,7 @@ fn open_incident_survives_a_restart_of_all_nodes() {
 
 #[test]
 fn chat_that_was_broken_gets_the_current_state() {
-    for (end, seconds) in [(RunEnd::Retry("status 500".into()), 30), (RunEnd::Permanent("status 404".into()), 300)] {
+    for (end, seconds) in [(RunEnd::Retry("status 500".into()), 30), (RunEnd::Permanent("status 404".into()), 70)] {
         let mut net = Net::with_chat(1, UNCHANGED);
         net.chat_end = Some(end);
         net.set_app(1, false);
@@ -204,6 +204,35 @@ fn chat_that_was_broken_gets_the_current_state() {
         net.chat_end = None;
         assert_eq!(net.messages(seconds), [format!("{CHECK_FAILED} {OUT}")]);
     }
+}
+
+#[test]
+fn refused_message_does_not_silence_the_next_incident() {
+    let mut net = Net::new(1);
+    net.start_with_chat(0, |_, settings| settings.seeds.clear());
+    net.run(50_000);
+    net.chat_end = Some(RunEnd::Permanent("status 403".into()));
+    net.set_app(0, false);
+    net.run(15_000);
+    net.set_app(0, true);
+    net.run(10_000);
+    net.chat_end = None;
+    net.set_app(0, false);
+    assert_eq!(net.messages(15).len(), 1);
+}
+
+#[test]
+fn dead_server_that_is_forgotten_is_no_planned_stop() {
+    let mut net = Net::new(1);
+    (0..2).for_each(|slot| net.start_with_chat(slot, UNCHANGED));
+    net.run(50_000);
+    net.kill(1);
+    assert_eq!(net.messages(40), [""; 0], "one of two is no majority");
+    let now = net.now();
+    net.slots[0].node.as_mut().unwrap().forget(now, &node_name(1)).unwrap();
+    net.drain(0);
+    let expected = "www is down on web2: the server is unreachable. web2 is out of DNS: www.example.org has web1.";
+    assert_eq!(net.messages(40), [expected]);
 }
 
 #[test]

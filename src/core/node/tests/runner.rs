@@ -325,7 +325,11 @@ fn events_wait_while_a_node_loads_its_component() {
         net.trace.clear();
         net.kill(2);
         net.run(15_000);
-        assert_eq!(runners(&net), runs.into_iter().collect(), "the shell runs it as soon as it can");
+        assert_eq!(runners(&net), [1].into());
+        net.components.remove(&0);
+        net.load(0, "dns".parse().unwrap());
+        let heard = net.runs().into_iter().filter(|(.., run)| run.delivery.event.member.is_some());
+        assert_eq!(heard.map(|(_, node, _)| node).collect::<BTreeSet<_>>(), runs.into_iter().collect());
     }
 }
 

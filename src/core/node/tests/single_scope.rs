@@ -206,3 +206,38 @@ fn long_run_delays_neither_dns_nor_a_leave() {
     net.leave(slot);
     net.run_until("it has left", 1000, |net| net.has_left(slot));
 }
+
+#[test]
+fn handler_without_reconcile_gets_each_event_in_turn() {
+    let mut net = Net::new(1);
+    net.settle_with(3, |_, settings| {
+        with_file_handler(settings);
+        (settings.handlers[0].on, settings.handlers[0].values) = (vec![EventKind::AppDown], Vec::new());
+        settings.apps.push(App { name: "api".parse().unwrap(), ..settings.apps[0].clone() });
+    });
+    let (dead, leader) = (follower(&net), (0..3).find(|slot| net.node(*slot).leads(net.now().at)).unwrap());
+    net.kill(dead);
+    net.run(30_000);
+    let apps: Vec<_> = runs_on(&net, leader).iter().map(|(_, run)| run.delivery.event.app.clone().unwrap()).collect();
+    assert_eq!(apps, ["api".parse().unwrap(), www()]);
+}
+
+#[test]
+fn restarted_node_keeps_the_backends_of_an_application_whose_last_server_has_left() {
+    let mut net = Net::new(1);
+    net.settle_with(3, |slot, settings| {
+        with_file_handler(settings);
+        let api = App { name: "api".parse().unwrap(), ..settings.apps[0].clone() };
+        settings.apps.extend((slot == 2).then_some(api));
+    });
+    net.leave(2);
+    net.run(20_000);
+    net.kill(0);
+    net.trace.clear();
+    let mut settings = net.settings(0);
+    with_file_handler(&mut settings);
+    net.start_as(0, settings);
+    net.run(60_000);
+    let runs = runs_on(&net, 0);
+    assert!(!runs.is_empty() && runs.iter().all(|(_, run)| run.snapshot.apps.len() == 2));
+}

@@ -180,6 +180,9 @@ fn results_say_how_far_each_node_has_got() {
     net.run_ends.clear();
     net.run(10_000);
     assert_eq!(states(&results(&mut net)), [Done, NoHandler, Done, Done, Unreachable]);
+    let (now, name) = (net.now(), super::net::node_name(4));
+    net.slots[0].node.as_mut().unwrap().forget(now, &name).unwrap();
+    assert_eq!(states(&results(&mut net))[4], ResultState::Stopped);
     set(&mut net, 0, "v2");
     assert_eq!(results(&mut net)[3].state, Pending, "the result of the earlier revision does not count");
 }

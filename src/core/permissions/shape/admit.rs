@@ -89,6 +89,8 @@ fn mismatch(shapes: &[Shape], text: &str, scope: Scope<'_>) -> Option<String> {
         "has an address, port or name that belongs to no server of the cluster".to_owned()
     } else if matches(Scope::default()) {
         "has an address outside the ranges in `addresses`".to_owned()
+    } else if with_port(text).is_some_and(|text| shapes.iter().any(|shape| shape.matches(&text, Scope::default()))) {
+        "has port 0: set `port` in the [[app]] section of that server".to_owned()
     } else {
         let mut listed: Vec<String> = shapes.iter().take(MAX_LISTED).map(|shape| escaped(&shape.source)).collect();
         if shapes.len() > MAX_LISTED {
@@ -96,6 +98,12 @@ fn mismatch(shapes: &[Shape], text: &str, scope: Scope<'_>) -> Option<String> {
         }
         format!("does not match {}", listed.join(" or "))
     })
+}
+
+/// `text` with a valid port instead of its last `:0`, which the endpoints of an application without a port have.
+fn with_port(text: &str) -> Option<String> {
+    let (before, after) = text.rsplit_once(":0")?;
+    (!after.starts_with(|c: char| c.is_ascii_digit())).then(|| format!("{before}:1{after}"))
 }
 
 /// The start of `text` in quotes, with its invisible characters escaped.

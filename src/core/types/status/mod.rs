@@ -105,7 +105,10 @@ impl Status {
 
     /// One of these applications for which this node is still published, or whose DNS record could never be read.
     pub fn may_be_published_here(&self, is_one: impl Fn(&str) -> bool) -> Option<&str> {
-        let listed = self.receipts.iter().filter(|receipt| receipt.published.contains(&self.node));
+        // Without a DNS handler, other handlers may publish the application.
+        let counts =
+            |receipt: &&ReceiptStatus| receipt.record.is_some() || self.dns.iter().all(|dns| dns.app != receipt.app);
+        let listed = self.receipts.iter().filter(counts).filter(|receipt| receipt.published.contains(&self.node));
         let has_receipt =
             |dns: &DnsStatus| self.receipts.iter().any(|it| (&it.app, &it.handler) == (&dns.app, &dns.handler));
         let unread = self.dns.iter().filter(|dns| dns.failure.is_some() && !has_receipt(dns));

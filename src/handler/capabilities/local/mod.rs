@@ -166,7 +166,7 @@ impl Local {
         })?;
         let egress = self.egress.clone();
         if let Mode::Case(case) = egress.mode() {
-            let reply = self.case.reply(case, call, &members(&snapshot))?;
+            let reply = self.case.reply(case, call, &members(&snapshot, &granted))?;
             return self.count_write(&granted).map(|()| reply);
         }
         let managed = self.admit(&granted, &snapshot)?;
@@ -185,7 +185,7 @@ impl Local {
     fn admit(&self, granted: &Granted<'_>, snapshot: &Snapshot) -> Result<Arc<Managed>, Error> {
         // A run keeps its handler's grants while a reload may remove the section.
         let undefined = || self.error(ErrorKind::Denied, "the config in force has no section of this name");
-        let (managed, members) = (self.managed.clone().ok_or_else(undefined)?, members(snapshot));
+        let (managed, members) = (self.managed.clone().ok_or_else(undefined)?, members(snapshot, granted));
         let admitted = match granted {
             Granted::Put(file, text) => managed.files.get(file).ok_or_else(undefined)?.admit(text, Some(&members)),
             Granted::Run(action, arguments) => {
@@ -274,9 +274,9 @@ fn grant<'c>(call: &'c Call, section: &Handler) -> Result<Granted<'c>, String> {
 }
 
 /// What placeholders may stand for: the members, and the endpoints that the handler sees. An application's port also
-/// counts with the address that its member gossips from, which is often the one in the private network, and with those
-/// that were published earlier, so that an action can name a server that has just been removed.
-fn members(snapshot: &Snapshot) -> Members {
+/// counts with the address that its member gossips from, which is often the one in the private network. An action may
+/// also name addresses that were published earlier, to clean up after a server that has been removed.
+fn members(snapshot: &Snapshot, call: &Granted<'_>) -> Members {
     let gossip: BTreeMap<_, _> = snapshot.members.iter().map(|member| (&member.name, member.address)).collect();
     let mut members = Members {
         names: gossip.keys().map(ToString::to_string).collect(),
@@ -288,7 +288,7 @@ fn members(snapshot: &Snapshot) -> Members {
         let addresses = [endpoint.address].into_iter().chain(gossip.get(&endpoint.member).copied());
         members.endpoints.extend(addresses.map(|address| SocketAddr::new(address, endpoint.port)));
     }
-    for set in snapshot.apps.values() {
+    for set in snapshot.apps.values().filter(|_| matches!(call, Granted::Run(..))) {
         members.addresses.extend(&set.claimed);
         for port in set.endpoints.iter().map(|endpoint| endpoint.port).collect::<BTreeSet<_>>() {
             members.endpoints.extend(set.claimed.iter().map(|address| SocketAddr::new(*address, port)));
@@ -317,13 +317,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn placeholders_match_published_earlier_and_gossip_addresses() {
+    fn placeholders_match_gossip_addresses_and_for_actions_earlier_ones() {
         let text = "[[case]]\nname = \"x\"\nwanted = [\"192.0.2.1\"]\nclaimed = [\"192.0.2.2\"]\nexpect.retry = \"\"";
         let mut snapshot = Cases::parse(text).unwrap().cases[0].snapshot();
         for (member, address) in snapshot.members.iter_mut().zip(["10.0.0.1", "10.0.0.2"]) {
             member.address = address.parse().unwrap();
         }
-        let Members { addresses, endpoints, .. } = members(&snapshot);
+        let Members { addresses, .. } = members(&snapshot, &Granted::Put("hosts".parse().unwrap(), ""));
+        assert_eq!(format!("{addresses:?}"), "{10.0.0.1, 10.0.0.2, 192.0.2.1}");
+        let Members { addresses, endpoints, .. } = members(&snapshot, &Granted::Run("drain".parse().unwrap(), &[]));
         assert_eq!(format!("{addresses:?}"), "{10.0.0.1, 10.0.0.2, 192.0.2.1, 192.0.2.2}");
         assert_eq!(format!("{endpoints:?}"), "{10.0.0.1:80, 192.0.2.1:80, 192.0.2.2:80}");
     }
