@@ -37,7 +37,7 @@ impl Lock {
         let created = DirBuilder::new().recursive(true).mode(0o700).create(directory);
         created.map_err(|error| Error::io("create", directory, error))?;
         if geteuid().is_root() {
-            // Whoever can write a lock file chooses a process for root to kill.
+            // A user who can write a lock file could choose a process for root to kill.
             Trust::own().open_directory(directory, Symlinks::Follow)?;
         }
         let path = directory.join(format!("{name}.lock"));

@@ -1,9 +1,7 @@
-//! Resolves the user that runs a check's command to a user ID and a group ID.
-//!
-//! Only /etc/passwd is read, because a directory service would be queried over the network by code loaded into this
-//! process. Called by the prober when a config is loaded.
+//! Resolves the user that runs a check's command to a user ID and a group ID. Called by the prober when a config is
+//! loaded.
 
-use std::path::Path;
+use crate::sys::accounts::{self, User};
 
 /// The user that runs a command, if it is not the daemon's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,20 +14,12 @@ pub(crate) struct Account {
 
 /// The account of `user`; none if that is the daemon's own.
 pub(crate) fn find(user: &str) -> Result<Option<Account>, String> {
-    let passwd = crate::sys::small_file::read(Path::new("/etc/passwd"));
-    let passwd = passwd.map_err(|error| format!("/etc/passwd cannot be read: {error}"))?;
-    judge(&String::from_utf8_lossy(&passwd), user, rustix::process::geteuid().as_raw())
+    let users = accounts::users().map_err(|error| error.to_string())?;
+    judge(&users, user, rustix::process::geteuid().as_raw())
 }
 
-fn judge(passwd: &str, user: &str, own: u32) -> Result<Option<Account>, String> {
-    let account = passwd.lines().find_map(|line| {
-        let mut fields = line.split(':');
-        if fields.next() != Some(user) {
-            return None;
-        }
-        let user = fields.nth(1)?.parse().ok()?;
-        Some(Account { user, group: fields.next()?.parse().ok()? })
-    });
+fn judge(users: &[User], name: &str, own: u32) -> Result<Option<Account>, String> {
+    let account = users.iter().find(|user| user.name == name).map(|user| Account { user: user.uid, group: user.gid });
     match account {
         None => Err("/etc/passwd has no such user".into()),
         Some(account) if account.user == own => Ok(None),
@@ -47,14 +37,14 @@ mod tests {
 
     #[test]
     fn user_needs_an_exact_name_and_only_root_can_switch() {
-        let passwd =
-            "root:x:0:0:root:/root:/bin/sh\nnagios2:x:7:8::/:/bin/false\nbad:x:y\n\nnagios:x:998:997:,,:/:/bin/false\n";
+        let users = [("root", 0, 0), ("nagios2", 7, 8), ("nagios", 998, 997)];
+        let passwd = &users.map(|(name, uid, gid)| User { name: name.into(), uid, gid, home: "/".into() });
         let account = Account { user: 998, group: 997 };
         assert_eq!(judge(passwd, "nagios", 0), Ok(Some(account)));
         assert_eq!(judge(passwd, "nagios", 998), Ok(None), "it is itself");
         assert!(judge(passwd, "nagios", 5).unwrap_err().starts_with("picored runs as user id 5, and only root"));
         assert_eq!(judge(passwd, "root", 0), Ok(None));
-        for none in ["nagio", "bad", "x", ""] {
+        for none in ["nagio", ""] {
             assert_eq!(judge(passwd, none, 0), Err("/etc/passwd has no such user".into()), "{none}");
         }
     }

@@ -262,7 +262,7 @@ impl Timeline {
         if self.live {
             return Ok(());
         }
-        self.print("The nodes are still compiling a handler. On a busy machine this takes a while.")
+        self.print("The daemons are still compiling a handler. On a busy machine this takes a while.")
     }
 
     /// Writes a step that ended.

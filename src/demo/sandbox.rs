@@ -66,7 +66,7 @@ impl Alert {
         let seconds = begin.elapsed();
 
         let pids_after = self.on_all(Node::pid).await?;
-        ensure!(pids_before == pids_after, "a node restarted: process ids {pids_before:?} became {pids_after:?}");
+        ensure!(pids_before == pids_after, "a daemon restarted: process ids {pids_before:?} became {pids_after:?}");
         let replacement = Replacement { pids_before, pids_after, message_before, message_after };
         Ok(Step { seconds, replacement: Some(replacement), ..Step::default() })
     }

@@ -57,7 +57,7 @@ async fn run_steps(
     tally: &watch::Sender<Tally>,
 ) -> Result<(), Abort> {
     let begin = SystemTime::now();
-    let title = "three servers started, their nodes joined";
+    let title = "three servers started, their daemons joined";
     step(timeline, "nodes-joined", title, async {
         for site in 0..testbed.sites.len() {
             testbed.start_web(site)?;
@@ -135,7 +135,7 @@ async fn run_steps(
     .await?;
 
     let mut alert = None;
-    step(timeline, "handler-replaced", "a handler was replaced while the nodes kept running", async {
+    step(timeline, "handler-replaced", "a handler was replaced while the daemons kept running", async {
         alert.insert(Alert::install(testbed).await?).replace().await
     })
     .await?;
@@ -196,7 +196,7 @@ async fn step(
         tokio::select! {
             result = &mut work => break result,
             _ = ticks.tick() => {
-                let doing = if compilers.are_busy() { " (the nodes are compiling a handler)" } else { "" };
+                let doing = if compilers.are_busy() { " (the daemons are compiling a handler)" } else { "" };
                 timeline.pending(&format!("{title}{doing}"), begin.elapsed()).map_err(Abort::Output)?;
             }
             _ = looks.tick() => {
@@ -210,7 +210,7 @@ async fn step(
             }
             () = sleep_until(end) => {
                 let why = if compilers.are_busy() {
-                    "the nodes are still compiling a handler, but the compilers got no CPU time for"
+                    "the daemons are still compiling a handler, but the compilers got no CPU time for"
                 } else {
                     "timed out after"
                 };

@@ -107,7 +107,7 @@ impl Component {
             http: vec![grant(origin, &["GET", "PATCH"], &[ZONES], &["127.0.0.0/8"])],
             ..handler(self.file())
         };
-        // Whoever is first has it compiled; the others find the code.
+        // The first test compiles it; the others find the code.
         static COMPILED: [OnceCell<()>; 4] = [const { OnceCell::const_new() }; 4];
         let scheme = AuthScheme::Header { header: "x-api-key".into() };
         let (host, handler) = host_with_secret(key, scheme, handler);

@@ -23,7 +23,7 @@ use crate::telemetry::log::{self, printable};
 /// With --fields, each field in the servers' answers is also renamed, one at a time. Some case must fail then, unless the
 /// file lists the field as `unread`. This shows that your cases cover every field that the handler reads.
 ///
-/// With --json: an object with `passed`, `failed` and `cases`, of which each has `file`, `name` and `differences`: a
+/// With --json: an object with `passed`, `failed` and `cases`, each with `file`, `name` and `differences`: a
 /// list of objects with `place`, `expected` and `found`, empty if the case passed.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored handler test handler.wasm cases.toml\n  picored handler test \

@@ -55,7 +55,7 @@ pub enum Subject {
     File,
     /// An `[action.NAME]`.
     Action,
-    /// `[node]`, of which only the tags can change.
+    /// `[node]`. Only its tags can change.
     Node,
 }
 

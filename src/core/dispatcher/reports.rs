@@ -133,12 +133,12 @@ impl Dispatcher {
         if let Some(runs) = self.reports.get(&scope).filter(|_| handler.run_on == RunOn::One) {
             let cleared = Message::Foreign { handler: scope.0, app: app.clone(), addresses: Vec::new() };
             for message in clears_foreign.then_some(cleared).into_iter().chain(runs.messages(known, &scope)) {
-                self.tell_all(known, &message);
+                self.send_to_all(known, &message);
             }
         }
     }
 
-    pub(super) fn tell_all(&mut self, known: &Known, message: &Message) {
+    pub(super) fn send_to_all(&mut self, known: &Known, message: &Message) {
         for member in known.membership.active() {
             self.out.push(Effect::Tell(member.name.clone(), message.clone()));
         }
@@ -219,7 +219,7 @@ impl Dispatcher {
     pub(crate) fn repeat_failures(&mut self, known: &Known) {
         let failed = self.own_reports(known).filter(|(scope, runs)| runs.failure(known, scope).is_some());
         let messages: Vec<_> = failed.flat_map(|(scope, runs)| runs.messages(known, scope)).collect();
-        messages.iter().for_each(|message| self.tell_all(known, message));
+        messages.iter().for_each(|message| self.send_to_all(known, message));
     }
 }
 

@@ -377,7 +377,7 @@ impl Driver {
                 }
                 Output::RollBack { handler } => {
                     self.handlers.roll_back(&handler);
-                    self.tell_notifies(&handler);
+                    self.report_notifier(&handler);
                     self.tell_rights(handler);
                 }
                 Output::RaiseGeneration(generation) => {
@@ -440,7 +440,7 @@ impl Driver {
             _ => None,
         };
         if let Some(handler) = &ready {
-            self.tell_notifies(handler);
+            self.report_notifier(handler);
         }
         self.node.handle(self.clock.now(), input);
         if let Some(handler) = ready {
@@ -449,7 +449,7 @@ impl Driver {
     }
 
     /// Whether the running version asks for incidents.
-    fn tell_notifies(&mut self, handler: &HandlerName) {
+    fn report_notifier(&mut self, handler: &HandlerName) {
         let is_notifier = self.handlers.current(handler).is_some_and(|loaded| loaded.description().is_notifier);
         self.node.handle(self.clock.now(), Input::HandlerNotifies { handler: handler.clone(), is_notifier });
     }

@@ -222,7 +222,7 @@ impl Dispatcher {
         }
         self.persist_notified();
         if let Some(message) = self.notified_message(handler) {
-            self.tell_all(known, &message);
+            self.send_to_all(known, &message);
             self.incidents.notifiers.entry(handler.name.clone()).or_default().repeats = REPEATS;
         }
     }
@@ -267,7 +267,7 @@ impl Dispatcher {
         for handler in &known.settings.handlers {
             if let Some(notifier) = self.incidents.notifiers.get_mut(&handler.name).filter(|it| it.repeats > 0) {
                 notifier.repeats -= 1;
-                self.notified_message(handler).iter().for_each(|message| self.tell_all(known, message));
+                self.notified_message(handler).iter().for_each(|message| self.send_to_all(known, message));
             }
         }
     }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::StatusCode;
-use picored_core::config::Handler;
+use picored_core::config::{Handler, Source};
 use picored_core::dispatcher::is_dns_handler;
 use picored_core::dispatcher::versions::Takeover;
 use picored_core::node::{Input, Invocation};
@@ -80,15 +80,15 @@ impl Handlers {
         let state_dir = state.path().to_owned();
         let slot = |config: Handler| (config.name.clone(), Slot::new(&state_dir, config));
         let slots: BTreeMap<_, _> = handlers.into_iter().map(slot).collect();
-        // Compiling a large component takes many seconds, and must not delay a failover.
-        let (dns, others): (Vec<_>, Vec<_>) =
-            slots.values().map(|slot| &slot.config).partition(|it| is_dns_handler(it));
-        let to_load = dns.into_iter().chain(others).map(|handler| handler.name.clone()).collect();
+        // Compiling a large component takes many seconds, and must not delay a failover or its notice.
+        let mut to_load: Vec<_> = slots.values().map(|slot| &slot.config).collect();
+        to_load.sort_by_key(|it| (!is_dns_handler(it), !matches!(it.source, Source::Builtin(_))));
+        let to_load = to_load.into_iter().map(|handler| handler.name.clone()).collect();
         let runs = Runs::new(metrics.clone(), reports.clone());
         Self { host, state_dir, slots, to_load, is_started: false, metrics, reports, runs }
     }
 
-    /// Loads the handlers one after the other, DNS handlers first, and watches their files.
+    /// Loads the handlers one after the other, DNS handlers and then stock handlers first, and watches their files.
     pub(super) fn start(&mut self) {
         for slot in self.slots.values_mut() {
             slot.watch(&self.reports);
