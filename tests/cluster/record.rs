@@ -205,10 +205,11 @@ async fn another_node_writes_the_record_if_the_provider_refuses_one() {
         };
         node.shows("whose runs fail", is_named).await;
         let said = format!("dns fails for www on {refused}, or runs there much too slowly. The log of");
-        for what in [&["why", "www"][..], &["status"]] {
-            let (_, text, _) = node.told(what).await;
-            assert!(text.contains(&said), "{text}");
-        }
+        let (_, text, _) = node.told(&["why", "www"]).await;
+        assert!(text.contains(&said), "{text}");
+        let is_clear =
+            async || node.told(&["status"]).await.1.contains("\nNothing else needs attention.\n").then_some(());
+        site.until("status omits the failure that another server has made up for", crate::wait::found(is_clear)).await;
     }
 }
 
