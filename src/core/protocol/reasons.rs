@@ -9,7 +9,7 @@ const MAX_CHECKS: usize = 12;
 /// With more different reasons, the others are left out, so that each keeps a useful length.
 const MAX_TEXTS: usize = 3;
 
-/// Each reason with the checks that fail for it. A check is named by [`ShortDigest::of_sight`].
+/// Each reason with the checks that fail for it. A check is named by `ShortDigest::of_sight`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reasons(pub(super) Vec<(String, Vec<ShortDigest>)>);
 
