@@ -1,6 +1,6 @@
 //! The privileged part: writes managed files and runs actions, as far as the config allows.
 //!
-//! The daemon's [`Client`] sends one request to one `picored apply` process, which calls [`serve`]. Under systemd that
+//! The daemon's [`Client`] sends one request to one `picored apply` process, which calls `serve`. Under systemd that
 //! process is root and does not trust the daemon: a request carries only names and text, and paths, commands and shapes
 //! come from the config. Everything except the client is synchronous.
 //!
