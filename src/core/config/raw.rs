@@ -189,7 +189,7 @@ impl<'t> Table<'t> {
         self.list(key, &[',', ' '], findings)
     }
 
-    /// The list of texts at `key`, each of which may contain commas and spaces.
+    /// The list of texts at `key`. A text may contain commas and spaces.
     pub(super) fn phrases(&self, key: &str, findings: &mut Findings) -> Result<Option<Vec<Text<'t>>>, Reported> {
         self.list(key, &[], findings)
     }

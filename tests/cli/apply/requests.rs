@@ -1,4 +1,4 @@
-//! What the privileged part accepts from whom, and the daemon's client.
+//! The privileged part's access control, and the daemon's client.
 
 use std::io::Write;
 use std::os::unix::fs::chown;
