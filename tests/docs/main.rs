@@ -2,6 +2,7 @@
 //! one that does not exist, every command can be typed as it stands, and every link leads somewhere.
 #![allow(clippy::unwrap_used, reason = "a test ends where something is not as it should be")]
 
+mod conformance;
 #[cfg(target_os = "linux")]
 mod examples;
 mod pages;
