@@ -1,18 +1,22 @@
-"""The Python SDK for picored handlers: outcomes, failures, config, files and actions, tags and values, and JSON over
-HTTP. It has no dependencies.
+"""The Python SDK for picored handlers: outcomes, failures, config, files and actions, tags and values, and HTTP with or
+without asyncio. It has no dependencies.
 
 It never retries, because the host does, and it never follows redirects. componentize-py generates `wit_world` from the
 contract. Host functions raise an `Err` with the contract's error in `value`. An exception that escapes from the
 component ends the run as a trap.
 """
 
+import asyncio
 import re
+import sys
 import traceback
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Coroutine, Iterable, Mapping
 from json import JSONEncoder
 from urllib.parse import quote
 
-from componentize_py_types import Err
+import picored_asyncio
+import picored_stdlib
+from componentize_py_types import Err, Ok
 from wit_world import exports
 from wit_world.exports.guest import (
     Delay,
@@ -35,6 +39,13 @@ DIGITS = re.compile("[0-9]{1,10}")
 QUERY = re.compile("[?#]")
 BLANKS = re.compile(r"[\s\x00-\x1f\x7f-\x9f]+")
 ENCODER = JSONEncoder(ensure_ascii=False, separators=(",", ":"))
+
+if sys.platform == "wasi":
+    picored_asyncio.install()
+    picored_stdlib.preserve()
+
+# A plain function or an `async def`.
+Handle = Callable[[Event], Outcome | Coroutine[object, None, Outcome]]
 
 
 class Failure(Exception):
@@ -74,9 +85,11 @@ def invalid(key: str, problem: str) -> Permanent:
     return Permanent(f"config key `{key}`: {problem}")
 
 
-def description(name: str, version: str, summary: str, wants: Iterable[tuple[str, str, str]]) -> Description:
+def description(
+    name: str, version: str, summary: str, wants: Iterable[tuple[str, str, str]], attributes: Iterable[tuple[str, str]] = ()
+) -> Description:
     """Describes a handler. Each of `wants` is a permission that it requests: kind, value and reason."""
-    return Description(name, version, summary, [Want(*want) for want in wants], [])
+    return Description(name, version, summary, [Want(*want) for want in wants], list(attributes))
 
 
 def outcome(changed: bool, text: str, attributes: Iterable[tuple[str, str]] = ()) -> Outcome:
@@ -89,7 +102,7 @@ def dns_record(name: str, foreign: Iterable[object] = ()) -> list[tuple[str, str
     return [("dns-record", name.rstrip(".")), *(("dns-foreign", str(address)) for address in foreign)]
 
 
-def guest(describe: Callable[[], Description], handle: Callable[[Event], Outcome]) -> type[exports.Guest]:
+def guest(describe: Callable[[], Description], handle: Handle) -> type[exports.Guest]:
     """The component's export. If `handle` raises anything other than a failure, the run is retried."""
 
     class Guest(exports.Guest):
@@ -98,19 +111,33 @@ def guest(describe: Callable[[], Description], handle: Callable[[Event], Outcome
 
         def handle(self, event: Event) -> Outcome:
             try:
-                return handle(event)
+                return _call(handle, event)
             except Failure as failure:
                 raise Err(failure.said()) from None
             except Exception as error:
-                place = traceback.extract_tb(error.__traceback__)[-1]
+                # The innermost line outside the standard library.
+                frames = traceback.extract_tb(error.__traceback__)
+                place = [frame for frame in frames if not frame.filename.startswith(("/python/", "<"))][-1]
                 what = one_line(f"{type(error).__name__}: {error}")
                 raise Err(Failure_Retry(f"{what} (line {place.lineno} of {place.filename})")) from None
+            finally:
+                # The interpreter never exits, so nothing else would flush it.
+                sys.stdout.flush()
 
     return Guest
 
 
+def _call(handle: Handle, event: Event) -> Outcome:
+    result = handle(event)
+    if asyncio.iscoroutine(result):
+        result = asyncio.run(result)
+    if not isinstance(result, Outcome):
+        raise Permanent(f"`handle` must return `outcome(changed, text)`, but it returned {one_line(repr(result))}")
+    return result
+
+
 def rehearse(
-    handle: Callable[[Event], Outcome],
+    handle: Handle,
     config: Mapping[str, str],
     endpoints: cluster.EndpointSet,
     answers: Iterable[str],
@@ -118,7 +145,12 @@ def rehearse(
     """Warms up `handle` against a stub of the host. Call it at the end of the module: it then runs during the build, and
     the component keeps the bytecode that CPython has specialised. Each of `answers` answers all requests of one run."""
     body = b""
+
+    async def exchange(request: http.Request) -> Ok[http.Response]:
+        return Ok(http.Response(200, [], body))
+
     stubs = [
+        (picored_asyncio, "exchange", exchange),
         (store, "get", config.get),
         (cluster, "apps", lambda: ["www"]),
         (cluster, "endpoints", lambda app: endpoints),
@@ -137,7 +169,7 @@ def rehearse(
         for answer in answers:
             body = answer.encode()
             for _ in range(REHEARSALS):
-                handle(Event("", "reconcile", None, None, "", 1, b"", []))
+                _call(handle, Event("", "reconcile", None, None, "", 1, b"", []))
     finally:
         for module, name, original in originals:
             setattr(module, name, original)
@@ -251,27 +283,67 @@ def _local_failure(subject: str, error: local.Error) -> Failure:
     return failure
 
 
+def fetch(method: str, url: str, headers: Iterable[tuple[str, str]] = (), body: bytes = b"") -> http.Response:
+    """Sends a request and returns the response, whatever its status. If there is none, it raises the matching failure,
+    which has the `kind` of the host's error."""
+    try:
+        return http.fetch(_request(method, url, headers, body))
+    except Err as error:
+        raise _http_failure(method, url, error.value) from None
+
+
+async def fetch_async(method: str, url: str, headers: Iterable[tuple[str, str]] = (), body: bytes = b"") -> http.Response:
+    """Like `fetch`, but other tasks and their requests run meanwhile."""
+    result = await picored_asyncio.exchange(_request(method, url, headers, body))
+    if isinstance(result, Err):
+        raise _http_failure(method, url, result.value)
+    return result.value
+
+
 def send(method: str, url: str, headers: Iterable[tuple[str, str]] = (), json: object = None) -> str:
     """Sends a request with `json` as its body, and returns the text of a 2xx response. Anything else raises the matching
     failure, which has the `kind` of the host's error if there was no response."""
-    headers = [("user-agent", "picored-handler/0.1.0"), ("accept", "application/json"), *headers]
-    body = b""
-    if json is not None:
-        headers.append(("content-type", "application/json"))
-        body = ENCODER.encode(json).encode()
+    return _text(method, url, fetch(method, url, *_json(headers, json)))
+
+
+async def send_async(method: str, url: str, headers: Iterable[tuple[str, str]] = (), json: object = None) -> str:
+    """Like `send`, but other tasks and their requests run meanwhile."""
+    return _text(method, url, await fetch_async(method, url, *_json(headers, json)))
+
+
+def _request(method: str, url: str, headers: Iterable[tuple[str, str]], body: bytes) -> http.Request:
+    headers = list(headers)
+    # Some servers refuse requests without a user agent.
+    if all(name.lower() != "user-agent" for name, _ in headers):
+        headers.insert(0, ("user-agent", "picored-handler/0.1.0"))
+    return http.Request(method, url, headers, body)
+
+
+def _json(headers: Iterable[tuple[str, str]], json: object) -> tuple[list[tuple[str, str]], bytes]:
+    headers = [("accept", "application/json"), *headers]
+    if json is None:
+        return headers, b""
+    return [*headers, ("content-type", "application/json")], ENCODER.encode(json).encode()
+
+
+def _subject(method: str, url: str) -> str:
     # The query is omitted, because it is long and may be confidential.
-    subject = one_line(f"{method} {QUERY.split(url)[0]}")
-    try:
-        response = http.fetch(http.Request(method, url, headers, body))
-    except Err as error:
-        kind, reason = error.value.kind, one_line(error.value.reason)
-        failure = (Permanent if kind in ("denied", "invalid") else Retry)(f"{subject}: {kind}: {reason}")
-        failure.kind = kind
-        raise failure from None
+    return one_line(f"{method} {QUERY.split(url)[0]}")
+
+
+def _http_failure(method: str, url: str, error: http.Error) -> Failure:
+    # The reason is not truncated, because it ends with advice.
+    reason = f"{_subject(method, url)}: {error.kind}: {error.reason}"
+    failure = (Permanent if error.kind in ("denied", "invalid") else Retry)(reason)
+    failure.kind = error.kind
+    return failure
+
+
+def _text(method: str, url: str, response: http.Response) -> str:
     status = response.status
     if 200 <= status < 300:
         return response.body.decode(errors="replace")
-    reason = f"{subject}: status {status}"
+    reason = f"{_subject(method, url)}: status {status}"
     found = dict(reversed(response.headers))
     message = one_line(response.body[: 8 * LINE].decode(errors="replace"))
     if 300 <= status < 400 and "location" in found:

@@ -1,0 +1,3 @@
+module picored
+
+go 1.24
