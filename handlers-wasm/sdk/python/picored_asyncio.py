@@ -14,8 +14,9 @@ _pending: dict[int, asyncio.Future[Ok[http.Response] | Err[http.Error]]] = {}
 
 async def exchange(request: http.Request) -> Ok[http.Response] | Err[http.Error]:
     """Sends a request while other tasks run. A request that is cancelled may still reach its server."""
-    future = _pending[http.start(request)] = asyncio.get_running_loop().create_future()
-    return await future
+    number = http.start(request)
+    _pending[number] = asyncio.get_running_loop().create_future()
+    return await _pending[number]
 
 
 class _Selector:
