@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -73,19 +74,22 @@ var probes = map[string]func(url string) (string, error){
 		kept = slices.CompactFunc(kept, slices.Equal)
 		return fmt.Sprint(len(kept), " ", len(kept[0]), " ", kept[0][len(kept[0])-1]), err
 	},
-	// 32 MiB stay alive among 250 MiB of garbage, while goroutines call the host.
+	// A ring of blocks stays alive while goroutines replace each block four times, and call the host.
 	"garbage": func(string) (string, error) {
-		kept := make([][]byte, 4096)
-		return "", together(4, func() error {
-			for i := range 2 * len(kept) {
-				if old := kept[i%len(kept)]; old != nil && old[0] != byte(i) || picored.AllConfig().Get("probe") != "garbage" {
+		mebibytes, _ := picored.IntConfig("mebibytes", 1, 1, 64)
+		ring := make([]*[8192]byte, mebibytes*128)
+		err := together(4, func() error {
+			for i, old := range ring {
+				if old != nil && old[0] != byte(i) || i%32 == 0 && picored.AllConfig().Get("probe") != "garbage" {
 					return errors.New("corrupt")
 				}
-				block := make([]byte, 8192)
-				block[0], kept[i%len(kept)] = byte(i), block
+				ring[i] = &[8192]byte{byte(i)}
 			}
 			return nil
 		})
+		var stats runtime.MemStats
+		runtime.ReadMemStats(&stats)
+		return fmt.Sprintf("%d collections, %d MiB", stats.NumGC, stats.Sys>>20), err
 	},
 	"library": func(string) (string, error) {
 		start := time.Now()

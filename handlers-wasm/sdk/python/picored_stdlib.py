@@ -85,4 +85,4 @@ def preserve() -> None:
     for name in EAGER:
         importlib.import_module(name)
     _preserve_time_zones()
-    sys.meta_path.append(SourceArchive(Path(os.__file__).parent))
+    sys.meta_path.append(SourceArchive(Path(zoneinfo.__file__).parents[1]))
