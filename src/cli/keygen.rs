@@ -1,4 +1,4 @@
-//! `picored keygen`: a new cluster key, to standard output or to a new file.
+//! `picored keygen`: a new cluster key, or a new pair of signing keys.
 
 use std::io;
 use std::path::PathBuf;
@@ -6,24 +6,41 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 
+use super::signing_key::{self, Password};
 use crate::storage::state_dir;
 
-/// Make a new cluster key
+/// Make a new cluster key or signing key
 ///
-/// The key is 32 random bytes as one line of base64. All servers of a cluster share one key: make it once and copy it to
-/// each server.
+/// A cluster key is 32 random bytes as one line of base64. All servers of a cluster share one key: make it once and copy it
+/// to each server.
+///
+/// A signing key signs the handlers that you publish, or your changes to a cluster. It has minisign's format. Its password
+/// is asked for at the terminal, or taken from PICORED_KEY_PASSWORD.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  picored keygen --out /etc/picored/key\n  picored keygen | ssh web1 'umask 077; cat \
-                        > /etc/picored/key'"
+                        > /etc/picored/key'\n  picored keygen --signing --out ~/acme.key"
 )]
 pub(super) struct Args {
     /// Write the key to this new file with mode 0600, and create its folder; an existing file is never overwritten
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
+    /// Make a signing key; its public key goes to FILE.pub
+    #[arg(long, requires = "out")]
+    signing: bool,
+    /// Do not encrypt the signing key
+    #[arg(long, requires = "signing")]
+    no_password: bool,
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
+    if let Some(path) = args.out.as_ref().filter(|_| args.signing) {
+        let public = signing_key::create(path, if args.no_password { Password::None } else { Password::Ask })?;
+        let public_path = signing_key::public_path(path);
+        let (path, public_path) = (path.display(), public_path.display());
+        super::print(&format!("private key  {path}\npublic key   {public_path}: {public}\n"))?;
+        return Ok(ExitCode::SUCCESS);
+    }
     let key = state_dir::new_key();
     let Some(path) = &args.out else {
         super::print(&(state_dir::encode_key(&key) + "\n"))?;

@@ -23,6 +23,7 @@ mod notify;
 mod redeliver;
 mod reload;
 mod run;
+mod signing_key;
 mod sim;
 mod status;
 mod values;
