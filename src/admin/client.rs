@@ -144,7 +144,12 @@ pub async fn upgrade(
     component: Vec<u8>,
     provenance: &Provenance,
 ) -> Result<HandlerChange, ClientError> {
-    upload(socket, &Upgrade { handler: handler.clone(), provenance: provenance.clone() }, component).await
+    upload(
+        socket,
+        &Upgrade { handler: handler.clone(), provenance: provenance.clone(), no_downgrade: false },
+        component,
+    )
+    .await
 }
 
 /// Shorthand for [`send`] of a [`Rollback`].

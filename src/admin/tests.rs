@@ -216,7 +216,7 @@ async fn command_and_upload_reach_the_driver_and_its_reply_reaches_the_client() 
         let AnyCall::Handler(HandlerCall::Upgrade(call)) = calls.recv().await.unwrap() else {
             panic!("not an upgrade")
         };
-        let Call { args: Upgrade { handler, provenance }, body: sent, reply } = call;
+        let Call { args: Upgrade { handler, provenance, .. }, body: sent, reply } = call;
         assert_eq!((handler.as_str(), fs::read(sent.path()).unwrap() == component), ("dns", true));
         assert_eq!(provenance, origin);
         assert_eq!(fs::metadata(sent.path()).unwrap().mode() & 0o7777, 0o600);

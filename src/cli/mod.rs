@@ -185,6 +185,11 @@ fn print(text: &str) -> anyhow::Result<()> {
     }
 }
 
+/// Writes to standard error, if anything still reads it.
+fn note(text: &str) {
+    let _ = io::stderr().write_all(text.as_bytes());
+}
+
 /// Writes warnings to standard error, if anything still reads it.
 fn warn(warnings: &[String]) {
     for warning in warnings {

@@ -1,13 +1,14 @@
-//! The pull side of the OCI distribution protocol: manifests and blobs of one repository, over HTTP/1.
+//! The OCI distribution protocol: manifests and blobs of one repository, over HTTP/1.
 //!
 //! Credentials are sent only to the registry and the token server it names. Redirects to other origins are followed
 //! without credentials, and only if the config allows them. Every body has a size limit and is hashed as it arrives.
 
 use std::io::Write;
 
+use bytes::Bytes;
 use http_body_util::BodyExt;
-use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderValue, LINK, LOCATION, RETRY_AFTER};
+use hyper::{Method, StatusCode};
 use picored_core::config::{Reference, Registry};
 use picored_core::permissions::policy::{Origin, Scheme};
 use picored_core::types::digest::Digest;
@@ -18,8 +19,8 @@ use url::Url;
 use super::RegistryError;
 use super::challenge::Challenge;
 use super::credentials::{self, Found};
-use super::manifest::{Descriptor, Index, MANIFEST, Manifest};
-use super::transport::{self, IDLE_TIMEOUT, Reply, origin, tls_for};
+use super::manifest::{Descriptor, Index, MANIFEST, Manifest, sanitize};
+use super::transport::{self, IDLE_TIMEOUT, Payload, Reply, origin, tls_for};
 use crate::net::tls::Tls;
 
 /// Maximum number of redirects per request.
@@ -43,6 +44,8 @@ pub(super) struct Client<'r> {
     authorization: Option<HeaderValue>,
     /// The result of the credential lookup, used for advice when access is denied.
     found: Found,
+    /// Whether the current request writes.
+    is_pushing: bool,
 }
 
 impl<'r> Client<'r> {
@@ -58,7 +61,7 @@ impl<'r> Client<'r> {
             place: place.clone(),
             why: error.to_string(),
         })?;
-        Ok(Self { rules, place, base, tls, reference, authorization: None, found: Found::default() })
+        Ok(Self { rules, place, base, tls, reference, authorization: None, found: Found::default(), is_pushing: false })
     }
 
     /// Fetches a manifest by tag or `sha256:` digest and returns it with its digest, which must match `pinned`.
@@ -72,8 +75,10 @@ impl<'r> Client<'r> {
         let mut text = Vec::new();
         let (_, digest) = self.read("the manifest", answer, MAX_TEXT_BYTES, &mut text).await?;
         if let Some(&pinned) = pinned.filter(|pinned| **pinned != digest) {
+            let is_layer = serde_json::from_slice(&text).is_ok_and(|it: Manifest| it.has_component(&pinned));
             return Err(match name.starts_with("sha256:") {
                 true => RegistryError::Digest { what: "the manifest", wanted: pinned, found: digest },
+                false if is_layer => RegistryError::ComponentDigest { pinned, manifest: Some(digest) },
                 false => RegistryError::Moved { tag: name.to_owned(), now: digest, pinned },
             });
         }
@@ -160,7 +165,8 @@ impl<'r> Client<'r> {
 
     fn denied(&self, place: String, status: StatusCode) -> RegistryError {
         let help = self.found.advice(self.reference.registry());
-        RegistryError::Denied { place, status: status.as_u16(), help }
+        let action = if self.is_pushing { "write" } else { "read" };
+        RegistryError::Denied { place, action, status: status.as_u16(), help }
     }
 
     /// Downloads a small blob (at most `MAX_TEXT_BYTES`) into memory.
@@ -192,17 +198,45 @@ impl<'r> Client<'r> {
         Ok(())
     }
 
-    /// Sends a GET request, handling authentication and redirects, and returns the response if its status is 200.
-    async fn get(&mut self, mut url: Url, what: &str) -> Result<Reply, RegistryError> {
+    /// Whether the repository has a blob with this digest.
+    pub(super) async fn has_blob(&mut self, digest: &Digest) -> bool {
+        self.get(self.url(&format!("blobs/sha256:{digest}")), "blob").await.is_ok()
+    }
+
+    /// Uploads a blob in one piece.
+    pub(super) async fn put_blob(&mut self, digest: &Digest, bytes: Bytes) -> Result<(), RegistryError> {
+        let media_type = "application/octet-stream";
+        let (uploads, empty) = (self.url("blobs/uploads/"), Bytes::new());
+        let start = Payload { method: Method::POST, media_type, bytes: empty };
+        let started = self.send(uploads.clone(), "repository", Some(start)).await?;
+        let mut url = self.redirect_target(&uploads, started.response.headers())?;
+        url.query_pairs_mut().append_pair("digest", &format!("sha256:{digest}"));
+        self.send(url, "upload", Some(Payload { method: Method::PUT, media_type, bytes })).await.map(drop)
+    }
+
+    /// Uploads a manifest whose blobs are there, and lets `tag` name it.
+    pub(super) async fn put_manifest(&mut self, tag: &str, bytes: Bytes) -> Result<(), RegistryError> {
+        let payload = Payload { method: Method::PUT, media_type: MANIFEST, bytes };
+        self.send(self.url(&format!("manifests/{tag}")), "repository", Some(payload)).await.map(drop)
+    }
+
+    async fn get(&mut self, url: Url, what: &str) -> Result<Reply, RegistryError> {
+        self.send(url, what, None).await
+    }
+
+    /// Sends a request, handling authentication and redirects, and returns the response if it reports success.
+    async fn send(&mut self, mut url: Url, what: &str, payload: Option<Payload>) -> Result<Reply, RegistryError> {
         let (mut redirects, mut authenticated) = (0, false);
+        self.is_pushing = payload.is_some();
         loop {
             let is_own = url.origin() == self.base.origin();
             let authorization = self.authorization.as_ref().filter(|_| is_own);
-            let answer = transport::send(&self.tls, &url, authorization, None).await?;
+            let answer = transport::send(&self.tls, &url, authorization, payload.clone()).await?;
             let (status, headers) = (answer.response.status(), answer.response.headers());
             let place = url.host_str().filter(|_| !is_own).unwrap_or(&self.place).to_owned();
             match status {
                 StatusCode::OK => return Ok(answer),
+                StatusCode::CREATED | StatusCode::ACCEPTED if self.is_pushing => return Ok(answer),
                 // Authenticate again even after an earlier success, because tokens expire.
                 StatusCode::UNAUTHORIZED if is_own && !authenticated => {
                     authenticated = true;
@@ -217,9 +251,21 @@ impl<'r> Client<'r> {
                     redirects += 1;
                     url = self.redirect_target(&url, headers)?;
                 }
+                _ if self.is_pushing => {
+                    let why = self.error_message(answer).await;
+                    return Err(RegistryError::Rejected { place, status: status.as_u16(), why });
+                }
                 _ => return Err(RegistryError::Status { place, status: status.as_u16() }),
             }
         }
+    }
+
+    /// The first message in an error response.
+    async fn error_message(&self, answer: Reply) -> String {
+        let mut text = Vec::new();
+        let read = self.read("the error", answer, MAX_TEXT_BYTES, &mut text).await;
+        let body: Option<serde_json::Value> = read.ok().and_then(|_| serde_json::from_slice(&text).ok());
+        sanitize(body.as_ref().and_then(|body| body["errors"][0]["message"].as_str()).unwrap_or("it gives no reason"))
     }
 
     /// Returns the target of a redirect if the config allows following it.
@@ -261,13 +307,21 @@ impl<'r> Client<'r> {
             }
             Some(Challenge::Bearer(bearer)) => bearer,
         };
-        let scope = format!("repository:{}:pull", self.base.path().trim_start_matches("/v2/"));
+        let actions = if self.is_pushing { "pull,push" } else { "pull" };
+        let scope = format!("repository:{}:{actions}", self.base.path().trim_start_matches("/v2/"));
         let url = bearer.token_url(&scope).ok_or_else(|| self.protocol("it names no token server"))?;
         if url.scheme() != "https" && url.origin() != self.base.origin() {
             return Err(self.protocol("its token server does not use HTTPS"));
         }
         let answer = match login.identity.as_ref().and_then(|identity| bearer.form(&scope, identity)) {
-            Some((url, form)) => transport::send(&self.tls, &url, None, Some(form)).await?,
+            Some((url, form)) => {
+                let form = Payload {
+                    method: Method::POST,
+                    media_type: "application/x-www-form-urlencoded",
+                    bytes: form.into(),
+                };
+                transport::send(&self.tls, &url, None, Some(form)).await?
+            }
             None => transport::send(&self.tls, &url, basic.as_ref(), None).await?,
         };
         let (status, headers) = (answer.response.status(), answer.response.headers());

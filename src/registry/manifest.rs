@@ -13,10 +13,12 @@ pub(super) const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 /// A list of manifests.
 pub(super) const INDEX: &str = "application/vnd.oci.image.index.v1+json";
 /// The config media type written by `wkg oci push`.
-const WASM_CONFIG: &str = "application/vnd.wasm.config.v0+json";
+pub(super) const WASM_CONFIG: &str = "application/vnd.wasm.config.v0+json";
 /// The config media type written by `oras push` when it is given no config.
-const EMPTY_CONFIG: &str = "application/vnd.oci.empty.v1+json";
-const WASM: &str = "application/wasm";
+pub(super) const EMPTY_CONFIG: &str = "application/vnd.oci.empty.v1+json";
+pub(super) const WASM: &str = "application/wasm";
+/// The media type of a handler that is a script.
+pub(super) const SCRIPT: &str = "text/javascript";
 /// The media type of cosign's payload, and the annotation that holds its signature.
 const SIMPLE_SIGNING: &str = "application/vnd.dev.cosign.simplesigning.v1+json";
 const COSIGN_SIGNATURE: &str = "dev.cosignproject.cosign/signature";
@@ -81,7 +83,7 @@ impl Descriptor {
 }
 
 /// Truncates untrusted text and keeps it on one line, so that it cannot pass for a message of its own.
-fn sanitize(word: &str) -> String {
+pub(super) fn sanitize(word: &str) -> String {
     printable(&word.chars().take(100).collect::<String>()).into_owned()
 }
 
@@ -92,10 +94,15 @@ impl Manifest {
             return Err(format!("its config is {}, that of a component is {WASM_CONFIG}", self.config.kind()));
         }
         match self.only_layer() {
-            Some(layer) if layer.media_type == WASM => Ok(layer),
-            Some(layer) => Err(format!("its layer is {}, that of a component is {WASM}", layer.kind())),
+            Some(layer) if [WASM, SCRIPT].contains(&layer.media_type.as_str()) => Ok(layer),
+            Some(layer) => Err(format!("its layer is {}, that of a handler is {WASM} or {SCRIPT}", layer.kind())),
             None => Err(format!("it has {} layers, a component has one", self.layers.len())),
         }
+    }
+
+    /// Whether its component has this digest.
+    pub(super) fn has_component(&self, digest: &Digest) -> bool {
+        self.component().and_then(Descriptor::sha256).is_ok_and(|own| own == *digest)
     }
 
     /// Returns the layer if there is exactly one.

@@ -1,5 +1,5 @@
-//! Fetches components from OCI registries, where they are stored as artifacts with a single WebAssembly layer, and
-//! verifies the signatures stored alongside them.
+//! Fetches components from OCI registries, where they are stored as artifacts with a single layer, and verifies the
+//! signatures stored alongside them. `push` stores both.
 //!
 //! Any invalid response aborts the fetch with an error; nothing is retried. Only the CLI uses this module: the daemon
 //! never contacts a registry.
@@ -10,6 +10,7 @@ mod cosign;
 mod credentials;
 mod manifest;
 mod proxy;
+mod push;
 mod signature;
 mod sudo;
 mod transport;
@@ -25,6 +26,7 @@ use picored_core::types::digest::Digest;
 use self::client::Client;
 use self::cosign::Signed;
 use self::manifest::Manifest;
+pub(crate) use self::push::{Artifact, Content, push};
 pub(crate) use self::signature::{Keys, SignatureError};
 
 /// Deadline for the whole fetch, from the first request to the last byte.
@@ -49,8 +51,8 @@ pub(crate) enum RegistryError {
     Slow { place: String },
     #[error("there is no {what} at {place}: check the reference, and that this login may read it")]
     Missing { what: String, place: String },
-    #[error("{place} does not let us read this ({status}){help}")]
-    Denied { place: String, status: u16, help: String },
+    #[error("{place} does not let us {action} this ({status}){help}")]
+    Denied { place: String, action: &'static str, status: u16, help: String },
     #[error("{place} is busy ({status}): try again {when}")]
     Busy { place: String, status: u16, when: String },
     #[error("{place} answers with status {status} where 200 was expected")]
@@ -64,6 +66,21 @@ pub(crate) enum RegistryError {
          wanted, pin that; if the old one is, leave the tag out"
     )]
     Moved { tag: String, now: Digest, pinned: Digest },
+    #[error(
+        "sha256:{pinned} is the digest of the component, but a reference pins that of the manifest: {}",
+        match manifest {
+            Some(manifest) => format!("write @sha256:{manifest}"),
+            None => "`picored handler verify` with the tag prints the pinned reference".to_owned(),
+        }
+    )]
+    ComponentDigest { pinned: Digest, manifest: Option<Digest> },
+    #[error("{place} refuses the upload ({status}): {why}")]
+    Rejected { place: String, status: u16, why: String },
+    #[error(
+        "{reference} exists already with other content, and servers refuse a tag that was moved: use a new tag, or \
+         --force to move this one"
+    )]
+    TagTaken { reference: String },
     #[error("{what} is not what its digest says: sha256:{wanted} was expected, sha256:{found} came")]
     Digest { what: &'static str, wanted: Digest, found: Digest },
     #[error("{what} breaks off after {found} of {wanted} bytes")]
@@ -117,7 +134,14 @@ async fn fetch_all(
 ) -> Result<Fetched, RegistryError> {
     let keys = rules.require.as_ref().map(Keys::read).transpose()?;
     let mut client = Client::new(reference, rules)?;
-    let (digest, manifest) = client.manifest(&reference.asked(), reference.digest()).await?;
+    let found = client.manifest(&reference.asked(), reference.digest()).await;
+    if let (Err(RegistryError::Missing { .. } | RegistryError::Status { .. }), None, Some(&pinned)) =
+        (&found, reference.tag(), reference.digest())
+        && client.has_blob(&pinned).await
+    {
+        return Err(RegistryError::ComponentDigest { pinned, manifest: None });
+    }
+    let (digest, manifest) = found?;
     let pinned = reference.pinned(digest);
     let no_component = |why| RegistryError::NoComponent { reference: pinned.to_string(), why };
     let layer = manifest.component().map_err(no_component)?;
@@ -192,7 +216,7 @@ async fn minisign(
     component: &[u8],
     keys: &Keys,
 ) -> Result<Verdict, RegistryError> {
-    let tag = format!("sha256-{digest}.minisig");
+    let tag = minisign_tag(&digest);
     let Some(manifest) = related_manifest(client, &tag).await? else {
         return Ok(Err(SignatureError::Unsigned { place: format!("under the tag {tag}") }));
     };
@@ -201,4 +225,9 @@ async fn minisign(
     };
     let signature = client.text("the signature", layer).await?;
     Ok(keys.minisign(component, &String::from_utf8_lossy(&signature)))
+}
+
+/// The tag of the minisign signature of the component with this digest.
+fn minisign_tag(component: &Digest) -> String {
+    format!("sha256-{component}.minisig")
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
-use hyper::header::{ACCEPT, AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST, HeaderValue, USER_AGENT};
+use hyper::header::{ACCEPT, AUTHORIZATION, CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, HOST, HeaderValue, USER_AGENT};
 use hyper::{Method, Request, Response};
 use hyper_util::rt::TokioIo;
 use picored_core::config::Registry;
@@ -28,6 +28,8 @@ use crate::net::tls::{self, Tls};
 
 /// Timeout from connecting until the response head arrives, and between two chunks of a body.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// An upload that is slower than this times out.
+const MIN_UPLOAD_BYTES_PER_SECOND: u64 = 16 << 10;
 /// Maximum size of a response head. It is generous because redirects to object stores have long URLs.
 const MAX_HEAD_BYTES: usize = 64 << 10;
 
@@ -50,12 +52,20 @@ pub(super) fn origin(url: &Url) -> Result<Target, Refusal> {
     Target::canonical(&url.origin().ascii_serialization())
 }
 
-/// Sends one request: a GET, or the POST of a `form`.
+/// The method and the body of a request that is not a GET.
+#[derive(Clone)]
+pub(super) struct Payload {
+    pub(super) method: Method,
+    pub(super) media_type: &'static str,
+    pub(super) bytes: Bytes,
+}
+
+/// Sends one request: a GET, unless it has a `payload`.
 pub(super) async fn send(
     tls: &Tls,
     url: &Url,
     authorization: Option<&HeaderValue>,
-    form: Option<String>,
+    payload: Option<Payload>,
 ) -> Result<Reply, RegistryError> {
     let unreachable =
         |why: String| RegistryError::Unreachable { place: url.host_str().unwrap_or_default().to_owned(), why };
@@ -72,24 +82,47 @@ pub(super) async fn send(
     if let Some(authorization) = authorization {
         request.headers_mut().insert(AUTHORIZATION, authorization.clone());
     }
-    if let Some(form) = form {
-        *request.method_mut() = Method::POST;
-        request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/x-www-form-urlencoded"));
-        *request.body_mut() = Full::new(form.into());
+    let mut patience = IDLE_TIMEOUT;
+    if let Some(Payload { method, media_type, bytes }) = payload {
+        patience += Duration::from_secs(bytes.len() as u64 / MIN_UPLOAD_BYTES_PER_SECOND);
+        *request.method_mut() = method;
+        request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
+        // Some registries refuse an empty POST without it.
+        request.headers_mut().insert(CONTENT_LENGTH, bytes.len().into());
+        *request.body_mut() = Full::new(bytes);
     }
     let answer = async {
         let stream = connection(&target).await?;
         match target.scheme() {
             Scheme::Http => exchange(stream, request).await.map_err(|error| error.to_string()),
             Scheme::Https => {
-                let stream = tls.handshake(target.host(), stream).await?;
+                let stream = tls.handshake(target.host(), stream).await.map_err(|why| with_remedy(why, &target))?;
                 exchange(stream, request).await.map_err(|error| error.to_string())
             }
         }
     };
-    let answer =
-        timeout(IDLE_TIMEOUT, answer).await.unwrap_or_else(|_| Err(format!("no answer within {IDLE_TIMEOUT:?}")));
+    let answer = timeout(patience, answer).await.unwrap_or_else(|_| Err(format!("no answer within {patience:?}")));
     answer.map_err(|why| unreachable(why + &proxy::advice(&target)))
+}
+
+/// Adds the remedy to a handshake error if the registry speaks plain HTTP.
+fn with_remedy(why: String, target: &Target) -> String {
+    let registry = format!("{}:{}", target.host(), target.port());
+    let is_local = match target.host() {
+        Host::Address(address) => address.is_loopback(),
+        Host::Name(name) => name == "localhost",
+    };
+    match (why == tls::NOT_TLS, is_local) {
+        (false, _) => why,
+        (true, true) => format!(
+            "{why}: add a [[registry]] section with prefix = \"{registry}\" and plain_http = true to the config, or use \
+             --plain-http to publish"
+        ),
+        (true, false) => format!(
+            "{why}: give the registry a certificate, or forward a local port to it with `ssh -L` and set plain_http = true \
+             in a [[registry]] section for that port"
+        ),
+    }
 }
 
 /// Connects to the server, directly or through a proxy tunnel.

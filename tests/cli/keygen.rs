@@ -37,3 +37,19 @@ fn keygen_writes_a_private_file_and_never_over_one() {
     let below = complaint(1, &["keygen", "--out", path.join("key").to_str().unwrap()]);
     assert!(below.contains(&format!("cannot make the folder {shown}")), "{below}");
 }
+
+#[test]
+fn a_signing_key_is_private_and_needs_a_password_or_the_flag() {
+    let dir = tempfile::tempdir().unwrap();
+    let (private, public) = (dir.path().join("acme.key"), dir.path().join("acme.key.pub"));
+    let arguments = ["keygen", "--signing", "--out", private.to_str().unwrap(), "--no-password"];
+    assert!(complaint(1, &arguments[..4]).contains("--no-password"));
+    assert!(!private.exists() && !public.exists());
+
+    let shown = said(&arguments);
+    assert!(shown.contains(fs::read_to_string(&public).unwrap().lines().last().unwrap()), "{shown}");
+    assert_eq!(fs::metadata(&private).unwrap().mode() & 0o7777, 0o600);
+    fs::remove_file(&private).unwrap();
+    assert!(complaint(1, &arguments).contains("acme.key.pub exists already"));
+    assert!(!private.exists());
+}

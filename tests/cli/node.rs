@@ -12,8 +12,8 @@ use picored_core::publisher::governor::Gate;
 use picored_core::types::name::{AppName, NodeName};
 use picored_core::types::status::{
     AccuserStatus, AppStatus, Evidence, FailingStatus, ForeignStatus, GainStatus, HandlerStatus, HeldStatus,
-    HoldStatus, LastRun, LastUpgrade, MemberStatus, MismatchStatus, MissingAsk, OperatorHoldStatus, PinStatus,
-    ProblemStatus, Status,
+    HoldStatus, LastRun, LastUpgrade, LockStatus, MemberStatus, MismatchStatus, MissingAsk, OperatorHoldStatus,
+    PinStatus, ProblemStatus, Status,
 };
 use picored_core::types::time::Wall;
 use tokio::sync::oneshot;
@@ -128,6 +128,7 @@ pub(crate) fn status() -> Status {
             version: Some("0123456789abcdef".repeat(4)),
             watched: true,
             pin: "unpinned".into(),
+            lock: LockStatus { semver: Some("1.2\n".into()), ..LockStatus::default() },
             pinned: Some(PinStatus { reference: Some("file:/a\nb".into()), signer: Some("somebody".into()) }),
             held: Some(HeldStatus {
                 version: "fedcba9876543210".repeat(4),
@@ -146,7 +147,7 @@ pub(crate) fn status() -> Status {
                 time: "2026-01-31T11:00:00.000Z".into(),
             }),
             run_on: "one".into(),
-            mismatches: vec![MismatchStatus { node: "web2".into(), differs: "config".into() }],
+            mismatches: vec![MismatchStatus { node: "web2".into(), differs: "config".into(), has_failed: false }],
             failing: vec![FailingStatus { node: "web2".into(), scope: Some("www".into()) }],
             pending: 1,
             dead: 2,

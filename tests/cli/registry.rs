@@ -84,8 +84,10 @@ fn faults_of_a_registry_are_named() {
     let endless = Reply::Endless([chunked.as_slice(), &b"4\r\nmore\r\n".repeat(9999)].concat());
     let sent_to = |url: &str| reply("307 Temporary Redirect", &format!("location: {url}\r\n"), b"");
     for (shelf, reference, reason) in [
+        (Shelf::new(), &*format!(":1.0@{}", digest(COMPONENT)), "pins that of the manifest: write @sha256:"),
+        (Shelf::new(), &format!("@{}", digest(COMPONENT)), "is the digest of the component"),
         (Shelf::new(), ":2.0", "there is no 2.0 at 127.0.0.1:"),
-        (Shelf::new(), &*format!(":1.0{other}"), "the tag 1.0 was moved: it names sha256:"),
+        (Shelf::new(), &format!(":1.0{other}"), "the tag 1.0 was moved: it names sha256:"),
         (
             with(&format!("manifests/{}", &other[1..]), typed(MANIFEST)),
             &other,
@@ -398,4 +400,10 @@ fn a_handler_that_is_not_in_the_config_gets_its_section_printed() {
     assert!(section.contains("name = \"web\"") && section.contains("methods = [\"PATCH\"]"), "{section}");
     let config = site.config(&(site.good() + section));
     assert_eq!(command(&["check", "--config", &config]).output().unwrap().status.code(), Some(0), "{section}");
+}
+
+#[test]
+fn a_reference_without_its_scheme_gets_the_remedy() {
+    let said = complaint(1, &["handler", "inspect", "ghcr.io/acme/dns:1.0"]);
+    assert!(said.contains("write oci://ghcr.io/acme/dns:1.0"), "{said}");
 }

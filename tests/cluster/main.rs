@@ -42,6 +42,7 @@ mod status;
 #[path = "../handlers/support.rs"]
 mod support;
 mod swaps;
+mod sync;
 mod three_nodes;
 mod upgrade;
 mod values;

@@ -208,10 +208,10 @@ async fn a_fetched_component_with_more_rights_needs_approval() {
     assert_eq!(handler(&config, &["add", "told"]).await.status.code(), Some(0));
     runs(&node, &old).await;
 
-    // The config names another component, which must be fetched before the reload.
+    // The config names another component. The old one runs until that is fetched.
     let config = site.write(&second);
     let (code, _, said) = node.reload(&[]).await;
-    assert!(code == Some(1) && said.contains("not here yet"), "{said}");
+    assert!(code == Some(0) && said.contains("told keeps its component until"), "{said}");
     runs(&node, &old).await;
     assert_eq!(handler(&config, &["add", "told"]).await.status.code(), Some(0));
     let (code, _, said) = node.reload(&[]).await;

@@ -115,6 +115,8 @@ pub struct Upgrade {
     pub handler: HandlerName,
     /// The component's origin.
     pub provenance: Provenance,
+    /// If the component is an older version, only say so in the response.
+    pub no_downgrade: bool,
 }
 
 impl Command for Upgrade {
@@ -125,25 +127,30 @@ impl Command for Upgrade {
     fn encode(&self, query: &mut Query) -> Vec<String> {
         encode_optional(query, "reference", self.provenance.reference.as_ref());
         encode_optional(query, "signer", self.provenance.signer.as_ref());
+        encode_flag(query, "no-downgrade", self.no_downgrade);
         vec![self.handler.to_string()]
     }
 
     fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
         const MAX_BYTES: usize = 1024;
         let handler = parse_name("handler", &names[0])?;
-        let mut provenance = Provenance::default();
+        let (mut provenance, mut no_downgrade) = (Provenance::default(), false);
         for (key, value) in form_urlencoded::parse(query.as_bytes()) {
             let field = match &*key {
                 "reference" => &mut provenance.reference,
                 "signer" => &mut provenance.signer,
-                _ => return Err(Refusal::bad_request("valid parameters: `reference`, `signer`")),
+                "no-downgrade" => {
+                    no_downgrade = true;
+                    continue;
+                }
+                _ => return Err(Refusal::bad_request("valid parameters: `reference`, `signer`, `no-downgrade`")),
             };
             if value.is_empty() || value.len() > MAX_BYTES || value.chars().any(char::is_control) {
                 return Err(Refusal::bad_request(format!("`{key}` must be one line of 1 to {MAX_BYTES} bytes")));
             }
             *field = Some(value.into_owned());
         }
-        Ok(Self { handler, provenance })
+        Ok(Self { handler, provenance, no_downgrade })
     }
 }
 

@@ -18,8 +18,8 @@ use crate::cli::client::Daemon;
 /// component never gets more than that.
 ///
 /// If the config has no section for this handler, nothing is installed. Instead the command prints a section that grants
-/// what the component asks for: read it, complete it, and paste it into the config. With --json: what `picored handler
-/// upgrade --json` prints, or that section as `section`.
+/// what the component asks for, and nothing else, on standard output: read it, complete it, and add it to the config. With
+/// --json: what `picored handler upgrade --json` prints, or that section as `section`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  picored handler add dns\n  picored handler add dns oci://ghcr.io/acme/dns:1.0\n\n\
@@ -74,7 +74,8 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         if daemon.json {
             crate::cli::print_json(&serde_json::json!({ "handler": name.as_str(), "section": section }))?;
         } else {
-            crate::cli::print(&format!("{}\n{section}", report.text()))?;
+            crate::cli::note(&format!("{}\n", report.text()));
+            crate::cli::print(&section)?;
         }
         let then = if matches!(parse(component.shown())?, Source::Oci(_)) {
             format!(", then `picored handler add {name}`")

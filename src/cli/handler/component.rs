@@ -9,7 +9,8 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use picored_core::config::{Config, Registry, SignatureScheme, Signers, Source};
+use picored_core::config::{Config, Reference, Registry, SignatureScheme, Signers, Source};
+use picored_core::types::digest::Digest;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::admin::Provenance;
@@ -33,8 +34,14 @@ pub(super) fn parse(text: &str) -> anyhow::Result<Source> {
         Some(("builtin", name)) => Source::Builtin(name.to_owned()),
         Some(("file", path)) => Source::File(path.into()),
         Some(("oci", _)) => Source::Oci(text.parse()?),
+        _ if lacks_scheme(text) => bail!("there is no file {text}: for a component in a registry, write oci://{text}"),
         _ => Source::File(text.into()),
     })
+}
+
+/// Whether `text` is no file, but a reference without its `oci://`.
+fn lacks_scheme(text: &str) -> bool {
+    !Path::new(text).exists() && format!("oci://{text}").parse::<Reference>().is_ok()
 }
 
 /// The config whose `[[registry]]` rules apply to `component`: the one on the command line, else the usual one if the
@@ -101,6 +108,11 @@ impl Component {
     /// Its name, for people.
     pub(super) fn shown(&self) -> &str {
         &self.named
+    }
+
+    /// The SHA-256 of its bytes.
+    pub(super) fn digest(&self) -> anyhow::Result<Digest> {
+        Ok(crate::handler::digest(&self.source)?)
     }
 
     /// Its bytes.

@@ -8,11 +8,14 @@ use crate::admin::client;
 use crate::cli::client::Daemon;
 use crate::telemetry::log::printable;
 
+/// A component declares its own version, so the column is limited.
+const MAX_SEMVER_CHARS: usize = 32;
+
 /// List the handlers of a running daemon, their state and missing rights
 ///
-/// VERSION is the start of the component's SHA-256, and why this component runs: `pinned` in `picored.lock`, `builtin` if
-/// it is part of picored, or `unpinned` if the handler's file is watched. MISSING counts the rights that a handler asks
-/// for and the config does not grant.
+/// VERSION is the component's semantic version, the start of its SHA-256, and why it runs: `pinned` in `picored.lock`,
+/// `builtin` if it is part of picored, or `unpinned` if the handler's file is watched. MISSING counts the rights that a
+/// handler asks for and the config does not grant.
 ///
 /// Below the table: where a component came from if not from SOURCE, and who signed it; new components that wait for
 /// `picored handler approve`; and the lines that grant missing rights. With --json: an array of objects as in `handlers`
@@ -63,9 +66,13 @@ fn text(handlers: &[HandlerStatus]) -> String {
 fn row(handler: &HandlerStatus) -> [String; 6] {
     let last = handler.last.as_ref().map_or_else(|| "-".into(), |last| format!("{}: {}", last.outcome, last.text));
     let missing = if handler.missing.is_empty() { "-".to_owned() } else { handler.missing.len().to_string() };
-    let version = handler
-        .version
-        .as_ref()
-        .map_or_else(|| "-".into(), |version| format!("{} {}", crate::cli::short(version), handler.pin));
-    [handler.name.clone(), handler.source.clone(), version, handler.state.clone(), missing, last]
+    let version = handler.version.as_ref().map_or_else(
+        || "-".into(),
+        |digest| {
+            let semver: String = handler.lock.semver.iter().flat_map(|it| it.chars().take(MAX_SEMVER_CHARS)).collect();
+            format!("{semver} {} {}", crate::cli::short(digest), handler.pin).trim_start().to_owned()
+        },
+    );
+    let state = if handler.state.is_empty() { "compiling" } else { &handler.state };
+    [handler.name.clone(), handler.source.clone(), version, state.to_owned(), missing, last]
 }

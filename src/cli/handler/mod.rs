@@ -13,6 +13,7 @@ mod remove;
 mod rollback;
 mod run;
 mod section;
+mod sync;
 mod test;
 mod upgrade;
 mod verify;
@@ -43,6 +44,7 @@ enum Verb {
     Approve(approve::Args),
     Rollback(rollback::Args),
     Remove(remove::Args),
+    Sync(sync::Args),
     Inspect(inspect::Args),
     Verify(verify::Args),
     Run(run::Args),
@@ -59,6 +61,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         Verb::Approve(args) => approve::run(args),
         Verb::Rollback(args) => rollback::run(args),
         Verb::Remove(args) => remove::run(args),
+        Verb::Sync(args) => sync::run(args),
         Verb::Inspect(args) => inspect::run(args),
         Verb::Verify(args) => verify::run(args),
         Verb::Run(args) => run::run(args),

@@ -9,7 +9,8 @@ use picored_core::types::status::{HandlerStatus, PinStatus};
 
 use super::component::{Component, parse, unless_interrupted};
 use super::verify::minisign_keys;
-use crate::admin::client;
+use crate::admin::client::{self, ClientError};
+use crate::admin::{HandlerChange, Provenance, Upgrade};
 use crate::cli::client::Daemon;
 
 /// Replace the component of a handler while the daemon runs
@@ -90,8 +91,38 @@ pub(super) fn demanded(config: &Config, name: &HandlerName, daemon: &Daemon) -> 
 
 /// Hands the component to the node, and tells what became of it.
 pub(super) fn send(name: &HandlerName, component: &Component, daemon: &Daemon) -> anyhow::Result<ExitCode> {
-    let (socket, bytes) = (daemon.socket()?, component.read()?);
-    let change =
-        unless_interrupted(async { Ok(client::upgrade(&socket, name, bytes, component.provenance()).await?) })?;
-    super::show(&change, daemon.json)
+    let bytes = component.read()?;
+    if was_rolled_back(&running(name, daemon)?, component)? {
+        crate::cli::warn(&[format!("{} was rolled back before, and is installed again", component.shown())]);
+    }
+    super::show(&install(name, bytes, component.provenance(), daemon)?, daemon.json)
+}
+
+/// Whether the node has gone back from this component.
+pub(super) fn was_rolled_back(handler: &HandlerStatus, component: &Component) -> anyhow::Result<bool> {
+    let Some(rolled_back) = &handler.lock.rolled_back else { return Ok(false) };
+    Ok(rolled_back.version == component.digest()?.to_string())
+}
+
+/// Uploads a component. A downgrade is announced before it happens.
+pub(super) fn install(
+    name: &HandlerName,
+    bytes: Vec<u8>,
+    provenance: &Provenance,
+    daemon: &Daemon,
+) -> anyhow::Result<HandlerChange> {
+    let socket = daemon.socket()?;
+    let upload = |no_downgrade| {
+        let command = Upgrade { handler: name.clone(), provenance: provenance.clone(), no_downgrade };
+        unless_interrupted(async { Ok(client::upload(&socket, &command, bytes.clone()).await) })
+    };
+    match upload(true)? {
+        Ok(HandlerChange { downgrade: Some([old, new]), .. }) => {
+            crate::cli::warn(&[format!("{name} is about to be downgraded from {old} to {new}")]);
+        }
+        // The daemon is of 0.2.0, which lacks the parameter.
+        Err(ClientError::Refused { status: 400, .. }) => {}
+        change => return Ok(change?),
+    }
+    Ok(upload(false)??)
 }

@@ -44,22 +44,33 @@ impl Difference {
 /// First it finds the config that most nodes have, whether they can run the handler yet or not. Otherwise a restart
 /// would change the result for a few seconds. Then it finds the component that most nodes with this config have loaded.
 /// It is `None` only if none of them has loaded one, so a node that cannot load its component steps aside for one that
-/// has. In a tie, the one on the node with the smallest name wins.
-pub fn agreed<'a>(said: impl Iterator<Item = (&'a NodeName, &'a HandlerTag)> + Clone) -> Option<Agreed> {
-    let config = most(said.clone().map(|(node, tag)| (node, tag.config)))?;
+/// has. A component that `has_failed` counts only if there is no other. In a tie, the one on the node with the smallest
+/// name wins.
+pub fn agreed<'a>(
+    said: impl Iterator<Item = (&'a NodeName, &'a HandlerTag)> + Clone,
+    has_failed: impl Fn(ShortDigest) -> bool,
+) -> Option<Agreed> {
+    let config = most(said.clone().map(|(node, tag)| (node, tag.config)), |_| false)?;
     let same = said.filter(|(_, tag)| tag.config == config);
-    let component = most(same.filter_map(|(node, tag)| Some((node, tag.component?))));
+    let component = most(same.filter_map(|(node, tag)| Some((node, tag.component?))), has_failed);
     Some(Agreed { config, component })
 }
 
-fn most<'a>(votes: impl Iterator<Item = (&'a NodeName, ShortDigest)>) -> Option<ShortDigest> {
+fn most<'a>(
+    votes: impl Iterator<Item = (&'a NodeName, ShortDigest)>,
+    is_last_resort: impl Fn(ShortDigest) -> bool,
+) -> Option<ShortDigest> {
     let mut groups: BTreeMap<ShortDigest, (usize, Reverse<&NodeName>)> = BTreeMap::new();
     for (node, digest) in votes {
         let (count, smallest) = groups.entry(digest).or_insert((0, Reverse(node)));
         *count += 1;
         *smallest = Reverse(node).max(*smallest);
     }
-    groups.into_iter().max_by_key(|(_, group)| *group).map(|(digest, _)| digest)
+    let is_contested = groups.len() > 1;
+    groups
+        .into_iter()
+        .max_by_key(|(digest, group)| (is_contested && !is_last_resort(*digest), *group))
+        .map(|(digest, _)| digest)
 }
 
 impl Agreed {
@@ -95,6 +106,8 @@ mod tests {
 
     /// Config and component; 0: not loaded.
     type Said = (u8, u8);
+    /// A component that a node has rolled back.
+    const FAILED: u8 = 99;
 
     /// The result for nodes `a`, `b`, ... with these tags, which must be the same in both orders.
     fn agree(said: &[Said]) -> Option<HandlerTag> {
@@ -103,8 +116,9 @@ mod tests {
             .zip('a'..)
             .map(|((config, component), name)| (NodeName::new(&name.to_string()).unwrap(), tag(*config, *component)))
             .collect();
-        let forth = agreed(nodes.iter().map(|(node, tag)| (node, tag)));
-        assert_eq!(forth, agreed(nodes.iter().rev().map(|(node, tag)| (node, tag))), "{said:?}");
+        let has_failed = |component| Some(component) == tag(0, FAILED).component;
+        let forth = agreed(nodes.iter().map(|(node, tag)| (node, tag)), has_failed);
+        assert_eq!(forth, agreed(nodes.iter().rev().map(|(node, tag)| (node, tag)), has_failed), "{said:?}");
         forth.map(|Agreed { config, component }| HandlerTag { config, component, ..tag(0, 0) })
     }
 
@@ -129,6 +143,12 @@ mod tests {
             assert_eq!(agree(said), Some(tag(config, component)), "{said:?}");
         }
         assert_eq!(agree(&[]), None);
+    }
+
+    #[test]
+    fn a_failed_component_counts_only_if_there_is_no_other() {
+        assert_eq!(agree(&[(1, FAILED), (1, FAILED), (1, 2)]), Some(tag(1, 2)));
+        assert_eq!(agree(&[(1, FAILED), (1, FAILED), (1, 0), (2, 2)]), Some(tag(1, FAILED)));
     }
 
     #[test]

@@ -49,7 +49,7 @@ use crate::protocol::values::Store;
 use crate::publisher::governor::Governor;
 use crate::types::event::{DeliveryId, Event};
 use crate::types::name::{HandlerName, NodeName};
-use crate::types::status::{HeldStatus, LastRun, LastUpgrade, MissingAsk, PinStatus};
+use crate::types::status::{HeldStatus, LastRun, LastUpgrade, LockStatus, MissingAsk, PinStatus};
 use crate::types::time::{Instant, Wall};
 
 pub use self::compat::is_dns_handler;
@@ -100,6 +100,8 @@ struct HandlerBook {
     upgrade: Option<LastUpgrade>,
     pinned: Option<Box<PinStatus>>,
     held: Option<Box<HeldStatus>>,
+    lock: LockStatus,
+    rejection: upgrade::Rejection,
     watch: changes::Watch,
     runs: single_scope::Runs,
 }

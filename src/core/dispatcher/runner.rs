@@ -28,6 +28,17 @@ struct Candidate<'a> {
     failing: &'a [ShortDigest],
 }
 
+fn agreed_among<'a>(claims: impl Iterator<Item = Candidate<'a>> + Clone) -> Option<Agreed> {
+    let has_failed = |component| rejecter(claims.clone(), component).is_some();
+    agreed(claims.clone().map(|claim| (claim.node, claim.tag)), has_failed)
+}
+
+fn rejecter<'a>(claims: impl Iterator<Item = Candidate<'a>>, component: ShortDigest) -> Option<&'a NodeName> {
+    let mut claims = claims.filter(|claim| !claim.failing.is_empty()).peekable();
+    let version = ShortDigest::of_version(claims.peek()?.tag.name, component);
+    claims.find(|claim| claim.failing.contains(&version)).map(|claim| claim.node)
+}
+
 impl Dispatcher {
     fn claims<'a>(known: &'a Known, handler: &HandlerName) -> impl Iterator<Item = Candidate<'a>> + Clone {
         let (own, name) = (&known.settings.name, ShortDigest::of_name(handler));
@@ -45,7 +56,22 @@ impl Dispatcher {
     }
 
     fn agreed(known: &Known, handler: &HandlerName) -> Option<Agreed> {
-        agreed(Self::claims(known, handler).map(|claim| (claim.node, claim.tag)))
+        agreed_among(Self::claims(known, handler))
+    }
+
+    /// The first live node that has rolled back this component of `handler` because it failed.
+    pub(super) fn rejecter<'a>(
+        known: &'a Known,
+        handler: &HandlerName,
+        component: ShortDigest,
+    ) -> Option<&'a NodeName> {
+        rejecter(Self::claims(known, handler), component)
+    }
+
+    /// Whether `node` has a component of `handler` that another node has rolled back.
+    pub(super) fn has_rejected_component(known: &Known, handler: &HandlerName, node: &NodeName) -> bool {
+        let component = Self::claims(known, handler).find(|claim| claim.node == node).and_then(|it| it.tag.component);
+        component.is_some_and(|component| Self::rejecter(known, handler, component).is_some())
     }
 
     /// The node that runs a scope. If several do, this node is named if it is one of them.
@@ -60,7 +86,7 @@ impl Dispatcher {
         }
         // Collected once: this takes all members, and it is needed for each scope at every change.
         let claims: Vec<_> = Self::claims(known, &key.handler).collect();
-        let agreed = agreed(claims.iter().map(|claim| (claim.node, claim.tag)))?;
+        let agreed = agreed_among(claims.iter().copied())?;
         match handler.run_on {
             RunOn::One => {
                 let leader = facts.leader?;

@@ -107,8 +107,8 @@ impl Dispatcher {
         status.collect()
     }
 
-    /// The failed scopes for this node's state. A node that fails in more than one scope of a handler is taken to fail
-    /// in all.
+    /// The failed scopes and rejected components for this node's state. A node that fails in more than one scope of a
+    /// handler is taken to fail in all.
     pub(crate) fn failing_tags(&self) -> Vec<ShortDigest> {
         let mut scopes: BTreeMap<&HandlerName, Vec<&ScopeKey>> = BTreeMap::new();
         for key in self.failing.keys() {
@@ -118,7 +118,7 @@ impl Dispatcher {
             [key] => ShortDigest::of_scope(handler, key.scope()),
             _ => ShortDigest::of_name(handler),
         });
-        tags.take(MAX_FAILING).collect()
+        tags.chain(self.rejected_tags()).take(MAX_FAILING).collect()
     }
 
     /// Another node's run has succeeded, so the provider works again.

@@ -30,7 +30,11 @@ impl Dispatcher {
                 mismatches: book
                     .into_iter()
                     .flat_map(|book| &book.mismatches)
-                    .map(|(node, differs)| MismatchStatus { node: node.to_string(), differs: differs.as_str().into() })
+                    .map(|(node, differs)| MismatchStatus {
+                        node: node.to_string(),
+                        differs: differs.as_str().into(),
+                        has_failed: Self::has_rejected_component(known, &handler.name, node),
+                    })
                     .collect(),
                 failing: Self::failing_status(known, handler),
                 missing: book.map_or_else(Vec::new, |book| book.missing.clone()),
@@ -39,6 +43,7 @@ impl Dispatcher {
                 pin: book.map_or("", |book| book.pin(handler)).to_owned(),
                 pinned: book.and_then(|book| book.pinned.as_deref().cloned()),
                 held: book.and_then(|book| book.held.as_deref().cloned()),
+                lock: book.map(|book| book.lock.clone()).unwrap_or_default(),
                 upgrade: book.and_then(|book| book.upgrade.clone()),
                 pending: self.ledger.pending(&handler.name),
                 dead: self.ledger.dead().iter().filter(|letter| letter.handler == handler.name).count(),

@@ -82,7 +82,17 @@ impl Versions {
         if trial.failures < TRIAL_RUNS || trial.before_fails {
             return None;
         }
-        let before = trial.before;
+        self.end_trial()
+    }
+
+    /// Whether the last run of the current version failed.
+    pub fn fails(&self) -> bool {
+        self.fails
+    }
+
+    /// If the current version is on trial, the version before takes over and is returned.
+    pub fn end_trial(&mut self) -> Option<Digest> {
+        let before = self.trial.as_ref()?.before;
         *self = Self { current: Some(before), fails: false, trial: None };
         Some(before)
     }

@@ -28,7 +28,8 @@ use crate::types::event::{DeliveryId, Event, Outcome, RunEnd};
 use crate::types::name::{AppName, ClusterName, HandlerName, HoldName, NodeName, ValueKey};
 use crate::types::snapshot::Snapshot;
 use crate::types::status::{
-    Evidence, HeldStatus, LeaderStatus, MissingAsk, NameClaimStatus, PinStatus, ProblemStatus, RenewedStatus,
+    Evidence, HeldStatus, LeaderStatus, LockStatus, MissingAsk, NameClaimStatus, PinStatus, ProblemStatus,
+    RenewedStatus,
 };
 use crate::types::tag::{Tags, Text};
 use crate::types::time::Wall;
@@ -205,6 +206,8 @@ pub enum Input {
         pinned: Option<Box<PinStatus>>,
         /// The component that waits for an operator's approval.
         held: Option<Box<HeldStatus>>,
+        /// The rest.
+        lock: Box<LockStatus>,
     },
     /// A version of a handler takes over: every run that starts from now on uses it.
     HandlerReady {

@@ -177,8 +177,8 @@ impl Node {
             Input::HandlerNotifies { handler, is_notifier } => {
                 Local::set_notifier(&mut self.known, handler, is_notifier);
             }
-            Input::HandlerLock { handler, pinned, held } => {
-                self.dispatcher(now, |it, _, _| it.on_lock(&handler, pinned, held));
+            Input::HandlerLock { handler, pinned, held, lock } => {
+                self.dispatcher(now, |it, _, _| it.on_lock(&handler, pinned, held, *lock));
             }
             Input::HandlerReady { handler, version, takeover } => {
                 self.dispatcher(now, |it, known, facts| it.on_ready(known, facts, now, &handler, version, takeover));

@@ -85,6 +85,8 @@ fn version(text: &str) -> Option<Version> {
 pub enum Consent {
     /// Not at all: its source just has a new component.
     None,
+    /// As [`Self::SameRights`], unless it is an older version: the operator is to hear of that first.
+    NoDowngrade,
     /// An operator installed it without seeing its rights.
     SameRights,
     /// An operator has seen its rights and approved it.
@@ -112,9 +114,21 @@ pub struct Locked {
     /// components are compared with its rights.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced: Option<Pin>,
+    /// The component that was rolled back last, unless it was installed again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rolled_back: Option<RolledBack>,
     /// Whether the pinned component is unknown because the lock file was damaged. Then every component needs approval.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_lost: bool,
+}
+
+/// A component that was rolled back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RolledBack {
+    /// Its digest.
+    pub sha256: Digest,
+    /// Whether its runs failed; otherwise an operator rolled it back.
+    pub has_failed: bool,
 }
 
 impl Locked {
@@ -130,6 +144,7 @@ impl Locked {
             Some(known) if known.is_of(handler) => Self { source: handler.source.to_string(), ..known },
             known => Self {
                 is_lost: known.as_ref().is_some_and(|known| known.is_lost),
+                rolled_back: known.as_ref().and_then(|known| known.rolled_back),
                 replaced: known.and_then(|known| known.pinned.or(known.replaced)),
                 ..Self::new(handler)
             },
@@ -139,17 +154,27 @@ impl Locked {
     /// Whether the entry is for this handler's source. It is also if the config now names another artifact that was
     /// already fetched.
     pub fn is_of(&self, handler: &Handler) -> bool {
+        !handler.watch && (self.is_fetched_from(&handler.source) || self.source == handler.source.to_string())
+    }
+
+    /// Whether the pinned component was fetched by a reference that `source` names.
+    fn is_fetched_from(&self, source: &Source) -> bool {
         let fetched = || self.pinned.as_ref()?.reference.as_ref()?.parse().ok();
-        let is_same = match &handler.source {
-            Source::Oci(wanted) => fetched().is_some_and(|fetched| wanted.names(&fetched)),
-            _ => false,
-        };
-        !handler.watch && (is_same || self.source == handler.source.to_string())
+        matches!(source, Source::Oci(wanted) if fetched().is_some_and(|fetched| wanted.names(&fetched)))
+    }
+
+    /// Whether another component is pinned than `source` names. For a file, its content at the last look counts.
+    pub fn differs_from(&self, source: &Source) -> bool {
+        self.pinned.as_ref().is_some_and(|pinned| match source {
+            Source::Builtin(_) => true,
+            Source::File(_) => self.source_sha256 != Some(pinned.sha256),
+            Source::Oci(_) => !self.is_fetched_from(source),
+        })
     }
 
     /// Whether the entry is empty.
     pub fn is_empty(&self) -> bool {
-        self.pinned.is_none() && self.held.is_none() && self.replaced.is_none() && !self.is_lost
+        self.components().chain(&self.replaced).next().is_none() && self.rolled_back.is_none() && !self.is_lost
     }
 
     /// All components of the entry.
@@ -175,11 +200,12 @@ impl Locked {
             return is_pinned;
         }
         let is_odd = |own: &Pin| new.gains(own).next().is_some() || self.oddity(&new, own).is_some();
-        if consent == Consent::SameRights && !is_pinned && self.measure(own).is_some_and(is_odd) {
+        if consent != Consent::Full && !is_pinned && self.measure(own).is_some_and(is_odd) {
             self.held = Some(new);
             return false;
         }
         (self.held, self.replaced, self.is_lost) = (None, None, false);
+        self.rolled_back.take_if(|it| it.sha256 == new.sha256);
         let before = self.pinned.replace(new);
         if !is_pinned {
             self.before = before;
@@ -212,8 +238,15 @@ impl Locked {
     }
 
     /// Pins the component that was pinned before. If there was none, the built-in one runs.
-    pub fn go_back(&mut self) {
-        self.pinned = self.before.take();
+    pub fn go_back(&mut self, has_failed: bool) {
+        let left = std::mem::replace(&mut self.pinned, self.before.take());
+        self.rolled_back = left.map(|pin| RolledBack { sha256: pin.sha256, has_failed }).or(self.rolled_back);
+    }
+
+    /// Lets the built-in component run instead of the pinned one.
+    pub fn unpin(&mut self) {
+        self.before = self.pinned.take().or(self.before.take());
+        self.held = None;
     }
 
     /// The component that waits for approval, and the rights that it would gain. `own` is the component that runs if
@@ -411,9 +444,9 @@ mod tests {
             assert!(locked.offer(plain(number), Consent::SameRights, None));
         }
         assert_eq!(numbers(&locked), [3, 2, 0]);
-        locked.go_back();
+        locked.go_back(false);
         assert_eq!(numbers(&locked), [2, 0, 0]);
-        locked.go_back();
+        locked.go_back(false);
         assert!(locked.is_empty());
     }
 

@@ -173,6 +173,11 @@ impl ShortDigest {
         Self::of_bytes([handler.as_str(), scope].join("\0").as_bytes())
     }
 
+    /// The digest of a component of the handler with this name.
+    pub(crate) fn of_version(handler: Self, component: Self) -> Self {
+        Self::of_bytes(&[&handler.0[..], b"\0\0\0", &component.0].concat())
+    }
+
     /// The digest of the DNS records that the handler with this name maintains for `app`.
     pub(crate) fn of_records(handler: Self, app: &AppName) -> Self {
         Self::of_bytes(&[&handler.0[..], b"\0\0", app.as_str().as_bytes()].concat())

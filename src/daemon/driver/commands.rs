@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use picored_core::node::{BeatError, Held, HoldError, Input, Maintenance, ManualError, Notice, ValueError};
+use picored_core::permissions::lock::Consent;
 use picored_core::types::event::{DeliveryId, EventKind, RunEnd};
 use picored_core::types::name::{AppName, HandlerName, HoldName, NodeName, ValueKey};
 use picored_core::types::tag::Text;
@@ -45,7 +46,8 @@ impl Driver {
         match call {
             HandlerCall::Run(Call { args, reply, .. }) => self.run_manually(&args, reply),
             HandlerCall::Upgrade(Call { args, body, reply }) => {
-                self.change_handler(args.handler, Order::Upgrade(body, args.provenance), reply);
+                let consent = if args.no_downgrade { Consent::NoDowngrade } else { Consent::SameRights };
+                self.change_handler(args.handler, Order::Upgrade(body, args.provenance, consent), reply);
             }
             HandlerCall::Approve(Call { args, reply, .. }) => match args.digest() {
                 Ok(digest) => self.change_handler(args.handler, Order::Approve(digest), reply),

@@ -13,7 +13,7 @@ use picored_core::dispatcher::versions::Takeover;
 use picored_core::node::{Input, Invocation};
 use picored_core::permissions::lock::{Consent, Locked, Pin};
 use picored_core::types::digest::Digest;
-use picored_core::types::status::PinStatus;
+use picored_core::types::status::{LockStatus, PinStatus, RolledBackStatus};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -83,7 +83,7 @@ impl Slot {
 
     /// Runs the version that the config names. Returns whether its file holds another one now.
     pub(super) fn begin(&mut self, found: Found) -> io::Result<bool> {
-        let Found { loaded, pin, source, consent: _ } = found;
+        let Found { loaded, pin, source, consent } = found;
         let mut locked = self.locked()?;
         if let Some(new) = pin.clone().filter(|_| locked.is_lost) {
             let (name, version) = (&self.config.name, new.sha256);
@@ -98,7 +98,11 @@ impl Slot {
         let digest = |pin: &Option<Pin>| pin.as_ref().map(|pin| pin.sha256);
         let is_known = digest(&locked.pinned) == digest(&pin);
         if !is_known {
-            if locked.pinned.is_none() {
+            if consent == Consent::None {
+                let (handler, version, source) = (&self.config.name, loaded.digest().short(), &self.config.source);
+                let text = "the component of the earlier source runs on; `picored handler sync` installs the new one";
+                tracing::warn!(target: "picored::handler", %handler, version, %source, "{text}");
+            } else if locked.pinned.is_none() {
                 locked.source_sha256 = source;
                 let (handler, version, source) = (&self.config.name, loaded.digest().short(), &self.config.source);
                 tracing::info!(target: "picored::handler", %handler, version, %source, "pinned");
@@ -139,11 +143,15 @@ impl Slot {
         let downgrade = older.map(|(new, old)| [old.version.clone(), new.version.clone()]);
         let takes_over = match pin {
             _ if takeover == Takeover::Rollback => {
-                locked.go_back();
+                locked.go_back(false);
                 true
             }
-            // A watched file.
-            None => true,
+            _ if consent == Consent::NoDowngrade && downgrade.is_some() => false,
+            // A watched file, or the built-in component.
+            None => {
+                locked.unpin();
+                true
+            }
             Some(pin) => {
                 if consent != Consent::None {
                     // An operator's decision is newer than the file.
@@ -152,7 +160,7 @@ impl Slot {
                 locked.offer(pin, consent, own.as_ref())
             }
         };
-        let held = if takes_over {
+        let held = if takes_over || consent == Consent::NoDowngrade && downgrade.is_some() {
             None
         } else {
             locked.held_status(own.as_ref(), |kind, value| want_status(kind, value, &self.config))
@@ -178,7 +186,7 @@ impl Slot {
     pub(super) fn go_back(&mut self) -> bool {
         let Some(before) = self.previous.take() else { return false };
         let noted = self.locked().and_then(|mut locked| {
-            locked.go_back();
+            locked.go_back(true);
             self.components.lock(locked)
         });
         if let Err(error) = noted {
@@ -197,7 +205,15 @@ impl Slot {
         });
         let held =
             locked.held_status(self.own().as_ref(), |kind, value| want_status(kind, value, &self.config)).map(Box::new);
+        let semver = self.current.as_ref().map(|loaded| loaded.description().version.clone());
+        let lock = Box::new(LockStatus {
+            semver: semver.filter(|version| !version.is_empty()),
+            differs_from_config: locked.differs_from(&self.config.source),
+            rolled_back: locked
+                .rolled_back
+                .map(|it| RolledBackStatus { version: it.sha256.to_string(), has_failed: it.has_failed }),
+        });
         let pinned = locked.pinned.map(|Pin { reference, signer, .. }| Box::new(PinStatus { reference, signer }));
-        Input::HandlerLock { handler: self.config.name.clone(), pinned, held }
+        Input::HandlerLock { handler: self.config.name.clone(), pinned, held, lock }
     }
 }

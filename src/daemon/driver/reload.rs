@@ -253,16 +253,17 @@ async fn prepare(
             |handler: &&Handler| !old.handlers.contains(handler) || (handler.watch && replaced.contains(&handler.name));
         for handler in config.handlers.iter().filter(is_new) {
             let name = handler.name.clone();
-            let before = standing.get(&name).and_then(|standing| standing.current.clone());
+            let running = standing.get(&name).and_then(|standing| standing.current.clone());
             // A component in a registry may be fetched later, unless the handler runs something now.
-            let may_wait = before.is_none() && matches!(handler.source, Source::Oci(_));
+            let may_wait = running.is_none() && matches!(handler.source, Source::Oci(_));
             let components = Components::new(state_dir.clone(), name.clone());
-            let version = versions::of_config(&host, &components, handler, before).await;
+            let version = versions::of_config(&host, &components, handler, running.clone()).await;
             let version = match version {
                 Err(reason) if !may_wait => return Err(unusable(format!("handler {name}: {reason}"))),
                 version => version,
             };
             if let Ok(version) = &version {
+                warnings.extend(version.warning(&name, running.as_deref()));
                 warnings.extend(config_lint::of_handler(&version.loaded, &config, Some(&apps)).await);
             }
             found.insert(name, version);

@@ -12,6 +12,7 @@ use hyper::StatusCode;
 use picored_core::config::{Handler, Source};
 use picored_core::permissions::lock::{Consent, Locked, Pin, needs_pin};
 use picored_core::types::digest::Digest;
+use picored_core::types::name::HandlerName;
 
 use crate::admin::{Provenance, Refusal, Upload};
 use crate::handler::{self, Description, Host, LoadError, Loaded, MAX_COMPONENT_BYTES};
@@ -26,6 +27,17 @@ pub(super) struct Found {
     pub(super) source: Option<Digest>,
     /// Who agreed to it.
     pub(super) consent: Consent,
+}
+
+impl Found {
+    /// What an operator should know before a reload lets it replace `running`.
+    pub(super) fn warning(&self, name: &HandlerName, running: Option<&Loaded>) -> Option<String> {
+        if self.consent == Consent::None {
+            return Some(format!("{name} keeps its component until `picored handler sync` fetches the new one"));
+        }
+        let [old, new] = [running?, &self.loaded].map(|loaded| pin(loaded, Provenance::default()));
+        new.is_older_than(&old).then(|| format!("{name} is downgraded from {} to {}", old.version, new.version))
+    }
 }
 
 /// The lock's entry for a component that has described itself.
@@ -44,7 +56,50 @@ pub(super) fn pin(loaded: &Loaded, provenance: Provenance) -> Pin {
 }
 
 /// The version that the config and the lock name: the pinned one, or at first use what the source holds.
+///
+/// If the source is new and its component cannot run, the component of the earlier source runs on. While the handler runs
+/// (`before`), this holds only for a component that is yet to be fetched, so that a reload still refuses a wrong file.
 pub(super) async fn of_config(
+    host: &Host,
+    components: &Components,
+    config: &Handler,
+    before: Option<Arc<Loaded>>,
+) -> Result<Found, String> {
+    match of_source(host, components, config, before.clone()).await {
+        Err(reason) if needs_pin(config) && (before.is_none() || matches!(config.source, Source::Oci(_))) => {
+            Box::pin(of_earlier_source(host, components, config, before)).await.ok_or(reason)
+        }
+        found => found,
+    }
+}
+
+/// The version that ran before the config named another source.
+async fn of_earlier_source(
+    host: &Host,
+    components: &Components,
+    config: &Handler,
+    before: Option<Arc<Loaded>>,
+) -> Option<Found> {
+    let (kept, wanted) = (components.clone(), config.clone());
+    let found = apart(move || {
+        let earlier = kept.locked().ok()?.filter(|locked| !locked.is_of(&wanted) && !locked.is_lost)?;
+        let (place, provenance) = match earlier.pinned {
+            Some(pin) => (intact(&kept, &pin).ok()?, Provenance { reference: pin.reference, signer: pin.signer }),
+            None => {
+                let bytes = handler::builtin(earlier.source.strip_prefix("builtin:")?).ok()?;
+                let place = Source::File(kept.path(&kept.keep_bytes(bytes).ok()?));
+                (place, Provenance { reference: Some(earlier.source), signer: None })
+            }
+        };
+        let file = matches!(wanted.source, Source::File(_)).then(|| handler::digest(&wanted.source).ok()).flatten();
+        Some((place, provenance, file))
+    });
+    let (place, provenance, source) = found.await.ok()??;
+    let loaded = host.load_after(&at(config, &place), before).await.ok()?;
+    Some(Found { pin: Some(pin(&loaded, provenance)), loaded, source, consent: Consent::None })
+}
+
+async fn of_source(
     host: &Host,
     components: &Components,
     config: &Handler,
@@ -59,6 +114,12 @@ pub(super) async fn of_config(
         None if needs_pin(config) && is_kept => {
             let new = pin(&loaded, Provenance::default());
             // Another source, which no operator has approved yet.
+            if locked.rolled_back.is_some_and(|it| it.sha256 == new.sha256) {
+                let Handler { name, source, .. } = config;
+                return Err(format!(
+                    "{source} was rolled back. To try it again, type `picored handler upgrade {name} {source}`"
+                ));
+            }
             locked.measure(own.as_ref()).map_or(Ok(()), |own| no_more_than(&new, own, config))?;
             Some(new)
         }
@@ -173,7 +234,7 @@ pub(super) async fn of_upload(
     components: Components,
     config: Handler,
     before: Option<Arc<Loaded>>,
-    (upload, provenance): (Upload, Provenance),
+    (upload, provenance, consent): (Upload, Provenance, Consent),
 ) -> Result<Found, Refusal> {
     const NAME: &str = "the component";
     let source = config.source.clone();
@@ -182,7 +243,7 @@ pub(super) async fn of_upload(
         handler::digest(&sent).map_err(|error| unfit(told(&error, &sent, NAME)))?;
         let digest = keep(&components, upload.path());
         let digest = digest.map_err(|reason| Refusal::new(StatusCode::INSUFFICIENT_STORAGE, reason))?;
-        let held = matches!(source, Source::File(_)).then(|| handler::digest(&source).ok()).flatten();
+        let held = handler::digest(&source).ok();
         Ok((digest, Source::File(components.path(&digest)), held))
     });
     let (digest, place, source) = kept.await.map_err(fault)??;
@@ -193,8 +254,10 @@ pub(super) async fn of_upload(
             loaded.map_err(|error| unfit(told(&error, &place, NAME)))?
         }
     };
-    let pin = Some(pin(&loaded, provenance));
-    Ok(Found { loaded, pin, source, consent: Consent::SameRights })
+    // The built-in component is not pinned, so that the next release of picored replaces it.
+    let is_builtin = !needs_pin(&config) && source == Some(digest);
+    let pin = (!is_builtin).then(|| pin(&loaded, provenance));
+    Ok(Found { loaded, pin, source: source.filter(|_| needs_pin(&config)), consent })
 }
 
 /// The version that waits for approval, if it is `version`.

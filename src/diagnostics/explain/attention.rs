@@ -86,7 +86,11 @@ fn not_returned(status @ Status { node, state, unseen, .. }: &Status) -> Option<
 
 /// Reports a node whose handler differs from the majority's. During an upgrade, the first servers appear to have a
 /// different config.
-fn mismatch(handler: &str, MismatchStatus { node, differs }: &MismatchStatus, status: &Status) -> Finding {
+fn mismatch(handler: &str, MismatchStatus { node, differs, has_failed }: &MismatchStatus, status: &Status) -> Finding {
+    if *has_failed {
+        let text = format!("{node} does not run {handler}: its component has failed on another server");
+        return (text, format!("Run `picored handler rollback {handler}` on {node}, or install a version that works."));
+    }
     let release = |member: &MemberStatus| member.release.clone().filter(|_| member.state == "alive");
     let own = status.members.iter().find(|member| member.name == *node).and_then(release);
     let releases: BTreeSet<_> = status.members.iter().filter_map(release).collect();
@@ -174,6 +178,9 @@ fn of_handler(handler: &HandlerStatus, status: &Status) -> Vec<Finding> {
         let remedy = "This takes seconds, on an overloaded machine minutes.".to_owned();
         found.push((format!("{name} cannot run yet on {node}: its component is still being compiled"), remedy));
     }
+    if handler.lock.differs_from_config && held.is_none() {
+        found.push(differs_from_config(handler, node));
+    }
     if !missing.is_empty() {
         let text = format!("{name} asks for {} that it is not granted", super::plural(missing.len(), "right"));
         found.push((text, "`picored handler list` shows the lines that grant them.".into()));
@@ -181,6 +188,16 @@ fn of_handler(handler: &HandlerStatus, status: &Status) -> Vec<Finding> {
     found.extend(mismatches.iter().map(|it| mismatch(name, it, status)));
     found.extend(stand_ins(name, failing.iter().filter(|it| !has_stand_in(status, name, it.scope.as_deref()))));
     found
+}
+
+fn differs_from_config(HandlerStatus { name, source, pinned, lock, .. }: &HandlerStatus, node: &str) -> Finding {
+    let origin = pinned.as_ref().and_then(|pinned| pinned.reference.as_deref()).unwrap_or("an earlier component");
+    let text = format!("{name} runs {origin} on {node}, but the config names {source}");
+    let remedy = match lock.rolled_back {
+        Some(_) => "A newer component was rolled back. Change `source` to a version that works.",
+        None => "`picored handler sync` installs what the config names. To keep what runs, change `source`.",
+    };
+    (text, remedy.into())
 }
 
 /// Reports, by application, the nodes where a handler fails, so that other nodes run it instead.
@@ -257,7 +274,8 @@ mod tests {
         for (member, release) in status.members.iter_mut().zip(["0.2.0", "0.1.0", "0.1.0", "0.1.0"]) {
             member.release = Some(release.into());
         }
-        let differs = |differs: &str| MismatchStatus { node: "web1".into(), differs: differs.into() };
+        let differs =
+            |differs: &str| MismatchStatus { node: "web1".into(), differs: differs.into(), has_failed: false };
         let (text, remedy) = mismatch("dns", &differs("config"), &status);
         assert_eq!(text, "web1 does not run dns yet, as the servers have picored 0.1.0 and 0.2.0");
         assert_eq!(remedy, "Go on with the upgrade, until all have the same.");
@@ -331,7 +349,7 @@ mod tests {
             name: "dns".into(),
             state: "there is no such file".into(),
             missing: vec![missing],
-            mismatches: vec![MismatchStatus { node: "web2".into(), differs: "config".into() }],
+            mismatches: vec![MismatchStatus { node: "web2".into(), differs: "config".into(), has_failed: false }],
             failing: ["web3", "web4"].map(|node| FailingStatus { node: node.into(), scope: Some("www".into()) }).into(),
             ..HandlerStatus::default()
         };

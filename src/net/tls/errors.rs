@@ -6,6 +6,8 @@ use picored_core::types::time::Wall;
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error};
 
+/// The message for a server that answers a handshake in another protocol.
+pub(crate) const NOT_TLS: &str = "the server does not speak TLS here";
 /// At most this many names of a certificate are shown.
 const NAMES: usize = 8;
 
@@ -30,7 +32,7 @@ fn inner(error: &io::Error) -> Option<&Error> {
 fn words(error: &Error, name: &str) -> String {
     match error {
         Error::InvalidCertificate(wrong) => format!("the server's certificate {}", certificate(wrong, name)),
-        Error::InvalidMessage(_) => "the server does not speak TLS here".into(),
+        Error::InvalidMessage(_) => NOT_TLS.into(),
         Error::PeerIncompatible(why) => {
             format!("the server has no TLS in common with picored, which speaks 1.2 and 1.3: {}", plain(why))
         }

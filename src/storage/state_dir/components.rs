@@ -113,11 +113,16 @@ impl Components {
 
     /// Copies at most `at_most` bytes of the file `from` to the disk. The lock does not name the copy yet.
     pub fn keep(&self, from: &Path, at_most: u64) -> io::Result<Digest> {
+        self.keep_bytes(File::open(from)?.take(at_most))
+    }
+
+    /// Like [`Self::keep`], for a component that is not in a file.
+    pub fn keep_bytes(&self, from: impl Read) -> io::Result<Digest> {
         static DRAFTS: AtomicU64 = AtomicU64::new(0);
         let folder = self.folder();
         DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
         let draft = folder.join(format!("draft-{}", DRAFTS.fetch_add(1, Ordering::Relaxed)));
-        let kept = copy(from, &draft, at_most).and_then(|digest| {
+        let kept = copy(from, &draft).and_then(|digest| {
             fs::rename(&draft, self.path(&digest))?;
             // The directory may be new as well.
             for folder in [&folder, &self.state_dir.join(FOLDER)] {
@@ -134,10 +139,9 @@ impl Components {
 }
 
 /// Copies and hashes.
-fn copy(from: &Path, to: &Path, at_most: u64) -> io::Result<Digest> {
+fn copy(mut from: impl Read, to: &Path) -> io::Result<Digest> {
     // A draft left by a crash is overwritten.
     let mut copy = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(to)?;
-    let mut from = File::open(from)?.take(at_most);
     let (mut context, mut chunk) = (Context::new(&SHA256), vec![0; 64 << 10]);
     loop {
         let count = from.read(&mut chunk)?;

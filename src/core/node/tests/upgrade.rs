@@ -1,6 +1,6 @@
 //! Another version of a handler takes over while its node runs. If it fails, the previous one comes back.
 
-use super::net::{Line, Net, What};
+use super::net::{Line, Net, What, seeds};
 use super::{Input, Notice};
 use crate::dispatcher::versions::Takeover;
 use crate::types::digest::Digest;
@@ -108,14 +108,19 @@ fn a_pending_approval_is_reported_once_and_shown() {
     for (held, told) in [(None, 0), (held("a"), 1), (held("a"), 1), (held("b"), 2), (None, 2), (held("b"), 3)] {
         net.handle(
             0,
-            Input::HandlerLock { handler: handler.clone(), pinned: Some(Box::default()), held: held.clone() },
+            Input::HandlerLock {
+                handler: handler.clone(),
+                pinned: Some(Box::default()),
+                held: held.clone(),
+                lock: Box::default(),
+            },
         );
         let notices = net.trace.iter().filter(|line| matches!(line.what, What::Notice(Notice::UpgradeHeld { .. })));
         assert_eq!(notices.count(), told, "{held:?}");
         let shown = net.node(0).status().handlers.remove(0);
         assert_eq!((shown.held.map(Box::new), shown.pin.as_str()), (held, "pinned"));
     }
-    net.handle(0, Input::HandlerLock { handler, pinned: None, held: None });
+    net.handle(0, Input::HandlerLock { handler, pinned: None, held: None, lock: Box::default() });
     assert_eq!(net.node(0).status().handlers[0].pin, "builtin");
 }
 
@@ -128,4 +133,89 @@ fn a_version_that_the_operator_restores_stays() {
     net.run(1000);
     assert_eq!(net.outcomes(), [Outcome::Done, Outcome::Done]);
     assert_eq!(shown(&net), (OLD.to_string(), "rolled-back".into(), String::new()));
+}
+
+fn upgrade(net: &mut Net, slot: usize) {
+    net.components.insert(slot, 2);
+    let handler = handler(net);
+    net.load(slot, handler);
+}
+
+fn running(net: &Net) -> Vec<Digest> {
+    net.versions.values().map(|versions| versions[0]).collect()
+}
+
+/// Five nodes, and a new version that always traps.
+fn with_broken_version(seed: u64) -> Net {
+    let mut net = Net::settled(seed, 5);
+    net.bad_version = Some((NEW, RunEnd::Stopped(StopReason::Trap, "unreachable".into())));
+    net
+}
+
+#[test]
+fn all_nodes_follow_a_rollback_after_upgrades_one_by_one() {
+    for seed in seeds(5) {
+        for pause_ms in [0, 3000, 60_000] {
+            let mut net = with_broken_version(seed);
+            for slot in 0..5 {
+                upgrade(&mut net, slot);
+                net.run(pause_ms);
+            }
+            net.run_until("all are back", 120_000, |net| running(net) == [OLD; 5]);
+            net.set_app(3, false);
+            net.run_until("the old version removes it", 15_000, |net| net.record.len() == 4);
+        }
+    }
+}
+
+#[test]
+fn a_rejected_version_is_not_in_charge_although_most_nodes_cannot_go_back() {
+    for seed in seeds(5) {
+        let mut net = with_broken_version(seed);
+        let on_trial = net.writer.unwrap();
+        for slot in (0..5).filter(|slot| *slot != on_trial) {
+            // As after a restart, these have no version to go back to.
+            net.versions.insert(slot, vec![NEW]);
+            let handler = handler(&net);
+            net.handle(slot, Input::HandlerReady { handler, version: NEW, takeover: Takeover::Load });
+        }
+        upgrade(&mut net, on_trial);
+        net.run_until("it is back", 600_000, |net| net.versions[&on_trial] == [OLD]);
+        net.set_app((on_trial + 1) % 5, false);
+        net.run_until("the old version removes it", 15_000, |net| net.record.len() == 4);
+        let status = net.node(on_trial).status().handlers.remove(0);
+        assert_eq!(status.state, "ready");
+        assert_eq!(status.mismatches.iter().filter(|it| it.has_failed).count(), 4);
+    }
+}
+
+#[test]
+fn a_rejected_version_can_be_installed_again() {
+    let mut net = with_broken_version(1);
+    (0..5).for_each(|slot| upgrade(&mut net, slot));
+    net.run_until("all are back", 120_000, |net| running(net) == [OLD; 5]);
+    net.run(10_000);
+    net.bad_version = None;
+    for slot in 0..5 {
+        upgrade(&mut net, slot);
+        net.run(5000);
+    }
+    assert_eq!(running(&net), [NEW; 5]);
+    assert_eq!(net.node(0).status().handlers[0].mismatches, []);
+}
+
+#[test]
+fn a_node_on_which_both_versions_fail_does_not_keep_others_from_running() {
+    let mut net = Net::settled(1, 3);
+    let unlucky = net.writer.unwrap();
+    for slot in (0..3).filter(|slot| *slot != unlucky) {
+        net.versions.insert(slot, vec![NEW]);
+        let handler = handler(&net);
+        net.handle(slot, Input::HandlerReady { handler, version: NEW, takeover: Takeover::Load });
+    }
+    net.run_ends.insert(unlucky, RunEnd::Retry("no route to the provider".into()));
+    upgrade(&mut net, unlucky);
+    net.run_until("it is back", 1_200_000, |net| net.versions[&unlucky] == [OLD]);
+    net.set_app((unlucky + 1) % 3, false);
+    net.run_until("the new version removes it", 15_000, |net| net.record.len() == 2);
 }

@@ -25,6 +25,9 @@ pub struct HandlerStatus {
     /// The component that waits for `picored handler approve`.
     #[serde(default)]
     pub held: Option<HeldStatus>,
+    /// What else the lock says about the component.
+    #[serde(flatten)]
+    pub lock: LockStatus,
     /// How the last upgrade or rollback since the start went.
     pub upgrade: Option<LastUpgrade>,
     /// Rights that it asks for and that the config does not grant; it is refused what needs them.
@@ -57,6 +60,27 @@ pub struct HandlerStatus {
     pub succeeded: std::collections::BTreeMap<String, String>,
     /// How the last run ended.
     pub last: Option<LastRun>,
+}
+
+/// The running component's relation to the config and to earlier components.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LockStatus {
+    /// The semantic version that it declares.
+    pub semver: Option<String>,
+    /// Whether it is another component than `source` names.
+    pub differs_from_config: bool,
+    /// The component that was rolled back last, unless it was installed again.
+    pub rolled_back: Option<RolledBackStatus>,
+}
+
+/// A component that was rolled back.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RolledBackStatus {
+    /// Its SHA-256 in hexadecimal digits.
+    pub version: String,
+    /// Whether its runs failed; otherwise an operator rolled it back.
+    pub has_failed: bool,
 }
 
 /// Something that a handler asks for and is not granted.
@@ -130,6 +154,9 @@ pub struct MismatchStatus {
     pub node: String,
     /// `config`, `component`, or `config and component`.
     pub differs: String,
+    /// Whether its component has failed on another node, which has rolled it back.
+    #[serde(default)]
+    pub has_failed: bool,
 }
 
 /// A node whose runs of a handler fail, so that another runs it there.

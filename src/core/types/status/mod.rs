@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 
 pub use self::dns::{DnsFailure, DnsStatus};
 pub use self::handler::{
-    FailingStatus, GainStatus, HandlerStatus, HeldStatus, LastRun, LastUpgrade, MismatchStatus, MissingAsk, PinStatus,
+    FailingStatus, GainStatus, HandlerStatus, HeldStatus, LastRun, LastUpgrade, LockStatus, MismatchStatus, MissingAsk,
+    PinStatus, RolledBackStatus,
 };
 use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
 use crate::types::tag::Tags;

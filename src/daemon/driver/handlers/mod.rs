@@ -51,7 +51,7 @@ pub(super) struct Handlers {
 /// An operator's order about a handler's versions.
 pub(super) enum Order {
     /// Run this component, which comes from there.
-    Upgrade(Upload, Provenance),
+    Upgrade(Upload, Provenance, Consent),
     /// Run the component that waits for approval, if it is this one.
     Approve(Digest),
     /// Run the version before.
@@ -191,8 +191,8 @@ impl Handlers {
         let (host, components, config) = (self.host.clone(), slot.components.clone(), slot.config.clone());
         let before = slot.current.clone();
         match (order, slot.previous.clone()) {
-            (Order::Upgrade(component, provenance), _) => {
-                let found = versions::of_upload(host, components, config, before, (component, provenance));
+            (Order::Upgrade(component, provenance, consent), _) => {
+                let found = versions::of_upload(host, components, config, before, (component, provenance, consent));
                 self.prepare(name, Takeover::Upgrade, Some(reply), async { found.await.map(Some) });
             }
             (Order::Approve(version), _) => {

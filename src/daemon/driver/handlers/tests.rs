@@ -52,7 +52,7 @@ fn tell(
 fn upgrade(dir: &Path, handler: &'static str, number: u8) -> Change {
     let path = dir.join(format!("sent-{number}"));
     fs::write(&path, [COMPONENT, &[0, 3, 1, b'n', number]].concat()).unwrap();
-    (handler, Order::Upgrade(Upload::of(path), Provenance::default()))
+    (handler, Order::Upgrade(Upload::of(path), Provenance::default(), Consent::SameRights))
 }
 
 #[tokio::test]

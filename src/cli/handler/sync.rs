@@ -1,0 +1,187 @@
+//! `picored handler sync`: makes each handler run the component that the config names.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use picored_core::config::diff::Kind;
+use picored_core::config::{Config, Handler, Source};
+use picored_core::types::status::HandlerStatus;
+use serde::Serialize;
+
+use super::component::Component;
+use super::upgrade;
+use crate::admin::{Approve, HandlerChange, Provenance, Reload, client};
+use crate::cli::client::Daemon;
+use crate::telemetry::log::printable;
+
+/// How often a daemon that has just started is asked whether its handlers are compiled.
+const POLL: Duration = Duration::from_millis(200);
+
+/// Make what runs equal to the config, for configuration management
+///
+/// The daemon reloads its config. Then each handler that runs another component than its `source` names gets that one,
+/// fetched and verified as by `picored handler upgrade`. A second call changes nothing, and needs no registry. Handlers
+/// with a signed section or a watched file are left alone.
+///
+/// The last line is `changed` or `unchanged`. With --json: an object with `changed`, `reloaded`, and `handlers`, each with
+/// `handler`, `changed`, `version`, and `error` if it still differs.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:\n  picored handler sync\n  picored handler sync --json | jq .changed\n\n\
+                        Exit code 1 if a handler still differs from the config.")]
+pub(super) struct Args {
+    /// Also run components that ask for more than their predecessors; the config's grants still limit them
+    #[arg(long)]
+    approve: bool,
+    /// Also install components that were rolled back
+    #[arg(long)]
+    retry: bool,
+    /// Only show what would change
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    daemon: Daemon,
+}
+
+#[derive(Serialize)]
+struct Report {
+    changed: bool,
+    reloaded: bool,
+    handlers: Vec<Synced>,
+}
+
+#[derive(Serialize)]
+struct Synced {
+    handler: String,
+    changed: bool,
+    version: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+}
+
+pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
+    let Args { dry_run, daemon, .. } = args;
+    let config = daemon.config()?.with_context(|| {
+        format!("there is no config at {}: name it with --config", crate::storage::config_file::USUAL)
+    })?;
+    let mut report = Report { changed: false, reloaded: false, handlers: Vec::new() };
+    // A reload would take a new file without announcing a downgrade, or refuse one that asks for more. So these come first.
+    let before = compiled_handlers(daemon)?;
+    let (files, others): (Vec<_>, Vec<_>) = config.handlers.iter().partition(|handler| {
+        matches!(handler.source, Source::File(_)) && find(&before, handler).is_some_and(has_component)
+    });
+    report.handlers.extend(files.into_iter().map(|handler| sync(args, &config, handler, find(&before, handler))));
+    let reload =
+        daemon.send(&Reload { dry_run: *dry_run }).inspect_err(|_| crate::cli::note(&report.lines(*dry_run)))?;
+    if reload.plan.needs_restart() {
+        bail!("only a restart can apply a change of {}: restart picored", reload.plan.restart.join(", "));
+    }
+    crate::cli::warn(&reload.warnings);
+    let after = compiled_handlers(daemon)?;
+    report.handlers.extend(others.into_iter().map(|handler| sync(args, &config, handler, find(&after, handler))));
+    report.reloaded = reload.plan.changes.iter().any(|change| change.change != Kind::Held);
+    report.changed = report.reloaded || report.handlers.iter().any(|synced| synced.changed);
+    if daemon.json {
+        crate::cli::print_json(&report)?;
+    } else {
+        crate::cli::print(&(report.lines(*dry_run) + if report.changed { "changed\n" } else { "unchanged\n" }))?;
+    }
+    Ok(if report.handlers.iter().all(|it| it.error.is_none()) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn find<'a>(handlers: &'a [HandlerStatus], handler: &Handler) -> Option<&'a HandlerStatus> {
+    handlers.iter().find(|status| status.name == handler.name.as_str())
+}
+
+/// Whether the handler runs something that an upload can replace.
+fn has_component(status: &HandlerStatus) -> bool {
+    status.version.is_some() && !status.watched
+}
+
+/// The daemon's handlers, once none is being compiled. Compilations have a time limit.
+fn compiled_handlers(daemon: &Daemon) -> anyhow::Result<Vec<HandlerStatus>> {
+    daemon.ask(async |socket| {
+        loop {
+            let handlers = client::handlers(&socket).await?;
+            if handlers.iter().all(|handler| !handler.state.is_empty()) {
+                return Ok(handlers);
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    })
+}
+
+fn sync(args: &Args, config: &Config, handler: &Handler, status: Option<&HandlerStatus>) -> Synced {
+    let version = status.and_then(|status| status.version.clone());
+    let mut synced = Synced { handler: handler.name.to_string(), changed: false, version, error: None };
+    match install(args, config, handler, &status.cloned().unwrap_or_default()) {
+        Ok(None) => {}
+        Ok(Some(version)) => (synced.changed, synced.version) = (true, Some(version)),
+        Err(error) => synced.error = Some(format!("{error:#}")),
+    }
+    synced
+}
+
+/// Installs the component that `handler` names, and returns its digest; `None` if it runs already.
+fn install(args: &Args, config: &Config, handler: &Handler, status: &HandlerStatus) -> anyhow::Result<Option<String>> {
+    let (Handler { name, source, .. }, daemon) = (handler, &args.daemon);
+    if handler.watch || is_current(source, status) {
+        return Ok(None);
+    }
+    let (component, bytes, provenance) = if let Source::Builtin(builtin) = source {
+        let provenance = Provenance { reference: Some(source.to_string()), signer: None };
+        (Component::get(source.clone(), None, None)?, crate::handler::builtin(builtin)?.to_vec(), provenance)
+    } else {
+        // The config is the operator's word, so only the rules for its own source apply.
+        let component = Component::get(source.clone(), Some(config), None)?;
+        let (bytes, provenance) = (component.read()?, component.provenance().clone());
+        (component, bytes, provenance)
+    };
+    if !args.retry && upgrade::was_rolled_back(status, &component)? {
+        bail!("{source} was rolled back: change `source`, or try it again with --retry");
+    }
+    if args.dry_run {
+        return Ok(Some(component.digest()?.to_string()));
+    }
+    match upgrade::install(name, bytes, &provenance, daemon)? {
+        HandlerChange { held: None, version, .. } => Ok(Some(version)),
+        HandlerChange { held: Some(held), .. } if args.approve => {
+            Ok(Some(daemon.send(&Approve { handler: name.clone(), version: held.version })?.version))
+        }
+        HandlerChange { held: Some(held), .. } => bail!("{}or use --approve", super::held(name.as_str(), &held)),
+    }
+}
+
+/// Whether the handler runs what `source` names, or will after the reload. A tag is not looked up again.
+fn is_current(source: &Source, status: &HandlerStatus) -> bool {
+    match source {
+        Source::Builtin(_) => status.pinned.is_none() || status.source != source.to_string(),
+        Source::File(_) => crate::handler::digest(source).is_ok_and(|it| Some(it.to_string()) == status.version),
+        Source::Oci(wanted) => {
+            let fetched = status.pinned.as_ref().and_then(|pinned| pinned.reference.as_ref()?.parse().ok());
+            status.version.is_some() && fetched.is_some_and(|fetched| wanted.names(&fetched))
+        }
+    }
+}
+
+impl Report {
+    fn lines(&self, dry_run: bool) -> String {
+        let mut text = String::new();
+        if self.reloaded {
+            text += if dry_run { "the config would be reloaded\n" } else { "the config was reloaded\n" };
+        }
+        for Synced { handler, changed, version, error } in &self.handlers {
+            let version = version.as_deref().unwrap_or_default();
+            match error {
+                Some(error) => {
+                    let lines: Vec<_> = error.lines().map(printable).collect();
+                    text += &format!("{handler} differs from the config: {}\n", lines.join("\n"));
+                }
+                None if *changed && dry_run => text += &format!("{handler} would run {version}\n"),
+                None if *changed => text += &format!("{handler} now runs {version}\n"),
+                None => {}
+            }
+        }
+        text
+    }
+}

@@ -1,0 +1,130 @@
+//! Uploads a handler and its signature: a component in the Wasm OCI artifact layout, a script as a plain artifact.
+//!
+//! The tag is written last, so that it never names an incomplete or unsigned artifact. Pushing the same bytes again keeps
+//! the manifest, and with it the pinned references of operators.
+
+use bytes::Bytes;
+use picored_core::config::{Reference, Registry};
+use picored_core::types::digest::Digest;
+use ring::digest::{SHA256, digest};
+use serde_json::{Value, json};
+
+use super::client::Client;
+use super::manifest::{EMPTY_CONFIG, MANIFEST, SCRIPT, WASM, WASM_CONFIG};
+use super::{RegistryError, minisign_tag};
+
+/// The `artifactType` of manifests that have the empty config.
+const SCRIPT_ARTIFACT: &str = "application/vnd.picored.script.v1";
+const SIGNATURE_ARTIFACT: &str = "application/vnd.picored.minisig.v1";
+
+/// A handler to push.
+pub(crate) struct Artifact {
+    /// The name under which `oras pull` saves it.
+    pub(crate) file_name: String,
+    pub(crate) bytes: Bytes,
+    pub(crate) content: Content,
+    pub(crate) version: String,
+    pub(crate) summary: String,
+    /// The time of publication: RFC 3339.
+    pub(crate) created: String,
+    /// The text of its `.minisig` file.
+    pub(crate) signature: Option<String>,
+}
+
+/// What kind of handler the bytes are.
+pub(crate) enum Content {
+    Component { imports: Vec<String>, exports: Vec<String> },
+    Script,
+}
+
+struct Blob {
+    media_type: &'static str,
+    bytes: Bytes,
+    digest: Digest,
+}
+
+impl Blob {
+    fn new(media_type: &'static str, bytes: impl Into<Bytes>) -> Self {
+        let bytes = bytes.into();
+        let digest = Digest::new(digest(&SHA256, &bytes).as_ref().try_into().expect("SHA-256 has 32 bytes"));
+        Self { media_type, bytes, digest }
+    }
+
+    fn descriptor(&self) -> Value {
+        json!({ "mediaType": self.media_type, "digest": format!("sha256:{}", self.digest), "size": self.bytes.len() })
+    }
+}
+
+/// Pushes `artifact` under the tag of `reference`, and returns the pinned reference. A tag that names other content is
+/// moved only if `may_move`.
+pub(crate) async fn push(
+    reference: &Reference,
+    rules: &Registry,
+    artifact: Artifact,
+    may_move: bool,
+) -> Result<Reference, RegistryError> {
+    let Artifact { file_name, bytes, content, version, summary, created, signature } = artifact;
+    let (mut client, tag) = (Client::new(reference, rules)?, reference.asked());
+    let layer = Blob::new(if matches!(content, Content::Script) { SCRIPT } else { WASM }, bytes);
+    let existing = match client.manifest(&tag, None).await {
+        Ok((digest, manifest)) if manifest.has_component(&layer.digest) => Some(digest),
+        Ok(_) | Err(RegistryError::NoComponent { .. }) if !may_move => {
+            return Err(RegistryError::TagTaken { reference: reference.to_string() });
+        }
+        // Some registries deny reading a repository that does not exist yet.
+        Ok(_)
+        | Err(RegistryError::NoComponent { .. } | RegistryError::Missing { .. } | RegistryError::Denied { .. }) => None,
+        Err(error) => return Err(error),
+    };
+    if let Some(signature) = signature {
+        let (tag, name) = (minisign_tag(&layer.digest), format!("{file_name}.minisig"));
+        let blobs = [Blob::new(EMPTY_CONFIG, "{}"), Blob::new("text/plain", signature)];
+        put(&mut client, &tag, json!({ "artifactType": SIGNATURE_ARTIFACT }), blobs, &name).await?;
+    }
+    if let Some(digest) = existing {
+        return Ok(reference.pinned(digest));
+    }
+    let mut manifest = json!({ "annotations": {
+        "org.opencontainers.image.created": created,
+        "org.opencontainers.image.description": summary,
+        "org.opencontainers.image.version": version,
+    }});
+    let config = match content {
+        Content::Script => {
+            manifest["artifactType"] = SCRIPT_ARTIFACT.into();
+            Blob::new(EMPTY_CONFIG, "{}")
+        }
+        Content::Component { imports, exports } => {
+            let config = json!({
+                "created": created,
+                "architecture": "wasm",
+                "os": "wasip2",
+                "layerDigests": [format!("sha256:{}", layer.digest)],
+                "component": { "imports": imports, "exports": exports },
+            });
+            Blob::new(WASM_CONFIG, config.to_string())
+        }
+    };
+    Ok(reference.pinned(put(&mut client, &tag, manifest, [config, layer], &file_name).await?))
+}
+
+/// Uploads a config, one layer, and `manifest` completed with both. Returns the manifest's digest.
+async fn put(
+    client: &mut Client<'_>,
+    tag: &str,
+    mut manifest: Value,
+    [config, layer]: [Blob; 2],
+    file_name: &str,
+) -> Result<Digest, RegistryError> {
+    manifest["schemaVersion"] = 2.into();
+    manifest["mediaType"] = MANIFEST.into();
+    manifest["config"] = config.descriptor();
+    manifest["layers"] = json!([layer.descriptor()]);
+    manifest["layers"][0]["annotations"] = json!({ "org.opencontainers.image.title": file_name });
+    for Blob { bytes, digest, .. } in [config, layer] {
+        client.put_blob(&digest, bytes).await?;
+    }
+    let Blob { bytes, digest, .. } = Blob::new(MANIFEST, manifest.to_string());
+    client.put_manifest(tag, bytes).await?;
+    Ok(digest)
+}
