@@ -121,10 +121,9 @@ async fn more_rights_need_approval_and_a_downgrade_is_announced() {
     runs(&node, &current).await;
 
     let semver = node.status().await.handlers[0].lock.semver.clone().unwrap();
-    let text = [b"ok", semver.as_bytes()].concat();
-    let at = current.windows(text.len()).position(|window| window == text).expect("name and version are adjacent");
+    let is_own_version = |at: &usize| current[*at..].starts_with(semver.as_bytes()) && current[at - 1] != b'@';
     let mut older = current.clone();
-    older[at + 2..at + text.len()].copy_from_slice(b"0.0.1");
+    older[(1..current.len()).find(is_own_version).unwrap()..][..semver.len()].copy_from_slice(b"0.0.1");
     fs::write(&path, &older).unwrap();
     let (code, _, said) = sync(&config, &[]).await;
     assert!(code == Some(0) && said.contains(&format!("about to be downgraded from {semver} to 0.0.1")), "{said}");

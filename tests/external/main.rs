@@ -10,6 +10,7 @@ mod generated;
 mod init;
 mod notices;
 mod page;
+mod publish;
 mod recipes;
 mod registry;
 mod route53;

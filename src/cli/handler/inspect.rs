@@ -18,6 +18,8 @@ use crate::storage::state_dir;
 use crate::telemetry::log::printable;
 use crate::telemetry::metrics::Metrics;
 
+const MINIMAL_CONFIG: &str = "node = { name = \"a\", bind = \"127.0.0.1:0\" }\ncluster = { name = \"a\" }\n";
+
 /// Show what a component is and which rights it asks for, without running it
 ///
 /// It shows the component's imports, size, digest and build tools, and what it asks for. With --config and --handler, it
@@ -94,8 +96,12 @@ pub(super) fn nothing_granted() -> Handler {
 
 /// The handler of this section, if it is valid.
 pub(super) fn of_section(text: &str) -> Option<Handler> {
-    let text = format!("node = {{ name = \"a\", bind = \"127.0.0.1:0\" }}\ncluster = {{ name = \"a\" }}\n{text}");
-    Config::parse(&text).ok()?.handlers.into_iter().next()
+    Config::parse(&format!("{MINIMAL_CONFIG}{text}")).ok()?.handlers.into_iter().next()
+}
+
+/// A config with only the required keys.
+pub(super) fn empty_config() -> Config {
+    Config::parse(MINIMAL_CONFIG).expect("the text is sound")
 }
 
 /// The component's description of itself, or why the daemon would not load it.

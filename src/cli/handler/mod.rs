@@ -9,6 +9,7 @@ mod language;
 mod lint;
 mod list;
 mod new;
+mod publish;
 mod remove;
 mod rollback;
 mod run;
@@ -51,6 +52,7 @@ enum Verb {
     New(new::Args),
     Build(build::Args),
     Test(test::Args),
+    Publish(publish::Args),
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
@@ -68,6 +70,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         Verb::New(args) => new::run(args),
         Verb::Build(args) => build::run(args),
         Verb::Test(args) => test::run(args),
+        Verb::Publish(args) => publish::run(args),
     }
 }
 
