@@ -1,4 +1,4 @@
-//! The names that a template can use, and a record of what one rendering has looked for in vain.
+//! The names that a template can use, and a record of the missing ones that a rendering has looked up.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
