@@ -2,7 +2,7 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `load` | source, compilation in a child process, code cache, linking, `describe` |
+//! | `load` | source, compilation in a child process, code cache, linking, scripts, `describe` |
 //! | `runtime` | one run: a fresh store, its limits, its outcome |
 //! | `capabilities` | what a guest can import, one module each |
 //! | `egress` | the fence, address filter, secrets and stubbing for calls to the outside |
@@ -34,7 +34,8 @@ pub use self::capabilities::{Recorded, want_status};
 pub use self::egress::secrets::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError, Secrets};
 pub use self::load::compile::CompileError;
 pub use self::load::description::{Description, Usual, Want};
-pub use self::load::inspect::{Anatomy, anatomy};
+pub use self::load::inspect::{Anatomy, ScriptAnatomy, anatomy};
+pub use self::load::script::{NotAScript, is_script, pack as pack_script};
 pub(crate) use self::load::source::builtin;
 pub use self::runtime::limits::{Limits, MAX_COMPONENT_BYTES};
 pub use self::runtime::loaded::Loaded;
@@ -43,21 +44,23 @@ pub use self::testing::case::Difference;
 use self::capabilities::keyvalue::{Stored, Stores};
 use self::egress::fence::Right;
 use self::load::cache::Cache;
+use self::load::code::Codes;
 use self::load::engine::Ticker;
+use self::load::source::Contents;
 use self::runtime::store::State;
 use crate::net::tls::Tls;
 use crate::storage::journal::{Journal, Values};
 use crate::telemetry::metrics::Metrics;
 
-/// Checks that a source exists, is readable, and is a component by its header and size, without compiling it. For
+/// Checks that a source exists, is readable, and looks like a component or a script, without compiling it. For
 /// `picored check`; [`Host::load`] repeats these checks.
 pub fn look(source: &Source) -> Result<(), LoadError> {
-    crate::handler::load::source::Wasm::look(source).map(drop)
+    Contents::read(source).map(drop)
 }
 
-/// The SHA-256 of the component that a source holds. Reads all of it.
+/// The SHA-256 of the component or script that a source holds. Reads all of it.
 pub fn digest(source: &Source) -> Result<Digest, LoadError> {
-    crate::handler::load::source::Wasm::look(source).map(|wasm| Digest::new(wasm.digest))
+    Contents::read(source).map(|contents| Digest::new(contents.digest))
 }
 
 /// The settings of a [`Host`].
@@ -113,7 +116,23 @@ pub enum LoadError {
         /// The source, as the config writes it.
         source_text: String,
     },
-    /// The file's first bytes are those of something else.
+    /// The file is neither WebAssembly nor JavaScript.
+    #[error("{source_text} is neither a component nor a script: {why}")]
+    Unrecognized {
+        /// The source, as the config writes it.
+        source_text: String,
+        /// What it is.
+        why: NotAScript,
+    },
+    /// A script has a syntax error, or its top-level code fails.
+    #[error("{source_text} does not load: {why}")]
+    Script {
+        /// The source, as the config writes it.
+        source_text: String,
+        /// The engine's message, with the file and line.
+        why: String,
+    },
+    /// The file is WebAssembly of another kind.
     #[error("{source_text} is not a component: {why}")]
     NotAComponent {
         /// The source, as the config writes it.
@@ -179,6 +198,8 @@ pub(crate) struct Shared {
     linker: Linker<State>,
     ticker: Ticker,
     cache: Cache,
+    /// The code of the loaded handlers.
+    codes: Codes,
     compiler: PathBuf,
     /// Serializes compilations, because each may use the compiler's whole memory limit.
     compiling: tokio::sync::Mutex<()>,
@@ -190,7 +211,7 @@ pub(crate) struct Shared {
     tls: Mutex<Arc<Tls>>,
     /// Likewise for files and actions, if the config has any.
     managed: Mutex<Option<Arc<Managed>>>,
-    /// How many handlers have their code mapped.
+    /// How many components have their code mapped.
     mapped: AtomicUsize,
     /// Until when runs may send anything.
     right: Arc<Right>,
@@ -235,6 +256,7 @@ impl Host {
                 linker,
                 ticker,
                 cache,
+                codes: Codes::default(),
                 compiler,
                 compiling,
                 limits,
@@ -289,11 +311,21 @@ impl Host {
     /// Reads, compiles if necessary, maps and links a component, and calls its `describe` with nothing granted. Takes
     /// milliseconds with a cache entry and seconds without. Needs a tokio runtime with I/O and time.
     pub async fn load(&self, handler: &Handler) -> Result<Arc<Loaded>, LoadError> {
-        Loaded::load(self.shared.clone(), handler, None).await
+        self.load_after(handler, None).await
     }
 
     /// Like [`Host::load`], for a version that replaces `before` and inherits its `wasi:keyvalue` data.
     pub async fn load_after(&self, handler: &Handler, before: Option<Arc<Loaded>>) -> Result<Arc<Loaded>, LoadError> {
-        Loaded::load(self.shared.clone(), handler, before).await
+        self.load_copy(handler, &handler.source, before).await
+    }
+
+    /// Like [`Host::load_after`], for a handler whose source is a copy of `origin`. A script's errors name `origin`.
+    pub async fn load_copy(
+        &self,
+        handler: &Handler,
+        origin: &Source,
+        before: Option<Arc<Loaded>>,
+    ) -> Result<Arc<Loaded>, LoadError> {
+        Loaded::load(self.shared.clone(), handler, origin, before).await
     }
 }

@@ -87,8 +87,8 @@ async fn an_invalid_component_is_refused_with_a_reason() {
     runs(&node, &old).await;
     let cut = old[..old.len() / 2].to_vec();
     for (component, why) in [
-        (Vec::new(), "422 the component is not a component: it is empty"),
-        (b"#!/bin/sh\n".to_vec(), "422 the component is not a component: it is not WebAssembly"),
+        (Vec::new(), "422 the component is neither a component nor a script: it is empty"),
+        (b"#!/bin/sh\n".to_vec(), "422 the component is neither a component nor a script: it is not WebAssembly"),
         (cut, "422 the component cannot be compiled: the compiler refused it: "),
         (exporting_another(), "422 the component is not a handler: it does not export picored:handler/guest@0.1.0"),
         (fs::read(fixture("describe-lies")).unwrap(), "422 the component cannot describe itself (trap): "),

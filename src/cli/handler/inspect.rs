@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
-use picored_core::config::{Config, Handler};
+use picored_core::config::{Config, Handler, Source};
 use picored_core::permissions::wants;
+use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
 use serde::Serialize;
 
@@ -18,20 +19,20 @@ use crate::storage::state_dir;
 use crate::telemetry::log::printable;
 use crate::telemetry::metrics::Metrics;
 
-/// Show what a component is and which rights it asks for, without running it
+/// Show what a component or a script is and which rights it asks for, without running it
 ///
 /// It shows the component's imports, size, digest and build tools, and what it asks for. With --config and --handler, it
 /// also shows which of these rights the handler's section grants, and the lines that grant the rest. It then looks at the
 /// section's own component, or at SOURCE if you name one. Imports give no rights: only the config's grants do.
 ///
 /// With --json: an object with `source`, `signer` if a signature is demanded, `size`, `sha256`, `imports`, `exports`,
-/// `producers`, `description` and `asks`, and `error` if the daemon would not load it.
+/// `producers`, `description` and `asks`, `script` if it is or contains one, and `error` if the daemon would not load it.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored handler inspect handler.wasm\n  picored handler inspect \
                         builtin:dns-powerdns\n  picored handler inspect --config /etc/picored.toml --handler dns\n\n\
                         Exit code 1 if the daemon would not load it.")]
 pub(super) struct Args {
-    /// The component: a file, builtin:NAME, or oci://REGISTRY/REPOSITORY:TAG
+    /// The component or script: a file, builtin:NAME, or oci://REGISTRY/REPOSITORY:TAG
     #[arg(required_unless_present = "handler")]
     source: Option<String>,
     #[arg(long, value_name = "FILE")]
@@ -77,7 +78,7 @@ pub(super) fn look(
     let handler = Handler { source: component.source().clone(), ..handler.clone() };
     let named = |error: String| error.replace(&component.source().to_string(), component.shown());
     let anatomy = anatomy(&handler.source).map_err(|error| anyhow::anyhow!(named(error.to_string())))?;
-    let described = describe(&handler)?.map_err(named);
+    let described = describe(&handler, &parse(component.shown())?)?.map_err(named);
     Ok((Report::new(&handler, component, anatomy, &described, compare), described))
 }
 
@@ -98,11 +99,15 @@ pub(super) fn of_section(text: &str) -> Option<Handler> {
     Config::parse(&text).ok()?.handlers.into_iter().next()
 }
 
-/// The component's description of itself, or why the daemon would not load it.
-fn describe(handler: &Handler) -> anyhow::Result<Result<Description, String>> {
+/// The component's description of itself, or why the daemon would not load it. `origin` is the source that the
+/// user named.
+fn describe(handler: &Handler, origin: &Source) -> anyhow::Result<Result<Description, String>> {
     // The grants are only compared. Their secrets are not read.
     let handler = Handler { http: Vec::new(), ..handler.clone() };
-    with_host(async |host| Ok(host.describe(&handler).await.map_err(|error| error.to_string())))
+    with_host(async |host| {
+        let loaded = host.load_copy(&handler, origin, None).await;
+        Ok(loaded.map(|loaded| loaded.description().clone()).map_err(|error| error.to_string()))
+    })
 }
 
 /// Runs `work` with a host like the daemon's, without secrets, in a temporary folder.
@@ -129,6 +134,8 @@ pub(super) struct Report {
     signer: Option<String>,
     size: usize,
     sha256: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    script: Option<Script>,
     imports: Vec<String>,
     exports: Vec<String>,
     producers: Vec<Producer>,
@@ -137,6 +144,14 @@ pub(super) struct Report {
     asks: Vec<Ask>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
+}
+
+#[derive(Serialize)]
+struct Script {
+    size: usize,
+    /// `builtin` for a script file, `packed` for a component with its own.
+    engine: &'static str,
+    engine_sha256: String,
 }
 
 #[derive(Serialize)]
@@ -173,7 +188,7 @@ impl Report {
         described: &Result<Description, String>,
         compare: bool,
     ) -> Self {
-        let Anatomy { size, digest, imports, exports, producers } = anatomy;
+        let Anatomy { size, digest, imports, exports, producers, script } = anatomy;
         let said = described.as_ref().ok();
         let ask = |want: &crate::handler::Want| {
             let standing = compare.then(|| crate::handler::want_status(&want.kind, &want.value, handler));
@@ -189,7 +204,12 @@ impl Report {
             source: component.shown().to_owned(),
             signer: component.provenance().signer.clone(),
             size,
-            sha256: digest.iter().map(|byte| format!("{byte:02x}")).collect(),
+            sha256: Digest::new(digest).to_string(),
+            script: script.map(|script| Script {
+                size: script.size,
+                engine: if script.uses_builtin_engine { "builtin" } else { "packed" },
+                engine_sha256: Digest::new(script.engine).to_string(),
+            }),
             imports,
             exports,
             producers: producers.into_iter().map(|[field, name, version]| Producer { field, name, version }).collect(),
@@ -209,18 +229,30 @@ impl Report {
             ("source", self.source.clone()),
             ("size", format!("{} bytes", self.size)),
             ("sha256", self.sha256.clone()),
-            ("made by", listed(&self.producers.iter().map(maker).collect::<Vec<_>>())),
-            ("exports", listed(&self.exports)),
         ];
+        if let Some(Script { size, engine, engine_sha256 }) = &self.script {
+            rows.push(("script", format!("{size} bytes of JavaScript, on the {engine} engine {engine_sha256:.12}")));
+        }
+        // The structure of picored's own engine says nothing about a script file.
+        let is_component = self.script.as_ref().is_none_or(|script| script.engine != "builtin");
+        if is_component {
+            rows.push(("made by", listed(&self.producers.iter().map(maker).collect::<Vec<_>>())));
+            rows.push(("exports", listed(&self.exports)));
+        }
         rows.extend(self.signer.iter().map(|signer| ("signed by", signer.clone())));
         if let Some(About { name, version, summary }) = &self.description {
-            rows.push(("says it is", format!("{name} {version}: {summary}")));
+            let colon = if summary.is_empty() { "" } else { ": " };
+            rows.push(("says it is", format!("{name} {version}{colon}{summary}")));
         }
         let mut text: String = rows.iter().map(|(name, value)| format!("{name:<10}  {}\n", printable(value))).collect();
-        text += "imports\n";
-        text.extend(self.imports.iter().map(|import| format!("  {}\n", printable(import))));
+        if is_component {
+            text += "imports\n";
+            text.extend(self.imports.iter().map(|import| format!("  {}\n", printable(import))));
+        }
         if !self.asks.is_empty() {
             text += "asks\n";
+        } else if self.script.is_some() && self.description.is_some() {
+            text += "asks        nothing; it gets what its section of the config grants\n";
         }
         for ask in &self.asks {
             let standing = ask.standing.map(|standing| format!("{standing:<8}")).unwrap_or_default();

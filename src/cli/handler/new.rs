@@ -1,4 +1,4 @@
-//! `picored handler new`: creates a project for a new handler, which builds without changes.
+//! `picored handler new`: creates a project for a new handler, which works without changes.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -12,13 +12,17 @@ use super::language::Language;
 
 /// Create a project for your own handler
 ///
-/// The folder's name becomes the handler's name. The project has a small working handler, test cases, the contract with
-/// picored, and an SDK. Existing files are never overwritten.
+/// The folder's name becomes the handler's name. The project has a small working handler and its test cases. A script
+/// needs nothing else; the other languages also get the contract with picored and an SDK. Existing files are never
+/// overwritten.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example:\n  picored handler new --lang python tell-us && cd tell-us && picored handler build")]
+#[command(
+    after_help = "Examples:\n  picored handler new alert && picored handler test alert/alert.js alert/cases.toml\n  \
+                        picored handler new --lang python tell-us"
+)]
 pub(super) struct Args {
     /// The language
-    #[arg(long, value_enum)]
+    #[arg(long, value_enum, default_value = "script")]
     lang: Language,
     /// The new folder
     folder: PathBuf,
@@ -43,10 +47,12 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
             .and_then(|()| fs::write(&path, text))
             .with_context(|| format!("cannot write {}", path.display()))?;
     }
-    let (source, setup) = (lang.source, lang.setup);
+    let (source, handler) = (lang.source(name), lang.handler(name));
+    let steps = if lang.needs_no_build() { &[][..] } else { &[lang.setup, "picored handler build"] };
+    let steps: String = steps.iter().filter(|step| !step.is_empty()).map(|step| format!("  {step}\n")).collect();
     crate::cli::print(&format!(
         "{shown} has a working handler: its code is in {source}, its test cases are in cases.toml. Next:\n  \
-         cd {}\n  {setup}\n  picored handler build\n  picored handler test {name}.wasm cases.toml\n",
+         cd {}\n{steps}  picored handler test {handler} cases.toml\n",
         crate::cli::init::shell_word(folder)
     ))?;
     Ok(ExitCode::SUCCESS)

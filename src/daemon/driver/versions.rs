@@ -53,7 +53,8 @@ pub(super) async fn of_config(
     let (kept, wanted) = (components.clone(), config.clone());
     let Choice { place, pin: pinned, locked, source, is_kept } = apart(move || choose(&kept, &wanted)).await??;
     let own = before.as_ref().map(|before| pin(before, Provenance::default()));
-    let loaded = host.load_after(&at(config, &place), before).await;
+    let origin = origin(config, pinned.as_ref().and_then(|pin| pin.reference.as_deref()));
+    let loaded = host.load_copy(&at(config, &place), &origin, before).await;
     let loaded = loaded.map_err(|error| told(&error, &place, &config.source.to_string()))?;
     let pin = match pinned {
         None if needs_pin(config) && is_kept => {
@@ -189,7 +190,8 @@ pub(super) async fn of_upload(
     let loaded = match before {
         Some(before) if before.digest() == digest => before,
         before => {
-            let loaded = host.load_after(&at(&config, &place), before).await;
+            let origin = origin(&config, provenance.reference.as_deref());
+            let loaded = host.load_copy(&at(&config, &place), &origin, before).await;
             loaded.map_err(|error| unfit(told(&error, &place, NAME)))?
         }
     };
@@ -255,7 +257,7 @@ async fn of_pin(
 ) -> Result<Found, Refusal> {
     let looked = apart(move || intact(&components, &pin).map(|place| (place, pin)));
     let (place, pin) = looked.await.map_err(fault)?.map_err(unfit)?;
-    let loaded = host.load_after(&at(config, &place), before).await;
+    let loaded = host.load_copy(&at(config, &place), &origin(config, pin.reference.as_deref()), before).await;
     let loaded = loaded.map_err(|error| unfit(told(&error, &place, "the component")))?;
     Ok(Found { loaded, pin: Some(pin), source: None, consent: Consent::Full })
 }
@@ -281,7 +283,7 @@ pub(super) async fn of_file(
         }
         source => source.clone(),
     };
-    let loaded = host.load_after(&at(&config, &place), before).await;
+    let loaded = host.load_copy(&at(&config, &place), &config.source, before).await;
     let loaded = loaded.map_err(|error| unfit(told(&error, &place, &config.source.to_string())))?;
     let pin = needs_pin(&config).then(|| pin(&loaded, Provenance::default()));
     let source = Some(loaded.digest());
@@ -291,6 +293,12 @@ pub(super) async fn of_file(
 /// The handler, with its component at this path.
 fn at(config: &Handler, place: &Source) -> Handler {
     Handler { source: place.clone(), ..config.clone() }
+}
+
+/// Where the operator has a version: the file that its `reference` names, or else the handler's source.
+fn origin(config: &Handler, reference: Option<&str>) -> Source {
+    let sent = reference.and_then(|reference| reference.strip_prefix("file:"));
+    sent.map_or_else(|| config.source.clone(), |path| Source::File(path.into()))
 }
 
 /// Why a component cannot run. The text has the `name` that the operator knows, not the path of the copy.

@@ -1,7 +1,7 @@
 //! Watches a handler's file, and reports when it has changed and is no longer being written. It does not read the file.
 //!
-//! For `watch = true`, during the development of a handler. One look a second is enough there, and works on every file
-//! system. The driver's `handlers` start it and decide what a change means.
+//! For `watch = true`, during the development of a handler. It polls, because that works on every file system and with
+//! every way of saving. The driver's `handlers` start it and decide what a change means.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,8 +12,9 @@ use tokio::sync::{mpsc, oneshot};
 use super::Report;
 use crate::sys::file_stamp::Stamp;
 
-/// Between two looks. A file that did not change between them counts as complete.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Between two looks. A file that did not change between them counts as complete, so a save is reported after at most
+/// twice this time.
+const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// Which state of the file was reported last, and which one was seen last.
 #[derive(Debug)]

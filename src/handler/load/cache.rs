@@ -106,14 +106,14 @@ impl Cache {
     }
 
     /// Appends the MAC to the code and stores it as the component's entry. Reads all of the code and blocks on disk
-    /// I/O.
-    pub(crate) fn keep(&self, component: &[u8; 32], code: File) -> io::Result<Entry> {
+    /// I/O. The entries of the components `in_use` are never evicted to make room.
+    pub(crate) fn keep(&self, component: &[u8; 32], code: File, in_use: &[[u8; 32]]) -> io::Result<Entry> {
         let length = code.metadata()?.len();
         let mut trailer = self.trailer(component, length);
         let mac_input = self.mac_input(&code, length, &trailer)?;
         trailer.extend(hmac::sign(&self.key, &mac_input).as_ref());
         code.write_all_at(&trailer, length)?;
-        self.evict();
+        self.evict(in_use);
         let file = self.write(component, &code).unwrap_or_else(|error| {
             let directory = self.directory.display();
             tracing::warn!(target: "picored::handler::cache", %directory, %error, "a handler's code cannot be kept: it stays in memory, and is compiled again at the next start");
@@ -123,12 +123,23 @@ impl Cache {
         Ok(Entry { file, component: *component, stamp })
     }
 
+    /// Writes `bytes` to a file without a name, which nothing else can change and which vanishes when it is closed.
+    pub(crate) fn unlinked_copy(&self, bytes: &[u8]) -> io::Result<File> {
+        let path = self.draft_path();
+        let file = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
+        fs::remove_file(&path)?;
+        file.write_all_at(bytes, 0)?;
+        Ok(file)
+    }
+
+    fn draft_path(&self) -> PathBuf {
+        static DRAFTS: AtomicU64 = AtomicU64::new(0);
+        self.directory.join(format!("draft-{}-{}", std::process::id(), DRAFTS.fetch_add(1, Ordering::Relaxed)))
+    }
+
     /// Writes a copy of `code` to disk atomically and opens it.
     fn write(&self, component: &[u8; 32], mut code: &File) -> io::Result<File> {
-        static DRAFTS: AtomicU64 = AtomicU64::new(0);
-        let number = DRAFTS.fetch_add(1, Ordering::Relaxed);
-        let (path, draft) = (self.path(component), format!("draft-{}-{number}", std::process::id()));
-        let draft = self.directory.join(draft);
+        let (path, draft) = (self.path(component), self.draft_path());
         let mut write = || {
             let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
             code.rewind()?;
@@ -153,8 +164,9 @@ impl Cache {
     }
 
     /// Removes the oldest entries beyond [`MAX_ENTRIES`] and [`MAX_BYTES`], and temporary files left by a killed
-    /// daemon.
-    fn evict(&self) {
+    /// daemon. Entries in use count as the newest, and always stay.
+    fn evict(&self, in_use: &[[u8; 32]]) {
+        let in_use: Vec<_> = in_use.iter().map(|component| self.path(component)).collect();
         let Ok(listing) = fs::read_dir(&self.directory) else { return };
         let mut entries = Vec::new();
         for item in listing.flatten() {
@@ -162,16 +174,16 @@ impl Cache {
             let Ok(modified) = metadata.modified() else { continue };
             let is_draft = item.file_name().to_string_lossy().starts_with("draft-");
             if !is_draft {
-                entries.push((modified, metadata.len(), item.path()));
+                entries.push((in_use.contains(&item.path()), modified, metadata.len(), item.path()));
             } else if modified.elapsed().is_ok_and(|age| age > compiler::WALL) {
                 _ = fs::remove_file(item.path());
             }
         }
         entries.sort();
         let mut bytes = 0;
-        for (number, (_, length, path)) in entries.iter().rev().enumerate() {
+        for (number, (is_in_use, _, length, path)) in entries.iter().rev().enumerate() {
             bytes += length;
-            if number >= MAX_ENTRIES - 1 || bytes > MAX_BYTES {
+            if !is_in_use && (number >= MAX_ENTRIES - 1 || bytes > MAX_BYTES) {
                 _ = fs::remove_file(path);
             }
         }
@@ -245,5 +257,28 @@ impl Entry {
         // removes whole entries there.
         #[allow(unsafe_code)]
         unsafe { Component::deserialize_file(engine, path) }.map_err(|error| format!("{error:#}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use super::*;
+
+    #[test]
+    fn eviction_spares_entries_in_use() {
+        let directory = tempfile::tempdir().unwrap();
+        let cache = Cache::open(directory.path(), &[1; 32], [2; 32]);
+        let (engine, unused) = ([0xee; 32], [0xdd; 32]);
+        for component in [engine, unused] {
+            File::create(cache.path(&component)).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        }
+        for number in 0..MAX_ENTRIES {
+            File::create(cache.path(&[number as u8; 32])).unwrap();
+        }
+        cache.keep(&[0xcc; 32], Cache::draft().unwrap(), &[engine]).unwrap();
+        assert!(cache.path(&engine).exists() && !cache.path(&unused).exists());
+        assert_eq!(fs::read_dir(directory.path()).unwrap().count(), MAX_ENTRIES);
     }
 }

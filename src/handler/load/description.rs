@@ -14,9 +14,8 @@ use crate::handler::capabilities::Run;
 use crate::handler::egress::Egress;
 use crate::handler::egress::fence::Fence;
 use crate::handler::egress::stub::Mode;
-use crate::handler::runtime::bindings::SandboxPre;
 use crate::handler::runtime::bindings::exports::picored::handler::guest;
-use crate::handler::runtime::run::{Bounds, Stop, call};
+use crate::handler::runtime::run::{Bounds, Guest, Stop, call};
 use crate::handler::runtime::store::{State, new_store};
 use crate::handler::runtime::text::{SHORT, clean};
 use crate::handler::{LoadError, Shared};
@@ -110,7 +109,7 @@ impl Usual {
 pub(crate) async fn describe(
     host: &Shared,
     handler: &Handler,
-    pre: &SandboxPre<State>,
+    guest: Guest<'_>,
     imports: Vec<String>,
 ) -> Result<Description, LoadError> {
     let (limits, secrets) = (&host.limits, host.secrets());
@@ -121,8 +120,13 @@ pub(crate) async fn describe(
     let ask = async |store: &mut wasmtime::Store<State>, instance: &crate::handler::runtime::bindings::Sandbox| {
         instance.picored_handler_guest().call_describe(store).await
     };
-    let said = call(pre, &mut store, &host.ticker, bounds, ask).await.map_err(|Stop { reason, text }| {
-        LoadError::Describe { source_text: handler.source.to_string(), reason, why: text }
+    let said = call(guest, &mut store, &host.ticker, bounds, ask).await.map_err(|Stop { reason, text }| {
+        let source_text = handler.source.to_string();
+        match (guest.script, reason) {
+            (None, _) => LoadError::Describe { source_text, reason, why: text },
+            (Some(_), StopReason::Trap | StopReason::Load) => LoadError::Script { source_text, why: text },
+            (Some(_), _) => LoadError::Script { source_text, why: format!("its top-level code was stopped: {text}") },
+        }
     })?;
     // Each pin stores it, in one lock file for all handlers.
     let wants = said.wants.iter().flat_map(|want| [&want.kind, &want.value, &want.reason]);

@@ -1,18 +1,15 @@
-//! Inspects a component without granting it anything: its structure and its self-description.
+//! Reads the structure of a component or a script without running it.
 //!
-//! The bytes are parsed as untrusted input. `describe` runs as it would in the daemon: compiled in a separate process
-//! with the usual limits, and with no permissions. Used by `picored handler inspect`.
+//! The bytes are parsed as untrusted input. Used by `picored handler inspect`.
 
-use std::io::Read;
-
-use picored_core::config::{Handler, Source};
+use picored_core::config::Source;
 use ring::digest;
 use wasmparser::{CustomSectionReader, Encoding, KnownCustom, Parser, Payload, ProducersSectionReader};
 
-use crate::handler::load::source::Wasm;
-use crate::handler::runtime::limits::MAX_COMPONENT_BYTES;
+use crate::handler::LoadError;
+use crate::handler::load::script::{self, ENGINE};
+use crate::handler::load::source::{self, Contents};
 use crate::handler::runtime::text::clean;
-use crate::handler::{Description, Host, LoadError};
 
 /// The maximum number of imports, exports or producers shown.
 const MAX_NAMES: usize = 256;
@@ -32,22 +29,38 @@ pub struct Anatomy {
     pub exports: Vec<String>,
     /// The declared producers of the component and everything nested in it: field, name and version.
     pub producers: Vec<[String; 3]>,
+    /// Its script, if it is or contains one. Imports, exports and producers are then those of the engine.
+    pub script: Option<ScriptAnatomy>,
+}
+
+/// The facts about a script.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScriptAnatomy {
+    /// The size of its text in bytes.
+    pub size: usize,
+    /// Whether it is a script file, which runs on the engine of whichever picored loads it.
+    pub uses_builtin_engine: bool,
+    /// The SHA-256 of the engine.
+    pub engine: [u8; 32],
 }
 
 /// Parses the component's structure. Parsing stops at the first malformed section; validation is left to the compiler.
 ///
 /// # Errors
-/// If the file is unreadable or too large, or does not start with a component header.
+/// If the file is unreadable or too large, or is neither a component nor a script.
 pub fn anatomy(source: &Source) -> Result<Anatomy, LoadError> {
-    let wasm = Wasm::look(source)?;
-    let read_error = |error| LoadError::Read { source_text: source.to_string(), error };
-    let mut reader = wasm.reader().map_err(read_error)?.take(MAX_COMPONENT_BYTES);
-    let mut bytes = Vec::new();
-    reader.read_to_end(&mut bytes).map_err(read_error)?;
+    let Contents { wasm, script, .. } = Contents::read(source)?;
+    let bytes = source::read_all(source)?;
+    let script = script.map(|script| ScriptAnatomy {
+        size: script.text.len(),
+        uses_builtin_engine: script.name.is_none(),
+        engine: wasm.digest,
+    });
     let digest = crate::handler::load::engine::as_array(digest::digest(&digest::SHA256, &bytes));
-    let mut anatomy = Anatomy { size: bytes.len(), digest, ..Anatomy::default() };
+    let mut anatomy = Anatomy { size: bytes.len(), digest, script, ..Anatomy::default() };
+    let component = if script::is_script(&bytes) { ENGINE } else { &bytes };
     let mut depth = 0_usize;
-    for payload in Parser::new(0).parse_all(&bytes) {
+    for payload in Parser::new(0).parse_all(component) {
         let Ok(payload) = payload else { break };
         match payload {
             Payload::Version { encoding: Encoding::Component | Encoding::Module, .. } => depth += 1,
@@ -80,15 +93,5 @@ fn producers(section: &CustomSectionReader<'_>, found: &mut Vec<[String; 3]>) {
                 found.push(producer);
             }
         }
-    }
-}
-
-impl Host {
-    /// Loads the handler as the daemon would and returns its self-description.
-    ///
-    /// # Errors
-    /// If the daemon would refuse to load it.
-    pub async fn describe(&self, handler: &Handler) -> Result<Description, LoadError> {
-        Ok(self.load(handler).await?.description().clone())
     }
 }

@@ -10,9 +10,9 @@ use wasmtime::Store;
 
 use crate::handler::capabilities::{Report, Run};
 use crate::handler::egress::Egress;
+use crate::handler::runtime::bindings::Sandbox;
 use crate::handler::runtime::bindings::exports::picored::handler::guest;
-use crate::handler::runtime::bindings::{Sandbox, SandboxPre};
-use crate::handler::runtime::run::{Bounds, Stop, call};
+use crate::handler::runtime::run::{Bounds, Guest, Stop, call};
 use crate::handler::runtime::store::{State, new_store};
 use crate::handler::runtime::text::{SHORT, abridge, clean, clean_attributes};
 
@@ -20,7 +20,7 @@ use crate::handler::runtime::text::{SHORT, abridge, clean, clean_attributes};
 const MAX_OUTCOME_BYTES: usize = 64 << 10;
 
 pub(super) async fn invoke(
-    pre: &SandboxPre<State>,
+    guest: Guest<'_>,
     run: Run<'_>,
     timeout: Duration,
     event: &Event,
@@ -41,7 +41,7 @@ pub(super) async fn invoke(
     let handle = async |store: &mut Store<State>, instance: &Sandbox| {
         instance.picored_handler_guest().call_handle(store, &event).await
     };
-    let result = call(pre, &mut store, &host.ticker, Bounds { wall: timeout, cpu: host.limits.cpu }, handle).await;
+    let result = call(guest, &mut store, &host.ticker, Bounds { wall: timeout, cpu: host.limits.cpu }, handle).await;
     let state = store.into_data();
     if let Some(reason) = state.egress.denied() {
         tracing::warn!(target: "picored::handler", %handler, reason, "a call was refused");

@@ -1,20 +1,19 @@
-//! A loaded handler. Its compiled code is mapped from the cache while it is busy, and unmapped when it is idle.
+//! A loaded handler: its config, its description, its code, and its script if it has one.
 //!
-//! An idle handler costs only its config, an open file and its `wasi:keyvalue` data.
+//! An idle handler costs only its config, its open files and its `wasi:keyvalue` data.
 
-use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::Duration;
+use std::borrow::Cow;
+use std::sync::Arc;
 
-use picored_core::config::Handler;
+use picored_core::config::case::{Case, Exchange};
+use picored_core::config::{Handler, Source};
 use picored_core::permissions::lock;
-use picored_core::permissions::wants::{self, WantStatus};
+use picored_core::permissions::wants::{self, Named, WantStatus};
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{Event, RunEnd, StopReason};
 use picored_core::types::snapshot::Snapshot;
 use picored_core::types::status::MissingAsk;
 use tokio::sync::Semaphore;
-use tokio::time::Instant;
 use wasmtime::component::Component;
 
 use crate::handler::capabilities::keyvalue::Stored;
@@ -22,14 +21,13 @@ use crate::handler::capabilities::{Authority, Recorded, Report, Run, want_status
 use crate::handler::egress::fence::Fence;
 use crate::handler::egress::stub::Mode;
 use crate::handler::egress::{Egress, MAX_LOOKUPS};
-use crate::handler::load::cache::{Cache, Entry};
+use crate::handler::load::code::{self, Code, blocking};
 use crate::handler::load::description::{Description, Want, describe};
 use crate::handler::load::link;
-use crate::handler::load::source::Wasm;
-use crate::handler::runtime::bindings::SandboxPre;
+use crate::handler::load::script::{self, Script};
+use crate::handler::load::source::{Contents, ScriptText, Wasm};
 use crate::handler::runtime::invoke::invoke;
-use crate::handler::runtime::run::{Stop, contained};
-use crate::handler::runtime::store::State;
+use crate::handler::runtime::run::{Guest, Stop, contained};
 use crate::handler::runtime::text::{SHORT, clean};
 use crate::handler::{LoadError, Shared};
 
@@ -37,46 +35,53 @@ use crate::handler::{LoadError, Shared};
 pub struct Loaded {
     host: Arc<Shared>,
     handler: Arc<Handler>,
-    wasm: Wasm,
+    program: Program,
+    code: Arc<Code>,
     lookups: Arc<Semaphore>,
     keyvalue: Arc<Stored>,
-    code: Mutex<Code>,
     description: Description,
 }
 
-/// The handler's code, and how much it is used.
-struct Code {
-    entry: Entry,
-    mapped: Option<SandboxPre<State>>,
-    running: usize,
-    /// How often it was used.
-    uses: u64,
-    /// Whether a task is waiting to unmap it.
-    watched: bool,
+/// What the handler's source held when it was loaded.
+struct Program {
+    digest: Digest,
+    wasm: Wasm,
+    script: Option<Script>,
+}
+
+impl Program {
+    /// Reads the handler's source, which is `origin` or a copy of it. Blocks on disk I/O.
+    fn read(host: &Shared, handler: &Handler, origin: &Source) -> Result<Self, LoadError> {
+        let Contents { digest, wasm, script } = Contents::read(&handler.source)?;
+        let keep = |ScriptText { name, text }| {
+            let name = match name {
+                Some(name) => name,
+                None => script::check_extension(origin)
+                    .map(|()| script::name(origin, &handler.name))
+                    .map_err(|why| LoadError::Unrecognized { source_text: handler.source.to_string(), why })?,
+            };
+            Ok(Script::keep(&host.cache, name, text))
+        };
+        Ok(Self { digest: Digest::new(digest), wasm, script: script.map(keep).transpose()? })
+    }
 }
 
 impl Loaded {
     pub(crate) async fn load(
         host: Arc<Shared>,
         handler: &Handler,
+        origin: &Source,
         before: Option<Arc<Self>>,
     ) -> Result<Arc<Self>, LoadError> {
-        let source = handler.source.clone();
-        let wasm = blocking(move || Wasm::look(&source)).await.unwrap_or_else(|fault| {
+        let handler = Arc::new(handler.clone());
+        let (shared, section, origin) = (host.clone(), handler.clone(), origin.clone());
+        let program = blocking(move || Program::read(&shared, &section, &origin)).await.unwrap_or_else(|fault| {
             Err(LoadError::Read { source_text: handler.source.to_string(), error: std::io::Error::other(fault) })
         })?;
-        let mut entry = entry(&host, handler, &wasm).await?;
-        let mapped = match entry.map(&host.cache, &host.engine) {
-            Ok(component) => component,
-            // The MAC is valid, but this engine cannot use the code: recompile once.
-            Err(why) => {
-                host.cache.remove(&wasm.digest, &why);
-                entry = compiled(&host, handler, &wasm).await?;
-                entry.map(&host.cache, &host.engine).map_err(|why| code_error(handler, why))?
-            }
-        };
-        check_exports(&host, handler, &mapped)?;
-        let (pre, newer) = link(&host, handler, &mapped)?;
+        let code = Code::of(&host, &handler, &program.wasm).await?;
+        let component = code.component(&handler, &program.wasm).await?;
+        check_exports(&host, &handler, &component, program.script.is_some())?;
+        let (pre, newer) = code::link(&host, &handler, &component)?;
         if !newer.is_empty() {
             let newer = clean(&newer, SHORT);
             tracing::warn!(target: "picored::handler::loaded",
@@ -84,23 +89,16 @@ impl Loaded {
                 "built for a newer picored: runs that call {newer} fail until this one is updated"
             );
         }
-        let description = describe(&host, handler, &pre, imports(&host, &mapped)).await?;
-        drop((pre, mapped));
-        trim(&host);
+        let guest = Guest { pre: &pre, script: program.script.as_ref() };
+        let description = describe(&host, &handler, guest, imports(&host, &component)).await?;
+        drop((pre, component));
+        code::trim(&host);
         // Both belong to the handler, not to its version: runs of the previous version may still use them.
         let (keyvalue, lookups) = match before {
             Some(before) => (before.keyvalue.clone(), before.lookups.clone()),
             None => (host.stored(&handler.name), Arc::new(Semaphore::new(MAX_LOOKUPS))),
         };
-        Ok(Arc::new(Self {
-            host,
-            lookups,
-            handler: Arc::new(handler.clone()),
-            wasm,
-            keyvalue,
-            code: Mutex::new(Code { entry, mapped: None, running: 0, uses: 0, watched: false }),
-            description,
-        }))
+        Ok(Arc::new(Self { host, handler, program, code, lookups, keyvalue, description }))
     }
 
     /// The result of the component's `describe`.
@@ -113,22 +111,19 @@ impl Loaded {
         &self.handler
     }
 
-    /// The component's SHA-256.
+    /// The SHA-256 of its component or script file.
     pub fn digest(&self) -> Digest {
-        Digest::new(self.wasm.digest)
+        self.program.digest
     }
 
     /// Whether its code is mapped right now.
     pub fn is_mapped(&self) -> bool {
-        self.code().mapped.is_some()
+        self.code.is_mapped()
     }
 
     /// Unmaps the code unless a run is using it. This also happens after an idle period; the next run maps it again.
     pub fn unmap(&self) {
-        let mut code = self.code();
-        if code.running == 0 && code.mapped.take().is_some() {
-            self.host.mapped.fetch_sub(1, Ordering::Relaxed);
-        }
+        self.code.unmap();
     }
 
     /// Runs the handler once, and returns an outcome whatever the guest does. `attempt` counts from 1. Dropping the
@@ -159,16 +154,22 @@ impl Loaded {
     ) -> (RunEnd, Report) {
         let this = self.clone();
         let run = contained(async move {
-            let using = this.using().await.map_err(|why| Stop::new(StopReason::Load, why))?;
-            let Self { host, handler, lookups, keyvalue, description, .. } = &*this;
-            let fence = Fence::of_run(handler, host.right.clone());
+            let Self { host, handler, program, code, lookups, keyvalue, description } = &*this;
+            let using = code.using(handler, &program.wasm).await;
+            let using = using.map_err(|error| Stop::new(StopReason::Load, error.to_string()))?;
+            let guest = Guest { pre: &using.pre, script: program.script.as_ref() };
+            let wants = match &mode {
+                Mode::Case(case) => this.wants_in(case),
+                _ => Cow::from(&description.wants),
+            };
+            let (fence, timeout) = (Fence::of_run(&section, host.right.clone()), section.timeout);
             let run = Run {
                 host,
                 handler: &handler.name,
-                authority: Some(Authority { section, wants: &description.wants, snapshot, stored: keyvalue }),
+                authority: Some(Authority { section, wants: &wants, snapshot, stored: keyvalue }),
                 egress: Egress::new(mode, fence, host.secrets(), lookups.clone()),
             };
-            Ok(invoke(&using.pre, run, handler.timeout, &event, attempt).await)
+            Ok(invoke(guest, run, timeout, &event, attempt).await)
         });
         run.await.unwrap_or_else(|stop| (stop.into(), Report::default()))
     }
@@ -185,146 +186,41 @@ impl Loaded {
         self.description.wants.iter().filter(|want| !want.is_optional()).filter_map(missing).collect()
     }
 
-    /// Maps the code until the result is dropped. A corrupt cache entry is recompiled once.
-    async fn using(self: &Arc<Self>) -> Result<Using, String> {
-        let why = match self.map() {
-            Ok(using) => return Ok(using),
-            Err(why) => why,
+    /// What a test case grants: the handler's wants. A script that declares none gets what the case expects of it.
+    pub(crate) fn wants_in(&self, case: &Case) -> Cow<'_, [Want]> {
+        if self.program.script.is_none() || !self.description.wants.is_empty() {
+            return Cow::from(&self.description.wants);
+        }
+        let want = |kind: &str, value: String| Want { kind: kind.to_owned(), value, reason: String::new() };
+        let origin = |Exchange { method, target, .. }: &Exchange| {
+            want("http", format!("{} {}://{}/", method.as_str(), target.scheme(), target.authority()))
         };
-        self.host.cache.remove(&self.wasm.digest, &why);
-        let entry = compiled(&self.host, &self.handler, &self.wasm).await.map_err(|error| error.to_string())?;
-        self.code().entry = entry;
-        self.map()
+        let local = [Named::File, Named::Action].map(|named| want(named.as_str(), "*".to_owned()));
+        case.http.iter().map(origin).chain(local).collect()
     }
+}
 
-    fn map(self: &Arc<Self>) -> Result<Using, String> {
-        let mut code = self.code();
-        let pre = match code.mapped.clone() {
-            Some(pre) => pre,
-            None => {
-                let component = code.entry.map(&self.host.cache, &self.host.engine)?;
-                let (pre, _) = link(&self.host, &self.handler, &component).map_err(|error| error.to_string())?;
-                self.host.mapped.fetch_add(1, Ordering::Relaxed);
-                code.mapped.insert(pre).clone()
-            }
-        };
-        code.running += 1;
-        code.uses += 1;
-        Ok(Using { pre, loaded: self.clone() })
-    }
-
-    fn code(&self) -> MutexGuard<'_, Code> {
-        self.code.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Unmaps the code once it is idle. A handler has at most one such task.
-    async fn watch(this: Weak<Self>, quiet: Duration) {
-        let mut seen = None;
-        loop {
-            tokio::time::sleep(quiet).await;
-            let Some(this) = this.upgrade() else { return };
-            let mut code = this.code();
-            if code.running == 0 && seen == Some(code.uses) {
-                code.watched = false;
-                drop(code);
-                this.unmap();
-                trim(&this.host);
-                return;
-            }
-            seen = Some(code.uses);
+/// Checks that the component exports the guest interface, and that it has a script exactly if it is an engine.
+fn check_exports(host: &Shared, handler: &Handler, component: &Component, has_script: bool) -> Result<(), LoadError> {
+    let source_text = handler.source.to_string();
+    let wanted = match (script::is_engine(component), has_script) {
+        _ if !link::is_handler(component) => link::GUEST,
+        (false, true) => script::INTERFACE,
+        (true, false) => {
+            let why = "it is a script engine, but its last section is not a script: build it again with `picored handler \
+                       build`, and add nothing to the result";
+            return Err(LoadError::Script { source_text, why: why.to_owned() });
         }
-    }
-}
-
-impl Drop for Loaded {
-    fn drop(&mut self) {
-        if self.code().mapped.is_some() {
-            self.host.mapped.fetch_sub(1, Ordering::Relaxed);
-        }
-    }
-}
-
-/// Keeps the code mapped during a run.
-struct Using {
-    pre: SandboxPre<State>,
-    loaded: Arc<Loaded>,
-}
-
-impl Drop for Using {
-    fn drop(&mut self) {
-        let mut code = self.loaded.code();
-        code.running -= 1;
-        crate::sys::memory::release_if_high();
-        if !std::mem::replace(&mut code.watched, true) {
-            let quiet = self.loaded.host.limits.quiet;
-            tokio::spawn(Loaded::watch(Arc::downgrade(&self.loaded), quiet));
-        }
-    }
-}
-
-/// The component's cache entry, compiled now if there is none.
-async fn entry(host: &Arc<Shared>, handler: &Handler, wasm: &Wasm) -> Result<Entry, LoadError> {
-    let (shared, digest) = (host.clone(), wasm.digest);
-    let found = blocking(move || shared.cache.find(&digest)).await.map_err(|fault| code_error(handler, fault))?;
-    match found {
-        Some(entry) => Ok(entry),
-        None => compiled(host, handler, wasm).await,
-    }
-}
-
-/// Compiles the component into the cache.
-async fn compiled(host: &Arc<Shared>, handler: &Handler, wasm: &Wasm) -> Result<Entry, LoadError> {
-    let _turn = host.compiling.lock().await;
-    let failed = |error| code_error(handler, error);
-    let code = Cache::draft().map_err(|error| failed(error.to_string()))?;
-    let output = code.try_clone().map_err(|error| failed(error.to_string()))?;
-    let started = Instant::now();
-    crate::handler::load::compile::compile(&host.compiler, wasm, output)
-        .await
-        .map_err(|error| LoadError::Compile { source_text: handler.source.to_string(), error })?;
-    tracing::info!(target: "picored::handler::loaded", handler = handler.name.as_str(), seconds = started.elapsed().as_secs_f64(), "handler compiled");
-    let (shared, digest) = (host.clone(), wasm.digest);
-    let kept = blocking(move || shared.cache.keep(&digest, code)).await.map_err(failed)?;
-    kept.map_err(|error| failed(error.to_string()))
-}
-
-fn code_error(handler: &Handler, why: String) -> LoadError {
-    LoadError::Code { source_text: handler.source.to_string(), why }
-}
-
-/// Checks that the component exports the guest interface.
-fn check_exports(host: &Shared, handler: &Handler, component: &Component) -> Result<(), LoadError> {
-    if link::is_handler(component) {
-        return Ok(());
-    }
+        _ => return Ok(()),
+    };
     let kind = component.component_type();
     let exports: Vec<_> = kind.exports(&host.engine).map(|(name, _)| name.to_owned()).collect();
-    let advice = link::advice(&exports);
+    let advice = if wanted == link::GUEST { link::advice(&exports) } else { "" };
     let exports = if exports.is_empty() { "nothing".into() } else { clean(&exports.join(", "), SHORT) + advice };
-    Err(LoadError::NotAHandler { source_text: handler.source.to_string(), wanted: link::GUEST, exports })
+    Err(LoadError::NotAHandler { source_text, wanted, exports })
 }
 
 fn imports(host: &Shared, component: &Component) -> Vec<String> {
     let kind = component.component_type();
     kind.imports(&host.engine).filter_map(|(name, _)| lock::significant_import(name)).map(str::to_owned).collect()
-}
-
-/// Resolves the imports and exports. Also returns the imported functions that only a newer picored has.
-fn link(host: &Shared, handler: &Handler, component: &Component) -> Result<(SandboxPre<State>, String), LoadError> {
-    let misfit = |why: String| LoadError::Misfit { source_text: handler.source.to_string(), why: clean(&why, SHORT) };
-    let link::Linked { pre, newer } = link::link(&host.linker, component).map_err(misfit)?;
-    let pre = SandboxPre::new(pre).map_err(|error| misfit(format!("{error:#}")))?;
-    Ok((pre, newer))
-}
-
-/// Runs `work`, which reads files, on a blocking thread.
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, String> {
-    tokio::task::spawn_blocking(work).await.map_err(|fault| fault.to_string())
-}
-
-/// Returns free memory to the system once no handler's code is mapped.
-fn trim(host: &Shared) {
-    if host.mapped.load(Ordering::Relaxed) == 0 {
-        crate::sys::memory::release();
-    }
 }

@@ -1,5 +1,5 @@
-//! Captures a guest's stdout and stderr. The tail is kept to explain a trap, and all output counts against the log
-//! budget.
+//! Captures a guest's stdout and stderr. The first lines and the tail are kept to explain a trap, and all output counts
+//! against the log budget.
 //!
 //! The output is not forwarded anywhere automatically. Guests have no stdin.
 
@@ -17,6 +17,8 @@ use crate::handler::runtime::store::Overrun;
 
 /// The size of the retained tail in bytes: enough for a Python traceback or a panic message.
 const TAIL: usize = 2 << 10;
+/// The size of the retained start in bytes. Go names the cause of a panic first, and then prints long stack traces.
+const HEAD: usize = 256;
 /// The maximum size of a single write.
 const CHUNK: usize = 8 << 10;
 
@@ -38,9 +40,10 @@ impl Budget {
     }
 }
 
-/// The tail of a stream.
+/// The start and the tail of a stream.
 #[derive(Debug, Default)]
 struct Kept {
+    start: Vec<u8>,
     end: VecDeque<u8>,
     /// Whether earlier output was discarded.
     is_truncated: bool,
@@ -58,13 +61,17 @@ impl Tail {
         Self { kept: Arc::default(), budget }
     }
 
-    /// Returns the tail with `secrets` redacted.
+    /// Returns the tail with `secrets` redacted. If output was discarded, the first whole lines precede it.
     pub(crate) fn text(&self, secrets: &Secrets) -> String {
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_truncated = kept.is_truncated;
-        let end = kept.end.make_contiguous();
-        let clean = if is_truncated { Some(secrets.scrub_end(end)) } else { secrets.scrub_bytes(end) };
-        String::from_utf8_lossy(clean.as_deref().unwrap_or(end)).into_owned()
+        let Kept { start, end, is_truncated } = &mut *kept;
+        let end = end.make_contiguous();
+        let clean = if *is_truncated { Some(secrets.scrub_end(end)) } else { secrets.scrub_bytes(end) };
+        let end = String::from_utf8_lossy(clean.as_deref().unwrap_or(end));
+        match start.iter().rposition(|byte| *byte == b'\n').filter(|_| *is_truncated) {
+            Some(last) => format!("{}\n…{end}", secrets.scrub(&String::from_utf8_lossy(&start[..last]))),
+            None => end.into_owned(),
+        }
     }
 }
 
@@ -93,6 +100,8 @@ impl OutputStream for Tail {
     fn write(&mut self, bytes: Bytes) -> StreamResult<()> {
         self.budget.take(bytes.len()).map_err(|overrun| StreamError::Trap(overrun.into()))?;
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let room = HEAD - kept.start.len();
+        kept.start.extend(bytes.iter().take(room));
         let fresh = &bytes[bytes.len().saturating_sub(TAIL)..];
         let surplus = (kept.end.len() + fresh.len()).saturating_sub(TAIL);
         kept.is_truncated |= surplus > 0 || fresh.len() < bytes.len();
@@ -113,6 +122,15 @@ impl OutputStream for Tail {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn first_lines_survive_a_long_stack_trace() {
+        let mut tail = Tail::new(Budget::new(10_000));
+        tail.write(Bytes::from_static(b"panic: no zone\n")).unwrap();
+        assert_eq!(tail.text(&Secrets::none()), "panic: no zone\n");
+        tail.write(Bytes::from(vec![b'x'; 2 * TAIL])).unwrap();
+        assert_eq!(tail.text(&Secrets::none()), format!("panic: no zone\n…{}", "x".repeat(TAIL)));
+    }
 
     #[test]
     fn tail_is_kept_and_all_output_counts_against_the_budget() {

@@ -16,6 +16,7 @@ use wasmtime::{Store, Trap};
 use wasmtime_wasi::I32Exit;
 
 use crate::handler::load::engine::Ticker;
+use crate::handler::load::script::Script;
 use crate::handler::runtime::bindings::{Sandbox, SandboxPre};
 use crate::handler::runtime::store::{Overrun, State};
 use crate::handler::runtime::text::{SHORT, clean};
@@ -47,9 +48,25 @@ pub(crate) struct Bounds {
     pub(crate) cpu: Duration,
 }
 
-/// Instantiates the component in `store` and makes one call.
+/// A linked component, with its script if it is a script engine.
+#[derive(Clone, Copy)]
+pub(crate) struct Guest<'a> {
+    pub(crate) pre: &'a SandboxPre<State>,
+    pub(crate) script: Option<&'a Script>,
+}
+
+impl Guest<'_> {
+    async fn instantiate(self, store: &mut Store<State>) -> wasmtime::Result<Sandbox> {
+        let Some(script) = self.script else { return self.pre.instantiate_async(store).await };
+        let engine = self.pre.instance_pre().instantiate_async(&mut *store).await?;
+        script.pass_to(store, &engine).await?;
+        Sandbox::new(store, &engine)
+    }
+}
+
+/// Instantiates the guest in `store` and makes one call.
 pub(crate) async fn call<T>(
-    pre: &SandboxPre<State>,
+    guest: Guest<'_>,
     store: &mut Store<State>,
     ticker: &Ticker,
     bounds: Bounds,
@@ -58,7 +75,7 @@ pub(crate) async fn call<T>(
     let _ticking = ticker.run();
     let egress = store.data().egress.clone();
     let work = async {
-        let instance = pre.instantiate_async(&mut *store).await.map_err(|error| (StopReason::Load, error))?;
+        let instance = guest.instantiate(&mut *store).await.map_err(|error| (StopReason::Load, error))?;
         call(&mut *store, &instance).await.map_err(|error| (StopReason::Trap, error))
     };
     let ended = tokio::select! {
@@ -68,7 +85,7 @@ pub(crate) async fn call<T>(
     };
     match ended {
         Some(Some(Ok(value))) => Ok(value),
-        Some(Some(Err((otherwise, error)))) => Err(stop(otherwise, &error, store.data())),
+        Some(Some(Err((otherwise, error)))) => Err(stop(otherwise, &error, store.data(), guest.script.is_some())),
         Some(None) => Err(Stop::new(StopReason::Cpu, format!("used more than {:?} of CPU time", bounds.cpu))),
         None => Err(Stop::new(StopReason::Timeout, format!("took longer than {:?}", bounds.wall))),
     }
@@ -111,8 +128,16 @@ fn thread_time() -> Duration {
 
 /// Classifies an error. The host's own refusals come first, because a guest that was refused memory traps by itself a
 /// little later.
-fn stop(otherwise: StopReason, error: &wasmtime::Error, state: &State) -> Stop {
+fn stop(otherwise: StopReason, error: &wasmtime::Error, state: &State, is_script: bool) -> Stop {
     let root = clean(&state.egress.secrets().scrub(&error.root_cause().to_string()), SHORT);
+    // The end of stderr usually holds the panic message or traceback. An engine traps after it has reported a script's
+    // error there, so the trap itself means nothing to the script's author.
+    let with_stderr =
+        |cause: String| match clean(&state.capabilities.logging.stderr.text(state.egress.secrets()), SHORT).as_str() {
+            "" => cause,
+            tail if is_script && error.downcast_ref() == Some(&Trap::UnreachableCodeReached) => tail.to_owned(),
+            tail => format!("{cause}; stderr: {tail}"),
+        };
     if let Some(overrun) = error.downcast_ref::<Overrun>() {
         return Stop::new(StopReason::Limit, overrun.to_string());
     }
@@ -121,11 +146,11 @@ fn stop(otherwise: StopReason, error: &wasmtime::Error, state: &State) -> Stop {
     }
     match error.downcast_ref::<Trap>() {
         Some(Trap::StackOverflow) => return Stop::new(StopReason::Stack, "ran out of stack"),
-        Some(_) => return Stop::new(otherwise, with_stderr(root, state)),
+        Some(_) => return Stop::new(otherwise, with_stderr(root)),
         None => {}
     }
     if let Some(I32Exit(code)) = error.downcast_ref::<I32Exit>() {
-        return Stop::new(StopReason::Trap, with_stderr(format!("exited with code {code}"), state));
+        return Stop::new(StopReason::Trap, with_stderr(format!("exited with code {code}")));
     }
     if matches!(error.downcast_ref::<ResourceTableError>(), Some(ResourceTableError::Full)) {
         return Stop::new(StopReason::Limit, "holds too many of the host's resources");
@@ -138,15 +163,7 @@ fn stop(otherwise: StopReason, error: &wasmtime::Error, state: &State) -> Stop {
     if says("resource limit exceeded") || says("exceeds memory limits") || says("exceeds table limits") {
         return Stop::new(StopReason::Memory, root);
     }
-    Stop::new(otherwise, with_stderr(root, state))
-}
-
-/// Appends the end of stderr, which usually holds the panic message or traceback.
-fn with_stderr(root: String, state: &State) -> String {
-    match clean(&state.capabilities.logging.stderr.text(state.egress.secrets()), SHORT).as_str() {
-        "" => root,
-        tail => format!("{root}; stderr: {tail}"),
-    }
+    Stop::new(otherwise, with_stderr(root))
 }
 
 #[cfg(test)]

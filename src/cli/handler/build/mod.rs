@@ -3,8 +3,11 @@
 //! It never installs anything: it names each missing tool, with the command that installs it. The build's output goes
 //! to standard error.
 
+mod bundle;
 mod cargo;
+mod name;
 
+use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -19,8 +22,8 @@ const COMPONENT: &str = "{COMPONENT}";
 
 /// Build a handler project into a component
 ///
-/// It runs the build tool of the project's language: cargo, npm, componentize-py or make. The result is NAME.wasm in the
-/// project's folder.
+/// It runs the build tool of the project's language, such as cargo, npm, go or make. The result is NAME.wasm in the
+/// project's folder. A script needs no build.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  picored handler build && picored handler test notify.wasm cases.toml")]
 pub(super) struct Args {
@@ -30,19 +33,65 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let project = Project::find(&args.folder)?;
-    project.language.tools.iter().try_for_each(|tool| project.require(tool))?;
-    let component = project.component();
-    let mut command = project.command(project.language.build)?;
-    if command.get_program() == "cargo" {
-        cargo::build(&project, command, &component)?;
-    } else {
-        stdout_of(command.stdout(io::stderr()))?;
-    }
-    let shown = component.display();
-    let size = fs::metadata(&component).with_context(|| format!("the build succeeded, but there is no {shown}"))?.len();
-    crate::cli::print(&format!("built {shown}, {} KB\n", size.div_ceil(1000)))?;
+    let report = match Target::find(&args.folder)? {
+        Target::Script(script) => format!("{} is a script, so there is nothing to build\n", script.display()),
+        Target::Project(project) => {
+            project.build()?;
+            let component = project.component();
+            let shown = component.display();
+            let found =
+                fs::metadata(&component).with_context(|| format!("the build succeeded, but there is no {shown}"));
+            format!("built {shown}, {} KB\n", found?.len().div_ceil(1000))
+        }
+    };
+    crate::cli::print(&report)?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// The file that picored runs once `path` is built: the project's component, or the script.
+pub(super) fn output(path: &Path) -> anyhow::Result<PathBuf> {
+    Ok(match Target::find(path)? {
+        Target::Script(script) => script,
+        Target::Project(project) => project.component(),
+    })
+}
+
+/// What the argument of `build` names.
+enum Target {
+    Script(PathBuf),
+    Project(Box<Project>),
+}
+
+impl Target {
+    fn find(path: &Path) -> anyhow::Result<Self> {
+        let shown = path.display();
+        let path = path.canonicalize().with_context(|| format!("cannot open {shown}"))?;
+        if path.is_file() {
+            anyhow::ensure!(is_javascript(&path), "{shown} is not a script: name the folder of its project");
+            return Ok(Self::Script(path));
+        }
+        if let Some(language) = Language::detect(Language::ALL, &path) {
+            return Ok(Self::Project(Box::new(Project::open(language, path)?)));
+        }
+        let files = fs::read_dir(&path).with_context(|| format!("cannot read {shown}"))?;
+        let mut scripts: Vec<_> = files.flatten().map(|file| file.path()).filter(|file| is_javascript(file)).collect();
+        if scripts.len() > 1 {
+            scripts.retain(|script| script.file_stem() == path.file_name());
+            anyhow::ensure!(scripts.len() == 1, "{shown} has several scripts: name one of them");
+        }
+        scripts.pop().map(Self::Script).with_context(|| {
+            let manifests = Language::ALL.iter().filter(|it| !it.needs_no_build()).map(|it| it.manifest);
+            let manifests = Vec::from_iter(manifests.collect::<BTreeSet<_>>()).join(", ");
+            format!(
+                "{shown} is not a handler project, because it has no script and none of {manifests}. `picored handler \
+                 new` creates one"
+            )
+        })
+    }
+}
+
+fn is_javascript(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "js" || extension == "mjs") && path.is_file()
 }
 
 struct Project {
@@ -55,29 +104,34 @@ struct Project {
 }
 
 impl Project {
-    fn find(folder: &Path) -> anyhow::Result<Self> {
-        let shown = folder.display();
-        let Some(language) = Language::detect(Language::ALL, folder) else {
-            let mut manifests = Vec::new();
-            for Language { manifest, .. } in Language::ALL {
-                if !manifests.contains(manifest) {
-                    manifests.push(*manifest);
-                }
-            }
-            let manifests = manifests.join(", ");
-            bail!(
-                "{shown} is not a handler project, because it has none of {manifests}. `picored handler new` creates one"
-            );
-        };
+    fn open(language: Language, folder: PathBuf) -> anyhow::Result<Self> {
         let path = folder.join(language.manifest);
         let manifest = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
-        let name = name_in(&manifest).with_context(|| format!("{} has no line with a name", path.display()))?;
-        let folder = folder.canonicalize().with_context(|| format!("cannot open {shown}"))?;
-        Ok(Self { language, name: name.to_owned(), manifest, folder })
+        let name = name::in_manifest(&manifest).or_else(|| Some(folder.file_name()?.to_str()?.to_owned()));
+        let name = name.with_context(|| format!("{} has no line with a name", path.display()))?;
+        Ok(Self { language, name, manifest, folder })
     }
 
     fn component(&self) -> PathBuf {
-        self.folder.join(format!("{}.wasm", self.name))
+        self.folder.join(self.language.handler(&self.name))
+    }
+
+    fn build(&self) -> anyhow::Result<()> {
+        self.language.tools.iter().try_for_each(|tool| self.require(tool))?;
+        let mut commands = std::iter::once(&self.language.build).chain(self.language.then);
+        let mut run = || commands.try_for_each(|words| self.run(words));
+        match self.language.bundle(&self.name) {
+            Some(bundle) => bundle::build(&self.folder.join(bundle), &self.component(), run),
+            None => run(),
+        }
+    }
+
+    fn run(&self, words: &[&str]) -> anyhow::Result<()> {
+        let mut command = self.command(words)?;
+        if command.get_program() == "cargo" {
+            return cargo::build(self, command, &self.component());
+        }
+        stdout_of(command.stdout(io::stderr())).map(drop)
     }
 
     /// The search path for tools. Those installed in the project come first.
@@ -92,6 +146,7 @@ impl Project {
         let mut command = Command::new(program);
         command.args(arguments.iter().map(|&it| if it == COMPONENT { component.as_os_str() } else { OsStr::new(it) }));
         command.current_dir(&self.folder).env("PATH", self.path()?);
+        command.envs(self.language.env.iter().filter_map(|variable| variable.split_once('=')));
         Ok(command)
     }
 
@@ -110,15 +165,6 @@ impl Project {
             install => bail!("{} is missing: {install}", tool.name),
         }
     }
-}
-
-/// The project's name, from the first line that has one: `name = "x"`, `"name": "x",` or `NAME ?= x`.
-fn name_in(manifest: &str) -> Option<&str> {
-    manifest.lines().find_map(|line| {
-        let (key, value) = line.split_once(['=', ':'])?;
-        let is_name = key.trim_matches(['"', '?', ' ']).eq_ignore_ascii_case("name");
-        is_name.then(|| value.trim_matches(['"', ',', ' ']))
-    })
 }
 
 /// `PATH` with `folders` prepended.
@@ -151,8 +197,12 @@ mod tests {
                 fs::create_dir_all(path.parent().unwrap()).unwrap();
                 fs::write(path, text).unwrap();
             }
-            let project = Project::find(folder.path()).unwrap();
-            assert_eq!((project.language.name, &*project.name), (language.name, "tell-us"));
+            let expected = folder.path().canonicalize().unwrap().join(language.handler("tell-us"));
+            assert_eq!(output(folder.path()).unwrap(), expected);
+            match Target::find(folder.path()).unwrap() {
+                Target::Script(_) => assert!(language.needs_no_build()),
+                Target::Project(project) => assert_eq!(project.language.name, language.name),
+            }
         }
     }
 

@@ -4,16 +4,18 @@
 //! A language is a folder in `handlers-wasm/templates`, whose README documents the fields below. The build script embeds
 //! these folders (`embed.rs`), so no language is named here.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use clap::builder::PossibleValue;
 
 include!(concat!(env!("OUT_DIR"), "/languages.rs"));
 
-/// Placeholders in a template: the project's name, the setup command and the source file.
+/// Placeholders in a template: the project's name, the setup command, the source file, and the file that picored runs.
 const NAME: &str = "notify";
 const SETUP: &str = "{SETUP}";
 const SOURCE: &str = "{SOURCE}";
+const HANDLER: &str = "{HANDLER}";
 
 /// A language that handlers can be written in.
 #[derive(Clone, Copy, Debug)]
@@ -22,9 +24,12 @@ pub(super) struct Language {
     help: &'static str,
     aliases: &'static [&'static str],
     pub(super) manifest: &'static str,
-    pub(super) source: &'static str,
+    source: &'static str,
     pub(super) setup: &'static str,
     pub(super) build: &'static [&'static str],
+    pub(super) then: &'static [&'static [&'static str]],
+    pub(super) env: &'static [&'static str],
+    script: &'static str,
     pub(super) tools: &'static [Tool],
     template: Archive,
     sdk: Archive,
@@ -66,6 +71,9 @@ impl Language {
         source: "",
         setup: "",
         build: &[],
+        then: &[],
+        env: &[],
+        script: "",
         tools: &[],
         template: Archive(""),
         sdk: Archive(""),
@@ -80,11 +88,35 @@ impl Language {
         Some(*exact.unwrap_or(first))
     }
 
-    /// The paths and contents of the files of a new project called `name`.
-    pub(super) fn files(self, name: &str) -> impl Iterator<Item = (&'static str, String)> {
-        let fill = move |text: &str| text.replace(SETUP, self.setup).replace(SOURCE, self.source).replace(NAME, name);
-        let filled = COMMON.files().chain(self.template.files()).map(move |(path, text)| (path, fill(text)));
-        filled.chain(self.sdk.files().chain(WIT.files()).map(|(path, text)| (path, text.to_owned())))
+    /// Whether picored runs the source file itself. Such a project has no manifest and no tools.
+    pub(super) fn needs_no_build(self) -> bool {
+        self.build.is_empty()
+    }
+
+    /// The file that the author of the project `name` edits.
+    pub(super) fn source(self, name: &str) -> String {
+        self.source.replace(NAME, name)
+    }
+
+    /// The file of the project `name` that picored runs.
+    pub(super) fn handler(self, name: &str) -> String {
+        if self.needs_no_build() { self.source(name) } else { format!("{name}.wasm") }
+    }
+
+    /// The script that the build of the project `name` writes, if the language runs on the script engine.
+    pub(super) fn bundle(self, name: &str) -> Option<String> {
+        (!self.script.is_empty()).then(|| self.script.replace(NAME, name))
+    }
+
+    /// The contents of the files of a new project called `name`, by path.
+    pub(super) fn files(self, name: &str) -> BTreeMap<String, String> {
+        let fill = |text: &str| {
+            let text = text.replace(SETUP, self.setup).replace(SOURCE, self.source);
+            text.replace(HANDLER, &self.handler(NAME)).replace(NAME, name)
+        };
+        let filled = COMMON.files().chain(self.template.files()).map(|(path, text)| (fill(path), fill(text)));
+        let copied = self.sdk.files().chain(WIT.files().filter(|_| !self.needs_no_build()));
+        filled.chain(copied.map(|(path, text)| (path.to_owned(), text.to_owned()))).collect()
     }
 }
 
@@ -101,15 +133,14 @@ impl clap::ValueEnum for Language {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
     use std::fs;
 
     use clap::ValueEnum;
 
     use super::*;
 
-    fn project(language: &str) -> BTreeMap<&'static str, String> {
-        Language::from_str(language, false).unwrap().files("tell-us").collect()
+    fn project(language: &str) -> BTreeMap<String, String> {
+        Language::from_str(language, false).unwrap().files("tell-us")
     }
 
     /// The files below a folder of the repository, with paths from its root.
@@ -138,6 +169,7 @@ mod tests {
     #[test]
     fn projects_keep_their_released_layout() {
         for (language, own) in [
+            ("script", "tell-us.js"),
             ("rust", "Cargo.toml src/lib.rs vendor/picored-handler/Cargo.toml"),
             ("js", "handler.js package.json picored.js"),
             ("python", "handler.py picored.py pyproject.toml requirements.txt"),
@@ -155,7 +187,12 @@ mod tests {
     fn metadata_of_every_language_is_complete() {
         for language in Language::ALL {
             let (name, files) = (language.name, project(language.name));
-            assert!(files.contains_key(language.manifest) && files.contains_key(language.source), "{name}");
+            assert!(files.contains_key(&language.source("tell-us")), "{name}");
+            if language.needs_no_build() {
+                continue;
+            }
+            assert!(files.contains_key(language.manifest), "{name}");
+            assert!(language.env.iter().all(|variable| variable.contains('=')), "{name}");
             assert!(!language.setup.is_empty(), "{name} has no setup");
             assert!(language.tools.iter().any(|tool| Some(&tool.name) == language.build.first()), "{name}");
         }
@@ -164,10 +201,13 @@ mod tests {
     #[test]
     fn name_replaces_placeholders_only_in_the_template() {
         for language in Language::ALL {
-            for ((path, plain), (_, named)) in language.files(NAME).zip(language.files("tell-us")) {
-                assert!(![NAME, SETUP, SOURCE].iter().any(|word| named.contains(word)), "{path}");
-                let is_vendored = ["wit/", "vendor/", "picored.", "contract.", "json."];
-                assert!(plain == named || !is_vendored.iter().any(|start| path.starts_with(start)), "{path}");
+            let files = language.files("tell-us");
+            for (path, text) in language.sdk.files() {
+                assert!(files[path] == text, "{path} differs");
+            }
+            for (path, _) in COMMON.files().chain(language.template.files()) {
+                let text = &files[&path.replace(NAME, "tell-us")];
+                assert!(![NAME, SETUP, SOURCE, HANDLER].iter().any(|word| text.contains(word)), "{path}");
             }
         }
     }

@@ -45,7 +45,7 @@ impl Loaded {
         expected: impl Iterator<Item = &'c N> + Clone,
     ) -> Vec<N> {
         let mut names: BTreeSet<N> = listed.iter().cloned().collect();
-        for want in self.description().wants.iter().filter(|want| want.kind == named.as_str()) {
+        for want in self.wants_in(case).iter().filter(|want| want.kind == named.as_str()) {
             match named.wanted(&want.value, &case.config) {
                 Ok(Some(name)) => names.extend(name.parse().ok()),
                 Ok(None) => names.extend(expected.clone().cloned()),

@@ -1,0 +1,226 @@
+//! The compiled code of a component: mapped from the cache while runs use it, and unmapped when it is idle.
+//!
+//! All handlers with the same component share one [`Code`], so a script engine is compiled, verified and mapped once for
+//! all its scripts. A `Code` holds its cache entry open, and keeps working if the entry is deleted. Called by `loaded`.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use picored_core::config::Handler;
+use tokio::time::Instant;
+use wasmtime::component::Component;
+
+use crate::handler::load::cache::{Cache, Entry};
+use crate::handler::load::compile::compile;
+use crate::handler::load::link::{self, Linked};
+use crate::handler::load::source::Wasm;
+use crate::handler::runtime::bindings::SandboxPre;
+use crate::handler::runtime::store::State;
+use crate::handler::runtime::text::{SHORT, clean};
+use crate::handler::{LoadError, Shared};
+
+/// The code that loaded handlers use, by the digest of its component.
+#[derive(Default)]
+pub(crate) struct Codes(Mutex<BTreeMap<[u8; 32], Weak<Code>>>);
+
+impl Codes {
+    fn live(&self) -> MutexGuard<'_, BTreeMap<[u8; 32], Weak<Code>>> {
+        let mut codes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        codes.retain(|_, code| code.strong_count() > 0);
+        codes
+    }
+
+    fn get(&self, digest: &[u8; 32]) -> Option<Arc<Code>> {
+        self.live().get(digest)?.upgrade()
+    }
+}
+
+/// The code of one component.
+pub(crate) struct Code {
+    host: Arc<Shared>,
+    usage: Mutex<Usage>,
+}
+
+struct Usage {
+    entry: Entry,
+    mapped: Option<SandboxPre<State>>,
+    running: usize,
+    /// How often it was used.
+    uses: u64,
+    /// Whether a task is waiting to unmap it.
+    watched: bool,
+}
+
+impl Code {
+    /// The code of `wasm`: that of another handler, or from the cache, or compiled now.
+    pub(crate) async fn of(host: &Arc<Shared>, handler: &Handler, wasm: &Wasm) -> Result<Arc<Self>, LoadError> {
+        let (shared, digest) = (host.clone(), wasm.digest);
+        if let Some(code) = host.codes.get(&digest) {
+            return Ok(code);
+        }
+        let cached = blocking(move || shared.cache.find(&digest)).await.map_err(|fault| code_error(handler, fault))?;
+        if let Some(entry) = cached {
+            return Ok(Self::share(host, digest, entry));
+        }
+        let turn = host.compiling.lock().await;
+        // Another handler may have compiled it while this one waited.
+        match host.codes.get(&digest) {
+            Some(code) => Ok(code),
+            None => Ok(Self::share(host, digest, compiled(host, &turn, handler, wasm).await?)),
+        }
+    }
+
+    /// Registers the code in `entry`, unless a concurrent load was first.
+    fn share(host: &Arc<Shared>, digest: [u8; 32], entry: Entry) -> Arc<Self> {
+        let mut codes = host.codes.live();
+        codes.get(&digest).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let usage = Mutex::new(Usage { entry, mapped: None, running: 0, uses: 0, watched: false });
+            let code = Arc::new(Self { host: host.clone(), usage });
+            codes.insert(digest, Arc::downgrade(&code));
+            code
+        })
+    }
+
+    /// Maps the code for the caller alone. An entry that is corrupt, or that this engine cannot use, is recompiled once.
+    pub(crate) async fn component(&self, handler: &Handler, wasm: &Wasm) -> Result<Component, LoadError> {
+        let map = || self.usage().entry.map(&self.host.cache, &self.host.engine);
+        if let Ok(component) = map() {
+            return Ok(component);
+        }
+        let turn = self.host.compiling.lock().await;
+        // Another run may have replaced the entry while this one waited.
+        match map() {
+            Ok(component) => return Ok(component),
+            Err(why) => self.host.cache.remove(&wasm.digest, &why),
+        }
+        let entry = compiled(&self.host, &turn, handler, wasm).await?;
+        self.usage().entry = entry;
+        map().map_err(|why| code_error(handler, why))
+    }
+
+    /// Keeps the code mapped and linked until the result is dropped.
+    pub(crate) async fn using(self: &Arc<Self>, handler: &Handler, wasm: &Wasm) -> Result<Using, LoadError> {
+        let mapped = self.usage().mapped.clone();
+        let pre = match mapped {
+            Some(pre) => pre,
+            None => link(&self.host, handler, &self.component(handler, wasm).await?)?.0,
+        };
+        let mut usage = self.usage();
+        if usage.mapped.is_none() {
+            self.host.mapped.fetch_add(1, Ordering::Relaxed);
+        }
+        usage.running += 1;
+        usage.uses += 1;
+        Ok(Using { pre: usage.mapped.get_or_insert(pre).clone(), code: self.clone() })
+    }
+
+    pub(crate) fn is_mapped(&self) -> bool {
+        self.usage().mapped.is_some()
+    }
+
+    /// Unmaps the code unless a run is using it.
+    pub(crate) fn unmap(&self) {
+        let mut usage = self.usage();
+        if usage.running == 0 && usage.mapped.take().is_some() {
+            self.host.mapped.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+
+    fn usage(&self) -> MutexGuard<'_, Usage> {
+        self.usage.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Unmaps the code once it is idle. Each `Code` has at most one such task.
+    async fn watch(this: Weak<Self>, quiet: Duration) {
+        let mut seen = None;
+        loop {
+            tokio::time::sleep(quiet).await;
+            let Some(this) = this.upgrade() else { return };
+            let mut usage = this.usage();
+            if usage.running == 0 && seen == Some(usage.uses) {
+                usage.watched = false;
+                drop(usage);
+                this.unmap();
+                trim(&this.host);
+                return;
+            }
+            seen = Some(usage.uses);
+        }
+    }
+}
+
+impl Drop for Code {
+    fn drop(&mut self) {
+        if self.is_mapped() {
+            self.host.mapped.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+}
+
+/// Keeps the code mapped during a run.
+pub(crate) struct Using {
+    pub(crate) pre: SandboxPre<State>,
+    code: Arc<Code>,
+}
+
+impl Drop for Using {
+    fn drop(&mut self) {
+        let mut usage = self.code.usage();
+        usage.running -= 1;
+        crate::sys::memory::release_if_high();
+        if !std::mem::replace(&mut usage.watched, true) {
+            tokio::spawn(Code::watch(Arc::downgrade(&self.code), self.code.host.limits.quiet));
+        }
+    }
+}
+
+/// Compiles the component into the cache. `_turn` proves that no other compiler runs.
+async fn compiled(
+    host: &Arc<Shared>,
+    _turn: &tokio::sync::MutexGuard<'_, ()>,
+    handler: &Handler,
+    wasm: &Wasm,
+) -> Result<Entry, LoadError> {
+    let failed = |error| code_error(handler, error);
+    let code = Cache::draft().map_err(|error| failed(error.to_string()))?;
+    let output = code.try_clone().map_err(|error| failed(error.to_string()))?;
+    let started = Instant::now();
+    compile(&host.compiler, wasm, output)
+        .await
+        .map_err(|error| LoadError::Compile { source_text: handler.source.to_string(), error })?;
+    tracing::info!(target: "picored::handler::loaded", handler = handler.name.as_str(), seconds = started.elapsed().as_secs_f64(), "handler compiled");
+    let (shared, digest) = (host.clone(), wasm.digest);
+    let in_use: Vec<_> = host.codes.live().keys().copied().collect();
+    let kept = blocking(move || shared.cache.keep(&digest, code, &in_use)).await.map_err(failed)?;
+    kept.map_err(|error| failed(error.to_string()))
+}
+
+fn code_error(handler: &Handler, why: String) -> LoadError {
+    LoadError::Code { source_text: handler.source.to_string(), why }
+}
+
+/// Resolves the imports and exports. Also returns the imported functions that only a newer picored has.
+pub(crate) fn link(
+    host: &Shared,
+    handler: &Handler,
+    component: &Component,
+) -> Result<(SandboxPre<State>, String), LoadError> {
+    let misfit = |why: String| LoadError::Misfit { source_text: handler.source.to_string(), why: clean(&why, SHORT) };
+    let Linked { pre, newer } = link::link(&host.linker, component).map_err(misfit)?;
+    let pre = SandboxPre::new(pre).map_err(|error| misfit(format!("{error:#}")))?;
+    Ok((pre, newer))
+}
+
+/// Runs `work`, which reads files, on a blocking thread.
+pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, String> {
+    tokio::task::spawn_blocking(work).await.map_err(|fault| fault.to_string())
+}
+
+/// Returns free memory to the system once no code is mapped.
+pub(crate) fn trim(host: &Shared) {
+    if host.mapped.load(Ordering::Relaxed) == 0 {
+        crate::sys::memory::release();
+    }
+}
