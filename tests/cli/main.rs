@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "clippy knows tests, not the functions that they share")]
 
 mod apply;
+mod cases;
 mod check;
 mod handler;
 mod init;
@@ -31,6 +32,7 @@ use std::process::{Command, Output, Stdio};
 pub(crate) fn command(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_picored"));
     command.args(args).stdin(Stdio::null()).env_remove("NO_COLOR");
+    command.env("XDG_CACHE_HOME", env!("CARGO_TARGET_TMPDIR"));
     command
 }
 

@@ -4,6 +4,7 @@ mod add;
 mod approve;
 mod build;
 mod component;
+mod host;
 mod inspect;
 mod language;
 mod lint;
@@ -19,8 +20,8 @@ mod verify;
 
 use std::process::ExitCode;
 
+pub(super) use self::host::with_host;
 pub(super) use self::lint::doubts;
-pub(super) use inspect::with_host;
 
 use clap::Subcommand;
 use picored_core::types::status::{GainStatus, HeldStatus};

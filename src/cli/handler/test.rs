@@ -8,9 +8,10 @@ use picored_core::config::Handler;
 use serde::Serialize;
 
 use super::component::{Component, parse, rules};
-use super::inspect::{nothing_granted, with_host};
+use super::inspect::nothing_granted;
+use super::with_host;
 use crate::handler::Difference;
-use crate::storage::config_file::read_cases;
+use crate::storage::case_file;
 use crate::telemetry::log::{self, printable};
 
 /// Test a component with test cases
@@ -18,7 +19,7 @@ use crate::telemetry::log::{self, printable};
 /// A case gives an event, the state of the cluster and the answers of servers. It expects certain requests, files and
 /// actions, a result and a stored state. The component runs as in the daemon, but nothing is sent, written or run, and no
 /// time passes. It may do only what its `describe` asks for.
-/// docs/write-a-handler.md shows an example.
+/// docs/cases.md describes the files. Compiled code is cached in $XDG_CACHE_HOME/picored, or ~/.cache/picored.
 ///
 /// With --fields, each field in the servers' answers is also renamed, one at a time. Some case must fail then, unless the
 /// file lists the field as `unread`. This shows that your cases cover every field that the handler reads.
@@ -66,7 +67,8 @@ struct Tried {
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let mut files = args.files.iter().map(|path| Ok((path, read_cases(path)?))).collect::<anyhow::Result<Vec<_>>>()?;
+    let mut files =
+        args.files.iter().map(|path| Ok((path, case_file::read(path)?))).collect::<anyhow::Result<Vec<_>>>()?;
     if let Some(only) = &args.only {
         for (_, cases) in &mut files {
             cases.cases.retain(|case| case.name.contains(only));

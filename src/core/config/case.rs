@@ -24,6 +24,12 @@ pub(super) const DEFAULT_PORT: u16 = 80;
 /// The revision of the snapshot and its set, and of a value unless the case sets one.
 pub(super) const FIRST_REVISION: &str = "revision-1";
 
+/// The maximum size of a case file, and of a body that it takes from another file.
+pub const MAX_FILE_BYTES: usize = 16 << 20;
+
+/// Returns the content of a file that a case names, or why it cannot be read.
+pub type ReadFile<'r> = dyn FnMut(&str) -> Result<Vec<u8>, String> + 'r;
+
 /// A file of cases, checked.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Cases {
@@ -162,7 +168,7 @@ pub struct Reply {
     /// Valid HTTP headers, with names in lower case.
     pub headers: Vec<(String, String)>,
     /// The body.
-    pub body: String,
+    pub body: Vec<u8>,
 }
 
 /// Why a request that was sent got no response. The other errors of the contract's `http` come from the request itself.
@@ -194,8 +200,13 @@ impl Cases {
     ///
     /// Every mistake in the text, or every syntax error if it is not valid TOML.
     pub fn parse(text: &str) -> Result<Self, ConfigErrors> {
+        Self::parse_with_files(text, &mut |_| Err("these cases are not read from a file".to_owned()))
+    }
+
+    /// Like [`Cases::parse`], and gets each `body_file` and `sends_file` from `read`.
+    pub fn parse_with_files(text: &str, read: &mut ReadFile<'_>) -> Result<Self, ConfigErrors> {
         let mut findings = Findings::default();
-        let cases = validate::cases(text, &mut findings);
+        let cases = validate::cases(text, read, &mut findings);
         findings.finish(text, cases)
     }
 }

@@ -88,7 +88,7 @@ fn renamed(case: &Case, field: &Field) -> Option<Case> {
             path == field.path
         });
         if let Some(body) = body.filter(|_| is_here) {
-            reply.body = body;
+            reply.body = body.into_bytes();
             is_there = true;
         }
     }
@@ -97,7 +97,8 @@ fn renamed(case: &Case, field: &Field) -> Option<Case> {
 
 /// Calls `renames` with the path of each field in a JSON body or a body with an XML declaration, and renames the field
 /// if it returns true.
-fn visit_body(body: &str, renames: &mut impl FnMut(&str) -> bool) -> Option<String> {
+fn visit_body(body: &[u8], renames: &mut impl FnMut(&str) -> bool) -> Option<String> {
+    let body = str::from_utf8(body).ok()?;
     if body.starts_with("<?xml") {
         return visit_elements(body, renames);
     }
@@ -161,7 +162,8 @@ mod tests {
         assert_eq!(fields(&cases).into_iter().map(|field| field.path).collect::<Vec<_>>(), ["a", "a.b", "a.b.b", "b"]);
         let body = |request: &str, path: &str| {
             let field = Field { request: request.into(), path: path.into() };
-            renamed(&cases[0], &field).map(|case| case.http[0].answer.reply.clone().unwrap().body)
+            renamed(&cases[0], &field)
+                .map(|case| String::from_utf8(case.http[0].answer.reply.clone().unwrap().body).unwrap())
         };
         assert_eq!(body("GET /", "a.b").unwrap(), r#"{"a":[{"b-renamed":1},{"b-renamed":{"b":2}}],"b":3}"#);
         assert_eq!(body("GET /", "b").unwrap(), r#"{"a":[{"b":1},{"b":{"b":2}}],"b-renamed":3}"#);
@@ -173,7 +175,7 @@ mod tests {
         let text = "<?xml version=\"1.0\"?>\n<a x=\"1\"><b>1</b><c/><b><c>2</c></b></a>";
         let rename = |field: &str| {
             let mut paths = Vec::new();
-            let changed = visit_body(text, &mut |path| {
+            let changed = visit_body(text.as_bytes(), &mut |path| {
                 paths.push(path.to_owned());
                 path == field
             });
@@ -183,7 +185,7 @@ mod tests {
         assert_eq!(rename("a.b").1, text.replace("<b>", "<b-renamed>").replace("</b>", "</b-renamed>"));
         assert_eq!(rename("a.c").1, text.replace("<c/>", "<c-renamed/>"));
         for broken in ["<?xml", "<?xml?><a>", "<?xml?><a></b>", "<?xml?></a>"] {
-            assert_eq!(visit_body(broken, &mut |_| false), None, "{broken}");
+            assert_eq!(visit_body(broken.as_bytes(), &mut |_| false), None, "{broken}");
         }
     }
 }

@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::super::case::{Answer, Case, Cases, DEFAULT_PORT, Exchange, NetworkError, Reply, default_app, server_name};
+use super::super::case::{
+    Answer, Case, Cases, DEFAULT_PORT, Exchange, NetworkError, ReadFile, Reply, default_app, server_name,
+};
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, as_text, document};
 use super::app_check::headers;
@@ -37,7 +39,8 @@ const CASE_KEYS: [&str; 17] = [
     "values", "files", "actions", "file", "action",
 ];
 const EVENT_KEYS: [&str; 4] = ["kind", "app", "member", "attributes"];
-const HTTP_KEYS: [&str; 8] = ["request", "sends", "sends_headers", "status", "headers", "body", "error", "delay"];
+const HTTP_KEYS: [&str; 10] =
+    ["request", "sends", "sends_file", "sends_headers", "status", "headers", "body", "body_file", "error", "delay"];
 /// How a run can end. `stopped` covers all reasons of the host.
 const ENDS: [&str; 5] = ["done", "retry", "retry-after", "permanent", "stopped"];
 const EXPECT_KEYS: [&str; 8] = ["done", "retry", "retry-after", "permanent", "stopped", "text", "attributes", "state"];
@@ -48,7 +51,11 @@ const MAX_DELAY: Duration = Duration::from_secs(3600);
 const MAX_RETRY_DELAY: Duration = Duration::from_millis(u32::MAX as u64);
 
 /// Reads and checks the whole text.
-pub(in crate::config) fn cases(text: &str, findings: &mut Findings) -> Result<Cases, Reported> {
+pub(in crate::config) fn cases(
+    text: &str,
+    read: &mut ReadFile<'_>,
+    findings: &mut Findings,
+) -> Result<Cases, Reported> {
     let document = document(text, findings)?;
     let root = Table::root("the case file", &document, &ROOT_KEYS, findings);
     let config = pairs(&root, "config", "[config]", findings);
@@ -63,13 +70,18 @@ pub(in crate::config) fn cases(text: &str, findings: &mut Findings) -> Result<Ca
     }
     unique("cases", &tables, findings);
     let shared = config.as_ref().cloned().unwrap_or_default();
-    let cases = all(tables.iter().map(|table| case(table, &shared, findings)));
+    let cases = all(tables.iter().map(|table| case(table, &shared, read, findings)));
     config?;
     let unread = unread?.iter().map(|text| (*text.get_ref()).to_owned()).collect();
     Ok(Cases { unread, cases: cases? })
 }
 
-fn case(table: &Table<'_>, shared: &BTreeMap<String, String>, findings: &mut Findings) -> Result<Case, Reported> {
+fn case(
+    table: &Table<'_>,
+    shared: &BTreeMap<String, String>,
+    read: &mut ReadFile<'_>,
+    findings: &mut Findings,
+) -> Result<Case, Reported> {
     let name = table.required("name", "\"a server that is down leaves the record\"", findings);
     let event = event(table, findings);
     let mut config = shared.clone();
@@ -90,7 +102,7 @@ fn case(table: &Table<'_>, shared: &BTreeMap<String, String>, findings: &mut Fin
     });
     let state = pairs(table, "state", "`state`", findings);
     let http = table.tables("http", "[[case.http]]", &HTTP_KEYS, findings);
-    let http = http.and_then(|tables| all(tables.iter().map(|table| exchange(table, &config, findings))));
+    let http = http.and_then(|tables| all(tables.iter().map(|table| exchange(table, &config, read, findings))));
     let expect = match table.table("expect", "[case.expect]", Some(&EXPECT_KEYS), findings) {
         Ok(Some(expect)) => expected(&expect, findings),
         Ok(None) => Err(table.missing("expect", "{ done = \"changed\" }", findings)),
@@ -175,32 +187,56 @@ fn addresses(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Ve
 fn exchange(
     table: &Table<'_>,
     config: &BTreeMap<String, String>,
+    read: &mut ReadFile<'_>,
     findings: &mut Findings,
 ) -> Result<Exchange, Reported> {
     let request = table.required("request", "\"GET https://api.example.org/zones\"", findings);
     let request = request.and_then(|text| request_line("request", &text, config, findings));
-    let sends = table.text("sends", findings);
+    let sends = body(table, ["sends", "sends_file"], read, findings).and_then(|bytes| {
+        bytes.map(String::from_utf8).transpose().map_err(|_| {
+            let help = "only text can be compared: leave `sends_file` out to accept any body";
+            findings.report(table.place_of("sends_file"), "`sends_file` is not UTF-8 text", help)
+        })
+    });
     let sends_headers = headers(table, "sends_headers", findings);
     let delay = value::duration(table, "delay", Duration::ZERO, Duration::ZERO..=MAX_DELAY, findings);
     let status = value::count(table, "status", 200, 200..=599, findings);
     let headers = headers(table, "headers", findings);
-    let body = table.text("body", findings);
+    let body = body(table, ["body", "body_file"], read, findings);
     let error = table.text("error", findings).and_then(|text| match text {
         Some(text) => one_of("error", &text, &NetworkError::NAMES, findings).map(Some),
         None => Ok(None),
     });
-    if let Some(key) = ["status", "headers", "body"].into_iter().find(|key| table.get(key).is_some())
+    if let Some(key) = ["status", "headers", "body", "body_file"].into_iter().find(|key| table.get(key).is_some())
         && table.get("error").is_some()
     {
         let message = format!("`error` replaces the answer, so `{key}` cannot be set as well");
         findings.report(table.place_of("error"), message, "leave one of them out");
     }
     let (method, target) = request?;
-    let text = |text: Option<Text<'_>>| text.map(|text| (*text.get_ref()).to_owned());
     let status = u16::try_from(status?).expect("it is in range");
-    let reply = Reply { status, headers: headers?, body: text(body?).unwrap_or_default() };
+    let reply = Reply { status, headers: headers?, body: body?.unwrap_or_default() };
     let answer = Answer { delay: delay?, reply: error?.map_or(Ok(reply), Err) };
-    Ok(Exchange { method, target, headers: sends_headers?, body: text(sends?), answer })
+    Ok(Exchange { method, target, headers: sends_headers?, body: sends?, answer })
+}
+
+/// The body that is written at `key`, or is in the file named at `file_key`.
+fn body(
+    table: &Table<'_>,
+    [key, file_key]: [&str; 2],
+    read: &mut ReadFile<'_>,
+    findings: &mut Findings,
+) -> Result<Option<Vec<u8>>, Reported> {
+    match (table.text(key, findings)?, table.text(file_key, findings)?) {
+        (Some(_), Some(name)) => {
+            let message = format!("`{key}` and `{file_key}` cannot both be set");
+            Err(findings.report(name.span(), message, "leave one of them out"))
+        }
+        (None, Some(name)) => read(name.get_ref()).map(Some).map_err(|reason| {
+            findings.report(name.span(), reason, "write the path of a file, relative to the case file")
+        }),
+        (text, None) => Ok(text.map(|text| text.get_ref().as_bytes().to_vec())),
+    }
 }
 
 /// `METHOD URL`, found at `key`. In the URL, `{key}` stands for a value of the config, as in a component's own requests

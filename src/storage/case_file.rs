@@ -1,0 +1,48 @@
+//! Reads a file of test cases, and the bodies that it names. The core validates the text.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use picored_core::config::case::{Cases, MAX_FILE_BYTES};
+
+/// All bodies that one case file takes from other files.
+const MAX_BODIES_BYTES: usize = 256 << 20;
+
+/// Returns the validated cases, or all of their errors.
+pub(crate) fn read(path: &Path) -> anyhow::Result<Cases> {
+    read_and_list(path, &mut Vec::new())
+}
+
+/// Like [`read`], and adds each body's file to `bodies`, even if it is missing.
+pub(crate) fn read_and_list(path: &Path, bodies: &mut Vec<PathBuf>) -> anyhow::Result<Cases> {
+    let shown = path.display();
+    let bytes = read_limited(path).with_context(|| format!("cannot read the case file {shown}"))?;
+    let text = String::from_utf8(bytes).with_context(|| format!("the case file {shown} is not UTF-8 text"))?;
+    let mut total = 0;
+    let mut read_body = |name: &str| {
+        let body = path.with_file_name(name);
+        bodies.push(body.clone());
+        if total > MAX_BODIES_BYTES {
+            return Err(format!("the bodies of this file have more than {} MiB together", MAX_BODIES_BYTES >> 20));
+        }
+        // Check before opening, because opening a FIFO would block until it has a writer.
+        let bytes = fs::metadata(&body).and_then(|found| match found.is_file() {
+            true => read_limited(&body),
+            false => Err(io::Error::other("it is not a regular file")),
+        });
+        bytes.inspect(|bytes| total += bytes.len()).map_err(|error| format!("cannot read {}: {error}", body.display()))
+    };
+    Cases::parse_with_files(&text, &mut read_body)
+        .map_err(|errors| anyhow::anyhow!("the case file {shown} cannot be used\n{errors}"))
+}
+
+fn read_limited(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes.len() > MAX_FILE_BYTES {
+        return Err(io::Error::other(format!("it is larger than {} MiB", MAX_FILE_BYTES >> 20)));
+    }
+    Ok(bytes)
+}

@@ -1,0 +1,62 @@
+//! `picored handler test`: the cache of compiled code, and bodies in files.
+
+use std::fs;
+use std::path::Path;
+
+use crate::{command, complaint, names, said};
+
+const CASE: &str = "\
+[config]
+url = \"https://ops.example.org/\"
+[[case]]
+name = \"an event is sent\"
+wanted = [\"192.0.2.1\"]
+expect = { done = \"changed\" }
+[[case.http]]
+request = \"POST {url}\"
+";
+
+#[test]
+fn code_is_compiled_once_unless_the_cache_is_damaged_or_unusable() {
+    let home = tempfile::tempdir().unwrap();
+    let cases = home.path().join("cases.toml");
+    fs::write(&cases, CASE).unwrap();
+    let compiles = |cache: &Path| {
+        let mut test = command(&["handler", "test", "builtin:webhook", "--log-level", "info"]);
+        let output = test.arg(&cases).env("XDG_CACHE_HOME", cache).output().unwrap();
+        assert_eq!(String::from_utf8_lossy(&output.stdout), "1 passed, 0 failed\n", "{output:?}");
+        String::from_utf8_lossy(&output.stderr).contains("handler compiled")
+    };
+    assert!(compiles(home.path()));
+    assert!(!compiles(home.path()));
+
+    let code = home.path().join("picored/code");
+    let entry = code.join(&names(&code)[0]);
+    let mut bytes = fs::read(&entry).unwrap();
+    bytes[1000] ^= 1;
+    fs::write(&entry, bytes).unwrap();
+    assert!(compiles(home.path()));
+    assert!(compiles(&cases), "a file is no cache directory");
+}
+
+#[test]
+fn bodies_come_from_files_beside_the_case_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &[u8]| fs::write(folder.path().join(name), text).unwrap();
+    let cases = folder.path().join("cases.toml");
+    let test = ["handler", "test", "builtin:webhook", cases.to_str().unwrap()];
+    let case = CASE.replace("done = \"changed\"", "permanent = \"*no such hook*\"");
+    write("cases.toml", format!("{case}sends_file = \"sent\"\nstatus = 404\nbody_file = \"answer\"\n").as_bytes());
+
+    write("sent", b"*192.0.2.1*");
+    let error = complaint(1, &test);
+    assert!(error.contains("line 11") && error.contains("answer: No such file"), "{error}");
+    write("answer", b"no such hook");
+    assert_eq!(said(&test), "1 passed, 0 failed\n");
+
+    write("sent", b"*192.0.2.2*");
+    let output = command(&test).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stdout).contains("request 1, body\n"), "{output:?}");
+    write("sent", b"\xff");
+    assert!(complaint(1, &test).contains("`sends_file` is not UTF-8 text"));
+}
