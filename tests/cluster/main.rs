@@ -33,6 +33,9 @@ mod released;
 mod releases;
 mod reload;
 mod restart;
+#[path = "../script_engine/mod.rs"]
+mod script_engine;
+mod scripts;
 mod secrets;
 #[path = "../shelf/mod.rs"]
 mod shelf;

@@ -12,10 +12,9 @@ use picored::handler::Limits;
 use picored::storage::state_dir::create_key_file;
 
 use crate::components::{marked, version};
+use crate::script_engine::NODE_KEY;
 use crate::site::fixture;
 use crate::support::{guest, handler, host_with};
-
-const NODE_KEY: [u8; 32] = [8; 32];
 
 /// The cache entries. The first call compiles what an earlier run has not left, and blocks until that is done.
 pub(crate) fn entries() -> &'static [PathBuf] {
@@ -45,11 +44,16 @@ async fn compile() -> Vec<PathBuf> {
     entries
 }
 
+/// Creates a state directory that holds only the node key and an empty cache.
+pub(crate) fn create_empty_state_dir(state_dir: &Path) {
+    DirBuilder::new().recursive(true).mode(0o700).create(state_dir.join("cache")).unwrap();
+    create_key_file(&state_dir.join("node.key"), &NODE_KEY).unwrap();
+}
+
 /// Creates a state directory that holds only the node key and the cache.
 pub(crate) fn create_state_dir(state_dir: &Path) {
+    create_empty_state_dir(state_dir);
     let cache = state_dir.join("cache");
-    DirBuilder::new().recursive(true).mode(0o700).create(&cache).unwrap();
-    create_key_file(&state_dir.join("node.key"), &NODE_KEY).unwrap();
     for entry in entries() {
         fs::copy(entry, cache.join(entry.file_name().unwrap())).unwrap();
     }

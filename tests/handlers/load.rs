@@ -91,8 +91,12 @@ fn the_builtin_handlers_are_small() {
     assert!(!components.is_empty());
     for component in components {
         let size = component.metadata().unwrap().len();
-        // `template` contains a template engine.
-        let limit = if component.file_name() == "template.wasm" { 1_000_000 } else { 300_000 };
+        let limit = match component.file_name().to_str() {
+            Some("script-engine.wasm") => 2_000_000,
+            // It contains a template engine.
+            Some("template.wasm") => 1_000_000,
+            _ => 300_000,
+        };
         assert!(size <= limit, "{:?} has {size} bytes", component.file_name());
     }
 }

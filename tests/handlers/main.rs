@@ -23,6 +23,10 @@ mod powerdns_suite;
 mod proxied;
 #[path = "../proxy/mod.rs"]
 mod proxy;
+mod script;
+#[path = "../script_engine/mod.rs"]
+mod script_engine;
+mod script_hostile;
 mod secrets;
 mod server;
 mod state;

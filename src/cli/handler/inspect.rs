@@ -1,7 +1,7 @@
 //! `picored handler inspect`: what a component is made of, what it asks for, and what a config grants of that.
 //!
 //! It needs no daemon and grants nothing. It compiles the component and asks it to describe itself with the daemon's
-//! limits, in a temporary folder. `handler add` shows the same.
+//! limits. `handler add` shows the same.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -13,11 +13,10 @@ use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
 use serde::Serialize;
 
-use super::component::{Component, Folder, parse, rules, unless_interrupted};
-use crate::handler::{Anatomy, Description, Host, HostConfig, Limits, Secrets, anatomy};
-use crate::storage::state_dir;
+use super::component::{Component, parse, rules};
+use super::with_host;
+use crate::handler::{Anatomy, Description, anatomy};
 use crate::telemetry::log::printable;
-use crate::telemetry::metrics::Metrics;
 
 /// Show what a component or a script is and which rights it asks for, without running it
 ///
@@ -107,22 +106,6 @@ fn describe(handler: &Handler, origin: &Source) -> anyhow::Result<Result<Descrip
     with_host(async |host| {
         let loaded = host.load_copy(&handler, origin, None).await;
         Ok(loaded.map(|loaded| loaded.description().clone()).map_err(|error| error.to_string()))
-    })
-}
-
-/// Runs `work` with a host like the daemon's, without secrets, in a temporary folder.
-pub(in crate::cli) fn with_host<T>(work: impl AsyncFnOnce(Host) -> anyhow::Result<T>) -> anyhow::Result<T> {
-    let folder = Folder::new()?;
-    unless_interrupted(async {
-        let host = Host::new(HostConfig {
-            cache_dir: folder.path().join("code"),
-            compiler: std::env::current_exe().context("cannot find this program's own file")?,
-            node_key: state_dir::new_key(),
-            limits: Limits::default(),
-            metrics: Metrics::default(),
-            secrets: Secrets::none(),
-        })?;
-        work(host).await
     })
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use picored_core::config::{Config, Source};
 
-use super::inspect::with_host;
+use super::with_host;
 use crate::admin::client;
 use crate::diagnostics::config_lint;
 
