@@ -1,26 +1,42 @@
-// The JavaScript SDK for picored handlers: outcomes, failures, config, files and actions, tags and values, UTF-8, and JSON
-// over HTTP. It has no dependencies.
+// The module `picored`: outcomes, failures, config, the cluster, storage, files and actions, and JSON over HTTP.
 //
-// It never retries, because the host does, and it never follows redirects. QuickJS has no TextEncoder, URL, console or
-// timers. Host functions throw an `Error` with the contract's error in `payload`. An `Error` that escapes from the
-// component ends the run as a trap.
+// It is part of the script engine; types/picored.d.ts is generated from it. It never retries, because the host does.
 
-import cluster from "picored:handler/cluster";
+import { decodeUtf8, encodeUtf8, require } from "picored:engine/native";
+import clusterInterface from "picored:handler/cluster";
 import http from "picored:handler/http";
 import local from "picored:handler/local";
 import values from "picored:handler/values";
-import store from "wasi:config/store@0.2.0-rc.1";
-import logging from "wasi:logging/logging@0.1.0-draft";
+import store from "wasi:config/store";
+import keyvalue from "wasi:keyvalue/store";
+import logging from "wasi:logging/logging";
 
+/** @typedef {[string, string][]} Pairs */
 /**
- * The records of the contract's interface `guest`.
- * @typedef {[string, string][]} Pairs
- * @typedef {{ id: string, kind: string, app: string | null, member: string | null, time: string, attempt: number,
- *   payload: Uint8Array, attributes: Pairs }} Event
- * @typedef {{ changed: boolean, text: string, attributes: Pairs }} Outcome
- * @typedef {{ tag: string, val: string | { milliseconds: number, reason: string } }} Failure
- * @typedef {{ kind: string, value: string, reason: string }} Want
- * @typedef {{ name: string, version: string, summary: string, wants: Want[], attributes: Pairs }} Description
+ * What a handler is called with. `message` describes the event for people; escape it, because it quotes other systems.
+ * @typedef {import("picored:handler/guest").Event & { message: string }} Event
+ */
+/** @typedef {import("picored:handler/guest").Outcome} Outcome */
+/** @typedef {import("picored:handler/guest").Failure} Failure */
+/** @typedef {import("picored:handler/cluster").Member} Member */
+/** @typedef {import("picored:handler/cluster").Endpoint} Endpoint */
+/**
+ * A permission that a handler requests. wit/handler.wit has the formats of `value`.
+ * @typedef {{ kind: string, value: string, reason?: string }} Want
+ */
+/**
+ * What a handler exports as `description`.
+ * @typedef {{ name?: string, version?: string, summary?: string, wants?: Want[],
+ *   attributes?: Pairs | Record<string, string> }} Description
+ */
+/**
+ * What a handler can return: nothing, the outcome's text, a response whose status decides, or an outcome.
+ * @typedef {void | string | Response | { changed?: boolean, text?: string,
+ *   attributes?: Pairs | Record<string, string> }} Result
+ */
+/**
+ * A handler's default export.
+ * @typedef {(event: Event) => Result | Promise<Result>} Handler
  */
 
 /**
@@ -61,38 +77,35 @@ export const outcome = (changed, text, attributes = []) => ({ changed, text, att
  */
 export function dnsRecord(name, foreign = []) {
   /** @type {Pairs} */
-  const attributes = [["dns-record", name.replace(/\.+$/, "")]];
-  for (const address of foreign) attributes.push(["dns-foreign", address]);
-  return attributes;
+  const pairs = [["dns-record", name.replace(/\.+$/, "")]];
+  for (const address of foreign) pairs.push(["dns-foreign", address]);
+  return pairs;
 }
 
 /**
- * The component's export. If `handle` throws anything other than a failure, the run is retried.
+ * A description and a handler as one object, which a script can export as `guest`.
  * @param {() => Description} describe
- * @param {(event: Event) => Outcome} handle
+ * @param {Handler} handle
  */
-export function guest(describe, handle) {
-  const failures = ["retry", "retry-after", "permanent"];
-  return {
-    describe,
-    /** @param {Event} event */
-    handle(event) {
-      try {
-        return handle(event);
-      } catch (thrown) {
-        if (failures.includes(thrown?.tag)) throw thrown;
-        const what = thrown?.payload === undefined ? thrown : JSON.stringify(thrown.payload);
-        throw retry(oneLine(`${what} ${thrown?.stack ?? ""}`));
-      }
-    },
-  };
-}
+export const guest = (describe, handle) => ({ describe, handle });
+
+/**
+ * Resolves after a delay, which counts against the handler's timeout.
+ * @type {(milliseconds: number) => Promise<void>}
+ */
+export const sleep = (milliseconds) => new Promise((resolve) => setTimeout(resolve, milliseconds));
 
 /**
  * Logs a warning.
  * @type {(text: string) => void}
  */
 export const warn = (text) => logging.log("warn", "", text);
+
+/**
+ * The handler's `[handler.config]`. Reading a key that is not set gives undefined; `required` fails instead.
+ * @type {Readonly<Record<string, string | undefined>>}
+ */
+export const config = Object.freeze(Object.fromEntries(store.getAll()));
 
 /**
  * A config value, or undefined if it is missing or empty.
@@ -131,11 +144,14 @@ export function number(key, otherwise, least, most) {
   return found;
 }
 
+/** This node's view of the cluster: `node()`, `members()`, `apps()`, `endpoints(app)` and `revision()`. */
+export const cluster = clusterInterface;
+
 /**
  * The application to publish: the value of the config key, or else the only application that this handler sees.
  * @param {string} key
  */
-export function app(key) {
+export function app(key = "app") {
   const [wanted, seen] = [optional(key), cluster.apps()];
   const list = seen.map((name) => `\`${name}\``).join(", ") || "none";
   if (wanted !== undefined) {
@@ -146,6 +162,31 @@ export function app(key) {
   if (seen.length > 1) throw invalid(key, `is needed, since this handler sees ${list}`);
   return seen[0];
 }
+
+/**
+ * The endpoints to publish for an application, by default for `app()`. If there are none, the run is retried.
+ * @param {string} name
+ * @returns {Endpoint[]}
+ */
+export function endpoints(name = app()) {
+  try {
+    return cluster.endpoints(name).endpoints;
+  } catch (error) {
+    throw typeof error.payload === "string" ? retry(error.payload) : error;
+  }
+}
+
+/**
+ * The IP addresses of `endpoints(name)`, each once.
+ * @type {(name?: string) => string[]}
+ */
+export const addresses = (name) => [...new Set(endpoints(name).map(({ address }) => address))];
+
+/**
+ * The attributes of an event, a member or an endpoint as an object. Of a repeated key it has the last value.
+ * @type {(holder: { attributes: Pairs }) => Record<string, string | undefined>}
+ */
+export const attributes = (holder) => Object.fromEntries(holder.attributes);
 
 /**
  * The granted tags of a member or an endpoint.
@@ -166,17 +207,41 @@ export const socket = ({ address, port }) => (address.includes(":") ? `[${addres
  */
 export const value = (key) => values.get(key) ?? undefined;
 
+/** @type {import("wasi:keyvalue/store").Bucket | undefined} */
+let openBucket;
+const bucket = () => (openBucket ??= keyvalue.open("default"));
+
+/** Strings that this handler keeps between runs on this node. A run's writes are committed only if it succeeds. */
+export const storage = {
+  /** @type {(key: string) => string | undefined} */
+  get(key) {
+    const bytes = bucket().get(key);
+    return bytes ? decode(bytes) : undefined;
+  },
+  /** @type {(key: string, text: string) => void} */
+  set(key, text) {
+    if (typeof text !== "string") throw new TypeError("storage keeps only strings: use String or JSON.stringify");
+    bucket().set(key, encode(text));
+  },
+  /** @type {(key: string) => boolean} */
+  has: (key) => bucket().exists(key),
+  /** @type {(key: string) => void} */
+  delete: (key) => bucket().delete(key),
+  /** @type {() => string[]} */
+  keys: () => bucket().listKeys(null).keys,
+};
+
 /**
  * The file to write: the value of the config key, or else the only file that this handler is granted.
- * @type {(key: string) => string}
+ * @type {(key?: string) => string}
  */
-export const file = (key) => chosen("files", key, local.files());
+export const file = (key = "file") => chosen("files", key, local.files());
 
 /**
  * The action to run: the value of the config key, or else the only action that this handler is granted.
- * @type {(key: string) => string}
+ * @type {(key?: string) => string}
  */
-export const action = (key) => chosen("actions", key, local.actions());
+export const action = (key = "action") => chosen("actions", key, local.actions());
 
 /**
  * @param {string} list the key of the handler's section that has the granted names
@@ -225,13 +290,13 @@ function locally(subject, call) {
 
 /**
  * Sends a request with `json` as its body, and returns the text of a 2xx response. Anything else throws the matching
- * failure, which has the `kind` of the host's error if there was no response.
+ * failure, which has the `kind` of the host's error if there was no response. It blocks, and does not follow redirects.
  * @param {string} method
  * @param {string} url
  * @param {{ headers?: Pairs, json?: unknown }} options
  */
 export function send(method, url, { headers = [], json } = {}) {
-  headers = [["user-agent", "picored-handler/0.1.0"], ["accept", "application/json"], ...headers];
+  headers = [["user-agent", navigator.userAgent], ["accept", "application/json"], ...headers];
   if (json !== undefined) headers.push(["content-type", "application/json"]);
   const body = json === undefined ? new Uint8Array() : encode(JSON.stringify(json));
   // The query is omitted, because it is long and may be confidential.
@@ -245,8 +310,28 @@ export function send(method, url, { headers = [], json } = {}) {
     const failure = ["denied", "invalid"].includes(kind) ? permanent : retry;
     throw { ...failure(`${subject}: ${kind}: ${oneLine(reason)}`), kind };
   }
+  if (response.status >= 200 && response.status < 300) return decode(response.body);
+  throw statusFailure(subject, response);
+}
+
+/**
+ * Returns a response of `fetch` if its status is 2xx. Otherwise it throws a failure that quotes the body: `retry` for
+ * 408, 429 and 5xx, `retryAfter` if the server says when, and `permanent` for the rest.
+ * @param {Response} response
+ */
+export function ensureOk(response) {
+  if (!(response instanceof Response)) throw new TypeError("ensureOk needs a Response; is an `await` missing?");
+  if (response.ok) return response;
+  const exchange = require("picored:engine/fetch.js").exchangeOf(response);
+  throw statusFailure(oneLine(exchange.subject), exchange);
+}
+
+/**
+ * @param {string} subject
+ * @param {import("picored:handler/http").Response} response
+ */
+function statusFailure(subject, response) {
   const { status } = response;
-  if (status >= 200 && status < 300) return decode(response.body);
   /** @param {string} wanted */
   const header = (wanted) => response.headers.find(([name]) => name === wanted)?.[1];
   const message = oneLine(decode(response.body.slice(0, 8 * MAX_QUOTE)));
@@ -258,10 +343,9 @@ export function send(method, url, { headers = [], json } = {}) {
     reason += `: ${message}`;
   }
   if ((status === 429 || status === 503) && /^\d+$/.test(seconds)) {
-    // QuickJS cannot pass a larger number to the host, although the contract has a u32.
-    throw retryAfter(Math.min(Number(seconds) * 1000, 0x7fffffff), reason);
+    return retryAfter(Number(seconds) * 1000, reason);
   }
-  throw [408, 429].includes(status) || (status >= 500 && status < 600) ? retry(reason) : permanent(reason);
+  return [408, 429].includes(status) || (status >= 500 && status < 600) ? retry(reason) : permanent(reason);
 }
 
 /**
@@ -273,29 +357,15 @@ export const encoded = (text) =>
 
 /**
  * Encodes text as UTF-8.
- * @param {string} text
+ * @type {(text: string) => Uint8Array}
  */
-export function encode(text) {
-  const escaped = encodeURIComponent(text.toWellFormed());
-  const bytes = escaped.replace(/%(..)/g, (_, byte) => String.fromCharCode(parseInt(byte, 16)));
-  return Uint8Array.from(bytes, (byte) => byte.charCodeAt(0));
-}
+export const encode = (text) => encodeUtf8(text);
 
 /**
  * Decodes UTF-8. Invalid sequences become U+FFFD.
- * @param {Uint8Array} bytes
+ * @type {(bytes: Uint8Array) => string}
  */
-export function decode(bytes) {
-  let text = "";
-  for (let at = 0; at < bytes.length; at += 4096) text += String.fromCharCode(...bytes.slice(at, at + 4096));
-  return text.replace(/[\xc0-\xff][\x80-\xbf]*|[\x80-\xbf]+/g, (sequence) => {
-    try {
-      return decodeURIComponent(sequence.replace(/./g, (byte) => `%${byte.charCodeAt(0).toString(16)}`));
-    } catch {
-      return "\ufffd";
-    }
-  });
-}
+export const decode = (bytes) => decodeUtf8(bytes, false);
 
 /** The maximum number of characters that a failure quotes from untrusted text. */
 const MAX_QUOTE = 200;

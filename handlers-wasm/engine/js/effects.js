@@ -1,0 +1,33 @@
+// Notices whether a run has changed anything outside the handler, for outcomes that do not say so themselves.
+//
+// It wraps the host's functions before anything imports them, so it sees the SDK, `fetch` and direct calls alike.
+
+import { hostInterface } from "picored:engine/native";
+
+const SAFE_METHODS = ["GET", "HEAD", "OPTIONS"];
+
+let changed = false;
+
+/** Whether the run has sent a request that is not read-only, changed a file, or run an action. */
+export const hasChanged = () => changed;
+
+/**
+ * @param {string} interfaceName
+ * @param {string} name
+ * @param {(result: any, argument: any) => boolean} isChange
+ */
+function observe(interfaceName, name, isChange) {
+  const functions = hostInterface(interfaceName);
+  const call = functions[name];
+  functions[name] = (/** @type {unknown[]} */ ...args) => {
+    const result = call(...args);
+    changed ||= isChange(result, args[0]);
+    return result;
+  };
+}
+
+for (const name of ["fetch", "start"]) {
+  observe("picored:handler/http", name, (_, request) => !SAFE_METHODS.includes(request.method));
+}
+observe("picored:handler/local", "put", (isNew) => isNew);
+observe("picored:handler/local", "run", () => true);

@@ -1,0 +1,136 @@
+// Turns whatever a script throws into one of the contract's failures, in one line that names the place.
+
+import { ensureOk, permanent, retry } from "picored";
+import { require, scriptName, scriptSource } from "picored:engine/native";
+import { origin, position } from "./positions.js";
+
+/** @import { Failure } from "picored:handler/guest" */
+
+/** The host's errors that would be the same in the next try. */
+const PERMANENT_KINDS = ["denied", "invalid", "shape"];
+const NODE_GLOBALS = ["require", "module", "exports", "process", "Buffer", "__dirname", "global", "setImmediate"];
+const MAX_CAUSES = 5;
+/** The host shows this many bytes of a reason, and stops a run whose reason is far longer. */
+const MAX_REASON = 1024;
+const MAX_U32 = 0xffffffff;
+
+/** The failures that `misuse` has made. */
+const misuses = new WeakSet();
+
+/**
+ * The failure of a script that does not fit the engine's conventions.
+ * @param {string} problem
+ */
+export function misuse(problem) {
+  const failure = permanent(`${scriptName}: ${problem}`);
+  misuses.add(failure);
+  return failure;
+}
+
+/**
+ * The type of a value, for a message.
+ * @param {unknown} value
+ */
+export function kindOf(value) {
+  if (value === null || value === undefined) return String(value);
+  const name = typeof value === "object" ? Object.prototype.toString.call(value).slice(8, -1) : typeof value;
+  return `${/^[aeio]/i.test(name) ? "an" : "a"} ${["Array", "Object"].includes(name) ? name.toLowerCase() : name}`;
+}
+
+/** @type {(value: any) => boolean} */
+export const isFailure = (value) => ["retry", "retry-after", "permanent"].includes(value?.tag);
+
+/**
+ * The text of the outcome for a response that the handler has returned. Throws a failure unless its status is 2xx.
+ * @param {Response} response
+ */
+export function describeResponse(response) {
+  const { subject, status } = require("picored:engine/fetch.js").exchangeOf(ensureOk(response));
+  return `${subject}: status ${status}`;
+}
+
+/**
+ * @param {any} thrown
+ * @returns {Failure}
+ */
+export function toFailure(thrown) {
+  if (isFailure(thrown)) return validated(thrown);
+  const chain = causes(thrown);
+  // Libraries wrap errors. The host's reason for a refusal is what the operator needs.
+  const refusal = chain.find((error) => PERMANENT_KINDS.includes(error?.payload?.kind));
+  const texts = refusal ? [explain(refusal)] : chain.map(explain);
+  const reason = `${place(chain)}: ${texts.join("; caused by ")}`.replace(/\s+/g, " ").slice(0, MAX_REASON);
+  return refusal ? permanent(reason) : retry(reason);
+}
+
+/**
+ * Why a script cannot be loaded.
+ * @param {any} thrown
+ */
+export function loadMessage(thrown) {
+  const { val } = toFailure(thrown);
+  const reason = typeof val === "string" ? val : val.reason;
+  if (!isFailure(thrown) || misuses.has(thrown)) return reason;
+  return `${scriptName}: ${reason}; code outside of the handler also runs without any config, so move this into it`;
+}
+
+/**
+ * @param {{ tag: Failure["tag"], val: any }} failure
+ * @returns {Failure}
+ */
+function validated({ tag, val }) {
+  const reason = tag === "retry-after" ? val?.reason : val;
+  if (typeof reason !== "string") return misuse(`the reason of a failure must be a string, not ${kindOf(reason)}`);
+  if (tag !== "retry-after") return { tag, val: reason };
+  if (typeof val.milliseconds !== "number" || Number.isNaN(val.milliseconds)) {
+    return misuse("the delay of retryAfter must be a number of milliseconds");
+  }
+  return { tag, val: { reason, milliseconds: Math.min(Math.max(Math.ceil(val.milliseconds), 0), MAX_U32) } };
+}
+
+/**
+ * An error and what has caused it. Of the errors of `Promise.any`, the first one counts.
+ * @param {any} error
+ */
+function causes(error) {
+  const chain = [error];
+  while (chain.length < MAX_CAUSES && error instanceof Error) {
+    error = error.cause ?? (error instanceof AggregateError ? error.errors[0] : undefined);
+    if (error !== undefined) chain.push(error);
+  }
+  return chain;
+}
+
+/** @param {any[]} chain */
+function place(chain) {
+  const found = chain.map(origin).filter((text) => text !== undefined);
+  return found.find((text) => !text.includes("node_modules/")) ?? found[0] ?? importPosition(chain[0]) ?? scriptName;
+}
+
+/** @type {(error: any) => string | undefined} */
+const failedImport = (error) => /^(?:cannot import|Could not find export) '([^']*)'/.exec(error?.message)?.[1];
+
+/**
+ * Linking has no stack trace, so this searches the imports for the name that is missing.
+ * @param {unknown} error
+ */
+function importPosition(error) {
+  const name = failedImport(error);
+  if (name === undefined) return undefined;
+  const lines = scriptSource().split("\n");
+  const index = lines.findIndex((line) => /^\s*(import\b|export\b.*\bfrom\b|\} from\b)/.test(line) && line.includes(name));
+  return index < 0 ? undefined : position(index + 1, 1);
+}
+
+/** @param {any} error */
+function explain(error) {
+  if (isFailure(error)) return String(error.val?.reason ?? error.val);
+  if (!(error instanceof Error)) return `uncaught ${require("picored:engine/inspect.js").inspect(error)}`;
+  const { name, message, payload, request } = /** @type {any} */ (error);
+  if (typeof payload?.kind === "string") return `${request ? `${request}: ` : ""}${payload.kind}: ${payload.reason}`;
+  if (message.startsWith("cannot import '")) {
+    return `${message}: a script can import only "picored" and the contract's interfaces. For libraries and more files, make a project with \`picored handler new --lang js\`; Node's own modules are not available`;
+  }
+  const isNodeGlobal = name === "ReferenceError" && NODE_GLOBALS.some((it) => message === `${it} is not defined`);
+  return `${name}: ${message}${isNodeGlobal ? "; a handler is an ES module with the web's APIs, and has none of Node's" : ""}`;
+}
