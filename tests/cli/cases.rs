@@ -24,8 +24,8 @@ fn code_is_compiled_once_unless_the_cache_is_damaged_or_unusable() {
     let compiles = |cache: &Path| {
         let mut test = command(&["handler", "test", "builtin:webhook", "--log-level", "info"]);
         let output = test.arg(&cases).env("XDG_CACHE_HOME", cache).output().unwrap();
-        assert_eq!(String::from_utf8_lossy(&output.stdout), "1 passed, 0 failed\n", "{output:?}");
-        String::from_utf8_lossy(&output.stderr).contains("handler compiled")
+        assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+        String::from_utf8_lossy(&output.stdout).contains("handler compiled")
     };
     assert!(compiles(home.path()));
     assert!(!compiles(home.path()));
