@@ -145,7 +145,7 @@ pub(crate) async fn a_zone_too_large_to_be_read_is_written_all_the_same(componen
         (6_000, "disabled records that only the whole zone shows are kept too"),
         (9_000, "a zone that is too large to read is still written"),
     ] {
-        let whole = Reply { status: 200, headers: Vec::new(), body: zone(others) };
+        let whole = Reply { status: 200, headers: Vec::new(), body: zone(others).into() };
         passes(component, name, |case| case.http[1].answer.reply = Ok(whole)).await;
     }
 }

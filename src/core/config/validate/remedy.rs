@@ -185,7 +185,7 @@ pub(super) fn command_line(key: &str, written: &str) -> String {
 /// For a `source` without its kind.
 pub(super) fn source(written: &str) -> Option<String> {
     let written = written.trim();
-    let is_path = written.starts_with(['/', '.']) || written.ends_with(".wasm");
+    let is_path = written.starts_with(['/', '.']) || [".wasm", ".js", ".mjs"].iter().any(|end| written.ends_with(end));
     let candidate = match written {
         _ if written.contains("://") => return None,
         _ if is_path => format!("file:{written}"),
