@@ -7,7 +7,7 @@ use std::time::Duration;
 use picored::handler::{Limits, Loaded};
 use picored_core::types::event::{RunEnd, StopReason};
 
-use crate::support::{configured, done, fixture, handler, host, run, run_fixture};
+use crate::support::{configured, done, event, fixture, handler, host, run, run_fixture, snapshot};
 use crate::wait::{found, until};
 
 /// A runtime like the daemon's: one thread for everything.
@@ -51,7 +51,54 @@ fn short() -> Limits {
     Limits { cpu: Duration::from_millis(300), ..Limits::default() }
 }
 
+/// Runs a fixture that takes its behaviour from the number of the attempt.
+async fn attempt(name: &str, number: u32, limits: Limits) -> RunEnd {
+    let loaded = host(limits).load(&handler(fixture(name))).await.unwrap();
+    until("every run ends", String::new, loaded.run(event(), number, snapshot())).await
+}
+
+/// So much CPU time that another limit is reached first, also in a debug build.
+fn patient(memory_bytes: usize) -> Limits {
+    Limits { cpu: Duration::from_secs(60), memory_bytes, ..Limits::default() }
+}
+
 one_thread! {
+    async fn a_guest_cannot_catch_its_stop() {
+        assert_eq!(done(attempt("exceptions", 8, patient(2 << 20)).await), "caught");
+        for (number, limits, reason, words) in [
+            (1, short(), StopReason::Cpu, "CPU time"),
+            (2, short(), StopReason::Cpu, "CPU time"),
+            (3, patient(2 << 20), StopReason::Memory, "the limit is 2097152"),
+            (4, patient(2 << 20), StopReason::Stack, "stack"),
+            (5, patient(2 << 20), StopReason::Limit, "log text"),
+            (6, patient(2 << 20), StopReason::Memory, "the limit is 2097152"),
+            (7, patient(2 << 20), StopReason::Trap, "exception"),
+        ] {
+            stopped(&attempt("exceptions", number, limits).await, reason, words);
+        }
+    }
+
+    async fn garbage_collected_objects_are_bounded() {
+        for (number, limits, reason, words) in [
+            (1, patient(64 << 20), StopReason::Memory, "the limit is 67108864"),
+            (2, patient(64 << 20), StopReason::Memory, "the limit is 67108864"),
+            (3, patient(64 << 20), StopReason::Trap, "too large"),
+            (4, short(), StopReason::Cpu, "CPU time"),
+            (5, patient(64 << 20), StopReason::Stack, "stack"),
+        ] {
+            stopped(&attempt("gc", number, limits).await, reason, words);
+        }
+    }
+
+    async fn the_gc_heap_and_linear_memory_share_one_limit() {
+        assert_eq!(done(attempt("gc", 6, patient(64 << 20)).await), "done");
+        stopped(&attempt("gc", 7, patient(64 << 20)).await, StopReason::Memory, "the limit is 67108864");
+    }
+
+    async fn garbage_does_not_count_against_the_limit() {
+        assert_eq!(done(attempt("gc", 8, patient(4 << 20)).await), "done");
+    }
+
     async fn an_endless_loop_ends_at_its_cpu_time() {
         let loaded = host(short()).load(&handler(fixture("spin"))).await.unwrap();
         let (end, other) = beside(&loaded).await;

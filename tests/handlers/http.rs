@@ -118,13 +118,13 @@ async fn requests_without_a_grant_are_denied() {
     ];
     for url in urls {
         let said = ask(&[("url", &url)], &grants).await;
-        refused(&said, "denied", "HttpRequestDenied");
+        refused(&said, "denied", "denied: no grant allows");
     }
     let said = ask(&[("url", &format!("{origin}/zones/x")), ("method", "DELETE")], &grants).await;
-    refused(&said, "denied", "HttpRequestDenied");
+    refused(&said, "denied", "denied: no grant allows");
     let said = ask(&[("url", &format!("{origin}/zones/x"))], &[]).await;
-    refused(&said, "denied", "HttpRequestDenied");
-    assert!(said[0].contains("[[handler.http]]"), "the remedy is named: {}", said[0]);
+    refused(&said, "denied", "denied: no grant allows");
+    assert!(said.iter().all(|said| said.contains("[[handler.http]]")), "the remedy is named: {said:?}");
     assert_eq!((server.seen(), other.seen()), (vec![], vec![]));
 
     // The same grant does let through what it names, in canonical form.
@@ -262,7 +262,7 @@ async fn requests_of_a_run_are_counted_refused_ones_too() {
     }
     assert_eq!(server.seen().len(), 6);
     for said in ask_within(&[("url", &url), ("times", "5")], &[], few).await {
-        assert_eq!(said.matches("enied").count() - said.matches("HttpRequestDenied is").count(), 3, "{said}");
+        assert_eq!(said.matches("denied: ").count(), 3, "{said}");
     }
 }
 

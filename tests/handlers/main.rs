@@ -17,6 +17,7 @@ mod http;
 mod load;
 mod local;
 #[allow(dead_code, reason = "only tests/external starts Debian's server")]
+mod parallel;
 mod powerdns;
 #[allow(dead_code, reason = "only tests/external has the component in Python")]
 mod powerdns_suite;

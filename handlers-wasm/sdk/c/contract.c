@@ -3,48 +3,54 @@
 #include <stdlib.h>
 #include <string.h>
 
-// Imported Functions from `picored:handler/cluster@0.1.1`
+// Imported Functions from `picored:handler/cluster@0.1.2`
 
-__attribute__((__import_module__("picored:handler/cluster@0.1.1"), __import_name__("node")))
+__attribute__((__import_module__("picored:handler/cluster@0.1.2"), __import_name__("node")))
 extern void __wasm_import_picored_handler_cluster_node(uint8_t *);
 
-__attribute__((__import_module__("picored:handler/cluster@0.1.1"), __import_name__("members")))
+__attribute__((__import_module__("picored:handler/cluster@0.1.2"), __import_name__("members")))
 extern void __wasm_import_picored_handler_cluster_members(uint8_t *);
 
-__attribute__((__import_module__("picored:handler/cluster@0.1.1"), __import_name__("apps")))
+__attribute__((__import_module__("picored:handler/cluster@0.1.2"), __import_name__("apps")))
 extern void __wasm_import_picored_handler_cluster_apps(uint8_t *);
 
-__attribute__((__import_module__("picored:handler/cluster@0.1.1"), __import_name__("endpoints")))
+__attribute__((__import_module__("picored:handler/cluster@0.1.2"), __import_name__("endpoints")))
 extern void __wasm_import_picored_handler_cluster_endpoints(uint8_t *, size_t, uint8_t *);
 
-__attribute__((__import_module__("picored:handler/cluster@0.1.1"), __import_name__("revision")))
+__attribute__((__import_module__("picored:handler/cluster@0.1.2"), __import_name__("revision")))
 extern void __wasm_import_picored_handler_cluster_revision(uint8_t *);
 
-// Imported Functions from `picored:handler/http@0.1.1`
+// Imported Functions from `picored:handler/http@0.1.2`
 
-__attribute__((__import_module__("picored:handler/http@0.1.1"), __import_name__("fetch")))
+__attribute__((__import_module__("picored:handler/http@0.1.2"), __import_name__("fetch")))
 extern void __wasm_import_picored_handler_http_fetch(uint8_t *, size_t, uint8_t *, size_t, uint8_t *, size_t, uint8_t *, size_t, uint8_t *);
 
-// Imported Functions from `picored:handler/local@0.1.1`
+__attribute__((__import_module__("picored:handler/http@0.1.2"), __import_name__("start")))
+extern int32_t __wasm_import_picored_handler_http_start(uint8_t *, size_t, uint8_t *, size_t, uint8_t *, size_t, uint8_t *, size_t);
 
-__attribute__((__import_module__("picored:handler/local@0.1.1"), __import_name__("files")))
+__attribute__((__import_module__("picored:handler/http@0.1.2"), __import_name__("wait")))
+extern void __wasm_import_picored_handler_http_wait(int32_t, uint8_t *);
+
+// Imported Functions from `picored:handler/local@0.1.2`
+
+__attribute__((__import_module__("picored:handler/local@0.1.2"), __import_name__("files")))
 extern void __wasm_import_picored_handler_local_files(uint8_t *);
 
-__attribute__((__import_module__("picored:handler/local@0.1.1"), __import_name__("actions")))
+__attribute__((__import_module__("picored:handler/local@0.1.2"), __import_name__("actions")))
 extern void __wasm_import_picored_handler_local_actions(uint8_t *);
 
-__attribute__((__import_module__("picored:handler/local@0.1.1"), __import_name__("put")))
+__attribute__((__import_module__("picored:handler/local@0.1.2"), __import_name__("put")))
 extern void __wasm_import_picored_handler_local_put(uint8_t *, size_t, uint8_t *, size_t, uint8_t *);
 
-__attribute__((__import_module__("picored:handler/local@0.1.1"), __import_name__("run")))
+__attribute__((__import_module__("picored:handler/local@0.1.2"), __import_name__("run")))
 extern void __wasm_import_picored_handler_local_run(uint8_t *, size_t, uint8_t *, size_t, uint8_t *);
 
-// Imported Functions from `picored:handler/values@0.1.1`
+// Imported Functions from `picored:handler/values@0.1.2`
 
-__attribute__((__import_module__("picored:handler/values@0.1.1"), __import_name__("keys")))
+__attribute__((__import_module__("picored:handler/values@0.1.2"), __import_name__("keys")))
 extern void __wasm_import_picored_handler_values_keys(uint8_t *);
 
-__attribute__((__import_module__("picored:handler/values@0.1.1"), __import_name__("get")))
+__attribute__((__import_module__("picored:handler/values@0.1.2"), __import_name__("get")))
 extern void __wasm_import_picored_handler_values_get(uint8_t *, size_t, uint8_t *);
 
 // Imported Functions from `wasi:config/store@0.2.0-rc.1`
@@ -121,9 +127,9 @@ extern void __wasm_import_wasi_random_random_get_random_bytes(int64_t, uint8_t *
 __attribute__((__import_module__("wasi:random/random@0.2.12"), __import_name__("get-random-u64")))
 extern int64_t __wasm_import_wasi_random_random_get_random_u64(void);
 
-// Exported Functions from `picored:handler/guest@0.1.1`
+// Exported Functions from `picored:handler/guest@0.1.2`
 
-__attribute__((__weak__, __export_name__("cabi_post_picored:handler/guest@0.1.1#describe")))
+__attribute__((__weak__, __export_name__("cabi_post_picored:handler/guest@0.1.2#describe")))
 void __wasm_export_exports_picored_handler_guest_describe_post_return(uint8_t * arg0) {
   if ((*((size_t*) (arg0 + sizeof(void*)))) > 0) {
     free(*((uint8_t **) (arg0 + 0)));
@@ -169,7 +175,7 @@ void __wasm_export_exports_picored_handler_guest_describe_post_return(uint8_t * 
   }
 }
 
-__attribute__((__weak__, __export_name__("cabi_post_picored:handler/guest@0.1.1#handle")))
+__attribute__((__weak__, __export_name__("cabi_post_picored:handler/guest@0.1.2#handle")))
 void __wasm_export_exports_picored_handler_guest_handle_post_return(uint8_t * arg0) {
   switch ((int32_t) (int32_t) *((uint8_t*) (arg0 + 0))) {
     case 0: {
@@ -343,6 +349,16 @@ void picored_handler_http_result_response_error_free(picored_handler_http_result
     picored_handler_http_response_free(&ptr->val.ok);
   } else {
     picored_handler_http_error_free(&ptr->val.err);
+  }
+}
+
+void picored_handler_http_completion_free(picored_handler_http_completion_t *ptr) {
+  picored_handler_http_result_response_error_free(&ptr->outcome);
+}
+
+void picored_handler_http_option_completion_free(picored_handler_http_option_completion_t *ptr) {
+  if (ptr->is_some) {
+    picored_handler_http_completion_free(&ptr->val);
   }
 }
 
@@ -710,6 +726,56 @@ bool picored_handler_http_fetch(picored_handler_http_request_t *request, picored
     *err = result.val.err;
     return 0;
   }
+}
+
+uint32_t picored_handler_http_start(picored_handler_http_request_t *request) {
+  int32_t ret = __wasm_import_picored_handler_http_start((uint8_t *) ((*request).method).ptr, ((*request).method).len, (uint8_t *) ((*request).url).ptr, ((*request).url).len, (uint8_t *) ((*request).headers).ptr, ((*request).headers).len, (uint8_t *) ((*request).body).ptr, ((*request).body).len);
+  return (uint32_t) (ret);
+}
+
+bool picored_handler_http_wait(uint32_t milliseconds, picored_handler_http_completion_t *ret) {
+  __attribute__((__aligned__(sizeof(void*))))
+  uint8_t ret_area[(8*sizeof(void*))];
+  uint8_t *ptr = (uint8_t *) &ret_area;
+  __wasm_import_picored_handler_http_wait((int32_t) (milliseconds), ptr);
+  picored_handler_http_option_completion_t option;
+  switch ((int32_t) *((uint8_t*) (ptr + 0))) {
+    case 0: {
+      option.is_some = false;
+      break;
+    }
+    case 1: {
+      option.is_some = true;
+      picored_handler_http_result_response_error_t result;
+      switch ((int32_t) *((uint8_t*) (ptr + (2*sizeof(void*))))) {
+        case 0: {
+          result.is_err = false;
+          result.val.ok = (picored_handler_http_response_t) {
+            (uint16_t) (uint16_t) ((int32_t) *((uint16_t*) (ptr + (3*sizeof(void*))))),
+            (contract_list_tuple2_string_string_t) (contract_list_tuple2_string_string_t) { (contract_tuple2_string_string_t*)(*((uint8_t **) (ptr + (4*sizeof(void*))))), (*((size_t*) (ptr + (5*sizeof(void*))))) },
+            (contract_list_u8_t) (contract_list_u8_t) { (uint8_t*)(*((uint8_t **) (ptr + (6*sizeof(void*))))), (*((size_t*) (ptr + (7*sizeof(void*))))) },
+          };
+          break;
+        }
+        case 1: {
+          result.is_err = true;
+          result.val.err = (picored_handler_http_error_t) {
+            (contract_string_t) (contract_string_t) { (uint8_t*)(*((uint8_t **) (ptr + (3*sizeof(void*))))), (*((size_t*) (ptr + (4*sizeof(void*))))) },
+            (contract_string_t) (contract_string_t) { (uint8_t*)(*((uint8_t **) (ptr + (5*sizeof(void*))))), (*((size_t*) (ptr + (6*sizeof(void*))))) },
+          };
+          break;
+        }
+      }
+
+      option.val = (picored_handler_http_completion_t) {
+        (uint32_t) (uint32_t) (*((int32_t*) (ptr + sizeof(void*)))),
+        (picored_handler_http_result_response_error_t) result,
+      };
+      break;
+    }
+  }
+  *ret = option.val;
+  return option.is_some;
 }
 
 void picored_handler_local_files(contract_list_string_t *ret) {
@@ -1278,7 +1344,7 @@ uint64_t wasi_random_random_get_random_u64(void) {
   return (uint64_t) (ret);
 }
 
-__attribute__((__export_name__("picored:handler/guest@0.1.1#describe")))
+__attribute__((__export_name__("picored:handler/guest@0.1.2#describe")))
 uint8_t * __wasm_export_exports_picored_handler_guest_describe(void) {
   exports_picored_handler_guest_description_t ret;
   exports_picored_handler_guest_describe(&ret);
@@ -1296,7 +1362,7 @@ uint8_t * __wasm_export_exports_picored_handler_guest_describe(void) {
   return ptr;
 }
 
-__attribute__((__export_name__("picored:handler/guest@0.1.1#handle")))
+__attribute__((__export_name__("picored:handler/guest@0.1.2#handle")))
 uint8_t * __wasm_export_exports_picored_handler_guest_handle(uint8_t * arg) {
   contract_option_string_t option;
   switch ((int32_t) *((uint8_t*) (arg + (4*sizeof(void*))))) {

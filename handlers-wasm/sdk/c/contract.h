@@ -128,6 +128,19 @@ typedef struct {
   } val;
 } picored_handler_http_result_response_error_t;
 
+// The end of a request that `start` began. Since 0.1.2.
+typedef struct picored_handler_http_completion_t {
+  // The number that `start` returned.
+  uint32_t   id;
+  // What `fetch` would have returned.
+  picored_handler_http_result_response_error_t   outcome;
+} picored_handler_http_completion_t;
+
+typedef struct {
+  bool is_some;
+  picored_handler_http_completion_t val;
+} picored_handler_http_option_completion_t;
+
 // Why a call failed.
 typedef struct picored_handler_local_error_t {
   // `denied`: the name is not granted. `shape`: a line or an argument matches none of the allowed shapes. `check`:
@@ -353,7 +366,18 @@ typedef struct exports_picored_handler_guest_event_t {
   // Empty so far.
   contract_list_u8_t   payload;
   // A `reconcile` may have a `cause`: `start`, `majority`, `values`, `endpoints`, `members` or `tags`. It is only a
-  // hint, because a newer event replaces a waiting one: read the state from the snapshot. Ignore unknown attributes.
+  // hint, because a newer event replaces a waiting one: read the state from the snapshot.
+  // 
+  // An event about a member has these, as of its first try, unless the member has changed again since:
+  // 
+  // - `cause`, if it is down: `check`, `observers`, `unreachable`, `maintenance` or `stop`; and `reason`, the error
+  //   of a failed check.
+  // - `dns`, if the application has a DNS handler: whether the member is `in` the record, `out` of it, or `unknown`;
+  //   and `dns-reason`, if that is not as it should be.
+  // - `message`: the same facts in a few sentences for people. Escape it, because it quotes checks and providers.
+  // 
+  // An incident (see `description`) also has `incident`, which is `server/NAME` or `dns`, and `incident-state`:
+  // `open`, `update`, `resolved` or `test`. Ignore unknown attributes.
   contract_list_tuple2_string_string_t   attributes;
 } exports_picored_handler_guest_event_t;
 
@@ -435,6 +459,8 @@ typedef struct exports_picored_handler_guest_description_t {
   // All requested permissions, at most 256.
   exports_picored_handler_guest_list_want_t   wants;
   // `usual:KEY` lists the usual numbers for a config key, such as `1,60-86400`; `picored check` warns about others.
+  // `incidents` = `true` asks for incidents instead of events: one delivery for each failure and one for its end, with
+  // the attributes as of each try. Those about DNS updates, and tests, have the kind `reconcile`.
   // The rest is free for the handler; the host ignores unknown keys.
   contract_list_tuple2_string_string_t   attributes;
 } exports_picored_handler_guest_description_t;
@@ -447,7 +473,7 @@ typedef struct {
   } val;
 } exports_picored_handler_guest_result_outcome_failure_t;
 
-// Imported Functions from `picored:handler/cluster@0.1.1`
+// Imported Functions from `picored:handler/cluster@0.1.2`
 // The node that runs the handler.
 extern void picored_handler_cluster_node(picored_handler_cluster_member_t *ret);
 // All known members, sorted by name.
@@ -460,11 +486,18 @@ extern bool picored_handler_cluster_endpoints(contract_string_t *app, picored_ha
 // An opaque identifier of the whole snapshot.
 extern void picored_handler_cluster_revision(contract_string_t *ret);
 
-// Imported Functions from `picored:handler/http@0.1.1`
+// Imported Functions from `picored:handler/http@0.1.2`
 // Sends the request and waits for the whole response, whatever its status. Redirects are not followed.
 extern bool picored_handler_http_fetch(picored_handler_http_request_t *request, picored_handler_http_response_t *ret, picored_handler_http_error_t *err);
+// Begins a request without waiting for it, and returns its number, which counts from 0 in each run. Four requests
+// are in flight at a time, and the others wait in order. The call blocks only while the unfinished requests hold
+// more than 4 MiB. Requests that are unfinished when `handle` returns are cancelled. Since 0.1.2.
+extern uint32_t picored_handler_http_start(picored_handler_http_request_t *request);
+// Waits until a started request has ended, and returns each one once. Returns none after `milliseconds`, also if no
+// request is in flight, so an event loop needs no other timer. Since 0.1.2.
+extern bool picored_handler_http_wait(uint32_t milliseconds, picored_handler_http_completion_t *ret);
 
-// Imported Functions from `picored:handler/local@0.1.1`
+// Imported Functions from `picored:handler/local@0.1.2`
 // The sorted names of the files that this handler may write.
 extern void picored_handler_local_files(contract_list_string_t *ret);
 // The sorted names of the actions that this handler may run.
@@ -475,7 +508,7 @@ extern bool picored_handler_local_put(contract_string_t *file, contract_string_t
 // Runs an action with these arguments and waits until it ends. Its output goes to the event log.
 extern bool picored_handler_local_run(contract_string_t *action, contract_list_string_t *arguments, picored_handler_local_error_t *err);
 
-// Imported Functions from `picored:handler/values@0.1.1`
+// Imported Functions from `picored:handler/values@0.1.2`
 // The sorted keys that this handler may read, whether they are set or not.
 extern void picored_handler_values_keys(contract_list_string_t *ret);
 // The value of a key; none if it is not set or not granted.
@@ -642,7 +675,7 @@ extern void wasi_random_random_get_random_bytes(uint64_t len, contract_list_u8_t
 // represented as a `u64`.
 extern uint64_t wasi_random_random_get_random_u64(void);
 
-// Exported Functions from `picored:handler/guest@0.1.1`
+// Exported Functions from `picored:handler/guest@0.1.2`
 void exports_picored_handler_guest_describe(exports_picored_handler_guest_description_t *ret);
 bool exports_picored_handler_guest_handle(exports_picored_handler_guest_event_t *event, exports_picored_handler_guest_outcome_t *ret, exports_picored_handler_guest_failure_t *err);
 
@@ -675,6 +708,10 @@ void picored_handler_http_response_free(picored_handler_http_response_t *ptr);
 void picored_handler_http_error_free(picored_handler_http_error_t *ptr);
 
 void picored_handler_http_result_response_error_free(picored_handler_http_result_response_error_t *ptr);
+
+void picored_handler_http_completion_free(picored_handler_http_completion_t *ptr);
+
+void picored_handler_http_option_completion_free(picored_handler_http_option_completion_t *ptr);
 
 void picored_handler_local_error_free(picored_handler_local_error_t *ptr);
 

@@ -17,7 +17,7 @@ enum { MAX_QUOTE = 200 }; // the maximum number of characters that a failure quo
 static exports_picored_handler_guest_failure_t failure = {.tag = EXPORTS_PICORED_HANDLER_GUEST_FAILURE_RETRY};
 /** The kind of the host's error, if that was the cause. */
 static const char *failure_kind = "";
-/** The attributes of the outcome. */
+/** The attributes of the outcome or of the description. */
 static contract_list_tuple2_string_string_t attributes;
 
 void *picored_allocate(size_t count, size_t size) {
@@ -141,6 +141,9 @@ void exports_picored_handler_guest_describe(exports_picored_handler_guest_descri
         answer->wants.ptr[i] =
             (exports_picored_handler_guest_want_t){string(want->kind), string(want->value), string(want->reason)};
     }
+    for (size_t i = 0; own->attributes != NULL && own->attributes[i][0] != NULL; i++)
+        picored_attribute(own->attributes[i][0], own->attributes[i][1]);
+    answer->attributes = attributes;
 }
 
 bool exports_picored_handler_guest_handle(exports_picored_handler_guest_event_t *given,
@@ -298,7 +301,7 @@ bool picored_run(const char *action, const char *const *arguments) {
     return picored_handler_local_run(&name, &list, &error) || failed_locally("action", action, error);
 }
 
-const char *picored_send(struct picored_request request) {
+static picored_handler_http_request_t lowered(struct picored_request request) {
     size_t count = 0, most = 3;
     while (request.headers != NULL && request.headers[most - 3][0] != NULL) most++;
     contract_tuple2_string_string_t *headers = picored_allocate(most, sizeof *headers);
@@ -313,19 +316,25 @@ const char *picored_send(struct picored_request request) {
             (contract_tuple2_string_string_t){string(request.headers[i][0]), string(request.headers[i][1])};
 
     const char *body = request.body == NULL ? "" : request.body;
-    picored_handler_http_request_t sent = {
+    return (picored_handler_http_request_t){
         .method = string(request.method),
         .url = string(request.url),
         .headers = {headers, count},
         .body = {(uint8_t *)body, strlen(body)},
     };
-    picored_handler_http_response_t response;
-    picored_handler_http_error_t error;
-    // The query is omitted, because it is long and may be confidential.
+}
+
+/** Names a request in a failure. The query is omitted, because it is long and may be confidential. */
+static const char *subject_of(struct picored_request request) {
     const char *subject = picored_format("%s %.*s", request.method, (int)strcspn(request.url, "?#"), request.url);
-    subject = picored_one_line(subject, strlen(subject));
-    if (!picored_handler_http_fetch(&sent, &response, &error)) {
-        const char *kind = picored_text(error.kind), *reason = picored_one_line(error.reason.ptr, error.reason.len);
+    return picored_one_line(subject, strlen(subject));
+}
+
+/** The text of a 2xx response. Anything else records the matching failure. */
+static const char *checked(const char *subject, const picored_handler_http_result_response_error_t *outcome) {
+    if (outcome->is_err) {
+        picored_handler_http_error_t error = outcome->val.err;
+        const char *kind = picored_text(error.kind), *reason = picored_text(error.reason);
         if (strcmp(kind, "denied") == 0 || strcmp(kind, "invalid") == 0)
             picored_permanent("%s: %s: %s", subject, kind, reason);
         else
@@ -334,6 +343,7 @@ const char *picored_send(struct picored_request request) {
         return NULL;
     }
 
+    picored_handler_http_response_t response = outcome->val.ok;
     unsigned status = response.status;
     if (status >= 200 && status < 300) return picored_text((contract_string_t){response.body.ptr, response.body.len});
     const char *message = picored_one_line(response.body.ptr, response.body.len);
@@ -351,6 +361,55 @@ const char *picored_send(struct picored_request request) {
     bool is_transient = status == 408 || status == 429 || (status >= 500 && status < 600);
     return is_transient ? picored_retry("%s", reason) : picored_permanent("%s", reason);
 }
+
+const char *picored_send(struct picored_request request) {
+    picored_handler_http_request_t sent = lowered(request);
+    picored_handler_http_result_response_error_t outcome;
+    outcome.is_err = !picored_handler_http_fetch(&sent, &outcome.val.ok, &outcome.val.err);
+    return checked(subject_of(request), &outcome);
+}
+
+/** The requests that picored_start has begun, newest first. */
+static struct started {
+    uint32_t id;
+    const char *subject;
+    bool has_ended;
+    picored_handler_http_result_response_error_t outcome;
+    struct started *next;
+} *started;
+
+/** Aborts the run if picored_start did not return `id`. */
+static struct started *find_started(uint32_t id) {
+    for (struct started *it = started; it != NULL; it = it->next)
+        if (it->id == id) return it;
+    abort();
+}
+
+uint32_t picored_start(struct picored_request request) {
+    picored_handler_http_request_t sent = lowered(request);
+    struct started *it = picored_allocate(1, sizeof *it);
+    *it = (struct started){.id = picored_handler_http_start(&sent), .subject = subject_of(request), .next = started};
+    started = it;
+    return it->id;
+}
+
+bool picored_wait(uint32_t milliseconds, uint32_t *id) {
+    picored_handler_http_completion_t completion;
+    if (!picored_handler_http_wait(milliseconds, &completion)) return false;
+    struct started *it = find_started(completion.id);
+    it->has_ended = true;
+    it->outcome = completion.outcome;
+    *id = it->id;
+    return true;
+}
+
+const picored_handler_http_result_response_error_t *picored_response(uint32_t id) {
+    const struct started *it = find_started(id);
+    for (uint32_t other; !it->has_ended;) picored_wait(UINT32_MAX, &other);
+    return &it->outcome;
+}
+
+const char *picored_finish(uint32_t id) { return checked(find_started(id)->subject, picored_response(id)); }
 
 bool picored_failed_by(const char *kind) { return strcmp(failure_kind, kind) == 0; }
 
@@ -413,6 +472,11 @@ const char *picored_one_line(const void *bytes, size_t length) {
     }
     return line.text;
 }
+
+#ifdef __wasm_exception_handling__
+/** `longjmp` throws an exception with this tag, which Zig's C library does not define. */
+__asm__(".tagtype __c_longjmp i32\n.weak __c_longjmp\n__c_longjmp:");
+#endif
 
 /**
  * The generated code expects this symbol from an object file with the contract. `wasm-tools component embed` adds the

@@ -37,6 +37,8 @@ struct picored_outcome {
 extern const struct picored_description {
     const char *name, *version, *summary;
     const struct picored_want *wants;
+    /** Optional keys and values, such as `usual:ttl`. The list ends with an empty pair. */
+    const char *(*attributes)[2];
 } picored_description;
 bool picored_handle(const struct picored_event *event, struct picored_outcome *outcome);
 
@@ -96,6 +98,14 @@ struct picored_request {
 
 /** Sends a request, and returns the text of a 2xx response. Anything else records the matching failure. */
 const char *picored_send(struct picored_request request);
+/** Begins a request without waiting, and returns its number. Four are in flight at a time, until the run ends. */
+uint32_t picored_start(struct picored_request request);
+/** Waits for a started request, and returns what picored_send would. */
+const char *picored_finish(uint32_t id);
+/** Waits for a started request, and returns its response with any status, or the host's error. Records no failure. */
+const picored_handler_http_result_response_error_t *picored_response(uint32_t id);
+/** Waits until one more started request has ended. Returns false after `milliseconds`, which is no failure. */
+bool picored_wait(uint32_t milliseconds, uint32_t *id);
 /** Whether the last failure was the host's error of that kind, such as `too-large` or `check`. */
 bool picored_failed_by(const char *kind);
 

@@ -32,6 +32,12 @@ impl Mode {
         }
     }
 
+    /// Whether every reply is stubbed, so that waiting advances the run's clock instead of taking time. A dry run
+    /// really waits, because its reads go to real servers.
+    pub(crate) fn is_simulated(&self) -> bool {
+        self.stubs(false)
+    }
+
     /// Whether a granted call gets a stubbed reply instead of leaving the daemon.
     pub(crate) fn stubs(&self, is_write: bool) -> bool {
         match self {

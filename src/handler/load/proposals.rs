@@ -5,12 +5,12 @@
 
 use wasmparser::{Validator, WasmFeatures};
 
-/// The supported features: WebAssembly 3.0 without garbage collection and threads, plus the component model.
+/// The supported features: WebAssembly 3.0 without threads, plus the component model.
 ///
-/// The engine is built without a garbage collector. Function types that allow subtyping belong to the GC proposal, so
-/// they are rejected too.
+/// Exceptions and GC objects live in wasmtime's GC heap. The run's limiter counts that heap as one more memory.
 pub(crate) const SERVED: WasmFeatures = WasmFeatures::WASM2
-    .difference(WasmFeatures::GC_TYPES)
+    .union(WasmFeatures::EXCEPTIONS)
+    .union(WasmFeatures::GC)
     .union(WasmFeatures::EXTENDED_CONST)
     .union(WasmFeatures::FUNCTION_REFERENCES)
     .union(WasmFeatures::MEMORY64)
@@ -20,7 +20,7 @@ pub(crate) const SERVED: WasmFeatures = WasmFeatures::WASM2
     .union(WasmFeatures::COMPONENT_MODEL);
 
 /// Unsupported features that toolchains are known to use: the flags, a name, and how to build without them.
-const KNOWN: [(WasmFeatures, &str, &str); 4] = [
+const KNOWN: [(WasmFeatures, &str, &str); 3] = [
     (
         WasmFeatures::CM_ASYNC
             .union(WasmFeatures::CM_ASYNC_STACKFUL)
@@ -33,16 +33,11 @@ const KNOWN: [(WasmFeatures, &str, &str); 4] = [
          `describe` and `handle`; C: no --async for wit-bindgen)",
     ),
     (
-        WasmFeatures::EXCEPTIONS.union(WasmFeatures::LEGACY_EXCEPTIONS),
-        "exceptions",
-        "build it without them (Rust: panic = \"abort\" in the profile; C and C++: no -fwasm-exceptions, no \
-         -mllvm -wasm-enable-sjlj, and -fno-exceptions for C++)",
-    ),
-    (
-        WasmFeatures::GC.union(WasmFeatures::GC_TYPES),
-        "garbage-collected or extensible types (the GC proposal)",
-        "use a language that brings its own memory management, such as Rust, C, TinyGo, JavaScript or Python, and give \
-         wasm-opt --disable-gc instead of --all-features",
+        WasmFeatures::LEGACY_EXCEPTIONS,
+        "the legacy encoding of exceptions",
+        "build it with the standard one (Clang 20 or later: -mllvm -wasm-use-legacy-eh=false; Rust: \
+         -C llvm-args=-wasm-use-legacy-eh=false; Kotlin: -Xwasm-use-new-exception-proposal), or convert the module \
+         with wasm-opt --translate-to-exnref",
     ),
     (
         WasmFeatures::THREADS.union(WasmFeatures::SHARED_EVERYTHING_THREADS),
@@ -83,6 +78,11 @@ mod tests {
 
     const COMPONENT: &[u8] = b"\0asm\x0d\0\x01\0";
 
+    // The sections of a module with one function, whose body is `try end`.
+    const TYPE: &[u8] = &[1, 4, 1, 0x60, 0, 0];
+    const FUNCTION: &[u8] = &[3, 2, 1, 0];
+    const LEGACY_TRY: &[u8] = &[10, 7, 1, 5, 0, 0x06, 0x40, 0x0b, 0x0b];
+
     /// Builds a component that contains a core module with these sections.
     fn with_module(sections: &[u8]) -> Vec<u8> {
         let module = [b"\0asm\x01\0\0\0", sections].concat();
@@ -93,10 +93,7 @@ mod tests {
     fn unsupported_proposal_is_reported_with_build_advice() {
         for (component, name, remedy) in [
             ([COMPONENT, &[8, 2, 1, 0x1f]].concat(), "the async ABI", "wasm32-wasip2"),
-            (with_module(&[1, 4, 1, 0x60, 0, 0, 13, 3, 1, 0, 0]), "exceptions", "panic = \"abort\""),
-            (with_module(&[1, 6, 1, 0x50, 0, 0x60, 0, 0]), "extensible types", "--disable-gc"),
-            (with_module(&[1, 3, 1, 0x5f, 0]), "garbage-collected", "--disable-gc"),
-            (with_module(&[1, 5, 1, 0x60, 1, 0x6f, 0]), "garbage-collected", "--disable-gc"),
+            (with_module(&[TYPE, FUNCTION, LEGACY_TRY].concat()), "legacy encoding", "-wasm-use-legacy-eh=false"),
             (with_module(&[5, 4, 1, 3, 1, 1]), "threads", "-pthread"),
             (with_module(&[5, 4, 1, 8, 1, 0]), "the proposal custom-page-sizes", "--features=-custom-page-sizes"),
         ] {
@@ -104,19 +101,22 @@ mod tests {
             assert!(advice.starts_with("it uses ") && advice.contains(name) && advice.contains(remedy), "{advice}");
             assert_eq!(advice.matches("it uses").count(), 1, "{advice}");
         }
-        let two = with_module(&[1, 4, 1, 0x60, 0, 0, 5, 4, 1, 3, 1, 1, 13, 3, 1, 0, 0]);
+        let two = with_module(&[TYPE, FUNCTION, &[5, 4, 1, 3, 1, 1], LEGACY_TRY].concat());
         let advice = explain(&two).unwrap();
         assert!(advice.contains("exceptions") && advice.contains("threads"), "{advice}");
         assert_eq!(explain(b"nothing of the kind"), None);
     }
 
     #[test]
-    fn proposals_without_gc_are_supported() {
+    fn standard_proposals_are_supported() {
         for supported in [
             with_module(&[5, 3, 1, 4, 1]),       // A 64-bit memory.
             with_module(&[5, 5, 2, 0, 1, 0, 1]), // Two memories.
             with_module(&[1, 4, 1, 0x60, 0, 0, 3, 2, 1, 0, 10, 6, 1, 4, 0, 0x12, 0, 0x0b]), // A tail call.
             with_module(&[1, 9, 2, 0x60, 0, 0, 0x60, 1, 0x63, 0, 0]), // A typed reference to a function.
+            with_module(&[TYPE, &[13, 3, 1, 0, 0]].concat()), // An exception's tag.
+            with_module(&[1, 6, 1, 0x50, 0, 0x60, 0, 0]), // A type that can have subtypes.
+            with_module(&[1, 3, 1, 0x5f, 0]),    // A struct.
         ] {
             Validator::new_with_features(SERVED).validate_all(&supported).unwrap();
             assert_eq!(explain(&supported), None);

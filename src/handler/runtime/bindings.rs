@@ -11,18 +11,20 @@ wasmtime::component::bindgen!({
         package picored:host;
 
         world sandbox {
-            import picored:handler/cluster@0.1.1;
-            import picored:handler/http@0.1.1;
-            import picored:handler/local@0.1.1;
-            import picored:handler/values@0.1.1;
+            import picored:handler/cluster@0.1.2;
+            import picored:handler/http@0.1.2;
+            import picored:handler/local@0.1.2;
+            import picored:handler/values@0.1.2;
             import wasi:config/store@0.2.0-rc.1;
             import wasi:keyvalue/store@0.2.0-draft;
             import wasi:logging/logging@0.1.0-draft;
-            export picored:handler/guest@0.1.1;
+            export picored:handler/guest@0.1.2;
         }
     ",
     imports: {
         "picored:handler/http.fetch": async | trappable,
+        "picored:handler/http.start": async | trappable,
+        "picored:handler/http.wait": async | trappable,
         "picored:handler/local.put": async | trappable,
         "picored:handler/local.run": async | trappable,
         default: trappable,

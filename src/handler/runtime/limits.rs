@@ -10,11 +10,12 @@ use crate::handler::HttpLimits;
 /// What one run of a handler may use. Exceeding a limit stops that run, with a named reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// CPU time of the run on the daemon's thread, host calls included. Default 2 s; 50 ms to 60 s.
+    /// CPU time of the run on the daemon's thread, host calls and garbage collection included.
+    /// Default 2 s; 50 ms to 60 s.
     pub cpu: Duration,
     /// Wall time of `describe`; a run's is the handler's own `timeout`. Default 10 s; 100 ms to 60 s.
     pub describe: Duration,
-    /// Linear memory, all memories together, in bytes. Default 64 MiB; 2 MiB to 1 GiB.
+    /// All linear memories and the GC heap together, in bytes. Default 64 MiB; 2 MiB to 1 GiB.
     pub memory_bytes: usize,
     /// Elements of all tables together. Default 20 000 (Python's guest has 5 800); 1 000 to 1 000 000.
     pub table_elements: usize,

@@ -4,10 +4,12 @@
 //! files, environment, arguments, stdin or sockets.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use wasmtime::component::{Linker, ResourceTable};
 use wasmtime::{Engine, Store, UpdateDeadline};
-use wasmtime_wasi::{WasiCtx, WasiCtxView, WasiView};
+use wasmtime_wasi::clocks::{MonotonicClock, WallClock};
+use wasmtime_wasi::{HostMonotonicClock, HostWallClock, WasiCtx, WasiCtxView, WasiView};
 
 use crate::handler::capabilities::{Capabilities, Run};
 use crate::handler::egress::Egress;
@@ -36,11 +38,36 @@ impl Overrun {
     }
 }
 
+/// A real clock plus the run's simulated time, so that a guest's timers also expire in a test case.
+struct GuestClock<C>(C, Arc<Egress>);
+
+impl HostWallClock for GuestClock<WallClock> {
+    fn resolution(&self) -> Duration {
+        self.0.resolution()
+    }
+
+    fn now(&self) -> Duration {
+        self.0.now() + self.1.clock().simulated()
+    }
+}
+
+impl HostMonotonicClock for GuestClock<MonotonicClock> {
+    fn resolution(&self) -> u64 {
+        self.0.resolution()
+    }
+
+    fn now(&self) -> u64 {
+        self.0.now().saturating_add(self.1.clock().simulated().as_nanos().try_into().unwrap_or(u64::MAX))
+    }
+}
+
 pub(crate) fn new_store(run: Run<'_>) -> Store<State> {
     let (limits, capabilities) = (&run.host.limits, Capabilities::start(&run));
     let wasi = WasiCtx::builder()
         .stdout(capabilities.logging.stdout.clone())
         .stderr(capabilities.logging.stderr.clone())
+        .wall_clock(GuestClock(WallClock::new(), run.egress.clone()))
+        .monotonic_clock(GuestClock(MonotonicClock::new(), run.egress.clone()))
         .max_random_size(limits.random_bytes)
         .allow_tcp(false)
         .allow_udp(false)

@@ -3,6 +3,8 @@
 //!
 //! It never follows redirects, and leaves retries of a run to the host.
 
+mod parallel;
+
 use std::fmt::{Display, Write as _};
 use std::thread::sleep;
 use std::time::Duration;
@@ -10,6 +12,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub use self::parallel::{Pending, send_all, wait_any};
 use crate::bindings::picored::handler::http;
 pub use crate::bindings::picored::handler::http::Response;
 use crate::{Delay, Failure};
@@ -98,27 +101,34 @@ impl Request {
 
     /// Sends the request. A status other than 2xx is an error.
     pub fn send(self) -> Result<Response, Failed> {
-        let (subject, explain, transient) = (self.subject(), self.explain, self.transient);
-        let again = self.passing.map(|status| (status, self.clone()));
-        let mut response = self.exchange()?;
-        if let Some((_, request)) = again.filter(|(status, _)| *status == response.status) {
-            sleep(PAUSE);
-            response = request.exchange()?;
-        }
-        if (200..300).contains(&response.status) {
-            return Ok(response);
-        }
-        Err(match bad_status(&subject, &response, explain) {
-            Failed { kind, failure: Failure::Permanent(reason) } if transient == Some(response.status) => {
-                Failed { kind, failure: Failure::Retry(reason) }
-            }
-            failed => failed,
-        })
+        self.checked(http::fetch(&self.inner))
     }
 
     /// Sends the request and returns the response, whatever its status.
     pub fn exchange(self) -> Result<Response, Failed> {
-        http::fetch(&self.inner).map_err(|error| refused(&self.subject(), error))
+        self.answered(http::fetch(&self.inner))
+    }
+
+    fn answered(&self, outcome: Result<Response, http::Error>) -> Result<Response, Failed> {
+        outcome.map_err(|error| refused(&self.subject(), error))
+    }
+
+    /// The response if its status is 2xx, after the repetition that [`once_more_after`](Self::once_more_after) asks for.
+    fn checked(&self, outcome: Result<Response, http::Error>) -> Result<Response, Failed> {
+        let mut response = self.answered(outcome)?;
+        if self.passing == Some(response.status) {
+            sleep(PAUSE);
+            response = self.answered(http::fetch(&self.inner))?;
+        }
+        if (200..300).contains(&response.status) {
+            return Ok(response);
+        }
+        Err(match bad_status(&self.subject(), &response, self.explain) {
+            Failed { kind, failure: Failure::Permanent(reason) } if self.transient == Some(response.status) => {
+                Failed { kind, failure: Failure::Retry(reason) }
+            }
+            failed => failed,
+        })
     }
 
     /// Names the request in a failure. The query is omitted, because it is long and may be confidential.

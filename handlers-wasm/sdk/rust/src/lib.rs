@@ -2,7 +2,7 @@
 //! whose errors convert to failures, files and actions ([`local`]), cluster-wide [`values`], and the computation of DNS
 //! changes ([`record`]).
 //!
-//! A handler implements [`Handler`] and names its type in [`export!`]. This crate has no state.
+//! A handler implements [`Handler`] and names its type in [`export!`].
 
 pub mod cluster;
 pub mod config;

@@ -1,6 +1,7 @@
-//! The HTTP client of one run. Every request of a guest leaves through it, from `http.fetch` and from `wasi:http`.
+//! The HTTP client of one run. Every request of a guest leaves through it, from `picored:handler/http` and from
+//! `wasi:http`.
 //!
-//! The order is fixed: count, canonical URL and grant, stub, write lock, resolve once, address filter, fence, dial
+//! The order is fixed: count, queue, canonical URL and grant, stub, write lock, resolve once, address filter, fence, dial
 //! exactly those addresses, TLS, fence, send, read within limits, redact. If the grant names a proxy, the proxy is dialled
 //! and resolves the name. A grant's secret is added after the grant is found, and is redacted from the response before the
 //! guest sees it. Redirects are not followed, and connections are not shared. [`picored_core::permissions::policy`] has
@@ -9,7 +10,8 @@
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use http_body_util::{BodyExt, Full};
@@ -20,13 +22,13 @@ use hyper::{Method, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use picored_core::permissions::policy::{self, Grant, Host, Origin, RefusalKind, Scheme, Target};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::limits::HttpLimits;
+use super::queue::{Queue, Slot};
 use super::stub::Stub;
-use super::write_lock;
+use super::write_lock::WriteLocks;
 use crate::handler::capabilities::Run;
 use crate::handler::egress::secrets::{Known, auth};
 use crate::handler::egress::{Egress, EgressError, Kind};
@@ -45,12 +47,30 @@ pub(super) struct Request {
     pub(super) body: Bytes,
 }
 
+impl Request {
+    /// The bytes of memory that the request holds.
+    pub(super) fn size(&self) -> usize {
+        let headers = self.headers.iter().map(|header| size_of_val(header) + header.0.len() + header.1.len());
+        self.method.len() + self.url.len() + headers.sum::<usize>() + self.body.len()
+    }
+}
+
 /// A whole response.
 #[derive(Debug)]
 pub(super) struct Response {
     pub(super) status: StatusCode,
     pub(super) headers: HeaderMap,
     pub(super) body: Bytes,
+}
+
+/// What the guest gets for a request.
+pub(super) type Outcome = Result<Response, EgressError>;
+
+/// A request that has ended.
+pub(super) struct Ended {
+    pub(super) outcome: Outcome,
+    /// The simulated time at which the guest may see the outcome; zero unless a test case has delays.
+    pub(super) at: Duration,
 }
 
 pub(super) struct Client {
@@ -60,28 +80,12 @@ pub(super) struct Client {
     metrics: HandlerMetrics,
     tls: Arc<Tls>,
     pub(super) stub: Stub,
-    sent: AtomicU32,
+    queue: Queue,
+    write_locks: WriteLocks,
+    /// Bytes of all responses' bodies. Each chunk is counted before it is stored, so parallel responses share the limit.
     received: AtomicUsize,
     /// Bytes that may still be read from all connections, including TLS and headers.
     left: Arc<AtomicUsize>,
-    turn: Arc<Mutex<()>>,
-}
-
-/// The right to send one request. Requests are serialized, so a run holds about one request and one response in memory.
-pub(super) struct Turn {
-    _held: OwnedMutexGuard<()>,
-}
-
-/// Sends `request` in a separate task, because host calls are polled on the guest's small stack, which has no room for a
-/// TLS handshake or an HTTP parser. Dropping the future cancels the request.
-pub(super) async fn send_in_task(client: &Arc<Client>, turn: Turn, request: Request) -> Result<Response, EgressError> {
-    let client = client.clone();
-    let mut task = JoinSet::new();
-    task.spawn(async move { client.send(turn, request).await });
-    match task.join_next().await {
-        Some(Ok(result)) => result,
-        _ => Err(Kind::Protocol.because("a fault in the host")),
-    }
 }
 
 impl Client {
@@ -95,10 +99,10 @@ impl Client {
             metrics: run.host.metrics.of_handler(run.handler.as_str()),
             tls: run.host.tls(),
             stub: Stub::new(run.egress.mode()),
-            sent: AtomicU32::new(0),
+            queue: Queue::new(limits.requests, run.egress.mode()),
+            write_locks: WriteLocks::default(),
             received: AtomicUsize::new(0),
             left: Arc::new(AtomicUsize::new(2 * limits.run_body_bytes + headers)),
-            turn: Arc::default(),
             limits,
         })
     }
@@ -107,32 +111,53 @@ impl Client {
         &self.limits
     }
 
-    /// Counts a request before it is validated, and waits for the earlier ones.
-    pub(super) async fn turn(&self) -> Result<Turn, EgressError> {
-        if self.sent.fetch_add(1, Ordering::Relaxed) >= self.limits.requests {
-            let reason = format!("more than {} requests in one run", self.limits.requests);
-            return self.count_error(Err(Kind::Limit.because(reason)));
-        }
-        Ok(Turn { _held: self.turn.clone().lock_owned().await })
+    pub(super) fn egress(&self) -> &Egress {
+        &self.egress
     }
 
-    async fn send(&self, _turn: Turn, request: Request) -> Result<Response, EgressError> {
+    /// Counts a request before it is validated, and queues it behind the earlier ones.
+    pub(super) fn enqueue(&self) -> Result<impl Future<Output = Slot> + Send + use<>, EgressError> {
+        self.count_error(self.queue.enter(self.egress.clock().simulated()))
+    }
+
+    /// The error with which `enqueue` refuses a request.
+    pub(super) fn overflow(&self) -> EgressError {
+        self.queue.overflow()
+    }
+
+    /// Sends `request` in a separate task, because host calls are polled on the guest's small stack, which has no room
+    /// for a TLS handshake or an HTTP parser. Dropping the future cancels the request.
+    pub(super) async fn send_in_task(self: Arc<Self>, slot: Slot, request: Request) -> Ended {
+        let mut task = JoinSet::new();
+        task.spawn(async move { self.send(slot, request).await });
+        match task.join_next().await {
+            Some(Ok(ended)) => ended,
+            _ => Ended { outcome: Err(Kind::Protocol.because("a fault in the host")), at: Duration::ZERO },
+        }
+    }
+
+    /// Sends `request`. Never call it on the guest's stack.
+    pub(super) async fn send(&self, slot: Slot, request: Request) -> Ended {
+        // At the deadline, the requests in flight free their slots. The next ones would turn the timeout into a fenced run.
+        self.egress.clock().halt_if_expired().await;
         self.egress.mode().record_attempt();
-        self.stub.record_request(&request, self.egress.secrets());
+        let index = self.stub.record_request(&request, self.egress.secrets());
         let target = Target::canonical(&request.url);
-        let result = self.count_error(self.check_and_send(request).await);
+        let mut delay = Duration::ZERO;
+        let result = self.count_error(self.check_and_send(index, request, &mut delay).await);
         // An invalid URL was never sent, so no secret can come back.
         let known = target.map(|target| self.egress.secrets().sent_to(&target, &self.grants)).unwrap_or_default();
         let result = self.redacted(&known, result).await;
-        self.stub.record_result(&result, self.egress.secrets());
-        result
+        self.stub.record_result(index, &result, self.egress.secrets());
+        Ended { outcome: result, at: self.queue.leave(slot, delay) }
     }
 
     fn count_error<T>(&self, result: Result<T, EgressError>) -> Result<T, EgressError> {
         result.inspect_err(|error| self.metrics.http_error(error.kind.as_str()))
     }
 
-    async fn check_and_send(&self, request: Request) -> Result<Response, EgressError> {
+    /// A stubbed reply comes at once, and sets `simulated_delay` to the time that it would have taken.
+    async fn check_and_send(&self, index: usize, request: Request, simulated_delay: &mut Duration) -> Outcome {
         let target = Target::canonical(&request.url)?;
         let grant = policy::check(&self.grants, &request.method, &target).inspect_err(|refusal| {
             if refusal.kind == RefusalKind::Denied {
@@ -148,17 +173,17 @@ impl Client {
         };
         let is_write = !matches!(*message.method(), Method::GET | Method::HEAD | Method::OPTIONS);
         if self.egress.mode().stubs(is_write) {
-            let (delay, reply) = self.stub.reply(message.method(), &target);
-            self.egress.clock().advance(delay.min(self.limits.total)).await;
+            let (delay, reply) = self.stub.reply(index, message.method(), &target);
+            *simulated_delay = delay.min(self.limits.total);
             if delay > self.limits.total {
                 return Err(late());
             }
             return self.read_body(reply?.map(|body| body.map_err(|never| match never {}))).await;
         }
 
-        self.stub.record_sent();
+        self.stub.record_sent(index);
         let until = self.egress.fence().until();
-        let _lock = if is_write { write_lock::acquire(Origin::of(&target), until).await } else { None };
+        let _lock = if is_write { Some(self.write_locks.acquire(Origin::of(&target), until).await) } else { None };
         let limit = Instant::now() + self.limits.total;
         let deadline = until.min(limit);
         let work = async {

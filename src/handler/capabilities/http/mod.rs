@@ -1,16 +1,20 @@
-//! Outgoing HTTP: `picored:handler/http.fetch` and `wasi:http`, within the grants of `[[handler.http]]`.
+//! Outgoing HTTP: `picored:handler/http` and `wasi:http`, within the grants of `[[handler.http]]`.
 //!
 //! Both interfaces end in `client`. `stub` has the replies and records of dry runs, and `case` those of test cases.
-//! `write_lock` keeps the writes of different handlers apart.
+//! `queue` limits the requests in flight, `started` holds those of `http.start`, and `write_lock` keeps the writes of
+//! different handlers apart.
 
 mod case;
 mod client;
 pub(crate) mod limits;
+mod queue;
+mod started;
 mod stub;
 mod wasi_http;
 mod write_lock;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use picored_core::config::Handler;
 use picored_core::permissions::policy::{Grant, Target};
@@ -18,8 +22,10 @@ use picored_core::permissions::wants::{self, WantStatus};
 use wasmtime::component::{HasSelf, Linker};
 use wasmtime_wasi_http::WasiHttpCtx;
 
-use self::client::{Client, Request, send_in_task};
+use self::client::{Client, Outcome, Request};
+use self::started::Started;
 use self::wasi_http::Hooks;
+pub(crate) use self::wasi_http::link_plain_denials;
 use super::{Authority, Capability, Report, Run};
 use crate::handler::egress::stub::Mode;
 use crate::handler::runtime::bindings::picored::handler::http;
@@ -27,6 +33,7 @@ use crate::handler::runtime::store::State;
 
 pub(crate) struct Http {
     client: Arc<Client>,
+    started: Started,
     context: WasiHttpCtx,
     hooks: Hooks,
 }
@@ -35,6 +42,7 @@ impl Capability for Http {
     fn link(linker: &mut Linker<State>) -> wasmtime::Result<()> {
         wasmtime_wasi_http::p2::add_only_http_to_linker_async(linker)?;
         wasi_http::limit_request_fields(linker)?;
+        wasi_http::link_get_response(linker, |code| code)?;
         http::add_to_linker::<_, HasSelf<Self>>(linker, |state| &mut state.capabilities.http)
     }
 
@@ -51,7 +59,7 @@ impl Capability for Http {
         let client = Client::new(run, grants.unwrap_or_default());
         let mut context = WasiHttpCtx::new();
         context.set_field_size_limit(client.limits().request_header_bytes);
-        Self { hooks: Hooks::new(client.clone()), client, context }
+        Self { hooks: Hooks::new(client.clone()), started: Started::new(client.clone()), client, context }
     }
 
     async fn finish(self, _: bool, report: &mut Report) {
@@ -72,20 +80,36 @@ fn grants(Authority { section, wants, .. }: &Authority<'_>, mode: &Mode) -> Vec<
 
 impl http::Host for Http {
     async fn fetch(&mut self, request: http::Request) -> wasmtime::Result<Result<http::Response, http::Error>> {
-        let http::Request { method, url, headers, body } = request;
-        let headers = headers.into_iter().map(|(name, value)| (name, value.into_bytes())).collect();
-        let request = Request { method, url, headers, body: body.into() };
-        let result = match self.client.turn().await {
-            Ok(turn) => send_in_task(&self.client, turn, request).await,
-            Err(error) => Err(error),
+        let slot = match self.client.enqueue() {
+            Ok(slot) => slot.await,
+            Err(error) => return Ok(for_guest(Err(error))),
         };
-        Ok(match result {
-            Ok(response) => {
-                let text = |value: &hyper::header::HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
-                let headers = response.headers.iter().map(|(name, value)| (name.to_string(), text(value))).collect();
-                Ok(http::Response { status: response.status.as_u16(), headers, body: response.body.into() })
-            }
-            Err(error) => Err(http::Error { kind: error.kind.as_str().to_owned(), reason: error.reason }),
-        })
+        let ended = self.client.clone().send_in_task(slot, request.into()).await;
+        self.client.egress().clock().advance_to(ended.at).await;
+        Ok(for_guest(ended.outcome))
     }
+
+    async fn start(&mut self, request: http::Request) -> wasmtime::Result<u32> {
+        self.started.start(request.into()).await
+    }
+
+    async fn wait(&mut self, milliseconds: u32) -> wasmtime::Result<Option<http::Completion>> {
+        let ended = self.started.wait(Duration::from_millis(milliseconds.into())).await?;
+        Ok(ended.map(|(id, outcome)| http::Completion { id, outcome: for_guest(outcome) }))
+    }
+}
+
+impl From<http::Request> for Request {
+    fn from(http::Request { method, url, headers, body }: http::Request) -> Self {
+        let headers = headers.into_iter().map(|(name, value)| (name, value.into_bytes())).collect();
+        Self { method, url, headers, body: body.into() }
+    }
+}
+
+fn for_guest(outcome: Outcome) -> Result<http::Response, http::Error> {
+    let response =
+        outcome.map_err(|error| http::Error { kind: error.kind.as_str().to_owned(), reason: error.reason })?;
+    let text = |value: &hyper::header::HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
+    let headers = response.headers.iter().map(|(name, value)| (name.to_string(), text(value))).collect();
+    Ok(http::Response { status: response.status.as_u16(), headers, body: response.body.into() })
 }

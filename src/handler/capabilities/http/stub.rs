@@ -1,7 +1,7 @@
 //! The HTTP side of dry runs and test cases: records requests, and replies to those that are not sent.
 //!
-//! In a dry run a write gets 204 without a body, so that the guest continues. A run sends one request at a time, so
-//! every call here refers to the last recorded request.
+//! In a dry run a write gets 204 without a body, so that the guest continues. Requests may end in any order, so
+//! each call names its request by the index that `record_request` returned.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -49,28 +49,32 @@ impl Stub {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records a request before it is validated.
-    pub(super) fn record_request(&self, request: &Request, secrets: &Secrets) {
+    /// Records a request before it is validated, and returns its index.
+    pub(super) fn record_request(&self, request: &Request, secrets: &Secrets) -> usize {
+        fn push<T>(list: &mut Vec<T>, entry: T) -> usize {
+            list.push(entry);
+            list.len() - 1
+        }
         match &mut *self.transcript() {
-            Transcript::Off => {}
-            Transcript::DryRun(requests) => requests.push(redacted(request, secrets)),
-            Transcript::Case(_, sent) => sent.push(Sent { request: request.clone(), error: None }),
+            Transcript::Off => 0,
+            Transcript::DryRun(requests) => push(requests, redacted(request, secrets)),
+            Transcript::Case(_, sent) => push(sent, Sent { request: request.clone(), error: None }),
         }
     }
 
     /// Records that the request really leaves the daemon.
-    pub(super) fn record_sent(&self) {
+    pub(super) fn record_sent(&self, index: usize) {
         if let Transcript::DryRun(requests) = &mut *self.transcript()
-            && let Some(last) = requests.last_mut()
+            && let Some(request) = requests.get_mut(index)
         {
-            last.sent = true;
+            request.sent = true;
         }
     }
 
     /// The reply to a granted request that is not sent, and how long it would take.
-    pub(super) fn reply(&self, method: &Method, target: &Target) -> (Duration, StubReply) {
-        if let Transcript::Case(case, sent) = &*self.transcript() {
-            return case::reply(case.http.get(sent.len() - 1), method, target);
+    pub(super) fn reply(&self, index: usize, method: &Method, target: &Target) -> (Duration, StubReply) {
+        if let Transcript::Case(case, _) = &*self.transcript() {
+            return case::reply(case.http.get(index), method, target);
         }
         let mut done = hyper::Response::default();
         *done.status_mut() = StatusCode::NO_CONTENT;
@@ -78,20 +82,20 @@ impl Stub {
     }
 
     /// Records what the guest receives.
-    pub(super) fn record_result(&self, result: &Result<Response, EgressError>, secrets: &Secrets) {
+    pub(super) fn record_result(&self, index: usize, result: &Result<Response, EgressError>, secrets: &Secrets) {
         match &mut *self.transcript() {
             Transcript::Off => {}
             Transcript::DryRun(requests) => {
-                if let Some(last) = requests.last_mut() {
-                    last.answer = match result {
+                if let Some(request) = requests.get_mut(index) {
+                    request.answer = match result {
                         Ok(response) => response.status.as_u16().to_string(),
                         Err(error) => secrets.scrub(&error.to_string()).into_owned(),
                     };
                 }
             }
             Transcript::Case(_, sent) => {
-                if let Some(last) = sent.last_mut() {
-                    last.error = result.as_ref().err().map(|error| error.kind);
+                if let Some(sent) = sent.get_mut(index) {
+                    sent.error = result.as_ref().err().map(|error| error.kind);
                 }
             }
         }
@@ -120,6 +124,6 @@ fn redacted(request: &Request, secrets: &Secrets) -> RecordedRequest {
         body: shown(&request.body, MAX_BODY_BYTES),
         body_bytes: request.body.len(),
         sent: false,
-        answer: String::new(),
+        answer: "cancelled".to_owned(),
     }
 }

@@ -3,31 +3,53 @@
 //! Bodies are buffered in both directions, within the client's limits. A guest's own timeouts are ignored, because the
 //! host's are shorter.
 
-use std::sync::Arc;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::header::{CONTENT_LENGTH, HeaderMap, HeaderName};
 use picored_core::permissions::policy::{MAX_URL_LEN, forbidden_request_header};
+use tokio::sync::watch;
 use wasmtime::StoreContextMut;
 use wasmtime::component::{Linker, Resource};
-use wasmtime_wasi_http::p2::bindings::http::types::{HostOutgoingRequest, Method, OutgoingRequest};
+use wasmtime_wasi_http::p2::bindings::http::types::{
+    ErrorCode, FutureIncomingResponse, HostFutureIncomingResponse, HostOutgoingRequest, Method, OutgoingRequest,
+};
 use wasmtime_wasi_http::{
     Error, ForbiddenHeaderFilter, RequestOptions, WasiBody, WasiHttpCtxView, WasiHttpHooks, WasiHttpView,
 };
 
-use super::client::{Client, Request, send_in_task};
+use super::client::{Client, Request};
+use super::queue::Slot;
 use crate::handler::egress::{EgressError, Kind};
 use crate::handler::runtime::store::State;
+
+const TYPES: &str = "wasi:http/types@0.2.12";
 
 /// Hands requests of `wasi:http` to the client.
 pub(super) struct Hooks {
     client: Arc<Client>,
+    arrivals: Arc<Arrivals>,
+    /// Cancels the unfinished requests when it is dropped. The library's tasks live until the run's data is committed.
+    running: watch::Sender<()>,
+}
+
+/// The simulated times at which the responses arrive that the guest has not yet taken, earliest first.
+#[derive(Default)]
+struct Arrivals(Mutex<BinaryHeap<Reverse<Duration>>>);
+
+impl Arrivals {
+    fn times(&self) -> MutexGuard<'_, BinaryHeap<Reverse<Duration>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl Hooks {
     pub(super) fn new(client: Arc<Client>) -> Self {
-        Self { client }
+        Self { client, arrivals: Arc::default(), running: watch::Sender::new(()) }
     }
 }
 
@@ -62,9 +84,15 @@ impl WasiHttpHooks for Hooks {
         _: Option<RequestOptions>,
         _: Box<dyn Future<Output = Result<(), Error>> + Send>,
     ) -> Sent {
-        let client = self.client.clone();
+        let (client, arrivals, slot) = (self.client.clone(), self.arrivals.clone(), self.client.enqueue());
+        let mut running = self.running.subscribe();
         Box::new(async move {
-            let response = send(&client, request).await?;
+            let send = async { send(client, slot.map_err(error_code)?.await, request, &arrivals).await };
+            let response = tokio::select! {
+                biased;
+                _ = running.changed() => Err(Error::ConnectionTerminated),
+                response = send => response,
+            }?;
             let done: Done = Box::new(async { Ok(()) });
             Ok((response, done))
         })
@@ -80,7 +108,7 @@ pub(super) fn limit_request_fields(linker: &mut Linker<State>) -> wasmtime::Resu
     let too_long = |text: Option<&str>| text.is_some_and(|text| text.len() > MAX_URL_LEN);
 
     linker.allow_shadowing(true);
-    let mut types = linker.instance("wasi:http/types@0.2.12")?;
+    let mut types = linker.instance(TYPES)?;
     types.func_wrap(
         "[method]outgoing-request.set-method",
         move |mut store: Store<'_>, (request, method): (Request, Method)| -> Asked {
@@ -107,8 +135,47 @@ pub(super) fn limit_request_fields(linker: &mut Linker<State>) -> wasmtime::Resu
     Ok(())
 }
 
-async fn send(client: &Arc<Client>, request: hyper::Request<WasiBody>) -> Result<hyper::Response<WasiBody>, Error> {
-    let turn = client.turn().await.map_err(error_code)?;
+/// Wraps the call that hands a response to the guest. The simulated clock advances only there, so the delays of all
+/// requests overlap that the guest has begun by then. `adapt` translates error codes.
+pub(super) fn link_get_response(linker: &mut Linker<State>, adapt: fn(ErrorCode) -> ErrorCode) -> wasmtime::Result<()> {
+    linker.allow_shadowing(true);
+    linker.instance(TYPES)?.func_wrap_async(
+        "[method]future-incoming-response.get",
+        move |mut store: StoreContextMut<'_, State>, (future,): (Resource<FutureIncomingResponse>,)| {
+            Box::new(async move {
+                let state = store.data_mut();
+                let response = match HostFutureIncomingResponse::get(&mut state.http(), future)? {
+                    Some(Ok(response)) => response,
+                    pending_or_taken => return Ok((pending_or_taken,)),
+                };
+                let arrival = state.capabilities.http.hooks.arrivals.times().pop();
+                if let Some(Reverse(time)) = arrival {
+                    state.egress.clock().advance_to(time).await;
+                }
+                Ok((Some(Ok(response.map_err(adapt))),))
+            })
+        },
+    )?;
+    linker.allow_shadowing(false);
+    Ok(())
+}
+
+/// Reports a denied request as `HTTP-request-denied`, which has no room for the reason. Components that were built for
+/// a contract before 0.1.2 may match that code.
+pub(crate) fn link_plain_denials(linker: &mut Linker<State>) -> wasmtime::Result<()> {
+    link_get_response(linker, |code| match code {
+        ErrorCode::InternalError(Some(text)) if text.starts_with(Kind::Denied.as_str()) => ErrorCode::HttpRequestDenied,
+        other => other,
+    })
+}
+
+/// The body is read only once the request has a slot, which bounds the memory of waiting requests.
+async fn send(
+    client: Arc<Client>,
+    slot: Slot,
+    request: hyper::Request<WasiBody>,
+    arrivals: &Arrivals,
+) -> Result<hyper::Response<WasiBody>, Error> {
     let (parts, body) = request.into_parts();
     let limit = client.limits().request_body_bytes;
     let (mut frames, mut body) = (Limited::new(body, limit), BytesMut::new());
@@ -124,7 +191,9 @@ async fn send(client: &Arc<Client>, request: hyper::Request<WasiBody>) -> Result
     strip_content_length(&mut headers, &body).map_err(error_code)?;
     let headers = headers.iter().map(|(name, value)| (name.to_string(), value.as_bytes().to_vec())).collect();
     let request = Request { method: parts.method.to_string(), url: parts.uri.to_string(), headers, body };
-    let response = send_in_task(client, turn, request).await.map_err(error_code)?;
+    let ended = client.send_in_task(slot, request).await;
+    arrivals.times().push(Reverse(ended.at));
+    let response = ended.outcome.map_err(error_code)?;
     let body = Full::new(response.body).map_err(|never| match never {}).boxed_unsync();
     let mut message = hyper::Response::new(body);
     *message.status_mut() = response.status;
@@ -144,9 +213,8 @@ fn strip_content_length(headers: &mut HeaderMap, body: &Bytes) -> Result<(), Egr
 
 fn error_code(error: EgressError) -> Error {
     match error.kind {
-        Kind::Denied => Error::HttpRequestDenied,
-        // The only code that carries a text; what is malformed here is for the author to read.
-        Kind::Invalid => Error::InternalError(Some(error.to_string())),
+        // The only code that carries a text, and the author needs the reason to fix these.
+        Kind::Denied | Kind::Invalid => Error::InternalError(Some(error.to_string())),
         Kind::Resolve => Error::DnsError { rcode: Some(error.reason), info_code: None },
         Kind::Connect => Error::ConnectionRefused,
         Kind::Tls => Error::TlsProtocolError,

@@ -1,0 +1,180 @@
+//! Parallel requests, through `http.start` and `wasi:http`. The test answers each request itself, so it decides which
+//! ones are in flight.
+
+use std::path::Path;
+use std::time::Duration;
+
+use picored::handler::{HttpLimits, Limits};
+use picored_core::config::Handler;
+use picored_core::config::case::Cases;
+use picored_core::permissions::policy::Grant;
+use picored_core::types::event::{RunEnd, StopReason};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::server::{Server, read};
+use crate::support::{configured, done, fixture, grant, handler, host, run, run_fixture};
+use crate::wait::until;
+
+const FIXTURES: [&str; 2] = ["fetch", "fetch-wasi"];
+
+fn grants(origin: &str) -> Vec<Grant> {
+    vec![grant(origin, &["GET", "POST"], &["/"], &["127.0.0.0/8"])]
+}
+
+/// Runs a fixture that starts `times` requests to `origin`, and waits for `awaited` of them.
+async fn start(name: &str, origin: &str, method: &str, [times, awaited]: [&str; 2], limits: Limits) -> String {
+    let url = format!("{origin}/");
+    let config = [("url", &*url), ("method", method), ("times", times), ("parallel", awaited)];
+    done(run_fixture(name, &config, grants(origin), limits).await)
+}
+
+async fn listen() -> (TcpListener, String) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let origin = format!("http://{}", listener.local_addr().unwrap());
+    (listener, origin)
+}
+
+/// Accepts `count` requests without answering them.
+async fn hold(listener: &TcpListener, count: usize) -> Vec<TcpStream> {
+    let mut held = Vec::new();
+    while held.len() < count {
+        let (mut stream, _) = until("a request comes", String::new, listener.accept()).await.unwrap();
+        read(&mut stream).await.unwrap();
+        held.push(stream);
+    }
+    held
+}
+
+async fn answer(streams: impl IntoIterator<Item = TcpStream>) {
+    for mut stream in streams {
+        stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nhello").await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn four_reads_or_writes_are_in_flight_and_the_rest_follow() {
+    for (name, method) in FIXTURES.into_iter().flat_map(|name| [(name, "GET"), (name, "POST")]) {
+        let (listener, origin) = listen().await;
+        let serve = async {
+            answer(hold(&listener, 4).await).await;
+            answer(hold(&listener, 2).await).await;
+        };
+        let (said, ()) = tokio::join!(start(name, &origin, method, ["6", "6"], Limits::default()), serve);
+        assert_eq!(said.matches("status 200").count(), 6, "{name} {method}: {said}");
+    }
+}
+
+#[tokio::test]
+async fn a_fifth_request_waits_and_unfinished_ones_end_with_the_run() {
+    for name in FIXTURES {
+        let (listener, origin) = listen().await;
+        let serve = async {
+            let mut held = hold(&listener, 4).await;
+            answer([held.remove(0)]).await;
+            held
+        };
+        let (said, held) = tokio::join!(start(name, &origin, "POST", ["20", "1"], Limits::default()), serve);
+        assert!(said.contains("status 200"), "{name}: {said}");
+        for mut stream in held {
+            let read = until("the connection closes", String::new, stream.read(&mut [0; 1])).await;
+            assert_eq!(read.unwrap_or(0), 0);
+        }
+        let listener = listener.into_std().unwrap();
+        let later = std::iter::from_fn(|| listener.accept().ok()).count();
+        assert!(later <= 1, "{name}: one slot became free, but {later} more requests were sent");
+    }
+}
+
+#[tokio::test]
+async fn parallel_requests_share_the_limits_of_the_run() {
+    let limits = |http| Limits { http, ..Limits::default() };
+    for name in FIXTURES {
+        let server = Server::start("").await;
+        let few = limits(HttpLimits { requests: 3, ..HttpLimits::default() });
+        let said = start(name, &server.origin(), "GET", ["6", "6"], few).await;
+        assert_eq!((said.matches("status 200").count(), said.matches("error").count()), (3, 3), "{said}");
+        assert_eq!(server.seen().len(), 3);
+
+        let little = limits(HttpLimits { run_body_bytes: 12, ..HttpLimits::default() });
+        let said = start(name, &server.origin(), "GET", ["4", "4"], little).await;
+        assert_eq!((said.matches("status 200").count(), said.matches("error").count()), (2, 2), "{said}");
+    }
+}
+
+#[tokio::test]
+async fn start_blocks_while_unfinished_requests_hold_too_many_bytes() {
+    let server = Server::start("").await;
+    let url = format!("{}/silent", server.origin());
+    let starting = async |times, timeout| {
+        let config = [("url", &*url), ("method", "POST"), ("padding", "1000000"), ("times", times), ("parallel", "0")];
+        let handler = Handler { timeout, ..configured("fetch", &config, grants(&server.origin())) };
+        run(&host(Limits::default()).load(&handler).await.unwrap()).await
+    };
+    assert_eq!(done(starting("4", Duration::from_secs(60)).await), "");
+    let end = starting("100", Duration::from_millis(500)).await;
+    assert!(matches!(end, RunEnd::Stopped(StopReason::Timeout, _)), "{end:?}");
+}
+
+#[tokio::test]
+async fn wait_returns_none_if_nothing_ends_in_time() {
+    let server = Server::start("").await;
+    let url = format!("{}/silent", server.origin());
+    for times in ["0", "1"] {
+        let config = [("url", &*url), ("times", times), ("parallel", "1"), ("patience", "10")];
+        let said = done(run_fixture("fetch", &config, grants(&server.origin()), Limits::default()).await);
+        assert_eq!(said, "none");
+    }
+}
+
+#[tokio::test]
+async fn started_requests_are_fenced() {
+    let server = Server::start("").await;
+    let (host, origin) = (host(Limits::default()), server.origin());
+    let config = [("url", &*origin), ("times", "6"), ("parallel", "6")];
+    let loaded = host.load(&configured("fetch", &config, grants(&origin))).await.unwrap();
+    host.may_act_until(Duration::ZERO);
+    assert!(matches!(run(&loaded).await, RunEnd::Stopped(StopReason::Fenced, _)));
+    assert_eq!(server.seen(), Vec::<String>::new());
+}
+
+#[tokio::test]
+async fn only_a_component_for_an_older_contract_gets_the_plain_denial() {
+    let config = [("url", "http://127.0.0.1:1/")];
+    let said = done(run_fixture("fetch-wasi", &config, vec![], Limits::default()).await);
+    assert!(said.contains("denied: no grant allows GET http://127.0.0.1:1/"), "{said}");
+
+    let frozen = Path::new(env!("CARGO_MANIFEST_DIR")).join("wit/frozen/0.1.0/wasi-http.wasm");
+    let old = Handler { config: configured("fetch-wasi", &config, vec![]).config, ..handler(frozen) };
+    let said = done(run(&host(Limits::default()).load(&old).await.unwrap()).await);
+    assert!(said.ends_with("HttpRequestDenied"), "{said}");
+}
+
+/// The differences from a case in which request N gets the status 200 + N after the Nth of `delays`, in seconds.
+/// The run may take 100 s.
+async fn simulate(name: &str, config: &str, delays: &[u32], expected: &str) -> String {
+    let mut text = format!(
+        "[config]\nurl = 'https://a.example/'\nmethod = 'POST'\nbody = 'x'\ntimes = '{}'\n{config}\n\
+         [[case]]\nname = 'delays'\ngrants = ['POST https://a.example/']\nexpect = {{ {expected} }}\n",
+        delays.len()
+    );
+    for (status, delay) in (200..).zip(delays) {
+        text += &format!("[[case.http]]\nrequest = 'POST https://a.example/'\nstatus = {status}\ndelay = '{delay}s'\n");
+    }
+    let handler = Handler { timeout: Duration::from_secs(100), ..handler(fixture(name)) };
+    let loaded = host(Limits::default()).load(&handler).await.unwrap();
+    let differences = loaded.test(&Cases::parse(&text).unwrap().cases[0]).await;
+    differences.iter().map(|difference| format!("{difference:?}")).collect()
+}
+
+#[tokio::test]
+async fn the_delays_of_a_case_overlap() {
+    let order = "done = 'unchanged', text = '1: status 201*| 2: status 202*| 4: status 204*| 3: *| 0: status 200*'";
+    assert_eq!(simulate("fetch", "parallel = '5'", &[4, 1, 2, 3, 1], order).await, "");
+    let timer = "done = 'unchanged', text = 'none | 0: *'";
+    assert_eq!(simulate("fetch", "parallel = '2'\npatience = '2000'", &[3], timer).await, "");
+    for name in FIXTURES {
+        assert_eq!(simulate(name, "parallel = '12'", &[14; 12], "done = 'unchanged'").await, "", "{name}");
+        assert_eq!(simulate(name, "parallel = '29'", &[14; 29], "stopped = 'timeout'").await, "", "{name}");
+    }
+}
