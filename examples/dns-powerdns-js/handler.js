@@ -4,12 +4,12 @@
 // Every run reads the records and writes all differences in one request, whatever the event was. Disabled records are
 // written back unchanged, because PowerDNS replaces all records of a type at once. The host adds the API key.
 
-import { app, dnsRecord, encoded, guest as exported, invalid, number } from "../../handlers-wasm/sdk/js/picored.js";
-import { optional, outcome, permanent, required, retry, send, warn } from "../../handlers-wasm/sdk/js/picored.js";
+import { app, dnsRecord, encoded, invalid, number, optional } from "picored";
+import { outcome, permanent, required, retry, send, warn } from "picored";
 import { FAMILIES, foreignIn, list, parse, plan, show, value, wanted } from "./record.js";
 
 /**
- * @import { Description, Event } from "../../handlers-wasm/sdk/js/picored.js"
+ * @import { Description, Event } from "picored"
  * @import { Wanted } from "./record.js"
  * @typedef {{ content: string, disabled: boolean }} Entry
  * @typedef {Record<string, { values: string[], ttl: number, disabled: Entry[] }>} Found
@@ -33,18 +33,17 @@ const WANTS = [
 ];
 
 /** @returns {Description} */
-function describe() {
+export function describe() {
   return {
     name: "dns-powerdns-js",
     version: "0.1.0",
     summary: "Keeps a name's A and AAAA records in PowerDNS equal to the addresses that are up",
     wants: WANTS.map(([kind, value, reason]) => ({ kind, value, reason })),
-    attributes: [],
   };
 }
 
 /** @param {Event} event */
-function handle(event) {
+export function handle(event) {
   const published = app("app");
   // Only runs for the same application are serialised, so this run could undo a newer write.
   if ((event.app ?? published) !== published) {
@@ -72,8 +71,6 @@ function handle(event) {
   const foreign = FAMILIES.flatMap((family) => foreignIn(target, family, found[family.type].values));
   return outcome(changed, update.text, dnsRecord(record, foreign.map(show)));
 }
-
-export const guest = exported(describe, handle);
 
 /**
  * A domain name in lower case, with the final dot.

@@ -5,7 +5,7 @@
 // strings. A record type in which the application has never had an address is not touched.
 
 import cluster from "picored:handler/cluster";
-import { permanent, retry } from "../../handlers-wasm/sdk/js/picored.js";
+import { permanent, retry } from "picored";
 
 /**
  * @typedef {{ type: string, digits: number }} Family

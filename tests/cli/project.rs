@@ -44,7 +44,7 @@ fn a_missing_tool_is_named_with_its_remedy() {
     assert!(build().contains("`picored handler new` creates one"));
     for (language, missing) in [
         ("rust", &["cargo is missing: https://rustup.rs"][..]),
-        ("js", &["npm is missing: `apt-get install npm`", "componentize-qjs is missing: run `npm install` in "]),
+        ("js", &["npm is missing: `apt-get install npm`", "esbuild is missing: run `npm install` in "]),
         ("python", &["componentize-py is missing: run `python3 -m venv .venv && .venv/bin/pip install -r "]),
         (
             "c",

@@ -151,11 +151,9 @@ pub(crate) async fn a_zone_too_large_to_be_read_is_written_all_the_same(componen
 }
 
 pub(crate) async fn the_longest_wait_is_the_longest_that_it_can_ask_for(component: Component) {
-    // QuickJS hands the host no larger number, though the contract has room for twice as much.
-    let longest = if matches!(component, JavaScript) { i32::MAX as u64 } else { u32::MAX.into() };
     let busy = |case: &mut Case| {
         case.http[0].answer.reply.as_mut().unwrap().headers[0].1 = "99999999999".into();
-        case.end = RunEnd::RetryAfter(Duration::from_millis(longest), "*".into());
+        case.end = RunEnd::RetryAfter(Duration::from_millis(u32::MAX.into()), "*".into());
     };
     passes(component, "retry-after is respected", busy).await;
 }

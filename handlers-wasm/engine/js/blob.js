@@ -17,7 +17,9 @@ export class Blob {
   /** @param {Iterable<unknown>} parts */
   constructor(parts = [], { type = "" } = {}) {
     if (typeof parts !== "object") throw new TypeError("the parts of a Blob must be in an array");
-    this.#bytes = concat([...parts].map((it) => (it instanceof Blob ? it.#bytes : (viewOf(it) ?? encodeUtf8(`${it}`)))));
+    this.#bytes = concat(
+      [...parts].map((it) => (it instanceof Blob ? it.#bytes : (viewOf(it) ?? encodeUtf8(`${it}`)))),
+    );
     this.#type = /[^ -~]/.test(type) ? "" : `${type}`.toLowerCase();
   }
 

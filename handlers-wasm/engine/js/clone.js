@@ -45,7 +45,8 @@ function clone(value, copies) {
  */
 function shell(value, copies) {
   if (Array.isArray(value)) return new Array(value.length);
-  if (value instanceof Error) return new (Object.hasOwn(ERRORS, value.name) ? ERRORS[value.name] : Error)(value.message);
+  if (value instanceof Error)
+    return new (Object.hasOwn(ERRORS, value.name) ? ERRORS[value.name] : Error)(value.message);
   const kind = Object.prototype.toString.call(value).slice(8, -1);
   if (ArrayBuffer.isView(value)) {
     const length = "length" in value ? value.length : value.byteLength;

@@ -34,7 +34,10 @@ function format(values) {
 }
 
 /** @type {(level: Level) => (...values: unknown[]) => void} */
-const writer = (level) => (...values) => log(level, "", format(values).slice(0, MAX_LINE));
+const writer =
+  (level) =>
+  (...values) =>
+    log(level, "", format(values).slice(0, MAX_LINE));
 
 const info = writer("info");
 /** @type {Map<string, number>} */

@@ -118,7 +118,9 @@ function importPosition(error) {
   const name = failedImport(error);
   if (name === undefined) return undefined;
   const lines = scriptSource().split("\n");
-  const index = lines.findIndex((line) => /^\s*(import\b|export\b.*\bfrom\b|\} from\b)/.test(line) && line.includes(name));
+  const index = lines.findIndex(
+    (line) => /^\s*(import\b|export\b.*\bfrom\b|\} from\b)/.test(line) && line.includes(name),
+  );
   return index < 0 ? undefined : position(index + 1, 1);
 }
 

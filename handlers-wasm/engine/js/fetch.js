@@ -42,9 +42,9 @@ function absoluteUrl(input) {
 const withoutQuery = (url) => url.replace(/[?#].*/s, "");
 
 export class Request extends Body {
-  #method;
-  #url;
-  #redirect;
+  #method = "";
+  #url = "";
+  #redirect = "";
   /** @type {AbortSignal | undefined} */
   #signal;
 
@@ -69,17 +69,14 @@ export class Request extends Body {
     this.#signal = init?.signal === undefined ? source && source.#signal : (init.signal ?? undefined);
   }
 
-  /** @returns {string} */
   get method() {
     return this.#method;
   }
 
-  /** @returns {string} */
   get url() {
     return this.#url;
   }
 
-  /** @returns {string} */
   get redirect() {
     return this.#redirect;
   }
@@ -178,7 +175,12 @@ export class Response extends Body {
 export function exchangeOf(response) {
   const { status, url } = response;
   const [headers, body] = [[...response.headers], peek(response) ?? new Uint8Array()];
-  return { subject: url ? `${received.get(response)?.method} ${withoutQuery(url)}` : "response", status, headers, body };
+  return {
+    subject: url ? `${received.get(response)?.method} ${withoutQuery(url)}` : "response",
+    status,
+    headers,
+    body,
+  };
 }
 
 /**
@@ -229,7 +231,9 @@ export async function fetch(input, init) {
     const { status } = outcome.val;
     const location = outcome.val.headers.find(([name]) => name === "location")?.[1];
     if (redirect === "manual" || !REDIRECT_STATUSES.includes(status) || location === undefined) {
-      const response = new Response(EMPTY_STATUSES.includes(status) ? null : outcome.val.body, { headers: outcome.val.headers });
+      const response = new Response(EMPTY_STATUSES.includes(status) ? null : outcome.val.body, {
+        headers: outcome.val.headers,
+      });
       received.set(response, { method, url, status, redirected: redirects > 0 });
       return response;
     }

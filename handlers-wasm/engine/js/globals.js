@@ -16,7 +16,7 @@ const MODULES = {
   url: ["URL"],
 };
 
-/** @type {(name: string, value: unknown) => void} */
+/** @type {(name: string, value: unknown) => unknown} */
 const define = (name, value) => Object.defineProperty(globalThis, name, { value, writable: true, configurable: true });
 
 for (const [module, names] of Object.entries(MODULES)) {
@@ -27,17 +27,21 @@ for (const [module, names] of Object.entries(MODULES)) {
         define(name, value);
         return value;
       },
-      set: (value) => define(name, value),
+      set(value) {
+        define(name, value);
+      },
       configurable: true,
     });
   }
 }
 
 /** @type {(repeats: boolean) => (callback: Function, delay?: unknown, ...args: unknown[]) => number} */
-const timer = (repeats) => (callback, delay, ...args) => {
-  if (typeof callback !== "function") throw new TypeError("a timer needs a function as its first argument");
-  return addTimer(() => callback(...args), delay, repeats);
-};
+const timer =
+  (repeats) =>
+  (callback, delay, ...args) => {
+    if (typeof callback !== "function") throw new TypeError("a timer needs a function as its first argument");
+    return addTimer(() => callback(...args), delay, repeats);
+  };
 
 define("setTimeout", timer(false));
 define("setInterval", timer(true));

@@ -13,7 +13,9 @@ const MAX_ITEMS = 100;
 export function inspect(value, parents = []) {
   switch (typeof value) {
     case "string":
-      return `'${JSON.stringify(value).slice(1, -1).replace(/\\.|'/g, (it) => ({ '\\"': '"', "'": "\\'" })[it] ?? it)}'`;
+      return `'${JSON.stringify(value)
+        .slice(1, -1)
+        .replace(/\\.|'/g, (it) => ({ '\\"': '"', "'": "\\'" })[it] ?? it)}'`;
     case "bigint":
       return `${value}n`;
     case "function":

@@ -74,7 +74,9 @@ function toOutcome(value) {
   if (typeof value === "string") return toOutcome({ text: value });
   if (value[Symbol.toStringTag] === "Response") return toOutcome(errors().describeResponse(value));
   if (!isRecord(value)) {
-    throw misuse(`the handler returned ${errors().kindOf(value)}: return nothing, a string, a Response or outcome(...)`);
+    throw misuse(
+      `the handler returned ${errors().kindOf(value)}: return nothing, a string, a Response or outcome(...)`,
+    );
   }
   if ("tag" in value && errors().isFailure(value)) throw value;
   const { changed = hasChanged(), text = "done", attributes } = fields(value, "the outcome", OUTCOME);
@@ -120,7 +122,13 @@ const PAIRS = ["an object or an array of pairs", (value) => isRecord(value) || A
 /** @type {Record<string, Check>} */
 const OUTCOME = { changed: ["true or false", (value) => typeof value === "boolean"], text: STRING, attributes: PAIRS };
 /** @type {Record<string, Check>} */
-const DESCRIPTION = { name: STRING, version: STRING, summary: STRING, wants: ["an array", Array.isArray], attributes: PAIRS };
+const DESCRIPTION = {
+  name: STRING,
+  version: STRING,
+  summary: STRING,
+  wants: ["an array", Array.isArray],
+  attributes: PAIRS,
+};
 const WANT = { kind: STRING, value: STRING, reason: STRING };
 
 /**
@@ -133,7 +141,8 @@ function fields(value, subject, checks) {
   const names = () => Object.keys(checks).join(", ");
   if (!isRecord(value)) throw misuse(`${subject} must be an object with ${names()}, not ${errors().kindOf(value)}`);
   for (const [name, field] of Object.entries(value)) {
-    if (!Object.hasOwn(checks, name)) throw misuse(`${subject} has the unknown field \`${name}\`; it can have ${names()}`);
+    if (!Object.hasOwn(checks, name))
+      throw misuse(`${subject} has the unknown field \`${name}\`; it can have ${names()}`);
     const [expected, fits] = checks[name];
     if (field !== undefined && !fits(field)) {
       throw misuse(`\`${name}\` of ${subject} must be ${expected}, not ${errors().kindOf(field)}`);

@@ -19,5 +19,20 @@ declare module "picored:engine/native" {
   /** Invalid sequences become U+FFFD, or a TypeError if `fatal`. */
   export function decodeUtf8(bytes: Uint8Array, fatal: boolean): string;
   /** Looks up a position in a source map's `mappings`. Everything counts from 0. */
-  export function findOrigin(mappings: string, line: number, column: number): [source: number, line: number] | undefined;
+  export function findOrigin(
+    mappings: string,
+    line: number,
+    column: number,
+  ): [source: number, line: number] | undefined;
+}
+
+// QuickJS has these methods, which TypeScript's library does not declare yet.
+
+interface Uint8Array {
+  toHex(): string;
+}
+
+interface Uint8ArrayConstructor {
+  fromHex(text: string): Uint8Array<ArrayBuffer>;
+  fromBase64(text: string): Uint8Array<ArrayBuffer>;
 }

@@ -17,7 +17,10 @@ export function parseHost(text, isSpecial) {
   if (!isSpecial) return FORBIDDEN_IN_HOST.test(text) ? undefined : percentEncode(text, CONTROL);
   let domain = percentDecode(text);
   if (/[^ -~]/.test(domain)) {
-    domain = domain.normalize("NFKC").replace(/[\u00ad\u200b\ufeff]/g, "").replaceAll("\u3002", ".");
+    domain = domain
+      .normalize("NFKC")
+      .replace(/[\u00ad\u200b\ufeff]/g, "")
+      .replaceAll("\u3002", ".");
   }
   // Each character by itself, because a final sigma must not get its special form.
   domain = domain.replace(/[^ -@a-z]/gu, (character) => character.toLowerCase());

@@ -74,7 +74,12 @@ function parseAuthority(scheme, text) {
   const [name, digits] = splitHost(text.slice(at + 1));
   const [host, port] = [parseHost(name, PORTS.has(scheme)), parsePort(scheme, digits ?? "")];
   if (host === undefined || port === undefined || (host === "" && text !== "")) return undefined;
-  return { username: percentEncode(username, USERINFO), password: percentEncode(password.join(":"), USERINFO), host, port };
+  return {
+    username: percentEncode(username, USERINFO),
+    password: percentEncode(password.join(":"), USERINFO),
+    host,
+    port,
+  };
 }
 
 /**
@@ -84,7 +89,8 @@ function parseAuthority(scheme, text) {
  */
 function parse(input, base) {
   const text = withoutBreaks(input).replace(/^[\0- ]+|[\0- ]+$/g, "");
-  const [, ownScheme, body, query, fragment] = /^(?:([a-z][a-z\d+.-]*):)?([^?#]*)(?:\?([^#]*))?(?:#(.*))?$/is.exec(text) ?? [];
+  const [, ownScheme, body, query, fragment] =
+    /^(?:([a-z][a-z\d+.-]*):)?([^?#]*)(?:\?([^#]*))?(?:#(.*))?$/is.exec(text) ?? [];
   const scheme = ownScheme?.toLowerCase() ?? base?.scheme;
   if (scheme === undefined) return undefined;
   const isSpecial = PORTS.has(scheme);
@@ -258,7 +264,8 @@ export class URL {
   }
 
   set search(value) {
-    this.#url.query = `${value}` === "" ? undefined : encodeQuery(this.#url.scheme, withoutBreaks(value).replace(/^\?/, ""));
+    this.#url.query =
+      `${value}` === "" ? undefined : encodeQuery(this.#url.scheme, withoutBreaks(value).replace(/^\?/, ""));
     this.#updateSearchParams();
   }
 
@@ -280,7 +287,8 @@ export class URL {
   }
 
   set hash(value) {
-    this.#url.fragment = `${value}` === "" ? undefined : percentEncode(withoutBreaks(value).replace(/^#/, ""), FRAGMENT);
+    this.#url.fragment =
+      `${value}` === "" ? undefined : percentEncode(withoutBreaks(value).replace(/^#/, ""), FRAGMENT);
   }
 
   toString() {

@@ -1,7 +1,6 @@
 """Prints the C tables that src/abi.h declares: the layout of the contract's types, and a caller for each function."""
 
-from dataclasses import dataclass, field
-from typing import Optional
+from dataclasses import dataclass
 
 from contract import Contract, Interface, Json, TypeId, camel_case
 
@@ -17,7 +16,7 @@ class Layout:
     size: int
     alignment: int
     # The offset and size of each core value that the type is flattened to. None if its cases would share values.
-    flat: Optional[list[tuple[int, int]]] = field(default=None)
+    flat: list[tuple[int, int]] | None
 
 
 def align(offset: int, alignment: int) -> int:
@@ -34,7 +33,7 @@ class Tables:
         self.layouts: dict[TypeId, Layout] = {}
         self.symbols: dict[str, str] = {}
 
-    def declare(self, kind: str, size: int, members: list[tuple[str, Optional[Layout], int]], drop: str = "0") -> str:
+    def declare(self, kind: str, size: int, members: list[tuple[str, Layout | None, int]], drop: str = "0") -> str:
         """Prints a `Type` unless an equal one exists, and returns a pointer to it."""
         rows = ", ".join(f'{{"{name}", {it.symbol if it else 0}, {offset}}}' for name, it, offset in members)
         value = f"{{{kind}, {size}, {len(members)}, {f'(const Member[]){{{rows}}}' if members else 0}, {drop}}}"
@@ -72,7 +71,7 @@ class Tables:
         return self.union("VARIANT" if kind == "result" else kind.upper(), members)
 
     def structure(self, kind: str, fields: list[tuple[str, Layout]]) -> Layout:
-        members: list[tuple[str, Optional[Layout], int]] = []
+        members: list[tuple[str, Layout | None, int]] = []
         flat, end = [], 0
         for name, it in fields:
             offset = align(end, it.alignment)
@@ -81,9 +80,11 @@ class Tables:
             end = offset + it.size
         alignment = max((it.alignment for _, it in fields), default=1)
         size = align(end, alignment)
-        return Layout(self.declare(kind, size, members), size, alignment, flat if all(it.flat for _, it in fields) else None)
+        return Layout(
+            self.declare(kind, size, members), size, alignment, flat if all(it.flat for _, it in fields) else None
+        )
 
-    def union(self, kind: str, cases: list[tuple[str, Optional[Layout]]]) -> Layout:
+    def union(self, kind: str, cases: list[tuple[str, Layout | None]]) -> Layout:
         if len(cases) > 255:
             raise ValueError("the script engine supports at most 255 cases")
         payloads = [it for _, it in cases if it]
@@ -119,7 +120,8 @@ class Tables:
         print(f"    {assignment}import_{symbol}({', '.join(arguments)});\n}}")
         name = camel_case(function["name"].rpartition(".")[2])
         flags = f"{int(function['kind'] != 'freestanding')}, {int(self.contract.throws(function))}"
-        return f'{{"{interface.name}", "{name}", {flags}, {parameters.symbol}, {result.symbol if result else 0}, call_{symbol}}}'
+        signature = f"{parameters.symbol}, {result.symbol if result else 0}"
+        return f'{{"{interface.name}", "{name}", {flags}, {signature}, call_{symbol}}}'
 
 
 def main() -> None:

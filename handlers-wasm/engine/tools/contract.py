@@ -3,10 +3,10 @@
 import json
 import sys
 from dataclasses import dataclass
-from typing import Any, Optional, Union
+from typing import Any
 
 # The name of a primitive, or an index into the table of types.
-TypeId = Union[str, int]
+TypeId = str | int
 Json = dict[str, Any]
 
 
@@ -50,7 +50,7 @@ class Contract:
             return self.resolve(next(iter(inner.values())))
         return self.resolve(inner) if kind == "type" else type_id
 
-    def members(self, type_id: TypeId) -> list[tuple[str, Optional[TypeId]]]:
+    def members(self, type_id: TypeId) -> list[tuple[str, TypeId | None]]:
         """The fields or cases of a type, with the names that they have in JavaScript."""
         kind, inner = self.definition(type_id)
         if kind == "record":

@@ -1,7 +1,5 @@
 """Prints the contract as TypeScript declarations, with the values that src/abi.c makes of its types."""
 
-from typing import Optional
-
 from contract import Contract, Interface, Json, TypeId, camel_case
 
 PRIMITIVES = {"bool": "boolean", "u8": "number", "u16": "number", "u32": "number", "u64": "bigint", "string": "string"}
@@ -33,7 +31,7 @@ class Module:
         elif lines:
             print(f"{indent}/**", *(f"{indent} * {line}".rstrip() for line in lines), f"{indent} */", sep="\n")
 
-    def reference(self, type_id: Optional[TypeId]) -> str:
+    def reference(self, type_id: TypeId | None) -> str:
         if type_id is None:
             return "void"
         if isinstance(type_id, str):
@@ -59,11 +57,14 @@ class Module:
             return f"[{', '.join(self.reference(it) for _, it in members)}]"
         if kind == "enum":
             return " | ".join(f'"{name}"' for name, _ in members)
-        return " | ".join(f'{{ tag: "{name}"{"" if it is None else f"; val: {self.reference(it)}"} }}' for name, it in members)
+        payloads = {name: "" if it is None else f"; val: {self.reference(it)}" for name, it in members}
+        return " | ".join(f'{{ tag: "{name}"{payload} }}' for name, payload in payloads.items())
 
     def function(self, function: Json, indent: str, prefix: str) -> None:
         is_method = function["kind"] != "freestanding"
-        parameters = [f"{identifier(it['name'])}: {self.reference(it['type'])}" for it in function["params"][is_method:]]
+        parameters = [
+            f"{identifier(it['name'])}: {self.reference(it['type'])}" for it in function["params"][is_method:]
+        ]
         result, notes = function.get("result"), []
         if self.contract.throws(function):
             (_, result), (_, error) = self.contract.members(self.contract.resolve(function["result"]))

@@ -1,29 +1,33 @@
 // Posts the number of an application's published addresses to a URL.
 
-import cluster from "picored:handler/cluster";
-import { app, guest as exported, outcome, required, send } from "./picored.js";
+import { app, endpoints, ensureOk, required } from "picored";
 
-/** Describes the handler and the permissions that it requests. It runs without any. */
-function describe() {
-  const wants = [
+/**
+ * The handler, and the permissions that it requests.
+ * @type {import("picored").Description}
+ */
+export const description = {
+  name: "notify",
+  version: "0.1.0",
+  summary: "Posts the number of published addresses to a URL",
+  wants: [
     { kind: "event", value: "app-*", reason: "The events to report" },
     { kind: "http", value: "POST {url}", reason: "Sends the report" },
     { kind: "config", value: "url", reason: "The receiver's URL" },
-  ];
-  const summary = "Posts the number of published addresses to a URL";
-  return { name: "notify", version: "0.1.0", summary, wants, attributes: [] };
-}
+  ],
+};
 
 /**
- * Handles one event. Returns an outcome, or throws a failure.
- * @param {import("./picored.js").Event} event
+ * Handles one event. Returns a line for the event log, or throws.
+ * @param {import("picored").Event} event
  */
-function handle(event) {
-  const name = app("app");
-  const { endpoints } = cluster.endpoints(name);
-  const text = `${name}: ${endpoints.length} published after ${event.kind}`;
-  send("POST", required("url"), { json: { text } });
-  return outcome(true, text);
+export default async function (event) {
+  const text = `${app()}: ${endpoints().length} published after ${event.kind}`;
+  const response = await fetch(required("url"), {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({ text }),
+  });
+  ensureOk(response);
+  return text;
 }
-
-export const guest = exported(describe, handle);

@@ -139,7 +139,10 @@ mod tests {
     fn projects_keep_their_released_layout() {
         for (language, own) in [
             ("rust", "Cargo.toml src/lib.rs vendor/picored-handler/Cargo.toml"),
-            ("js", "handler.js package.json picored.js"),
+            (
+                "js",
+                "handler.js jsconfig.json package.json picored.js types/contract.d.ts types/globals.d.ts types/picored.d.ts",
+            ),
             ("python", "handler.py picored.py pyproject.toml requirements.txt"),
             ("c", "Makefile contract.c contract.h handler.c json.c json.h picored.c picored.h requirements.txt"),
         ] {

@@ -1,0 +1,257 @@
+/**
+ * The attributes of an outcome whose run wrote or read the DNS record `name`, and left the addresses `foreign` in it.
+ * @param {string} name
+ * @param {string[]} foreign
+ * @returns {Pairs}
+ */
+export function dnsRecord(name: string, foreign?: string[]): Pairs;
+/**
+ * A config value, or undefined if it is missing or empty.
+ * @param {string} key
+ */
+export function optional(key: string): string | undefined;
+/**
+ * A config value that must be set.
+ * @param {string} key
+ */
+export function required(key: string): string;
+/**
+ * An integer from the config, from `least` to `most`. The default is `otherwise`.
+ * @param {string} key
+ * @param {number} otherwise
+ * @param {number} least
+ * @param {number} most
+ */
+export function number(key: string, otherwise: number, least: number, most: number): number;
+/**
+ * The application to publish: the value of the config key, or else the only application that this handler sees.
+ * @param {string} key
+ */
+export function app(key?: string): string;
+/**
+ * The endpoints to publish for an application, by default for `app()`. If there are none, the run is retried.
+ * @param {string} name
+ * @returns {Endpoint[]}
+ */
+export function endpoints(name?: string): Endpoint[];
+/**
+ * Sends a request with `json` as its body, and returns the text of a 2xx response. Anything else throws the matching
+ * failure, which has the `kind` of the host's error if there was no response. It blocks, and does not follow redirects.
+ * @param {string} method
+ * @param {string} url
+ * @param {{ headers?: Pairs, json?: unknown }} options
+ */
+export function send(method: string, url: string, { headers, json }?: {
+    headers?: Pairs;
+    json?: unknown;
+}): string;
+/**
+ * Returns a response of `fetch` if its status is 2xx. Otherwise it throws a failure that quotes the body: `retry` for
+ * 408, 429 and 5xx, `retryAfter` if the server says when, and `permanent` for the rest.
+ * @param {Response} response
+ */
+export function ensureOk(response: Response): Response;
+/**
+ * Untrusted text as one line, truncated for the log.
+ * @param {string} text
+ */
+export function oneLine(text: string): string;
+/** @typedef {[string, string][]} Pairs */
+/**
+ * What a handler is called with. `message` describes the event for people; escape it, because it quotes other systems.
+ * @typedef {import("picored:handler/guest").Event & { message: string }} Event
+ */
+/** @typedef {import("picored:handler/guest").Outcome} Outcome */
+/** @typedef {import("picored:handler/guest").Failure} Failure */
+/** @typedef {import("picored:handler/cluster").Member} Member */
+/** @typedef {import("picored:handler/cluster").Endpoint} Endpoint */
+/**
+ * A permission that a handler requests. wit/handler.wit has the formats of `value`.
+ * @typedef {{ kind: string, value: string, reason?: string }} Want
+ */
+/**
+ * What a handler exports as `description`.
+ * @typedef {{ name?: string, version?: string, summary?: string, wants?: Want[],
+ *   attributes?: Pairs | Record<string, string> }} Description
+ */
+/**
+ * What a handler can return: nothing, the outcome's text, a response whose status decides, or an outcome.
+ * @typedef {void | string | Response | { changed?: boolean, text?: string,
+ *   attributes?: Pairs | Record<string, string> }} Result
+ */
+/**
+ * A handler's default export.
+ * @typedef {(event: Event) => Result | Promise<Result>} Handler
+ */
+/**
+ * A failure to throw: the host retries after its backoff.
+ * @type {(reason: string) => Failure}
+ */
+export const retry: (reason: string) => Failure;
+/**
+ * A failure to throw: the host retries no sooner than after this delay.
+ * @type {(milliseconds: number, reason: string) => Failure}
+ */
+export const retryAfter: (milliseconds: number, reason: string) => Failure;
+/**
+ * A failure to throw: the host does not retry.
+ * @type {(reason: string) => Failure}
+ */
+export const permanent: (reason: string) => Failure;
+/**
+ * A permanent failure about the value of a config key.
+ * @type {(key: string, problem: string) => Failure}
+ */
+export const invalid: (key: string, problem: string) => Failure;
+/**
+ * The result of a successful run: whether it changed anything, and a line for the event log.
+ * @type {(changed: boolean, text: string, attributes?: Pairs) => Outcome}
+ */
+export const outcome: (changed: boolean, text: string, attributes?: Pairs) => Outcome;
+export function guest(describe: () => Description, handle: Handler): {
+    describe: () => Description;
+    handle: Handler;
+};
+/**
+ * Resolves after a delay, which counts against the handler's timeout.
+ * @type {(milliseconds: number) => Promise<void>}
+ */
+export const sleep: (milliseconds: number) => Promise<void>;
+/**
+ * Logs a warning.
+ * @type {(text: string) => void}
+ */
+export const warn: (text: string) => void;
+/**
+ * The handler's `[handler.config]`. Reading a key that is not set gives undefined; `required` fails instead.
+ * @type {Readonly<Record<string, string | undefined>>}
+ */
+export const config: Readonly<Record<string, string | undefined>>;
+/** This node's view of the cluster: `node()`, `members()`, `apps()`, `endpoints(app)` and `revision()`. */
+export const cluster: {
+    node: typeof import("picored:handler/cluster").node;
+    members: typeof import("picored:handler/cluster").members;
+    apps: typeof import("picored:handler/cluster").apps;
+    endpoints: typeof import("picored:handler/cluster").endpoints;
+    revision: typeof import("picored:handler/cluster").revision;
+};
+/**
+ * The IP addresses of `endpoints(name)`, each once.
+ * @type {(name?: string) => string[]}
+ */
+export const addresses: (name?: string) => string[];
+/**
+ * The attributes of an event, a member or an endpoint as an object. Of a repeated key it has the last value.
+ * @type {(holder: { attributes: Pairs }) => Record<string, string | undefined>}
+ */
+export const attributes: (holder: {
+    attributes: Pairs;
+}) => Record<string, string | undefined>;
+/**
+ * The granted tags of a member or an endpoint.
+ * @type {(holder: { attributes: Pairs }) => Map<string, string>}
+ */
+export const tags: (holder: {
+    attributes: Pairs;
+}) => Map<string, string>;
+/**
+ * An endpoint as `192.0.2.1:80` or `[2001:db8::1]:80`, which is the form that the shape `{endpoint}` matches.
+ * @type {(endpoint: { address: string, port: number }) => string}
+ */
+export const socket: (endpoint: {
+    address: string;
+    port: number;
+}) => string;
+/**
+ * A cluster-wide value, or undefined if it is not set or not granted.
+ * @type {(key: string) => { text: string, revision: string } | undefined}
+ */
+export const value: (key: string) => {
+    text: string;
+    revision: string;
+} | undefined;
+export namespace storage {
+    export function get(key: string): string | undefined;
+    export function set(key: string, text: string): void;
+    export let has: (key: string) => boolean;
+    let _delete: (key: string) => void;
+    export { _delete as delete };
+    export let keys: () => string[];
+}
+/**
+ * The file to write: the value of the config key, or else the only file that this handler is granted.
+ * @type {(key?: string) => string}
+ */
+export const file: (key?: string) => string;
+/**
+ * The action to run: the value of the config key, or else the only action that this handler is granted.
+ * @type {(key?: string) => string}
+ */
+export const action: (key?: string) => string;
+/**
+ * Replaces the text of a file, then runs its check and reload commands. Returns false if it already had this text. An
+ * error throws the matching failure, which has the `kind` of the host's error.
+ * @type {(name: string, text: string) => boolean}
+ */
+export const put: (name: string, text: string) => boolean;
+/**
+ * Runs an action and waits until it ends. It fails as `put` does.
+ * @type {(name: string, args?: string[]) => void}
+ */
+export const run: (name: string, args?: string[]) => void;
+/**
+ * Percent-encodes a path segment or a query value.
+ * @type {(text: string) => string}
+ */
+export const encoded: (text: string) => string;
+/**
+ * Encodes text as UTF-8.
+ * @type {(text: string) => Uint8Array}
+ */
+export const encode: (text: string) => Uint8Array;
+/**
+ * Decodes UTF-8. Invalid sequences become U+FFFD.
+ * @type {(bytes: Uint8Array) => string}
+ */
+export const decode: (bytes: Uint8Array) => string;
+export type Pairs = [string, string][];
+/**
+ * What a handler is called with. `message` describes the event for people; escape it, because it quotes other systems.
+ */
+export type Event = import("picored:handler/guest").Event & {
+    message: string;
+};
+export type Outcome = import("picored:handler/guest").Outcome;
+export type Failure = import("picored:handler/guest").Failure;
+export type Member = import("picored:handler/cluster").Member;
+export type Endpoint = import("picored:handler/cluster").Endpoint;
+/**
+ * A permission that a handler requests. wit/handler.wit has the formats of `value`.
+ */
+export type Want = {
+    kind: string;
+    value: string;
+    reason?: string;
+};
+/**
+ * What a handler exports as `description`.
+ */
+export type Description = {
+    name?: string;
+    version?: string;
+    summary?: string;
+    wants?: Want[];
+    attributes?: Pairs | Record<string, string>;
+};
+/**
+ * What a handler can return: nothing, the outcome's text, a response whose status decides, or an outcome.
+ */
+export type Result = void | string | Response | {
+    changed?: boolean;
+    text?: string;
+    attributes?: Pairs | Record<string, string>;
+};
+/**
+ * A handler's default export.
+ */
+export type Handler = (event: Event) => Result | Promise<Result>;
