@@ -15,7 +15,7 @@
 
 // How much of the stack in linear memory a script may use before it gets a RangeError. Each call also takes some of
 // the host's 512 KiB of native stack, which QuickJS cannot see. This value makes ordinary recursion end here first.
-#define SCRIPT_STACK_BYTES (480 << 10)
+#define SCRIPT_STACK_BYTES (192 << 10)
 
 static char *script_name, *script_source;
 static size_t script_length;
