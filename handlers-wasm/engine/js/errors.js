@@ -9,6 +9,10 @@ import { origin, position } from "./positions.js";
 /** The host's errors that would be the same in the next try. */
 const PERMANENT_KINDS = ["denied", "invalid", "shape"];
 const NODE_GLOBALS = ["require", "module", "exports", "process", "Buffer", "__dirname", "global", "setImmediate"];
+const NO_CONFIG = "; code outside of the handler also runs without any config, so read the config inside it";
+const NO_LIBRARIES =
+  'a script can import only "picored" and the contract\'s interfaces. For libraries and more files, make a project ' +
+  "with `picored handler new --lang js`. Node's own modules are not available";
 const MAX_CAUSES = 5;
 /** The host shows this many bytes of a reason, and stops a run whose reason is far longer. */
 const MAX_REASON = 1024;
@@ -70,8 +74,10 @@ export function toFailure(thrown) {
 export function loadMessage(thrown) {
   const { val } = toFailure(thrown);
   const reason = typeof val === "string" ? val : val.reason;
-  if (!isFailure(thrown) || misuses.has(thrown)) return reason;
-  return `${scriptName}: ${reason}; code outside of the handler also runs without any config, so move this into it`;
+  if (misuses.has(thrown) || thrown instanceof SyntaxError || thrown instanceof ReferenceError) return reason;
+  const message = isFailure(thrown) ? `${scriptName}: ${reason}` : reason;
+  const mayNeedConfig = isFailure(thrown) || /\bconfig\b/.test(scriptSource());
+  return mayNeedConfig ? `${message.slice(0, MAX_REASON - NO_CONFIG.length)}${NO_CONFIG}` : message;
 }
 
 /**
@@ -130,9 +136,8 @@ function explain(error) {
   if (!(error instanceof Error)) return `uncaught ${require("picored:engine/inspect.js").inspect(error)}`;
   const { name, message, payload, request } = /** @type {any} */ (error);
   if (typeof payload?.kind === "string") return `${request ? `${request}: ` : ""}${payload.kind}: ${payload.reason}`;
-  if (message.startsWith("cannot import '")) {
-    return `${message}: a script can import only "picored" and the contract's interfaces. For libraries and more files, make a project with \`picored handler new --lang js\`; Node's own modules are not available`;
-  }
+  if (/^cannot import '/.test(message)) return `${message}: ${NO_LIBRARIES}`;
   const isNodeGlobal = name === "ReferenceError" && NODE_GLOBALS.some((it) => message === `${it} is not defined`);
-  return `${name}: ${message}${isNodeGlobal ? "; a handler is an ES module with the web's APIs, and has none of Node's" : ""}`;
+  const hint = isNodeGlobal ? "; a handler is an ES module with the web's APIs, and has none of Node's" : "";
+  return `${name}: ${message}${hint}`;
 }

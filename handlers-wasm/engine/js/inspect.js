@@ -43,6 +43,7 @@ function inspectObject(value, path) {
   /** @param {string[]} keys */
   const properties = (keys) =>
     list("{", keys, "}", (key) => `${/^[a-z_]\w*$/i.test(key) ? key : show(key)}: ${show(value[key])}`);
+  const pairs = () => list("{", [...value], "}", (pair) => pair.map(show).join(" => "));
 
   if (value instanceof Error) {
     const place = origin(value);
@@ -58,10 +59,11 @@ function inspectObject(value, path) {
     case "Set":
       return `Set(${value.size}) ${list("{", [...value], "}", show)}`;
     case "Map":
+      return `Map(${value.size}) ${pairs()}`;
     case "Headers":
     case "URLSearchParams":
     case "FormData":
-      return `${name}${name === "Map" ? `(${value.size})` : ""} ${list("{", [...value], "}", (it) => it.map(show).join(" => "))}`;
+      return `${name} ${pairs()}`;
   }
   if (name.endsWith("Array") && "length" in value) return `${name}(${value.length}) ${list("[", value, "]", show)}`;
   return `${name === "Object" ? "" : `${name} `}${properties(Object.keys(value))}`;

@@ -161,7 +161,8 @@ export class URL {
     const credentials = username || password ? `${username}${password && `:${password}`}@` : "";
     // Without a host, a path that starts with `//` would be read as one.
     const authority = host !== undefined ? `//${credentials}${this.host}` : path.startsWith("//") ? "/." : "";
-    return `${scheme}:${authority}${path}${query === undefined ? "" : `?${query}`}${fragment === undefined ? "" : `#${fragment}`}`;
+    const [search, hash] = [query === undefined ? "" : `?${query}`, fragment === undefined ? "" : `#${fragment}`];
+    return `${scheme}:${authority}${path}${search}${hash}`;
   }
 
   set href(value) {

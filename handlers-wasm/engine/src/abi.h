@@ -65,5 +65,5 @@ JSValue abi_lift(JSContext *ctx, const Type *type, const uint8_t *from);
 // Writes a value to zeroed memory. If it does not fit the type, throws a TypeError about `name` and returns false.
 bool abi_lower(JSContext *ctx, const Type *type, const char *name, JSValueConst value, uint8_t *to, Buffer **buffers);
 
-// The object with the functions of an interface, whose name may have a version. Undefined if there is no such interface.
+// The object with the functions of an interface, whose name may have a version. Undefined if it is unknown.
 JSValue abi_interface(JSContext *ctx, const char *name);

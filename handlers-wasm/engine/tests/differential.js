@@ -5,7 +5,7 @@
 const URL_PARTS = [
   ["http:", "HTTPS:", "https:", "ws:", "file:", "git+ssh:", "mailto:", " \thttp:", "", "", ""],
   ["//", "//", "//", "//", "/", "", "\\\\", "///"],
-  ["", "", "", "", "user@", "u:p@", "a@b:c:d@", ":@", "ü:%zz@"],
+  ["", "", "", "", "user@", "user:p@", "a@b:c:d@", ":@", "ü:%zz@"],
   [
     ...[
       "example.org",
@@ -68,9 +68,13 @@ function picker(state) {
 const SAMPLES = {
   parse(pick) {
     const [input, base] = [pick([0, 1, 2, 3]) ? URL_PARTS.map(pick).join("") : pick(RELATIVE), pick(BASES)];
-    if (!URL.canParse(input, base)) return [input, base];
-    const url = new URL(input, base);
-    return [input, base, ...FIELDS.map((field) => Reflect.get(url, field))];
+    // Node 20's `canParse` is wrong about some Latin-1 text.
+    try {
+      const url = new URL(input, base);
+      return [input, base, ...FIELDS.map((field) => Reflect.get(url, field))];
+    } catch {
+      return [input, base];
+    }
   },
   set(pick) {
     const input = pick(["https://u:p@example.org:8443/a?q#f", "http://example.org", "git+ssh://host/a", "mailto:a@b"]);
