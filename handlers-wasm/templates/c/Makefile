@@ -5,8 +5,14 @@ SOURCES ?= $(wildcard *.c *.h)
 
 # Any Clang with a C library for WASI works. A larger stack costs memory in every run.
 CC = python3 -m ziglang cc -target wasm32-wasi
-CFLAGS = -std=c17 -Wall -Wextra -Wno-missing-field-initializers -Oz -flto -DNDEBUG
+CFLAGS = -std=c17 -Wall -Wextra -Werror -Wno-missing-field-initializers -Oz -flto -DNDEBUG
 LDFLAGS = -mexec-model=reactor -s -Wl,-z,stack-size=131072
+
+# setjmp and longjmp need WebAssembly exceptions, whose flags Zig does not pass to link-time optimization.
+SETJMP = no
+ifeq ($(SETJMP),yes)
+CFLAGS += -fno-lto -mexception-handling -mllvm -wasm-enable-sjlj -mllvm -wasm-use-legacy-eh=false
+endif
 
 $(NAME).wasm: $(SOURCES) $(MAKEFILE_LIST)
 	mkdir -p target
