@@ -125,7 +125,8 @@ static bool read_records(const struct json *records, const struct family *family
         if (is_disabled != NULL && is_disabled->truth) {
             contents[disabled++] = content->text;
         } else if (!address_read(content->text, &values[live]) || values[live++].length != family->length) {
-            return picored_permanent("`%s` is not a valid address for type %s: fix the record first", content->text, family->type);
+            return picored_permanent("`%s` is not a valid address for type %s: fix the record first", content->text,
+                                     family->type);
         }
     }
     if (family == NULL) return true;
@@ -139,7 +140,8 @@ static bool zone_read(const struct target *target, const char *answer, struct fo
     const struct json *zone = json_read(answer, &sense);
     // Invalid JSON may come from a proxy while the server starts. JSON of the wrong shape fails permanently.
     if (zone == NULL) return picored_retry(UNEXPECTED "invalid JSON at byte %zu", sense);
-    const struct json *name = field(zone, "name", is_text), *rrsets = name == NULL ? NULL : field(zone, "rrsets", is_array);
+    const struct json *name = field(zone, "name", is_text),
+                      *rrsets = name == NULL ? NULL : field(zone, "rrsets", is_array);
     if (rrsets == NULL) return false;
     memset(found, 0, 2 * sizeof *found);
     for (const struct json *rrset = rrsets->first; rrset != NULL; rrset = rrset->next) {
@@ -150,7 +152,8 @@ static bool zone_read(const struct target *target, const char *answer, struct fo
         int family = strcmp(type->text, "A") == 0 ? 0 : strcmp(type->text, "AAAA") == 0 ? 1 : -1;
         if (family >= 0 && strcmp(canonical(owner->text), target->record) != 0) family = -1;
         if (family >= 0) found[family].live.ttl = (uint32_t)ttl->number;
-        if (!read_records(records, family < 0 ? NULL : &FAMILIES[family], family < 0 ? NULL : &found[family])) return false;
+        if (!read_records(records, family < 0 ? NULL : &FAMILIES[family], family < 0 ? NULL : &found[family]))
+            return false;
     }
     if (strcmp(canonical(name->text), target->zone) == 0) return true;
     return picored_permanent("asked for zone `%s`, the answer is about `%s`", target->zone, name->text);
@@ -172,7 +175,8 @@ static void add_change(struct picored_buffer *rrsets, const char *name, const ch
     for (size_t i = 0; i < live->count; i++) add_record(&records, address_text(live->at[i]), false);
     for (size_t i = 0; i < found->disabled_count; i++) add_record(&records, found->disabled[i], true);
     picored_append(rrsets, "%s{\"name\":%s,\"type\":\"%s\",", comma(rrsets), json_quoted(name), type);
-    if (records.length == 0) picored_append(rrsets, "\"changetype\":\"DELETE\",\"records\":[]}");
+    if (records.length == 0)
+        picored_append(rrsets, "\"changetype\":\"DELETE\",\"records\":[]}");
     else
         picored_append(rrsets, "\"changetype\":\"REPLACE\",\"ttl\":%u,\"records\":[%s]}", (unsigned)plan->record.ttl,
                        records.text);
@@ -195,12 +199,14 @@ static void compare(const struct target *target, const struct found found[2], co
         struct plan plan;
         if (withheld.count > 0 && left.count == 0) {
             // Writing the remaining addresses would empty the record.
-            picored_append(&text, "%s%s: left unchanged, because all healthy addresses are disabled", separator, family->type);
+            picored_append(&text, "%s%s: left unchanged, because all healthy addresses are disabled", separator,
+                           family->type);
             struct addresses live = found[i].live.values;
             struct addresses dead = addresses_without(live, addresses_foreign(wanted, family, live));
             if (dead.count > 0 && problem == NULL)
-                problem = picored_format("the %s record keeps %s, because all healthy addresses are disabled: enable %s in PowerDNS",
-                                         family->type, addresses_text(dead), addresses_text(withheld));
+                problem = picored_format(
+                    "the %s record keeps %s, because all healthy addresses are disabled: enable %s in PowerDNS",
+                    family->type, addresses_text(dead), addresses_text(withheld));
         } else if (plan_make(wanted, family, found[i].live, ttl, withheld, &plan)) {
             picored_append(&text, "%s%s", separator, plan.text);
             if (withheld.count > 0) picored_append(&text, ", left disabled %s", addresses_text(withheld));
@@ -245,12 +251,14 @@ bool picored_handle(const struct picored_event *event, struct picored_outcome *o
             if (!zone_read(&target, answer, found)) return false;
             compare(&target, found, &wanted, ttl, &update);
         } else if (picored_failed_by("too-large")) {
-            picored_warn("the zone is too large to look for disabled records of this name: any such records will be deleted");
+            picored_warn(
+                "the zone is too large to look for disabled records of this name: any such records will be deleted");
         } else {
             return false;
         }
     }
-    if (update.patch != NULL && picored_send((struct picored_request){"PATCH", url, update.patch}) == NULL) return false;
+    if (update.patch != NULL && picored_send((struct picored_request){"PATCH", url, update.patch}) == NULL)
+        return false;
     if (update.problem != NULL) return picored_permanent("%s", update.problem);
     picored_dns_record(target.record);
     for (int i = 0; i < 2; i++) {

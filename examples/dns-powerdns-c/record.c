@@ -22,8 +22,10 @@ const char *address_text(struct address address) {
     // Find the first longest run of at least two zero groups.
     int start = 8, length = 1;
     for (int from = 0, group = 0; group < 8; group++) {
-        if (bytes[2 * group] != 0 || bytes[2 * group + 1] != 0) from = group + 1;
-        else if (group + 1 - from > length) start = from, length = group + 1 - from;
+        if (bytes[2 * group] != 0 || bytes[2 * group + 1] != 0)
+            from = group + 1;
+        else if (group + 1 - from > length)
+            start = from, length = group + 1 - from;
     }
     struct picored_buffer text = {0};
     for (int group = 0; group < 8; group++) {
@@ -91,14 +93,16 @@ bool wanted_read(const char *app, struct wanted *wanted) {
     struct address *published = picored_allocate(set.endpoints.len, sizeof *published);
     for (size_t i = 0; i < set.endpoints.len; i++) {
         const char *text = picored_text(set.endpoints.ptr[i].address);
-        if (!address_read(text, &published[i])) return picored_permanent("the endpoint `%s` is not an IP address", text);
+        if (!address_read(text, &published[i]))
+            return picored_permanent("the endpoint `%s` is not an IP address", text);
     }
     struct address *claimed = picored_allocate(set.attributes.len, sizeof *claimed);
     size_t claims = 0;
     for (size_t i = 0; i < set.attributes.len; i++) {
         if (strcmp(picored_text(set.attributes.ptr[i].f0), "claimed") != 0) continue;
         const char *text = picored_text(set.attributes.ptr[i].f1);
-        if (!address_read(text, &claimed[claims++])) return picored_permanent("the endpoint `%s` is not an IP address", text);
+        if (!address_read(text, &claimed[claims++]))
+            return picored_permanent("the endpoint `%s` is not an IP address", text);
     }
     wanted->published = addresses_sorted(published, set.endpoints.len);
     wanted->claimed = addresses_sorted(claimed, claims);

@@ -100,7 +100,8 @@ static bool parallel(void) {
     for (unsigned i = 0; i < count; i++)
         picored_start((struct picored_request){"POST", picored_format("%s/%u", url, i), text, .headers = headers});
     for (uint32_t ended = 0, id; ended < count; ended++) {
-        while (!picored_wait(1000, &id)) {}
+        while (!picored_wait(1000, &id)) {
+        }
         report_http(id, picored_response(id));
     }
     return true;
@@ -119,14 +120,16 @@ static bool local(void) {
         if (picored_handler_local_put(&names.ptr[i], &arguments[1], &changed, &error))
             REPORT("file", "%s %s", picored_text(names.ptr[i]), truth(changed));
         else
-            REPORT("file", "%s %s %s", picored_text(names.ptr[i]), picored_text(error.kind), picored_text(error.reason));
+            REPORT("file", "%s %s %s", picored_text(names.ptr[i]), picored_text(error.kind),
+                   picored_text(error.reason));
     }
     picored_handler_local_actions(&names);
     for (size_t i = 0; i < names.len; i++) {
         if (picored_handler_local_run(&names.ptr[i], &(contract_list_string_t){arguments, 2}, &error))
             REPORT("action", "%s ok", picored_text(names.ptr[i]));
         else
-            REPORT("action", "%s %s %s", picored_text(names.ptr[i]), picored_text(error.kind), picored_text(error.reason));
+            REPORT("action", "%s %s %s", picored_text(names.ptr[i]), picored_text(error.kind),
+                   picored_text(error.reason));
     }
     return true;
 }

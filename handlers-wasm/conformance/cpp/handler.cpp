@@ -53,13 +53,15 @@ std::string summary(const http::Response &it) {
 void probe_cluster() {
     auto members = cluster::members();
     members.insert(members.begin(), cluster::node());
-    for (const auto &it : members) report("member", "{} {} {} {}", it.name, it.status, join(it.addresses), join(it.attributes));
+    for (const auto &it : members)
+        report("member", "{} {} {} {}", it.name, it.status, join(it.addresses), join(it.attributes));
     report("revision", "{}", cluster::revision());
     for (const auto &app : cluster::apps()) {
         try {
             const auto set = cluster::endpoints(app);
             report("app", "{} {} {}", app, set.revision, join(set.attributes));
-            for (const auto &it : set.endpoints) report("endpoint", "{} {} {} {}", it.member, it.address, it.port, join(it.attributes));
+            for (const auto &it : set.endpoints)
+                report("endpoint", "{} {} {} {}", it.member, it.address, it.port, join(it.attributes));
         } catch (const Retry &failure) {
             report("app", "{} {}", app, failure.what());
         }
@@ -82,14 +84,19 @@ void probe_system(const std::string &text) {
 } // namespace
 
 Description picored::describe() {
-    return {"conformance", "1.2.3", "Calls every function ✓", {{"http", "POST {url}", "Sends the probes"}}, {{"usual:ttl", "1-60"}}};
+    return {"conformance",
+            "1.2.3",
+            "Calls every function ✓",
+            {{"http", "POST {url}", "Sends the probes"}},
+            {{"usual:ttl", "1-60"}}};
 }
 
 Outcome picored::handle(const Event &event) {
     const std::string probe = config::required("probe"), text = config::required("text");
     const std::uint32_t count = config::number("count", 1, 1, 8);
     if (probe == "event") {
-        report("event", "{} {} {} {} {} {} {} {}", event.id, event.kind, event.app.value_or("-"), event.member.value_or("-"), event.time, event.attempt, event.payload.size(), join(event.attributes));
+        report("event", "{} {} {} {} {} {} {} {}", event.id, event.kind, event.app.value_or("-"),
+               event.member.value_or("-"), event.time, event.attempt, event.payload.size(), join(event.attributes));
     } else if (probe == "cluster") {
         probe_cluster();
     } else if (probe == "fetch") {

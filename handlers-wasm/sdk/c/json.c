@@ -90,8 +90,10 @@ static const char *read_text(const char **at) {
     for (size_t length = 0; !skip(at, "\"");) {
         if ((unsigned char)**at < ' ') return NULL;
         size_t count = 1;
-        if (skip(at, "\\")) count = read_escape(at, text + length);
-        else text[length] = *(*at)++;
+        if (skip(at, "\\"))
+            count = read_escape(at, text + length);
+        else
+            text[length] = *(*at)++;
         if (count == 0) return NULL;
         length += count;
     }

@@ -131,7 +131,8 @@ void picored_dns_foreign(const char *address) { picored_attribute("dns-foreign",
 
 void exports_picored_handler_guest_describe(exports_picored_handler_guest_description_t *answer) {
     const struct picored_description *own = &picored_description;
-    *answer = (exports_picored_handler_guest_description_t){string(own->name), string(own->version), string(own->summary)};
+    *answer =
+        (exports_picored_handler_guest_description_t){string(own->name), string(own->version), string(own->summary)};
     size_t count = 0;
     while (own->wants != NULL && own->wants[count].kind != NULL) count++;
     answer->wants.ptr = picored_allocate(count, sizeof *answer->wants.ptr);
@@ -266,7 +267,8 @@ static const char *chosen(const char *list, const char *key, void (*read)(contra
     for (size_t i = 0; wanted != NULL && i < granted.len; i++)
         if (strcmp(picored_text(granted.ptr[i]), wanted) == 0) return wanted;
     if (wanted != NULL) return picored_invalid(key, "`%s` is not in this handler's `%s`", wanted, list);
-    if (granted.len == 0) return picored_permanent("this handler has no %s: add %s = [\"NAME\"] to its section", list, list);
+    if (granted.len == 0)
+        return picored_permanent("this handler has no %s: add %s = [\"NAME\"] to its section", list, list);
     if (granted.len > 1) return picored_invalid(key, "is needed, since this handler has several %s", list);
     return picored_text(granted.ptr[0]);
 }
@@ -352,7 +354,8 @@ static const char *checked(const char *subject, const picored_handler_http_resul
     const char *reason = picored_format("%s: status %u%s%s", subject, status, *message == 0 ? "" : ": ", message);
     if (status >= 300 && status < 400 && target != NULL) {
         target = picored_one_line(target, strlen(target));
-        reason = picored_format("%s: status %u: redirects are not followed, and it points to %s", subject, status, target);
+        reason =
+            picored_format("%s: status %u: redirects are not followed, and it points to %s", subject, status, target);
     }
     if ((status == 429 || status == 503) && seconds != NULL && number(seconds) >= 0) {
         uint64_t milliseconds = 1000 * (uint64_t)number(seconds);
@@ -468,7 +471,8 @@ const char *picored_one_line(const void *bytes, size_t length) {
             append_bytes(&line, "…", strlen("…"));
             break;
         }
-        append_bytes(&line, character == MALFORMED ? (const void *)"\ufffd" : from, character == MALFORMED ? 3 : (size_t)(at - from));
+        append_bytes(&line, character == MALFORMED ? (const void *)"\ufffd" : from,
+                     character == MALFORMED ? 3 : (size_t)(at - from));
     }
     return line.text;
 }

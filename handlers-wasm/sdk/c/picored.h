@@ -76,7 +76,8 @@ const char *picored_lookup(contract_list_tuple2_string_string_t pairs, const cha
 const char *picored_tag(contract_list_tuple2_string_string_t pairs, const char *key);
 /** An endpoint as `192.0.2.1:80` or `[2001:db8::1]:80`, which is the form that the shape `{endpoint}` matches. */
 const char *picored_socket(const picored_handler_cluster_endpoint_t *endpoint);
-/** The text of a cluster-wide value, or NULL if it is not set or not granted. That is no failure. `revision` may be NULL. */
+/** The text of a cluster-wide value, or NULL if it is not set or not granted. That is no failure. `revision` may be
+ * NULL. */
 const char *picored_value(const char *key, const char **revision);
 
 /** The file to write, or the action to run: the value of the config key, or else the only one that is granted. */

@@ -110,20 +110,22 @@ extern "C" bool exports_picored_handler_guest_handle(exports_picored_handler_gue
                                                      exports_picored_handler_guest_failure_t *error) {
     using abi::take;
     try {
-        const Outcome outcome = handle({take(event->id), take(event->kind), take(event->app), take(event->member),
-                                        take(event->time), event->attempt, take(event->payload),
-                                        take(event->attributes)});
+        const Outcome outcome =
+            handle({take(event->id), take(event->kind), take(event->app), take(event->member), take(event->time),
+                    event->attempt, take(event->payload), take(event->attributes)});
         *answer = {outcome.changed, give(outcome.text), give(outcome.attributes)};
         return true;
     } catch (const RetryAfter &failure) {
         const auto milliseconds = std::uint32_t(std::clamp<std::int64_t>(failure.delay.count(), 0, UINT32_MAX));
-        *error = {EXPORTS_PICORED_HANDLER_GUEST_FAILURE_RETRY_AFTER, {.retry_after = {milliseconds, give(failure.what())}}};
+        *error = {EXPORTS_PICORED_HANDLER_GUEST_FAILURE_RETRY_AFTER,
+                  {.retry_after = {milliseconds, give(failure.what())}}};
     } catch (const Permanent &failure) {
         *error = {EXPORTS_PICORED_HANDLER_GUEST_FAILURE_PERMANENT, {.permanent = give(failure.what())}};
     } catch (const std::exception &failure) {
         *error = {EXPORTS_PICORED_HANDLER_GUEST_FAILURE_RETRY, {.retry = give(failure.what())}};
     } catch (...) {
-        *error = {EXPORTS_PICORED_HANDLER_GUEST_FAILURE_RETRY, {.retry = give("the handler threw an unknown exception")}};
+        *error = {EXPORTS_PICORED_HANDLER_GUEST_FAILURE_RETRY,
+                  {.retry = give("the handler threw an unknown exception")}};
     }
     return false;
 }

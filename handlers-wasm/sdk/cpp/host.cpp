@@ -17,7 +17,8 @@ std::string choose(std::string_view key, const std::string &list, const Strings 
         if (std::ranges::contains(granted, *name)) return *name;
         throw config::invalid(key, "`" + *name + "` is not in this handler's `" + list + "`");
     }
-    if (granted.empty()) throw Permanent("this handler has no " + list + ": add " + list + " = [\"NAME\"] to its section");
+    if (granted.empty())
+        throw Permanent("this handler has no " + list + ": add " + list + " = [\"NAME\"] to its section");
     if (granted.size() > 1) throw config::invalid(key, "is needed, since this handler has several " + list);
     return granted.front();
 }
@@ -34,7 +35,8 @@ template <typename Call, typename... Arguments> void call_config(Call call, Argu
 template <typename Call, typename... Arguments> void call_store(Call call, Arguments... arguments) {
     wasi_keyvalue_store_error_t error;
     if (call(arguments..., &error)) return;
-    throw Retry("key-value store: " + (error.tag == WASI_KEYVALUE_STORE_ERROR_OTHER ? take(error.val.other) : "no access"));
+    throw Retry("key-value store: " +
+                (error.tag == WASI_KEYVALUE_STORE_ERROR_OTHER ? take(error.val.other) : "no access"));
 }
 
 wasi_keyvalue_store_borrow_bucket_t bucket() {
@@ -93,7 +95,9 @@ std::string cluster::Endpoint::socket() const {
 
 cluster::Member cluster::node() { return take_member(result_of(picored_handler_cluster_node)); }
 
-std::vector<cluster::Member> cluster::members() { return take(result_of(picored_handler_cluster_members), take_member); }
+std::vector<cluster::Member> cluster::members() {
+    return take(result_of(picored_handler_cluster_members), take_member);
+}
 
 Strings cluster::apps() { return take(result_of(picored_handler_cluster_apps)); }
 
@@ -103,7 +107,9 @@ cluster::EndpointSet cluster::endpoints(std::string_view app) {
     contract_string_t name = lend(app), reason;
     picored_handler_cluster_endpoint_set_t set;
     if (!picored_handler_cluster_endpoints(&name, &set, &reason)) throw Retry(take(reason));
-    const auto endpoint = [](auto it) { return Endpoint{take(it.member), take(it.address), it.port, take(it.attributes)}; };
+    const auto endpoint = [](auto it) {
+        return Endpoint{take(it.member), take(it.address), it.port, take(it.attributes)};
+    };
     return {take(set.revision), take(set.endpoints, endpoint), take(set.attributes)};
 }
 

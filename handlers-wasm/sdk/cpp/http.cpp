@@ -1,4 +1,5 @@
-// The SDK's HTTP client. An error that would recur is permanent; all others are retried, no sooner than the server asks.
+// The SDK's HTTP client. An error that would recur is permanent; all others are retried, no sooner than the server
+// asks.
 
 #include <algorithm>
 #include <charconv>
@@ -31,9 +32,12 @@ template <typename Call> auto with_view(const Request &request, Call call) {
     std::vector<contract_tuple2_string_string_t> headers;
     for (const auto &[name, value] : request.headers) headers.push_back({lend(name), lend(value)});
     const auto is_agent = [](const auto &header) { return strcasecmp(header.first.c_str(), "user-agent") == 0; };
-    if (std::ranges::none_of(request.headers, is_agent)) headers.push_back({lend("user-agent"), lend("picored-handler/0.1.0")});
-    picored_handler_http_request_t view{
-        lend(request.method), lend(request.url), {headers.data(), headers.size()}, lend<contract_list_u8_t>(request.body)};
+    if (std::ranges::none_of(request.headers, is_agent))
+        headers.push_back({lend("user-agent"), lend("picored-handler/0.1.0")});
+    picored_handler_http_request_t view{lend(request.method),
+                                        lend(request.url),
+                                        {headers.data(), headers.size()},
+                                        lend<contract_list_u8_t>(request.body)};
     return call(&view);
 }
 
@@ -71,7 +75,8 @@ Response send(const Request &request) { return checked(subject_of(request), fetc
 
 Response fetch(const Request &request) {
     Result result;
-    result.is_err = !with_view(request, [&](auto view) { return picored_handler_http_fetch(view, &result.val.ok, &result.val.err); });
+    result.is_err = !with_view(
+        request, [&](auto view) { return picored_handler_http_fetch(view, &result.val.ok, &result.val.err); });
     return answered(subject_of(request), result);
 }
 

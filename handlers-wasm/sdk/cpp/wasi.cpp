@@ -42,6 +42,10 @@ int SYSTEM_CALL(fd_seek)(int, int64_t, int, uint64_t *) { return __WASI_ERRNO_SP
 
 int SYSTEM_CALL(fd_close)(int) { return __WASI_ERRNO_BADF; }
 
+/// The parts of the C library that are written in Zig name their imports in another way.
+int zig_fd_close(int) __asm__("fd_close|wasi_snapshot_preview1");
+int zig_fd_close(int) { return __WASI_ERRNO_BADF; }
+
 int SYSTEM_CALL(environ_sizes_get)(size_t *count, size_t *bytes) {
     *count = *bytes = 0;
     return 0;

@@ -111,7 +111,7 @@ fn store(comptime T: type, value: T, address: usize) void {
         },
         .@"union" => switch (value) {
             inline else => |payload, tag| {
-                store(u8, @intFromEnum(tag), address);
+                store(u8, @backingInt(tag), address);
                 store(@TypeOf(payload), payload, address + alignOf(T));
             },
         },

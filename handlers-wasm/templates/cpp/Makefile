@@ -25,7 +25,8 @@ target/%.o: %.cpp $(wildcard *.h *.hpp picored/*.h picored/*.hpp) Makefile | tar
 target/picored/exceptions.o: CXXFLAGS += -w -I$(ZIG_LIB) -I$(ZIG_LIB)/libcxx/src -I$(ZIG_LIB)/libunwind/include
 
 target/unwind.o: Makefile | target/picored
-	$(ZIG) cc $(COMMON) -D_LIBUNWIND_HIDE_SYMBOLS -I$(ZIG_LIB)/libunwind/include -c $(ZIG_LIB)/libunwind/src/Unwind-wasm.c -o $@
+	$(ZIG) cc $(COMMON) -w -D_LIBUNWIND_HIDE_SYMBOLS -I$(ZIG_LIB)/libunwind/include \
+	    -c $(ZIG_LIB)/libunwind/src/Unwind-wasm.c -o $@
 
 target/contract.o: picored/contract.c Makefile | target/picored
 	$(ZIG) cc $(COMMON) -c $< -o $@
