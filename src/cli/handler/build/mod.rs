@@ -118,16 +118,14 @@ impl Project {
 
     fn build(&self) -> anyhow::Result<()> {
         self.language.tools.iter().try_for_each(|tool| self.require(tool))?;
-        let mut commands = std::iter::once(&self.language.build).chain(self.language.then);
-        let mut run = || commands.try_for_each(|words| self.run(words));
         match self.language.bundle(&self.name) {
-            Some(bundle) => bundle::build(&self.folder.join(bundle), &self.component(), run),
-            None => run(),
+            Some(bundle) => bundle::build(&self.folder.join(bundle), &self.component(), || self.run_build_command()),
+            None => self.run_build_command(),
         }
     }
 
-    fn run(&self, words: &[&str]) -> anyhow::Result<()> {
-        let mut command = self.command(words)?;
+    fn run_build_command(&self) -> anyhow::Result<()> {
+        let mut command = self.command(self.language.build)?;
         if command.get_program() == "cargo" {
             return cargo::build(self, command, &self.component());
         }
@@ -146,7 +144,6 @@ impl Project {
         let mut command = Command::new(program);
         command.args(arguments.iter().map(|&it| if it == COMPONENT { component.as_os_str() } else { OsStr::new(it) }));
         command.current_dir(&self.folder).env("PATH", self.path()?);
-        command.envs(self.language.env.iter().filter_map(|variable| variable.split_once('=')));
         Ok(command)
     }
 

@@ -27,8 +27,6 @@ pub(super) struct Language {
     source: &'static str,
     pub(super) setup: &'static str,
     pub(super) build: &'static [&'static str],
-    pub(super) then: &'static [&'static [&'static str]],
-    pub(super) env: &'static [&'static str],
     script: &'static str,
     pub(super) tools: &'static [Tool],
     template: Archive,
@@ -71,8 +69,6 @@ impl Language {
         source: "",
         setup: "",
         build: &[],
-        then: &[],
-        env: &[],
         script: "",
         tools: &[],
         template: Archive(""),
@@ -175,7 +171,7 @@ mod tests {
                 "js",
                 "handler.js jsconfig.json package.json picored.js types/contract.d.ts types/globals.d.ts types/picored.d.ts",
             ),
-            ("python", "handler.py picored.py pyproject.toml requirements.txt"),
+            ("python", "handler.py picored.py picored_asyncio.py picored_stdlib.py pyproject.toml requirements.txt"),
             ("c", "Makefile contract.c contract.h handler.c json.c json.h picored.c picored.h requirements.txt"),
         ] {
             let mut expected: Vec<_> = own.split(' ').chain([".gitignore", "README.md", "cases.toml"]).collect();
@@ -195,9 +191,9 @@ mod tests {
                 continue;
             }
             assert!(files.contains_key(language.manifest), "{name}");
-            assert!(language.env.iter().all(|variable| variable.contains('=')), "{name}");
             assert!(!language.setup.is_empty(), "{name} has no setup");
-            assert!(language.tools.iter().any(|tool| Some(&tool.name) == language.build.first()), "{name}");
+            let program = language.build[0];
+            assert!(program == "sh" || language.tools.iter().any(|tool| tool.name == program), "{name}");
         }
     }
 
