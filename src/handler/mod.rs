@@ -6,6 +6,7 @@
 //! | `runtime` | one run: a fresh store, its limits, its outcome |
 //! | `capabilities` | what a guest can import, one module each |
 //! | `egress` | the fence, address filter, secrets and stubbing for calls to the outside |
+//! | `recording` | a real run as a test case, without secrets |
 //! | `testing` | test cases, and the preflight of a config |
 //!
 //! The driver calls [`Host::load`] for each handler of the config and [`Loaded::run`] for each delivery. Nothing here
@@ -14,6 +15,7 @@
 mod capabilities;
 mod egress;
 pub mod load;
+mod recording;
 mod runtime;
 mod testing;
 
@@ -37,9 +39,10 @@ pub use self::load::description::{Description, Usual, Want};
 pub use self::load::inspect::{Anatomy, ScriptAnatomy, anatomy};
 pub use self::load::script::{NotAScript, is_script, pack as pack_script};
 pub(crate) use self::load::source::builtin;
+pub use self::recording::Recording;
 pub use self::runtime::limits::{Limits, MAX_COMPONENT_BYTES};
 pub use self::runtime::loaded::Loaded;
-pub use self::testing::case::Difference;
+pub use self::testing::case::{Difference, Verdict};
 
 use self::capabilities::keyvalue::{Stored, Stores};
 use self::egress::fence::Right;

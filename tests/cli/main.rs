@@ -6,6 +6,7 @@
 mod apply;
 mod cases;
 mod check;
+mod dev;
 mod handler;
 mod init;
 mod keygen;

@@ -27,6 +27,7 @@ mod operator;
 mod ports;
 mod reach;
 mod record;
+mod recording;
 mod refusal;
 mod registry;
 mod released;

@@ -153,7 +153,7 @@ pub(crate) async fn a_zone_too_large_to_be_read_is_written_all_the_same(componen
 pub(crate) async fn the_longest_wait_is_the_longest_that_it_can_ask_for(component: Component) {
     let busy = |case: &mut Case| {
         case.http[0].answer.reply.as_mut().unwrap().headers[0].1 = "99999999999".into();
-        case.end = RunEnd::RetryAfter(Duration::from_millis(u32::MAX.into()), "*".into());
+        case.end = Some(RunEnd::RetryAfter(Duration::from_millis(u32::MAX.into()), "*".into()));
     };
     passes(component, "retry-after is respected", busy).await;
 }

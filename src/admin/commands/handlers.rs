@@ -9,13 +9,14 @@ use picored_core::types::status::HeldStatus;
 use serde::{Deserialize, Serialize};
 use url::form_urlencoded;
 
+use super::recordings::{LastFailure, Record};
 use super::{AnyCall, Call, Command, Query, encode_flag, encode_optional, parse_name, parse_value};
 use crate::admin::routes::Route;
 use crate::admin::{Refusal, Upload};
 
 command_list! {
     /// A received command for a handler or a delivery.
-    HandlerCall in AnyCall::Handler { Run, TestNotice, Upgrade, Approve, Rollback, Redeliver }
+    HandlerCall in AnyCall::Handler { Run, Record, LastFailure, TestNotice, Upgrade, Approve, Rollback, Redeliver }
 }
 
 /// Runs a handler once.
@@ -106,6 +107,9 @@ pub struct HandlerRun {
     /// The files and actions that a dry run would have written and run, in order. Empty for a real run.
     #[serde(default)]
     pub calls: Vec<RecordedCall>,
+    /// The run as a case file, in the response to [`Record`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub case: Option<String>,
 }
 
 /// Replaces a handler's component with the one in the request body.

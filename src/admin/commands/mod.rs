@@ -39,6 +39,7 @@ macro_rules! command_list {
 
 pub(super) mod handlers;
 pub(super) mod node;
+pub(super) mod recordings;
 pub(super) mod values;
 
 /// The daemon replies to a command within this time: the longest compilation plus a margin.

@@ -4,6 +4,7 @@ mod add;
 mod approve;
 mod build;
 mod component;
+mod dev;
 mod host;
 mod inspect;
 mod language;
@@ -50,6 +51,7 @@ enum Verb {
     New(new::Args),
     Build(build::Args),
     Test(test::Args),
+    Dev(dev::Args),
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
@@ -66,6 +68,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         Verb::New(args) => new::run(args),
         Verb::Build(args) => build::run(args),
         Verb::Test(args) => test::run(args),
+        Verb::Dev(args) => dev::run(args),
     }
 }
 

@@ -1,12 +1,17 @@
-//! `picored handler run`: runs a handler of a running node once.
+//! `picored handler run`: runs a handler of a running node once, or exports a run as a test case.
 
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use anyhow::{Context, bail};
 use picored_core::types::dry_run::{RecordedCall, RecordedRequest};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::{AppName, HandlerName};
 
-use crate::admin::{HandlerRun, Run};
+use crate::admin::{HandlerRun, LastFailure, Record, RecordedFailure, Run};
 use crate::cli::client::Daemon;
 use crate::telemetry::log::printable;
 
@@ -20,11 +25,16 @@ use crate::telemetry::log::printable;
 /// Without --dry-run it is a normal run: it waits for runs of the same application, and is tried again if it fails. Start
 /// it on the server that runs this handler for the application.
 ///
+/// With --write-case, the dry run is also saved as a case for `picored handler test`, with secrets redacted. With
+/// --last-failure nothing runs: the case is the handler's last failed run on this server.
+///
 /// With --json: an object with `handler`, `event`, `scope`, `delivery`, `outcome`, `ended_as`, `changed`, `text`,
-/// `run_ms`, `requests` and `calls`.
+/// `run_ms`, `requests` and `calls`; `case` with --write-case. With --last-failure: `handler` and `case`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored handler run dns --dry-run\n  picored handler run dns --app www --event \
-                        app-down\n\nExit code 1 if the run did not end as done.")]
+                        app-down\n  picored handler run dns --last-failure --write-case failure.toml\n\n\
+                        Exit code 1 if the run did not end as done.")]
+#[command(group(clap::ArgGroup::new("recorded").args(["dry_run", "last_failure"])))]
 pub(super) struct Args {
     /// The handler's name in the config
     name: HandlerName,
@@ -37,19 +47,71 @@ pub(super) struct Args {
     /// Print what would be written instead of writing it
     #[arg(long)]
     dry_run: bool,
+    /// Save the run as a test case in a new file; - prints it
+    #[arg(long, value_name = "FILE", requires = "recorded")]
+    write_case: Option<PathBuf>,
+    /// Save the last failed run instead of running the handler
+    #[arg(long, requires = "write_case", conflicts_with_all = ["event", "app"])]
+    last_failure: bool,
     #[command(flatten)]
     daemon: Daemon,
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let Args { name, event, app, dry_run, daemon } = args;
-    let ran = daemon.send(&Run { handler: name.clone(), event: *event, app: app.clone(), dry_run: *dry_run })?;
-    if daemon.json {
-        crate::cli::print_json(&ran)?;
-    } else {
-        crate::cli::print(&text(&ran, *dry_run))?;
+    let Args { name, event, app, dry_run, write_case, last_failure, daemon } = args;
+    let run = Run { handler: name.clone(), event: *event, app: app.clone(), dry_run: *dry_run };
+    let Some(path) = write_case else { return show(&daemon.send(&run)?, args) };
+    let is_stdout = path == Path::new("-");
+    if is_stdout && daemon.json {
+        bail!("`--write-case -` and --json both need standard output: name a file");
     }
-    Ok(if ran.ended_as.as_deref() == Some("done") { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    // Checked again when the file is created, but by then the requests have been sent.
+    if !is_stdout && path.symlink_metadata().is_ok() {
+        bail!("{} exists: remove it, or name another file", path.display());
+    }
+    let (case, ran) = if *last_failure {
+        (daemon.send(&LastFailure { handler: name.clone() })?.case, None)
+    } else {
+        let ran = daemon.send(&Record(run))?;
+        let case = ran.case.clone();
+        (case.with_context(|| format!("the run cannot be replayed: {}", printable(&ran.text)))?, Some(ran))
+    };
+    if is_stdout {
+        crate::cli::print(&case)?;
+        return Ok(ran.as_ref().map_or(ExitCode::SUCCESS, exit_code));
+    }
+    create(path, &case).with_context(|| format!("cannot write {}", path.display()))?;
+    let code = match &ran {
+        Some(ran) => show(ran, args)?,
+        None if daemon.json => {
+            crate::cli::print_json(&RecordedFailure { handler: name.to_string(), case })?;
+            ExitCode::SUCCESS
+        }
+        None => ExitCode::SUCCESS,
+    };
+    if !daemon.json {
+        crate::cli::print(&format!("wrote {0}; to replay it: picored handler test HANDLER {0}\n", path.display()))?;
+    }
+    Ok(code)
+}
+
+/// Creates a file that only its owner can read. A failed write leaves nothing behind.
+fn create(path: &Path, text: &str) -> io::Result<()> {
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+    file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).inspect_err(|_| _ = fs::remove_file(path))
+}
+
+fn show(ran: &HandlerRun, args: &Args) -> anyhow::Result<ExitCode> {
+    if args.daemon.json {
+        crate::cli::print_json(ran)?;
+    } else {
+        crate::cli::print(&text(ran, args.dry_run))?;
+    }
+    Ok(exit_code(ran))
+}
+
+fn exit_code(ran: &HandlerRun) -> ExitCode {
+    if ran.ended_as.as_deref() == Some("done") { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn text(run: &HandlerRun, dry_run: bool) -> String {

@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::component::{Component, parse, rules};
 use super::inspect::nothing_granted;
 use super::with_host;
-use crate::handler::Difference;
+use crate::handler::{Difference, Verdict};
 use crate::storage::case_file;
 use crate::telemetry::log::{self, printable};
 
@@ -24,7 +24,7 @@ use crate::telemetry::log::{self, printable};
 /// With --fields, each field in the servers' answers is also renamed, one at a time. Some case must fail then, unless the
 /// file lists the field as `unread`. This shows that your cases cover every field that the handler reads.
 ///
-/// With --json: an object with `passed`, `failed` and `cases`, each with `file`, `name` and `differences`: a
+/// With --json: an object with `passed`, `failed` and `cases`, each with `file`, `name`, `notes` and `differences`: a
 /// list of objects with `place`, `expected` and `found`, empty if the case passed.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored handler test handler.wasm cases.toml\n  picored handler test \
@@ -44,7 +44,7 @@ pub(super) struct Args {
     /// Also check that the cases notice a renamed field in an answer
     #[arg(long, conflicts_with = "only")]
     fields: bool,
-    /// Also print the handler's log; with debug, its standard output and error too
+    /// Also print the handler's log and requests; with debug, its standard output and error too
     #[arg(long, value_name = "LEVEL", value_enum, conflicts_with = "json")]
     log_level: Option<log::MinLevel>,
     /// Print JSON, for programs
@@ -64,6 +64,7 @@ struct Tried {
     file: String,
     name: String,
     differences: Vec<Difference>,
+    notes: Vec<String>,
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
@@ -89,13 +90,13 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         let mut tried = Vec::new();
         for (path, cases) in &files {
             for case in &cases.cases {
-                tracing::info!(target: "picored::cli::handler::test", case = case.name, "begins");
-                let differences = loaded.test(case).await;
-                tried.push(Tried { file: path.display().to_string(), name: case.name.clone(), differences });
+                tracing::info!(target: "picored::cli::handler::test", "case: {}", case.name);
+                let Verdict { differences, notes } = loaded.judge(case).await;
+                tried.push(Tried { file: path.display().to_string(), name: case.name.clone(), differences, notes });
             }
             if args.fields {
                 let (file, name) = (path.display().to_string(), "the fields of the answers".to_owned());
-                tried.push(Tried { file, name, differences: loaded.test_fields(cases).await });
+                tried.push(Tried { file, name, differences: loaded.test_fields(cases).await, notes: Vec::new() });
             }
         }
         Ok(tried)
@@ -113,8 +114,13 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
 impl Report {
     fn text(&self) -> String {
         let mut text = String::new();
-        for Tried { file, name, differences } in self.cases.iter().filter(|tried| !tried.differences.is_empty()) {
-            text += &format!("failed: {} ({})\n", printable(name), printable(file));
+        for Tried { file, name, differences, notes } in &self.cases {
+            if differences.is_empty() && notes.is_empty() {
+                continue;
+            }
+            let verdict = if differences.is_empty() { "passed" } else { "failed" };
+            text += &format!("{verdict}: {} ({})\n", printable(name), printable(file));
+            text.extend(notes.iter().map(|note| format!("  note: {}\n", printable(note))));
             for Difference { place, expected, found } in differences {
                 let [place, expected, found] = [place, expected, found].map(|part| printable(part));
                 text += &format!("  {place}\n    expected  {expected}\n    found     {found}\n");

@@ -17,8 +17,8 @@ use crate::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Sna
 use crate::types::tag::Tags;
 use crate::types::time::Wall;
 
-/// 2026-01-31T12:00:00Z, the time of every event in a case.
-const NOON: Wall = Wall(1_769_860_800_000);
+/// 2026-01-31T12:00:00Z, the time of the event unless the case sets one.
+pub(super) const NOON: Wall = Wall(1_769_860_800_000);
 /// The port of the endpoints, unless the case sets one.
 pub(super) const DEFAULT_PORT: u16 = 80;
 /// The revision of the snapshot and its set, and of a value unless the case sets one.
@@ -45,13 +45,13 @@ pub struct Case {
     /// The case's name, which says what it shows.
     pub name: String,
     /// The event that the handler gets.
-    pub event: EventKind,
-    /// The application of the event, if it has one.
-    pub app: Option<AppName>,
-    /// The member of the event, if it has one.
-    pub member: Option<NodeName>,
-    /// The attributes of the event.
-    pub event_attributes: BTreeMap<String, String>,
+    pub event: Event,
+    /// Which try of its delivery the run is, from 1.
+    pub attempt: u32,
+    /// How long the run may take, if the case says so.
+    pub timeout: Option<Duration>,
+    /// The snapshot without its values, if the case has all of it instead of `wanted` and the like.
+    pub cluster: Option<Snapshot>,
     /// The handler's config.
     pub config: BTreeMap<String, String>,
     /// The published addresses, one on each member: `web1`, `web2` and so on.
@@ -73,15 +73,18 @@ pub struct Case {
     /// Likewise for actions.
     pub granted_actions: Vec<ActionName>,
     /// The data in `wasi:keyvalue` from earlier runs.
-    pub state: BTreeMap<String, String>,
+    pub state: BTreeMap<String, Vec<u8>>,
     /// The requests that the handler must send, in order.
     pub http: Vec<Exchange>,
     /// The files that it must write, in order.
     pub files: Vec<ExpectedFile>,
     /// The actions that it must run, in order.
     pub actions: Vec<ExpectedAction>,
-    /// The expected end of the run. In the text, `*` matches anything.
-    pub end: RunEnd,
+    /// How the run failed that this case was recorded from. Its requests, files and actions are then not expected,
+    /// but only answered.
+    pub recorded_failure: Option<RunEnd>,
+    /// The expected end of the run. In the text, `*` matches anything. Only a recorded failure may have none.
+    pub end: Option<RunEnd>,
     /// The expected values of some of the outcome's attributes, in order. Other keys are not checked.
     pub attributes: BTreeMap<String, Vec<String>>,
     /// The expected data in `wasi:keyvalue` after the run, if it is checked.
@@ -143,8 +146,12 @@ pub struct Exchange {
     pub method: Method,
     /// The URL.
     pub target: Target,
-    /// Headers that the request must have, with names in lower case. It may have others.
+    /// Whether a `*` in the URL's path and query matches anything.
+    pub is_pattern: bool,
+    /// Headers that the request must have, with names in lower case.
     pub headers: Vec<(String, String)>,
+    /// Whether it must have no other headers.
+    pub has_all_headers: bool,
     /// The expected body, if it is checked.
     pub body: Option<String>,
     /// The answer.
@@ -158,6 +165,8 @@ pub struct Answer {
     pub delay: Duration,
     /// The response or the error.
     pub reply: Result<Reply, NetworkError>,
+    /// The error's message.
+    pub reason: String,
 }
 
 /// A response.
@@ -165,13 +174,13 @@ pub struct Answer {
 pub struct Reply {
     /// The status, 200 to 599.
     pub status: u16,
-    /// Valid HTTP headers, with names in lower case.
+    /// The headers, with names in lower case.
     pub headers: Vec<(String, String)>,
     /// The body.
     pub body: Vec<u8>,
 }
 
-/// Why a request that was sent got no response. The other errors of the contract's `http` come from the request itself.
+/// Why a valid request got no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "wit/handler.wit says what they are")]
 pub enum NetworkError {
@@ -181,17 +190,21 @@ pub enum NetworkError {
     Timeout,
     TooLarge,
     Protocol,
+    Denied,
+    Limit,
 }
 
 impl NetworkError {
     /// All errors, as the case file writes them.
-    pub const NAMES: [(&str, Self); 6] = [
+    pub const NAMES: [(&str, Self); 8] = [
         ("resolve", Self::Resolve),
         ("connect", Self::Connect),
         ("tls", Self::Tls),
         ("timeout", Self::Timeout),
         ("too-large", Self::TooLarge),
         ("protocol", Self::Protocol),
+        ("denied", Self::Denied),
+        ("limit", Self::Limit),
     ];
 }
 
@@ -214,12 +227,17 @@ impl Cases {
 impl Case {
     /// The event, as the handler gets it.
     pub fn event(&self) -> Event {
-        let event = Event::new("event-1".into(), self.event, self.app.clone(), self.member.clone(), NOON);
-        Event { attributes: self.event_attributes.clone().into_iter().collect(), ..event }
+        self.event.clone()
     }
 
-    /// The cluster, as the handler sees it from `web1`.
+    /// The cluster, as the handler sees it.
     pub fn snapshot(&self) -> Snapshot {
+        let values = self.values.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect();
+        Snapshot { values, ..self.cluster.clone().unwrap_or_else(|| self.derived_cluster()) }
+    }
+
+    /// The cluster that follows from `wanted` and the like, as `web1` sees it.
+    fn derived_cluster(&self) -> Snapshot {
         let addresses = self.wanted.iter().chain(&self.claimed);
         let mut members: Vec<MemberInfo> =
             addresses.enumerate().map(|(index, address)| self.member_at(server_name(index), *address)).collect();
@@ -235,13 +253,13 @@ impl Case {
             endpoints,
             claimed: members.iter().map(|member| member.address).collect::<BTreeSet<_>>().into_iter().collect(),
         };
-        for name in [server_name(0)].into_iter().chain(self.member.clone()) {
+        for name in [server_name(0)].into_iter().chain(self.event.member.clone()) {
             if !members.iter().any(|member| member.name == name) {
                 members.push(self.member_at(name, IpAddr::V4(Ipv4Addr::LOCALHOST)));
             }
         }
-        for member in members.iter_mut().filter(|member| Some(&member.name) == self.member.as_ref()) {
-            member.state = match self.event {
+        for member in members.iter_mut().filter(|member| Some(&member.name) == self.event.member.as_ref()) {
+            member.state = match self.event.kind {
                 EventKind::MemberDown => MemberState::Down,
                 EventKind::MemberLeft => MemberState::Left,
                 _ => MemberState::Alive,
@@ -249,7 +267,7 @@ impl Case {
         }
         let node = members.iter().find(|member| member.name == server_name(0)).expect("it is there").clone();
         members.sort_by(|one, other| one.name.cmp(&other.name));
-        let app = self.app.clone().unwrap_or_else(default_app);
+        let app = self.event.app.clone().unwrap_or_else(default_app);
         let app_tags = self.servers.iter().map(|(name, server)| ((app.clone(), name.clone()), server.app_tags.clone()));
         let others = self.apps.iter().map(|app| (app.clone(), EndpointSet::default()));
         Snapshot {
@@ -257,7 +275,7 @@ impl Case {
             members,
             app_tags: app_tags.collect(),
             apps: others.chain([(app, own)]).collect(),
-            values: self.values.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?))).collect(),
+            values: BTreeMap::new(),
             revision: FIRST_REVISION.into(),
         }
     }

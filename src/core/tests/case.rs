@@ -14,9 +14,9 @@ fn case(lines: &str) -> picored_core::config::case::Case {
 #[test]
 fn missing_values_have_sensible_defaults() {
     let case = case("expect = { done = \"unchanged\" }");
-    assert_eq!((case.event, case.app.as_ref().unwrap().as_str()), (EventKind::Reconcile, "www"));
+    assert_eq!((case.event.kind, case.event.app.as_ref().unwrap().as_str()), (EventKind::Reconcile, "www"));
     assert_eq!(case.config, [("a".into(), "1".into()), ("b".into(), "2".into())].into());
-    assert_eq!(case.end, RunEnd::Done { changed: false, text: "*".into(), attributes: Vec::new() });
+    assert_eq!(case.end, Some(RunEnd::Done { changed: false, text: "*".into(), attributes: Vec::new() }));
     assert_eq!((&case.state_after, case.http.len()), (&None, 0));
     assert_eq!(case.event().time.rfc3339(), "2026-01-31T12:00:00.000Z");
 }
@@ -54,7 +54,7 @@ fn every_end_can_be_expected() {
         ("retry-after = \"1m\"", RunEnd::RetryAfter(Duration::from_secs(60), "*".into())),
         ("stopped = \"trap\", text = \"*x\"", RunEnd::Stopped(StopReason::Trap, "*x".into())),
     ] {
-        assert_eq!(case(&format!("expect = {{ {expect} }}")).end, end);
+        assert_eq!(case(&format!("expect = {{ {expect} }}")).end, Some(end));
     }
 }
 
@@ -102,7 +102,14 @@ fn each_mistake_has_its_place_and_a_remedy() {
         (http("request = \"get http://a\""), (5, 11), "methods are case-sensitive"),
         (http("request = \"GET a\""), (5, 11), "it does not start with http://"),
         (http("request = \"GET http://a\"\nstatus = 100"), (6, 10), "`status` is out of range"),
-        (http("request = \"GET http://a\"\nerror = \"denied\""), (6, 9), "there is no `error` \"denied\""),
+        (http("request = \"GET http://a\"\nerror = \"invalid\""), (6, 9), "there is no `error` \"invalid\""),
+        (http("request = \"GET http://a\"\nreason = \"b\""), (6, 10), "no effect without `error`"),
+        (http("request = \"GET http://a\"\nbody = \"\"\nbody_file = \"b\""), (7, 13), "cannot both be set"),
+        (http("request = \"GET http://a\"\nbody.hex = \"abc\""), (6, 12), "`hex` is not hexadecimal"),
+        (http("request = \"GET http://a\"\nheaders = [[\"a\"]]"), (6, 12), "an entry of `headers` is no pair"),
+        (format!("{HEAD}{GOOD}event = {{ kind = \"app-up\", time = \"noon\" }}"), (4, 35), "`time` is not a time"),
+        (format!("{HEAD}{GOOD}cluster.node = \"a\""), (4, 16), "`a` is not a member"),
+        (format!("{HEAD}{GOOD}port = 1\ncluster.node = \"a\""), (4, 8), "so `port` cannot be set as well"),
         (http("request = \"GET http://a\"\nerror = \"tls\"\nbody = \"\""), (6, 9), "so `body` cannot be set"),
         (http("request = \"GET http://a\"\ndelay = 2"), (6, 9), "`delay` is a number without a unit"),
         (format!("{HEAD}{GOOD}port = 65536"), (4, 8), "`port` is out of range"),

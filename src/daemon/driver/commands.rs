@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use picored_core::node::{BeatError, Held, HoldError, Input, Maintenance, ManualError, Notice, ValueError};
-use picored_core::types::event::{DeliveryId, EventKind, RunEnd};
+use picored_core::types::event::{DeliveryId, RunEnd};
 use picored_core::types::name::{AppName, HandlerName, HoldName, NodeName, ValueKey};
 use picored_core::types::tag::Text;
 use picored_core::types::value_status::ValueStatus;
@@ -44,6 +44,10 @@ impl Driver {
     fn handler_command(&mut self, call: HandlerCall) {
         match call {
             HandlerCall::Run(Call { args, reply, .. }) => self.run_manually(&args, reply),
+            HandlerCall::Record(Call { args, reply, .. }) => self.dry_run(&args.0, true, reply),
+            HandlerCall::LastFailure(Call { args, reply, .. }) => {
+                self.handlers.runs.failures.export(args.handler, reply)
+            }
             HandlerCall::Upgrade(Call { args, body, reply }) => {
                 self.change_handler(args.handler, Order::Upgrade(body, args.provenance), reply);
             }
@@ -84,7 +88,7 @@ impl Driver {
     fn run_manually(&mut self, run: &admin::Run, reply: Reply<admin::HandlerRun>) {
         let (handler, kind, app) = (&run.handler, run.event, run.app.as_ref());
         if run.dry_run {
-            return self.dry_run(handler, kind, app, reply);
+            return self.dry_run(run, false, reply);
         }
         match self.node.run_now(self.clock.now(), handler, kind, app) {
             Ok(delivery) => drop(self.asked.insert(delivery, reply)),
@@ -232,13 +236,8 @@ impl Driver {
     }
 
     /// Runs a handler beside its queue. This is safe because no request that writes is sent.
-    fn dry_run(
-        &mut self,
-        handler: &HandlerName,
-        kind: EventKind,
-        app: Option<&AppName>,
-        reply: Reply<admin::HandlerRun>,
-    ) {
+    fn dry_run(&mut self, run: &admin::Run, wants_case: bool, reply: Reply<admin::HandlerRun>) {
+        let (handler, kind, app) = (&run.handler, run.event, run.app.as_ref());
         let prepared = self.node.dry_run(self.clock.now(), handler, kind, app);
         let prepared = prepared.map_err(|error| not_run(&error)).and_then(|(event, snapshot)| {
             let conflict = |reason: &str| Refusal::new(StatusCode::CONFLICT, reason);
@@ -255,14 +254,20 @@ impl Driver {
             let _place = place;
             let begun = tokio::time::Instant::now();
             let scope = event.app.as_ref().map_or_else(|| handler.to_string(), ToString::to_string);
-            let (end, recorded) = loaded.dry_run(event, snapshot).await;
+            let (end, recorded, recording) = loaded.record_dry_run(event, snapshot).await;
+            let took = begun.elapsed();
+            let case = match recording.filter(|_| wants_case) {
+                Some(recording) => tokio::task::spawn_blocking(move || recording.to_case()).await.ok(),
+                None => None,
+            };
             let run = admin::HandlerRun {
                 handler: handler.to_string(),
                 event: kind.to_string(),
                 scope,
                 requests: recorded.requests,
                 calls: recorded.calls,
-                ..run_end(Some(&end), begun.elapsed())
+                case,
+                ..run_end(Some(&end), took)
             };
             let _ = reply.send(Ok(run));
         });

@@ -7,6 +7,7 @@ mod checks;
 mod commands;
 mod deliveries;
 mod deployment;
+mod failures;
 mod handlers;
 mod reload;
 mod runs;

@@ -8,18 +8,21 @@ use tokio::time::Instant;
 
 use super::Report;
 use super::deliveries::Word;
+use super::failures::Failures;
 use super::handlers::report;
 use crate::handler::Loaded;
+use crate::storage::state_dir::StateDir;
 use crate::telemetry::metrics::Metrics;
 
 pub(super) struct Runs {
+    pub(super) failures: Failures,
     metrics: Metrics,
     reports: mpsc::Sender<Report>,
 }
 
 impl Runs {
-    pub(super) fn new(metrics: Metrics, reports: mpsc::Sender<Report>) -> Self {
-        Self { metrics, reports }
+    pub(super) fn new(state: &StateDir, metrics: Metrics, reports: mpsc::Sender<Report>) -> Self {
+        Self { failures: Failures::new(state.recordings()), metrics, reports }
     }
 
     /// Starts a run that was due at `since`, and returns the report of its start.
@@ -29,11 +32,15 @@ impl Runs {
         let waited = queued + since.elapsed();
         let word = Word::Started(Box::new(delivery.clone()), waited, version);
         metrics.run_began(delivery.key.handler.as_str(), waited);
+        let failures = self.failures.clone();
         report(&self.reports, async move {
             let begun = Instant::now();
-            let end = loaded.run(delivery.event, delivery.attempt, snapshot).await;
+            let (end, failure) = loaded.run_and_record_failure(delivery.event, delivery.attempt, snapshot).await;
             let took = begun.elapsed();
             metrics.run_ended(delivery.key.handler.as_str(), took);
+            if let Some(recording) = failure {
+                failures.save(delivery.key.handler, recording);
+            }
             Report::Node(Input::RunDone { id: delivery.id, end, took, version: Some(version) })
         });
         word

@@ -26,7 +26,7 @@ const MAX_BYTES: usize = 64 << 10;
 /// Charged for each key on top of its length, so that empty values are not free.
 const ENTRY_BYTES: usize = 64;
 
-type Entries = BTreeMap<String, Arc<[u8]>>;
+pub(crate) type Entries = BTreeMap<String, Arc<[u8]>>;
 
 pub(crate) struct KeyValue {
     stored: Arc<Stored>,
@@ -82,7 +82,7 @@ impl Capability for KeyValue {
             (Mode::Live, Some(authority)) => (authority.stored.clone(), None),
             (Mode::DryRun, Some(authority)) => (Stored::in_memory(authority.stored.entries()), None),
             (Mode::Case(case), _) => {
-                let entries = case.state.iter().map(|(key, value)| (key.clone(), value.as_bytes().into()));
+                let entries = case.state.iter().map(|(key, value)| (key.clone(), value.as_slice().into()));
                 (Stored::in_memory(Arc::new(entries.collect())), case.state_after.clone())
             }
             _ => (Arc::default(), None),
@@ -91,6 +91,7 @@ impl Capability for KeyValue {
     }
 
     async fn finish(self, succeeded: bool, report: &mut Report) {
+        report.trace.state = self.view.base.clone();
         if succeeded {
             self.stored.commit(self.view).await;
         }

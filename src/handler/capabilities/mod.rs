@@ -22,7 +22,9 @@ use picored_core::types::snapshot::Snapshot;
 use wasmtime::component::{Linker, LinkerInstance};
 
 use crate::handler::egress::Egress;
+use crate::handler::recording::Trace;
 use crate::handler::runtime::store::State;
+use crate::handler::testing::case::replay::Replayed;
 use crate::handler::{Difference, Shared, Want};
 
 /// One host capability. A value is the capability's state during one run.
@@ -141,6 +143,10 @@ pub(crate) struct Report {
     pub(crate) call_differences: Vec<Difference>,
     /// Where the state after the run differs from the case.
     pub(crate) state_differences: Vec<Difference>,
+    /// How the guest has used the answers of a recorded failure.
+    pub(crate) replayed: Replayed,
+    /// What a live or dry run has read and sent.
+    pub(crate) trace: Trace,
 }
 
 /// Whether `section` grants a want of this kind and value, and if not, which lines would.

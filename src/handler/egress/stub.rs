@@ -38,6 +38,11 @@ impl Mode {
         self.stubs(false)
     }
 
+    /// Whether the capabilities collect a trace, from which the run can be recorded.
+    pub(crate) fn is_traced(&self) -> bool {
+        matches!(self, Self::Live | Self::DryRun)
+    }
+
     /// Whether a granted call gets a stubbed reply instead of leaving the daemon.
     pub(crate) fn stubs(&self, is_write: bool) -> bool {
         match self {

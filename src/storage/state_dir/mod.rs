@@ -16,6 +16,7 @@ mod inventory;
 mod key;
 mod members;
 mod orders;
+mod recordings;
 mod restart;
 mod space;
 mod values;
@@ -34,6 +35,7 @@ use crate::telemetry::events::history;
 
 use self::inventory::{Inventory, Moment};
 pub use self::orders::Terms;
+pub use self::recordings::Recordings;
 use self::writer::Writer;
 pub use components::Components;
 pub use generation::GENERATIONS_AHEAD;

@@ -45,7 +45,7 @@ pub(super) struct Handlers {
     is_started: bool,
     metrics: Metrics,
     reports: mpsc::Sender<Report>,
-    runs: Runs,
+    pub(super) runs: Runs,
 }
 
 /// An operator's order about a handler's versions.
@@ -84,7 +84,7 @@ impl Handlers {
         let mut to_load: Vec<_> = slots.values().map(|slot| &slot.config).collect();
         to_load.sort_by_key(|it| (!is_dns_handler(it), !matches!(it.source, Source::Builtin(_))));
         let to_load = to_load.into_iter().map(|handler| handler.name.clone()).collect();
-        let runs = Runs::new(metrics.clone(), reports.clone());
+        let runs = Runs::new(state, metrics.clone(), reports.clone());
         Self { host, state_dir, slots, to_load, is_started: false, metrics, reports, runs }
     }
 

@@ -1,33 +1,86 @@
 //! The `[[case.http]]` tables of a test case: their replies, and how a run's requests differ from them.
+//!
+//! Requests are matched in order. In a recorded failure, each gets the first unused answer that fits it.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::Full;
-use hyper::Method;
-use picored_core::config::case::{Exchange, NetworkError, Reply};
-use picored_core::permissions::policy::Target;
+use hyper::StatusCode;
+use picored_core::config::case::{Case, Exchange, NetworkError, Reply};
+use picored_core::permissions::policy::{Origin, Target};
 use serde_json::Value;
 
 use super::client::Request;
 use super::stub::StubReply;
 use crate::handler::egress::Kind;
+use crate::handler::runtime::text::{SHORT, clean};
 use crate::handler::testing::case::compare::{Difference, NOTHING, fits, json};
+use crate::handler::testing::case::replay::Replayed;
 
-/// A request that the guest made, and the error that it got, if any.
+/// A request that the guest made.
 pub(super) struct Sent {
     pub(super) request: Request,
+    /// The index of the case's exchange that answered it.
+    pub(super) exchange: Option<usize>,
+    /// The error that it got.
     pub(super) error: Option<Kind>,
 }
 
-/// The case's reply and its delay, if this is the request that it expects next.
-pub(super) fn reply(expected: Option<&Exchange>, method: &Method, target: &Target) -> (Duration, StubReply) {
-    let expected = expected.filter(|it| it.method.as_str() == method.as_str() && it.target == *target);
-    let Some(Exchange { answer, .. }) = expected else {
-        return (Duration::ZERO, Err(Kind::Protocol.because("the case has no such request here")));
+/// The case's reply to `sent[index]`, and its delay.
+pub(super) fn reply(case: &Case, sent: &mut [Sent], index: usize) -> (Duration, StubReply) {
+    let request = &sent[index].request;
+    let is_replay = case.recorded_failure.is_some();
+    let mut exchanges = case.http.iter().enumerate().filter(|(_, it)| is_same(it, request));
+    let is_unused = |at: usize| sent.iter().all(|other| other.exchange != Some(at));
+    let found = match is_replay {
+        true => exchanges.find(|(at, it)| is_unused(*at) && message("", it, request).is_empty()),
+        false => exchanges.find(|(at, _)| *at == index),
     };
-    let reply = answer.reply.as_ref().map_err(|error| kind(*error).because("as the case has it"));
+    let Some((at, Exchange { answer, .. })) = found else {
+        let reply = match is_replay && is_write(request) {
+            true => Ok(no_content()),
+            false => Err(Kind::Protocol.because("the case has no such request here")),
+        };
+        return (Duration::ZERO, reply);
+    };
+    sent[index].exchange = Some(at);
+    let reply = answer.reply.as_ref().map_err(|error| kind(*error).because(&answer.reason));
     (answer.delay, reply.and_then(response))
+}
+
+/// The reply to a write that is neither sent nor in a case.
+pub(super) fn no_content() -> hyper::Response<Full<Bytes>> {
+    let mut response = hyper::Response::default();
+    *response.status_mut() = StatusCode::NO_CONTENT;
+    response
+}
+
+fn is_write(request: &Request) -> bool {
+    !matches!(request.method.as_str(), "GET" | "HEAD" | "OPTIONS")
+}
+
+/// Reports how the requests have used the answers of a recorded failure.
+pub(super) fn replayed(exchanges: &[Exchange], sent: &[Sent], replayed: &mut Replayed) {
+    for (index, exchange) in exchanges.iter().enumerate() {
+        let is_used = sent.iter().any(|sent| sent.exchange == Some(index));
+        let is_error = !exchange.answer.reply.as_ref().is_ok_and(|reply| reply.status < 400);
+        replayed.got_error |= is_used && is_error;
+        replayed.skipped_response |= !is_used && !is_error;
+    }
+    for Sent { request, error, .. } in sent.iter().filter(|sent| sent.exchange.is_none()) {
+        let similar = exchanges.iter().find(|exchange| is_same(exchange, request));
+        let difference = similar.and_then(|exchange| message("", exchange, request).into_iter().next());
+        let why =
+            difference.map_or("is not recorded".to_owned(), |it| format!("differs from the recording{}", it.place));
+        let fate = match error {
+            None => format!("{why}, and gets 204"),
+            Some(Kind::Protocol) => format!("{why}, and gets an error"),
+            Some(kind) => format!("is refused: {}", kind.as_str()),
+        };
+        replayed.lacks_response |= matches!(error, None | Some(Kind::Protocol));
+        replayed.unrecorded.push(clean(&format!("{} {}", request.method, request.url), SHORT) + " " + &fate);
+    }
 }
 
 fn response(reply: &Reply) -> StubReply {
@@ -47,6 +100,8 @@ fn kind(error: NetworkError) -> Kind {
         NetworkError::Timeout => Kind::Timeout,
         NetworkError::TooLarge => Kind::TooLarge,
         NetworkError::Protocol => Kind::Protocol,
+        NetworkError::Denied => Kind::Denied,
+        NetworkError::Limit => Kind::Limit,
     }
 }
 
@@ -55,9 +110,12 @@ pub(super) fn differences(expected: &[Exchange], sent: &[Sent]) -> Vec<Differenc
     let mut found = Vec::new();
     for index in 0..sent.len().max(expected.len()) {
         let place = format!("request {}", index + 1);
+        let is_allowed = |expected: &Exchange, sent: &Sent| {
+            sent.error != Some(Kind::Denied) || expected.answer.reply == Err(NetworkError::Denied)
+        };
         match (expected.get(index), sent.get(index)) {
-            (Some(expected), Some(sent)) if is_same(expected, &sent.request) && sent.error != Some(Kind::Denied) => {
-                message(&place, expected, &sent.request, &mut found);
+            (Some(expected), Some(sent)) if is_same(expected, &sent.request) && is_allowed(expected, sent) => {
+                found.extend(message(&place, expected, &sent.request));
             }
             (expected, sent) => {
                 let expected = expected.map_or(NOTHING.into(), |it| line(it.method.as_str(), Some(&it.target), ""));
@@ -69,8 +127,14 @@ pub(super) fn differences(expected: &[Exchange], sent: &[Sent]) -> Vec<Differenc
 }
 
 fn is_same(expected: &Exchange, request: &Request) -> bool {
-    let target = Target::canonical(&request.url);
-    expected.method.as_str() == request.method && target.is_ok_and(|target| target == expected.target)
+    let is_target = |target: Target| match expected.is_pattern {
+        true => {
+            Origin::of(&expected.target).matches(&target)
+                && fits(expected.target.path_and_query(), target.path_and_query())
+        }
+        false => target == expected.target,
+    };
+    expected.method.as_str() == request.method && Target::canonical(&request.url).is_ok_and(is_target)
 }
 
 /// A request's first line, in the form that is compared where it has one.
@@ -91,7 +155,8 @@ fn describe(sent: &Sent) -> String {
 }
 
 /// Headers and body.
-fn message(place: &str, expected: &Exchange, request: &Request, found: &mut Vec<Difference>) {
+fn message(place: &str, expected: &Exchange, request: &Request) -> Vec<Difference> {
+    let mut found = Vec::new();
     for (name, pattern) in &expected.headers {
         let values = request.headers.iter().filter(|(other, _)| other.eq_ignore_ascii_case(name));
         let values: Vec<_> = values.map(|(_, value)| String::from_utf8_lossy(value)).collect();
@@ -100,9 +165,14 @@ fn message(place: &str, expected: &Exchange, request: &Request, found: &mut Vec<
             found.push(Difference::new(format!("{place}, header {name}"), pattern, there));
         }
     }
-    let Some(expected) = &expected.body else { return };
+    for (name, value) in request.headers.iter().filter(|_| expected.has_all_headers) {
+        if !expected.headers.iter().any(|(listed, _)| listed.eq_ignore_ascii_case(name)) {
+            found.push(Difference::new(format!("{place}, header {name}"), NOTHING, String::from_utf8_lossy(value)));
+        }
+    }
+    let Some(expected) = &expected.body else { return found };
     match (serde_json::from_str::<Value>(expected), serde_json::from_slice::<Value>(&request.body)) {
-        (Ok(expected), Ok(there)) => json(&format!("{place}, body"), "", &expected, &there, found),
+        (Ok(expected), Ok(there)) => json(&format!("{place}, body"), "", &expected, &there, &mut found),
         _ => {
             let there = String::from_utf8_lossy(&request.body);
             if !fits(expected, &there) {
@@ -110,6 +180,7 @@ fn message(place: &str, expected: &Exchange, request: &Request, found: &mut Vec<
             }
         }
     }
+    found
 }
 
 #[cfg(test)]
@@ -127,7 +198,7 @@ mod tests {
             .map(|(method, url, body)| {
                 let headers = vec![("X-Key".to_owned(), b"value".to_vec())];
                 let (method, url, body) = ((*method).to_owned(), (*url).to_owned(), (*body).to_owned().into());
-                Sent { request: Request { method, url, headers, body }, error: None }
+                Sent { request: Request { method, url, headers, body }, exchange: None, error: None }
             })
             .collect();
         super::differences(&case.http, &sent).into_iter().map(|it| [it.place, it.expected, it.found]).collect()

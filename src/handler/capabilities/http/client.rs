@@ -28,6 +28,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::limits::HttpLimits;
 use super::queue::{Queue, Slot};
 use super::stub::Stub;
+use super::trace::Tracer;
 use super::write_lock::WriteLocks;
 use crate::handler::capabilities::Run;
 use crate::handler::egress::secrets::{Known, auth};
@@ -80,6 +81,7 @@ pub(super) struct Client {
     metrics: HandlerMetrics,
     tls: Arc<Tls>,
     pub(super) stub: Stub,
+    pub(super) tracer: Tracer,
     queue: Queue,
     write_locks: WriteLocks,
     /// Bytes of all responses' bodies. Each chunk is counted before it is stored, so parallel responses share the limit.
@@ -99,6 +101,7 @@ impl Client {
             metrics: run.host.metrics.of_handler(run.handler.as_str()),
             tls: run.host.tls(),
             stub: Stub::new(run.egress.mode()),
+            tracer: Tracer::new(run.egress.mode()),
             queue: Queue::new(limits.requests, run.egress.mode()),
             write_locks: WriteLocks::default(),
             received: AtomicUsize::new(0),
@@ -142,6 +145,7 @@ impl Client {
         self.egress.clock().halt_if_expired().await;
         self.egress.mode().record_attempt();
         let index = self.stub.record_request(&request, self.egress.secrets());
+        let traced = self.tracer.begin(&request);
         let target = Target::canonical(&request.url);
         let mut delay = Duration::ZERO;
         let result = self.count_error(self.check_and_send(index, request, &mut delay).await);
@@ -149,6 +153,7 @@ impl Client {
         let known = target.map(|target| self.egress.secrets().sent_to(&target, &self.grants)).unwrap_or_default();
         let result = self.redacted(&known, result).await;
         self.stub.record_result(index, &result, self.egress.secrets());
+        self.tracer.end(traced, &result);
         Ended { outcome: result, at: self.queue.leave(slot, delay) }
     }
 
@@ -173,7 +178,7 @@ impl Client {
         };
         let is_write = !matches!(*message.method(), Method::GET | Method::HEAD | Method::OPTIONS);
         if self.egress.mode().stubs(is_write) {
-            let (delay, reply) = self.stub.reply(index, message.method(), &target);
+            let (delay, reply) = self.stub.reply(index);
             *simulated_delay = delay.min(self.limits.total);
             if delay > self.limits.total {
                 return Err(late());

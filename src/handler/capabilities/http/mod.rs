@@ -2,7 +2,7 @@
 //!
 //! Both interfaces end in `client`. `stub` has the replies and records of dry runs, and `case` those of test cases.
 //! `queue` limits the requests in flight, `started` holds those of `http.start`, and `write_lock` keeps the writes of
-//! different handlers apart.
+//! different handlers apart. `trace` keeps the requests and answers for a recording.
 
 mod case;
 mod client;
@@ -10,6 +10,7 @@ pub(crate) mod limits;
 mod queue;
 mod started;
 mod stub;
+mod trace;
 mod wasi_http;
 mod write_lock;
 
@@ -64,6 +65,8 @@ impl Capability for Http {
 
     async fn finish(self, _: bool, report: &mut Report) {
         self.client.stub.report(report);
+        self.client.tracer.report(&mut report.trace);
+        report.trace.secrets = Some(self.client.egress().secrets().clone());
     }
 }
 

@@ -8,9 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::Full;
-use hyper::{Method, StatusCode};
 use picored_core::config::case::Case;
-use picored_core::permissions::policy::{MAX_URL_LEN, Target};
+use picored_core::permissions::policy::MAX_URL_LEN;
 use picored_core::types::dry_run::RecordedRequest;
 
 use super::case::{self, Sent};
@@ -49,63 +48,63 @@ impl Stub {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records a request before it is validated, and returns its index.
+    /// Records a request before it is validated, and returns the index by which the other methods refer to it.
     pub(super) fn record_request(&self, request: &Request, secrets: &Secrets) -> usize {
-        fn push<T>(list: &mut Vec<T>, entry: T) -> usize {
-            list.push(entry);
-            list.len() - 1
-        }
         match &mut *self.transcript() {
             Transcript::Off => 0,
-            Transcript::DryRun(requests) => push(requests, redacted(request, secrets)),
-            Transcript::Case(_, sent) => push(sent, Sent { request: request.clone(), error: None }),
+            Transcript::DryRun(requests) => {
+                requests.push(redacted(request, secrets));
+                requests.len() - 1
+            }
+            Transcript::Case(_, sent) => {
+                sent.push(Sent { request: request.clone(), exchange: None, error: None });
+                sent.len() - 1
+            }
         }
     }
 
     /// Records that the request really leaves the daemon.
     pub(super) fn record_sent(&self, index: usize) {
-        if let Transcript::DryRun(requests) = &mut *self.transcript()
-            && let Some(request) = requests.get_mut(index)
-        {
-            request.sent = true;
+        if let Transcript::DryRun(requests) = &mut *self.transcript() {
+            requests[index].sent = true;
         }
     }
 
     /// The reply to a granted request that is not sent, and how long it would take.
-    pub(super) fn reply(&self, index: usize, method: &Method, target: &Target) -> (Duration, StubReply) {
-        if let Transcript::Case(case, _) = &*self.transcript() {
-            return case::reply(case.http.get(index), method, target);
+    pub(super) fn reply(&self, index: usize) -> (Duration, StubReply) {
+        match &mut *self.transcript() {
+            Transcript::Case(case, sent) => case::reply(case, sent, index),
+            _ => (Duration::ZERO, Ok(case::no_content())),
         }
-        let mut done = hyper::Response::default();
-        *done.status_mut() = StatusCode::NO_CONTENT;
-        (Duration::ZERO, Ok(done))
     }
 
-    /// Records what the guest receives.
+    /// Records what the guest receives. A test case also logs it.
     pub(super) fn record_result(&self, index: usize, result: &Result<Response, EgressError>, secrets: &Secrets) {
+        let answer = || match result {
+            Ok(response) => response.status.as_u16().to_string(),
+            Err(error) => secrets.scrub(&error.to_string()).into_owned(),
+        };
         match &mut *self.transcript() {
             Transcript::Off => {}
-            Transcript::DryRun(requests) => {
-                if let Some(request) = requests.get_mut(index) {
-                    request.answer = match result {
-                        Ok(response) => response.status.as_u16().to_string(),
-                        Err(error) => secrets.scrub(&error.to_string()).into_owned(),
-                    };
-                }
-            }
+            Transcript::DryRun(requests) => requests[index].answer = answer(),
             Transcript::Case(_, sent) => {
-                if let Some(sent) = sent.get_mut(index) {
-                    sent.error = result.as_ref().err().map(|error| error.kind);
-                }
+                sent[index].error = result.as_ref().err().map(|error| error.kind);
+                let RecordedRequest { method, url, body, .. } = redacted(&sent[index].request, secrets);
+                let sends = Some(body).filter(|body| !body.is_empty());
+                tracing::info!(target: "picored::guest", sends, "{method} {url} -> {}", answer());
             }
         }
     }
 
+    /// Ends the transcript. Requests that the guest has abandoned may still end afterwards.
     pub(super) fn report(&self, report: &mut Report) {
-        match &mut *self.transcript() {
+        match std::mem::replace(&mut *self.transcript(), Transcript::Off) {
             Transcript::Off => {}
-            Transcript::DryRun(requests) => report.requests.append(requests),
-            Transcript::Case(case, sent) => report.call_differences.extend(case::differences(&case.http, sent)),
+            Transcript::DryRun(requests) => report.requests = requests,
+            Transcript::Case(case, sent) if case.recorded_failure.is_some() => {
+                case::replayed(&case.http, &sent, &mut report.replayed);
+            }
+            Transcript::Case(case, sent) => report.call_differences.extend(case::differences(&case.http, &sent)),
         }
     }
 }

@@ -1,6 +1,9 @@
 //! The `[[case.file]]` and `[[case.action]]` tables of a test case: their replies, and how a run's calls differ from them.
 //!
-//! Writes are matched with the files in order, and runs with the actions.
+//! Writes are matched with the files in order, and runs with the actions. In a recorded failure they are matched by
+//! content, and a call that it lacks succeeds if it has the right shape.
+
+use std::collections::BTreeSet;
 
 use picored_core::config::case::{Case, ExpectedAction, ExpectedFile, StubError};
 use picored_core::permissions::shape::Members;
@@ -8,7 +11,12 @@ use serde_json::Value;
 
 use super::{Call, Error};
 use crate::apply::ErrorKind;
+use crate::handler::capabilities::Report;
+use crate::handler::runtime::text::{SHORT, clean};
 use crate::handler::testing::case::compare::{Difference, NOTHING, fits};
+
+/// How much of a text or of arguments is logged.
+const MAX_LOGGED_BYTES: usize = 4 << 10;
 
 /// A call that the guest made, and the error that it got, if any.
 struct Made<T> {
@@ -17,51 +25,106 @@ struct Made<T> {
     error: Option<Error>,
 }
 
+/// The writes or the runs.
+#[derive(Default)]
+struct Calls<T> {
+    made: Vec<Made<T>>,
+    /// The entries of a recorded failure that have answered a call.
+    used: BTreeSet<usize>,
+}
+
+impl<T> Calls<T> {
+    /// The entry that answers the next call, out of those with its name.
+    fn entry<'c, E>(
+        &mut self,
+        case: &Case,
+        mut named: impl Iterator<Item = (usize, &'c E)>,
+        is_same: impl Fn(&E) -> bool,
+    ) -> Option<&'c E> {
+        let found = match case.recorded_failure {
+            Some(_) => named.find(|(index, entry)| is_same(entry) && self.used.insert(*index)),
+            None => named.find(|(index, _)| *index == self.made.len()),
+        };
+        found.map(|(_, entry)| entry)
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Transcript {
-    files: Vec<Made<String>>,
-    actions: Vec<Made<Vec<String>>>,
+    files: Calls<String>,
+    actions: Calls<Vec<String>>,
+    unrecorded: Vec<String>,
+    got_error: bool,
 }
 
 impl Transcript {
     /// The case's reply to a granted call.
-    pub(super) fn reply(&self, case: &Case, call: &Call, members: &Members) -> Result<bool, Error> {
+    pub(super) fn reply(&mut self, case: &Case, call: &Call, members: &Members) -> Result<bool, Error> {
         let error = |kind: ErrorKind, reason: String| Error { kind: kind.as_str().to_owned(), reason };
-        let unexpected = || error(ErrorKind::Failed, "the case has no such call here".to_owned());
-        let (admitted, stub, is_changed) = match call {
-            Call::Put { file, text } => {
-                let expected = case.files.get(self.files.len()).filter(|it| it.name.as_str() == file);
-                let ExpectedFile { rules, error, is_changed, .. } = expected.ok_or_else(unexpected)?;
-                (rules.admit(text, Some(members)), error, *is_changed)
+        let (admitted, entry) = match call {
+            Call::Put { file, text: written } => {
+                let named = || case.files.iter().enumerate().filter(|(_, it)| it.name.as_str() == file);
+                let is_same = |it: &ExpectedFile| it.text.as_ref().is_none_or(|it| text("", it, written).is_none());
+                let entry = self.files.entry(case, named(), is_same);
+                let rules = entry.or_else(|| Some(named().next()?.1)).map(|it| &it.rules);
+                (rules.map(|it| it.admit(written, Some(members))), entry.map(|it| (&it.error, it.is_changed)))
             }
-            Call::Run { action, arguments } => {
-                let expected = case.actions.get(self.actions.len()).filter(|it| it.name.as_str() == action);
-                let ExpectedAction { rules, error, .. } = expected.ok_or_else(unexpected)?;
-                (rules.as_ref().map_or(Ok(()), |rules| rules.admit(arguments, Some(members))), error, true)
+            Call::Run { action, arguments: given } => {
+                let named = || case.actions.iter().enumerate().filter(|(_, it)| it.name.as_str() == action);
+                let is_same =
+                    |it: &ExpectedAction| it.arguments.as_ref().is_none_or(|it| arguments("", it, given).is_none());
+                let entry = self.actions.entry(case, named(), is_same);
+                let rules = entry.or_else(|| Some(named().next()?.1)).and_then(|it| it.rules.as_ref());
+                (rules.map(|it| it.admit(given, Some(members))), entry.map(|it| (&it.error, true)))
             }
         };
-        admitted.map_err(|refusal| error(ErrorKind::Shape, refusal.to_string()))?;
-        match stub {
-            Some(StubError { kind, reason }) => Err(Error { kind: (*kind).to_owned(), reason: reason.clone() }),
-            None => Ok(is_changed),
+        if entry.is_none() && case.recorded_failure.is_none() {
+            return Err(error(ErrorKind::Failed, "the case has no such call here".to_owned()));
+        }
+        admitted.transpose().map_err(|refusal| error(ErrorKind::Shape, refusal.to_string()))?;
+        match entry {
+            Some((Some(StubError { kind, reason }), _)) => {
+                self.got_error = true;
+                Err(Error { kind: (*kind).to_owned(), reason: reason.clone() })
+            }
+            Some((None, is_changed)) => Ok(is_changed),
+            None => {
+                let (named, name) = call.subject();
+                self.unrecorded.push(format!("{} {name} is not recorded like this, and succeeds", named.as_str()));
+                Ok(true)
+            }
         }
     }
 
     pub(super) fn record(&mut self, call: Call, result: &Result<bool, Error>) {
         let error = result.as_ref().err().cloned();
+        let answer = || error.as_ref().map_or("ok".to_owned(), |it| format!("{}: {}", it.kind, it.reason));
         match call {
-            Call::Put { file, text } => self.files.push(Made { name: file, content: text, error }),
-            Call::Run { action, arguments } => self.actions.push(Made { name: action, content: arguments, error }),
+            Call::Put { file, text } => {
+                let shown = clean(&text, MAX_LOGGED_BYTES);
+                tracing::info!(target: "picored::guest", text = shown, "file {} -> {}", clean(&file, SHORT), answer());
+                self.files.made.push(Made { name: file, content: text, error });
+            }
+            Call::Run { action, arguments } => {
+                let shown = clean(&format!("{action} {arguments:?}"), MAX_LOGGED_BYTES);
+                tracing::info!(target: "picored::guest", "action {shown} -> {}", answer());
+                self.actions.made.push(Made { name: action, content: arguments, error });
+            }
         }
     }
 
-    pub(super) fn differences(&self, case: &Case) -> Vec<Difference> {
+    pub(super) fn report(self, case: &Case, report: &mut Report) {
+        if case.recorded_failure.is_some() {
+            report.replayed.unrecorded.extend(self.unrecorded);
+            report.replayed.got_error |= self.got_error;
+            return;
+        }
         let files: Vec<_> = case.files.iter().map(|it| (it.name.as_str(), &it.text, &it.error)).collect();
         let actions: Vec<_> = case.actions.iter().map(|it| (it.name.as_str(), &it.arguments, &it.error)).collect();
-        let files = compare("file", &files, &self.files, |place, expected, found| text(place, expected, found));
+        let files = compare("file", &files, &self.files.made, |place, expected, found| text(place, expected, found));
         let actions =
-            compare("action", &actions, &self.actions, |place, wanted, found| arguments(place, wanted, found));
-        [files, actions].concat()
+            compare("action", &actions, &self.actions.made, |place, wanted, found| arguments(place, wanted, found));
+        report.call_differences.extend([files, actions].concat());
     }
 }
 
@@ -76,8 +139,12 @@ fn compare<T>(
     for index in 0..expected.len().max(made.len()) {
         let (place, made) = (format!("{kind} {}", index + 1), made.get(index));
         let is_denied = |made: &Made<T>| made.error.as_ref().is_some_and(|it| it.kind == ErrorKind::Denied.as_str());
+        let expects_denial =
+            |stub: &Option<StubError>| stub.as_ref().is_some_and(|it| it.kind == ErrorKind::Denied.as_str());
         match (expected.get(index), made) {
-            (Some((name, wanted, stub)), Some(made)) if *name == made.name && !is_denied(made) => {
+            (Some((name, wanted, stub)), Some(made))
+                if *name == made.name && (!is_denied(made) || expects_denial(stub)) =>
+            {
                 found.extend(wanted.as_ref().and_then(|wanted| content(&place, wanted, &made.content)));
                 // The guest may ignore a refusal, but the case must expect it.
                 if let Some(Error { kind, reason }) = &made.error

@@ -23,6 +23,7 @@ use super::{Capability, Report, Run};
 use crate::apply::{self, Client, ErrorKind};
 use crate::handler::egress::Egress;
 use crate::handler::egress::stub::Mode;
+use crate::handler::recording::TracedCall;
 use crate::handler::runtime::bindings::picored::handler::local::{self, Error};
 use crate::handler::runtime::store::State;
 use crate::handler::runtime::text::{SHORT, abridge, clean};
@@ -31,14 +32,16 @@ use crate::handler::runtime::text::{SHORT, abridge, clean};
 const MAX_CALLS: usize = 100;
 /// Writes of one file in one run, because each may reload a service.
 const MAX_WRITES_PER_FILE: usize = 4;
+/// The texts and arguments of one run that are kept for a recording.
+const MAX_TRACED_BYTES: usize = 1 << 20;
 /// How much of a reason the guest gets: little enough that its outcome can quote all of it.
 const MAX_REASON_BYTES: usize = SHORT * 3 / 4;
 
 /// The `[file]` and `[action]` sections of a config, and the way to the privileged part.
 #[derive(Debug)]
 pub struct Managed {
-    files: BTreeMap<FileName, ManagedFile>,
-    actions: BTreeMap<ActionName, Action>,
+    pub(crate) files: BTreeMap<FileName, ManagedFile>,
+    pub(crate) actions: BTreeMap<ActionName, Action>,
     client: Client,
 }
 
@@ -51,7 +54,7 @@ impl Managed {
 }
 
 /// A call as the guest made it.
-enum Call {
+pub(crate) enum Call {
     Put { file: String, text: String },
     Run { action: String, arguments: Vec<String> },
 }
@@ -61,6 +64,16 @@ impl Call {
         match self {
             Self::Put { file, .. } => (Named::File, file),
             Self::Run { action, .. } => (Named::Action, action),
+        }
+    }
+
+    /// The bytes of memory that the call holds.
+    fn size(&self) -> usize {
+        match self {
+            Self::Put { file, text } => file.len() + text.len(),
+            Self::Run { action, arguments } => {
+                action.len() + arguments.iter().map(|word| size_of_val(word) + word.len()).sum::<usize>()
+            }
         }
     }
 }
@@ -83,6 +96,9 @@ pub(crate) struct Local {
     output: Vec<(String, String)>,
     dry_run: dry_run::Transcript,
     case: case::Transcript,
+    traced: Vec<TracedCall>,
+    /// The size of all calls, also of those that `traced` had no room for.
+    traced_bytes: usize,
 }
 
 impl Capability for Local {
@@ -105,6 +121,8 @@ impl Capability for Local {
             output: Vec::new(),
             dry_run: dry_run::Transcript::default(),
             case: case::Transcript::default(),
+            traced: Vec::new(),
+            traced_bytes: 0,
         }
     }
 
@@ -112,8 +130,10 @@ impl Capability for Local {
         report.output = self.output;
         report.calls = self.dry_run.into_calls();
         if let Mode::Case(case) = self.egress.mode() {
-            report.call_differences.extend(self.case.differences(case));
+            self.case.report(case, report);
         }
+        (report.trace.calls, report.trace.managed) = (self.traced, self.managed);
+        report.trace.is_truncated |= self.traced_bytes > MAX_TRACED_BYTES;
     }
 }
 
@@ -149,11 +169,23 @@ impl Local {
         self.calls += 1;
         let result = self.check_and_make(&call).await;
         match self.egress.mode() {
-            Mode::DryRun => self.dry_run.record(&call, &result, self.egress.secrets()),
+            Mode::Live => self.trace(call, &result),
+            Mode::DryRun => {
+                self.dry_run.record(&call, &result, self.egress.secrets());
+                self.trace(call, &result);
+            }
             Mode::Case(_) => self.case.record(call, &result),
-            Mode::Describe | Mode::Live | Mode::TestNotice | Mode::Preflight(_) => {}
+            Mode::Describe | Mode::TestNotice | Mode::Preflight(_) => {}
         }
         result
+    }
+
+    fn trace(&mut self, call: Call, result: &Result<bool, Error>) {
+        self.traced_bytes += call.size();
+        if self.traced_bytes <= MAX_TRACED_BYTES {
+            let result = result.clone().map_err(|Error { kind, reason }| (kind, reason));
+            self.traced.push(TracedCall { call, result });
+        }
     }
 
     async fn check_and_make(&mut self, call: &Call) -> Result<bool, Error> {

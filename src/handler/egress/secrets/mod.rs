@@ -26,6 +26,8 @@ use tokio::time::Instant;
 
 pub use self::value::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError};
 
+pub(crate) use self::redact::MARK;
+
 use self::redact::Needles;
 use self::value::Value;
 use crate::handler::egress::blocking;
@@ -167,6 +169,13 @@ impl Secrets {
         }
         let (known, body) = (known.clone(), body.clone());
         blocking(&self.scan_permit, move || Ok(known.scrub_bytes(&body))).await
+    }
+
+    /// All secrets, and `more` values of at least [`MIN_SECRET_BYTES`]. Only for output to operators.
+    pub(crate) fn known_with<'v>(&self, more: impl Iterator<Item = &'v [u8]>) -> Known {
+        let Known(mut needles) = self.known(|_| true);
+        needles.extend(more.map(|value| Arc::new(Needles::new(value))));
+        Known(needles)
     }
 
     fn known(&self, include: impl Fn(&SecretName) -> bool) -> Known {

@@ -13,7 +13,7 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use zeroize::Zeroizing;
 
 /// The replacement for a secret.
-const MARK: &[u8] = b"[secret]";
+pub(crate) const MARK: &[u8] = b"[secret]";
 /// The shortest remainder of a truncated secret that is detected.
 const MIN_FRAGMENT_BYTES: usize = 4;
 /// The length of the needle prefix that is matched first: as many bytes as fit in a `u64`. No encoding of a secret is

@@ -33,9 +33,10 @@ impl Difference {
 /// The differences in how the run ended.
 pub(super) fn outcome(case: &Case, end: &RunEnd) -> Vec<Difference> {
     let mut found = Vec::new();
-    if named(&case.end) != named(end) || !fits(case.end.text(), end.text()) {
-        let whole = |end: &RunEnd| format!("{}: {}", named(end), end.text());
-        found.push(Difference::new("end", whole(&case.end), whole(end)));
+    if let Some(expected) = &case.end
+        && (named(expected) != named(end) || !fits(expected.text(), end.text()))
+    {
+        found.push(Difference::new("end", whole(expected), whole(end)));
     }
     if let RunEnd::Done { attributes, .. } = end {
         for (key, expected) in &case.attributes {
@@ -72,6 +73,7 @@ pub(crate) fn json(place: &str, path: &str, expected: &Value, there: &Value, fou
             }
         }
         (Value::String(expected), Value::String(there)) if fits(expected, there) => {}
+        (Value::String(expected), Value::Number(_)) if expected == "*" => {}
         // 30 and 30.0 are one number, and some languages write the one for the other.
         (Value::Number(expected), Value::Number(there)) if expected.as_f64() == there.as_f64() => {}
         _ if expected == there => {}
@@ -81,6 +83,11 @@ pub(crate) fn json(place: &str, path: &str, expected: &Value, there: &Value, fou
 
 fn at(place: &str, path: &str) -> String {
     if path.is_empty() { place.to_owned() } else { format!("{place} at {path}") }
+}
+
+/// How a run ended, with its text.
+pub(super) fn whole(end: &RunEnd) -> String {
+    format!("{}: {}", named(end), end.text())
 }
 
 /// How a run ended, without its text.

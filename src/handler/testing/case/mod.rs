@@ -1,10 +1,11 @@
 //! Runs one test case: the real component in the real sandbox, with the case's replies instead of the network.
 //!
 //! Nothing is sent and nothing waits. `compare` finds the differences, and `fields` checks whether the cases would notice
-//! a changed response. Called by `picored handler test` and by the tests of the stock handlers.
+//! a changed response. `replay` judges recorded failures. Called by `picored handler test` and by the tests of the stock handlers.
 
 pub(crate) mod compare;
 mod fields;
+pub(crate) mod replay;
 
 use std::collections::BTreeSet;
 use std::str::FromStr;
@@ -19,20 +20,43 @@ pub use self::compare::Difference;
 use crate::handler::Loaded;
 use crate::handler::egress::stub::Mode;
 
+/// The result of one case.
+#[derive(Debug, Default)]
+pub struct Verdict {
+    /// Where the run differs from the case, calls first because the others often follow from them. Empty if it passed.
+    pub differences: Vec<Difference>,
+    /// What the replay of a recorded failure had to assume.
+    pub notes: Vec<String>,
+}
+
 impl Loaded {
-    /// Runs `case` and returns the differences, calls first because the others often follow from them. The handler's
-    /// own config, grants and data are not used.
+    /// The differences of [`Loaded::judge`].
     pub async fn test(self: &Arc<Self>, case: &Case) -> Vec<Difference> {
+        self.judge(case).await.differences
+    }
+
+    /// Runs `case`. The handler's own config, grants and data are not used.
+    pub async fn judge(self: &Arc<Self>, case: &Case) -> Verdict {
         let section = Arc::new(Handler {
             config: case.config.clone(),
+            timeout: case.timeout.unwrap_or(self.handler().timeout),
             values: case.values.keys().cloned().collect(),
             files: self.granted(Named::File, case, &case.granted_files, case.files.iter().map(|file| &file.name)),
             actions: self.granted(Named::Action, case, &case.granted_actions, case.actions.iter().map(|it| &it.name)),
             ..self.handler().clone()
         });
         let mode = Mode::Case(Arc::new(case.clone()));
-        let (end, report) = self.run_in(mode, section, case.event(), 1, Arc::new(case.snapshot())).await;
-        [report.call_differences, compare::outcome(case, &end), report.state_differences].concat()
+        let (end, report) = self.run_in(mode, section, case.event(), case.attempt, Arc::new(case.snapshot())).await;
+        tracing::info!(target: "picored::guest", "ended as {}", compare::whole(&end));
+        let differences = [report.call_differences, compare::outcome(case, &end), report.state_differences].concat();
+        let mut verdict = Verdict { differences, notes: report.replayed.unrecorded.clone() };
+        if let (Some(recorded), None) = (&case.recorded_failure, &case.end) {
+            match replay::judge(recorded, &end, &report.replayed) {
+                Ok(note) => verdict.notes.extend(note),
+                Err(difference) => verdict.differences.push(difference),
+            }
+        }
+        verdict
     }
 
     /// The files or actions that a case grants: those that it lists, and those that the component asks for. If the

@@ -22,8 +22,8 @@ pub(super) const FILE_KEYS: [&str; 7] = ["name", "text", "lines", "allow_empty",
 pub(super) const ACTION_KEYS: [&str; 5] = ["name", "arguments", "shapes", "error", "reason"];
 pub(super) const VALUE_KEYS: [&str; 2] = ["text", "revision"];
 
-/// The errors that a case can stub. The others come from the call itself.
-const ERRORS: [&str; 4] = ["shape", "check", "failed", "timeout"];
+/// The errors of the contract's interface `local`.
+const ERRORS: [&str; 6] = ["shape", "check", "failed", "timeout", "denied", "limit"];
 
 /// The port at `port`, or `default`.
 pub(super) fn port(table: &Table<'_>, default: u16, findings: &mut Findings) -> Result<u16, Reported> {
@@ -132,7 +132,7 @@ fn stub_error(table: &Table<'_>, findings: &mut Findings) -> Result<Option<StubE
     match (kind?, reason?) {
         (Some(kind), reason) => Ok(Some(StubError {
             kind: one_of("error", &kind, &ERRORS.map(|kind| (kind, kind)), findings)?,
-            reason: reason.map_or("as the case has it", Text::into_inner).to_owned(),
+            reason: reason.map_or(super::DEFAULT_REASON, Text::into_inner).to_owned(),
         })),
         (None, Some(reason)) => {
             Err(findings.report(reason.span(), "`reason` has no effect without `error`", "add error = \"failed\""))

@@ -1,14 +1,17 @@
 //! Reads a file of test cases for a handler with the readers of the config, so that shared settings are written the
 //! same way.
 
+mod cluster;
+mod data;
 mod local;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::super::case::{
-    Answer, Case, Cases, DEFAULT_PORT, Exchange, NetworkError, ReadFile, Reply, default_app, server_name,
+    Answer, Case, Cases, DEFAULT_PORT, Exchange, NOON, NetworkError, ReadFile, Reply, default_app, server_name,
 };
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, as_text, document};
@@ -17,11 +20,12 @@ use super::handler::pairs;
 use super::{one_of, unique, value};
 use crate::permissions::policy::{Grant, Method, Target, quoted};
 use crate::permissions::wants;
-use crate::types::event::{EventKind, RunEnd, StopReason};
-use crate::types::name::{AppName, NodeName};
+use crate::types::event::{Event, EventKind, RunEnd, StopReason};
+use crate::types::name::NodeName;
+use crate::types::time::Wall;
 
 /// Every section of a file of cases with its keys; the first is the file itself.
-pub const CASE_SECTIONS: [(&str, &[&str]); 9] = [
+pub const CASE_SECTIONS: [(&str, &[&str]); 15] = [
     ("", &ROOT_KEYS),
     ("case", &CASE_KEYS),
     ("case.event", &EVENT_KEYS),
@@ -31,20 +35,62 @@ pub const CASE_SECTIONS: [(&str, &[&str]); 9] = [
     ("case.file", &local::FILE_KEYS),
     ("case.action", &local::ACTION_KEYS),
     ("case.expect", &EXPECT_KEYS),
+    ("case.recorded_failure", &FAILURE_KEYS),
+    ("case.state", &data::BYTES_KEYS),
+    ("case.cluster", &cluster::CLUSTER_KEYS),
+    ("case.cluster.members", &cluster::MEMBER_KEYS),
+    ("case.cluster.app", &cluster::APP_KEYS),
+    ("case.cluster.app.endpoints", &cluster::ENDPOINT_KEYS),
 ];
 
 const ROOT_KEYS: [&str; 3] = ["config", "unread", "case"];
-const CASE_KEYS: [&str; 17] = [
-    "name", "event", "config", "wanted", "claimed", "apps", "grants", "state", "http", "expect", "port", "servers",
-    "values", "files", "actions", "file", "action",
+const CASE_KEYS: [&str; 20] = [
+    "name",
+    "event",
+    "config",
+    "wanted",
+    "claimed",
+    "apps",
+    "grants",
+    "state",
+    "http",
+    "expect",
+    "port",
+    "servers",
+    "values",
+    "files",
+    "actions",
+    "file",
+    "action",
+    "timeout",
+    "cluster",
+    "recorded_failure",
 ];
-const EVENT_KEYS: [&str; 4] = ["kind", "app", "member", "attributes"];
-const HTTP_KEYS: [&str; 10] =
-    ["request", "sends", "sends_file", "sends_headers", "status", "headers", "body", "body_file", "error", "delay"];
+const EVENT_KEYS: [&str; 7] = ["kind", "app", "member", "attributes", "id", "time", "attempt"];
+const HTTP_KEYS: [&str; 11] = [
+    "request",
+    "sends",
+    "sends_file",
+    "sends_headers",
+    "status",
+    "headers",
+    "body",
+    "body_file",
+    "error",
+    "reason",
+    "delay",
+];
 /// How a run can end. `stopped` covers all reasons of the host.
 const ENDS: [&str; 5] = ["done", "retry", "retry-after", "permanent", "stopped"];
 const EXPECT_KEYS: [&str; 8] = ["done", "retry", "retry-after", "permanent", "stopped", "text", "attributes", "state"];
+const FAILURE_KEYS: [&str; 5] = ["retry", "retry-after", "permanent", "stopped", "text"];
 
+/// In `request`, this stands for any text. A plain `*` is part of names such as `*.example.org`.
+const WILDCARD: &str = "{*}";
+/// The message of a stubbed error, unless the case has one.
+const DEFAULT_REASON: &str = "as the case has it";
+/// The range of `timeout`, as in `[[handler]]`.
+const TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(600);
 /// The maximum delay of an answer.
 const MAX_DELAY: Duration = Duration::from_secs(3600);
 /// The maximum that the contract can express.
@@ -100,29 +146,34 @@ fn case(
         let grant = |(method, target): (Method, Target)| Grant::for_request(method, &target);
         all(texts.iter().map(|text| request_line("grants", text, &config, findings).map(grant)))
     });
-    let state = pairs(table, "state", "`state`", findings);
+    let state = data::state(table, findings);
     let http = table.tables("http", "[[case.http]]", &HTTP_KEYS, findings);
     let http = http.and_then(|tables| all(tables.iter().map(|table| exchange(table, &config, read, findings))));
+    let recorded_failure = recorded_failure(table, findings);
     let expect = match table.table("expect", "[case.expect]", Some(&EXPECT_KEYS), findings) {
         Ok(Some(expect)) => expected(&expect, findings),
+        Ok(None) if table.get("recorded_failure").is_some() => Ok(Expected::default()),
         Ok(None) => Err(table.missing("expect", "{ done = \"changed\" }", findings)),
         Err(reported) => Err(reported),
     };
+    let cluster = cluster::cluster(table, findings);
+    let timeout =
+        table.get("timeout").map(|_| value::required_duration(table, "timeout", *TIMEOUTS.end(), TIMEOUTS, findings));
     own?;
-    let (event, app, member, event_attributes) = event?;
+    let (event, attempt) = event?;
     let (wanted, mut claimed) = (wanted?, claimed?);
     claimed.retain(|address| !wanted.contains(address));
     let names: Vec<NodeName> = (0..(wanted.len() + claimed.len()).max(1)).map(server_name).collect();
-    let names: Vec<&str> = names.iter().chain(&member).map(NodeName::as_str).collect();
+    let names: Vec<&str> = names.iter().chain(&event.member).map(NodeName::as_str).collect();
     let port = port?;
     let servers = local::servers(table, &names, port, findings)?;
     let (end, attributes, state_after) = expect?;
     Ok(Case {
         name: (*name?.get_ref()).to_owned(),
         event,
-        app,
-        member,
-        event_attributes,
+        attempt,
+        timeout: timeout.transpose()?,
+        cluster: cluster?,
         config,
         wanted,
         claimed,
@@ -137,26 +188,34 @@ fn case(
         http: http?,
         files: files?,
         actions: actions?,
+        recorded_failure: recorded_failure?,
         end,
         attributes,
         state_after,
     })
 }
 
-/// The event's kind, application, member and attributes.
-type EventParts = (EventKind, Option<AppName>, Option<NodeName>, BTreeMap<String, String>);
-
-fn event(case: &Table<'_>, findings: &mut Findings) -> Result<EventParts, Reported> {
-    let Some(table) = case.table("event", "`event`", Some(&EVENT_KEYS), findings)? else {
-        return Ok((EventKind::Reconcile, Some(default_app()), None, BTreeMap::new()));
-    };
+/// The event, and the attempt.
+fn event(case: &Table<'_>, findings: &mut Findings) -> Result<(Event, u32), Reported> {
+    let default = Event::new("event-1".into(), EventKind::Reconcile, Some(default_app()), None, NOON);
+    let Some(table) = case.table("event", "`event`", Some(&EVENT_KEYS), findings)? else { return Ok((default, 1)) };
     let kinds = EventKind::ALL.map(|kind| (kind.as_str(), kind));
     let kind = table.required("kind", "\"app-down\"", findings);
     let kind = kind.and_then(|text| one_of("kind", &text, &kinds, findings));
     let app = optional_name(&table, "app", findings);
     let member = optional_name(&table, "member", findings);
-    let attributes = pairs(&table, "attributes", "`attributes`", findings);
-    Ok((kind?, app?, member?, attributes?))
+    let attributes = data::pair_list(&table, "attributes", findings)
+        .unwrap_or_else(|| pairs(&table, "attributes", "`attributes`", findings).map(Vec::from_iter));
+    let id = table.text("id", findings).map(|id| id.map_or(default.id, |id| id.into_inner().to_owned()));
+    let time = table.text("time", findings).and_then(|text| match text {
+        Some(text) => Wall::from_rfc3339(text.get_ref()).ok_or_else(|| {
+            let help = format!("write it in UTC with milliseconds: \"{}\"", NOON.rfc3339());
+            findings.report(text.span(), "`time` is not a time", help)
+        }),
+        None => Ok(NOON),
+    });
+    let attempt = value::count(&table, "attempt", 1, 1..=u32::MAX, findings);
+    Ok((Event { id: id?, kind: kind?, app: app?, member: member?, time: time?, attributes: attributes? }, attempt?))
 }
 
 fn optional_name<T: std::str::FromStr<Err = crate::types::name::NameError>>(
@@ -191,18 +250,30 @@ fn exchange(
     findings: &mut Findings,
 ) -> Result<Exchange, Reported> {
     let request = table.required("request", "\"GET https://api.example.org/zones\"", findings);
-    let request = request.and_then(|text| request_line("request", &text, config, findings));
-    let sends = body(table, ["sends", "sends_file"], read, findings).and_then(|bytes| {
+    let is_pattern = request.as_ref().is_ok_and(|text| text.get_ref().contains(WILDCARD));
+    let request = request.and_then(|text| {
+        let line = text.get_ref().replace(WILDCARD, "*");
+        request_line("request", &Text::new(text.span(), &line), config, findings)
+    });
+    let sends = data::body(table, ["sends", "sends_file"], read, findings).and_then(|bytes| {
         bytes.map(String::from_utf8).transpose().map_err(|_| {
-            let help = "only text can be compared: leave `sends_file` out to accept any body";
-            findings.report(table.place_of("sends_file"), "`sends_file` is not UTF-8 text", help)
+            let key = if table.get("sends").is_some() { "sends" } else { "sends_file" };
+            let help = "only text can be compared: leave it out to accept any body";
+            findings.report(table.place_of(key), format!("`{key}` is not UTF-8 text"), help)
         })
     });
-    let sends_headers = headers(table, "sends_headers", findings);
+    let sends_headers = any_headers(table, "sends_headers", findings);
+    let has_all_headers = table.get("sends_headers").is_some_and(|value| value.get_ref().is_array());
+    let reason = table.text("reason", findings).and_then(|reason| match reason {
+        Some(reason) if table.get("error").is_none() => {
+            Err(findings.report(reason.span(), "`reason` has no effect without `error`", "add error = \"connect\""))
+        }
+        reason => Ok(reason.map_or(DEFAULT_REASON, Text::into_inner).to_owned()),
+    });
     let delay = value::duration(table, "delay", Duration::ZERO, Duration::ZERO..=MAX_DELAY, findings);
     let status = value::count(table, "status", 200, 200..=599, findings);
-    let headers = headers(table, "headers", findings);
-    let body = body(table, ["body", "body_file"], read, findings);
+    let headers = any_headers(table, "headers", findings);
+    let body = data::body(table, ["body", "body_file"], read, findings);
     let error = table.text("error", findings).and_then(|text| match text {
         Some(text) => one_of("error", &text, &NetworkError::NAMES, findings).map(Some),
         None => Ok(None),
@@ -216,27 +287,14 @@ fn exchange(
     let (method, target) = request?;
     let status = u16::try_from(status?).expect("it is in range");
     let reply = Reply { status, headers: headers?, body: body?.unwrap_or_default() };
-    let answer = Answer { delay: delay?, reply: error?.map_or(Ok(reply), Err) };
-    Ok(Exchange { method, target, headers: sends_headers?, body: sends?, answer })
+    let answer = Answer { delay: delay?, reply: error?.map_or(Ok(reply), Err), reason: reason? };
+    Ok(Exchange { method, target, is_pattern, headers: sends_headers?, has_all_headers, body: sends?, answer })
 }
 
-/// The body that is written at `key`, or is in the file named at `file_key`.
-fn body(
-    table: &Table<'_>,
-    [key, file_key]: [&str; 2],
-    read: &mut ReadFile<'_>,
-    findings: &mut Findings,
-) -> Result<Option<Vec<u8>>, Reported> {
-    match (table.text(key, findings)?, table.text(file_key, findings)?) {
-        (Some(_), Some(name)) => {
-            let message = format!("`{key}` and `{file_key}` cannot both be set");
-            Err(findings.report(name.span(), message, "leave one of them out"))
-        }
-        (None, Some(name)) => read(name.get_ref()).map(Some).map_err(|reason| {
-            findings.report(name.span(), reason, "write the path of a file, relative to the case file")
-        }),
-        (text, None) => Ok(text.map(|text| text.get_ref().as_bytes().to_vec())),
-    }
+/// Headers as a table, or as a list of pairs, which may have anything that a server has sent.
+fn any_headers(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Vec<(String, String)>, Reported> {
+    let Some(pairs) = data::pair_list(table, key, findings) else { return headers(table, key, findings) };
+    Ok(pairs?.into_iter().map(|(name, value)| (name.to_ascii_lowercase(), value)).collect())
 }
 
 /// `METHOD URL`, found at `key`. In the URL, `{key}` stands for a value of the config, as in a component's own requests
@@ -266,13 +324,18 @@ fn request_line(
 }
 
 /// The expected end of the run, its attributes, and the data after it.
-type Expected = (RunEnd, BTreeMap<String, Vec<String>>, Option<BTreeMap<String, String>>);
+type Expected = (Option<RunEnd>, BTreeMap<String, Vec<String>>, Option<BTreeMap<String, String>>);
 
 fn expected(table: &Table<'_>, findings: &mut Findings) -> Result<Expected, Reported> {
     let state = table.get("state").map(|_| pairs(table, "state", "`state`", findings)).transpose();
     let end = end(table, findings);
     let attributes = attributes(table, findings);
-    Ok((end?, attributes?, state?))
+    Ok((Some(end?), attributes?, state?))
+}
+
+fn recorded_failure(case: &Table<'_>, findings: &mut Findings) -> Result<Option<RunEnd>, Reported> {
+    let table = case.table("recorded_failure", "[case.recorded_failure]", Some(&FAILURE_KEYS), findings)?;
+    table.map(|table| end(&table, findings)).transpose()
 }
 
 /// Each key has one value, or a list of values.
@@ -319,8 +382,8 @@ fn end(table: &Table<'_>, findings: &mut Findings) -> Result<RunEnd, Reported> {
         }
         _ => {
             let message = match said[..] {
-                [one, other, ..] => format!("[case.expect] has `{one}` and `{other}`, but a run ends once"),
-                _ => "[case.expect] does not say how the run ends".to_owned(),
+                [one, other, ..] => format!("{} has `{one}` and `{other}`, but a run ends once", table.title()),
+                _ => format!("{} does not say how the run ends", table.title()),
             };
             let help = "write one of done = \"changed\", done = \"unchanged\", retry = \"REASON\", retry-after = \"30s\", \
                         permanent = \"REASON\", stopped = \"trap\"; a `*` in a text stands for anything";
