@@ -37,6 +37,24 @@ pub(super) fn text(text: &str, now: Wall) -> String {
     masked(text, "*", now, |character| character.is_control() && !character.is_ascii_whitespace())
 }
 
+/// `pattern` with wildcards for line numbers such as `hook.js:3`, because any edit moves them.
+pub(super) fn without_line_numbers(pattern: &str) -> String {
+    let word = |word: &str| match word.split_once(':') {
+        Some((file, rest)) if is_source_file(file) && rest.starts_with(|c: char| c.is_ascii_digit()) => {
+            let after = rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == ':');
+            format!("{file}:*{after}")
+        }
+        _ => word.to_owned(),
+    };
+    pattern.split(' ').map(word).collect::<Vec<_>>().join(" ")
+}
+
+/// Whether `name` has a short extension. Taking a host with a port for a file costs only some precision.
+fn is_source_file(name: &str) -> bool {
+    name.rsplit_once('.')
+        .is_some_and(|(_, it)| (1..=3).contains(&it.len()) && it.bytes().all(|c| c.is_ascii_lowercase()))
+}
+
 /// The pattern for a redacted path and query. In a case file, braces would name a key of the config.
 pub(super) fn path_and_query(text: &str, now: Wall) -> String {
     masked(text, "{*}", now, |character| matches!(character, '{' | '}'))
@@ -108,6 +126,10 @@ mod tests {
         ] {
             assert_eq!(body(sent, NOW), expected);
         }
+        assert_eq!(
+            without_line_numbers("a.js:12: at (src/lib.rs:3:7) 10.0.0.1:80"),
+            "a.js:* at (src/lib.rs:*) 10.0.0.1:80"
+        );
         assert_eq!(path_and_query("/?q=up{a}&at=2026-01-31T12%3A00%3A00Z&b", NOW), "/?q=up{*}a{*}&at={*}&b");
     }
 }

@@ -155,7 +155,7 @@ impl Writer<'_> {
 
     fn outcome(&mut self) {
         let end = &self.recording.end;
-        let text = string(&self.pattern(end.text()));
+        let text = string(&pattern::without_line_numbers(&self.pattern(end.text())));
         self.section(if self.is_failure { "[case.recorded_failure]" } else { "[case.expect]" });
         if self.is_failure {
             self.comment(
@@ -275,7 +275,7 @@ impl Writer<'_> {
                     Some(body) => self.set("body", toml::bytes(&self.redactor.bytes(body))),
                     None => {
                         self.comment("The recording had no room for this body. Save it in this file:");
-                        self.set("body_file", string(&format!("answer-{number}")));
+                        self.set("body_file", string(&format!("answer-{number}-was-too-large-to-record")));
                     }
                 }
             }
