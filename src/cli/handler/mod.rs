@@ -4,6 +4,7 @@ mod add;
 mod approve;
 mod build;
 mod component;
+mod dev;
 mod host;
 mod inspect;
 mod language;
@@ -53,6 +54,7 @@ enum Verb {
     New(new::Args),
     Build(build::Args),
     Test(test::Args),
+    Dev(dev::Args),
     Publish(publish::Args),
 }
 
@@ -71,6 +73,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         Verb::New(args) => new::run(args),
         Verb::Build(args) => build::run(args),
         Verb::Test(args) => test::run(args),
+        Verb::Dev(args) => dev::run(args),
         Verb::Publish(args) => publish::run(args),
     }
 }
