@@ -1,72 +1,101 @@
-// The body of a Request or a Response. The host passes bodies whole, so there are no streams.
+// The body of a Request or a Response. The host passes bodies whole, so a stream is read to its end before it is sent.
 
 import { decodeUtf8, encodeUtf8, require } from "picored:engine/native";
-import { viewOf } from "./encoding.js";
+import { concat, viewOf } from "./encoding.js";
 
-/** @import { Headers } from "./headers.js" */
+/**
+ * @import { Headers } from "./headers.js"
+ * @typedef {Uint8Array<ArrayBuffer>} Bytes
+ * @typedef {Bytes | ReadableStream | null} Content
+ */
 
 const blobs = () => /** @type {typeof import("./blob.js")} */ (require("picored:engine/blob.js"));
 
 /**
- * The bytes of a body, and its default content type.
- * @param {any} content
- * @returns {[Uint8Array<ArrayBuffer>, string]}
+ * The content of a body, and its default content type.
+ * @param {any} value
+ * @returns {[Content, string]}
  */
-function extract(content) {
-  const view = viewOf(content);
+function extract(value) {
+  const view = viewOf(value);
   if (view) return [view.slice(), ""];
-  switch (content[Symbol.toStringTag]) {
+  switch (value[Symbol.toStringTag]) {
+    case "ReadableStream":
+      return [value, ""];
     case "URLSearchParams":
-      return [encodeUtf8(`${content}`), "application/x-www-form-urlencoded;charset=UTF-8"];
+      return [encodeUtf8(`${value}`), "application/x-www-form-urlencoded;charset=UTF-8"];
     case "FormData":
-      return extract(blobs().multipart(content));
+      return extract(blobs().multipart(value));
     case "Blob":
     case "File":
-      return [blobs().bytesOf(content).slice(), content.type];
+      return [blobs().bytesOf(value).slice(), value.type];
   }
-  const text = `${content}`;
+  const text = `${value}`;
   // Browsers would send this text, which is never what the author meant.
-  if (typeof content === "object" && text === "[object Object]") {
+  if (typeof value === "object" && text === "[object Object]") {
     throw new TypeError("a body cannot be a plain object: use JSON.stringify");
   }
   return [encodeUtf8(text), "text/plain;charset=UTF-8"];
 }
 
+/** @type {(content: Content) => content is ReadableStream} */
+export const isStream = (content) => content !== null && !(content instanceof Uint8Array);
+
+/** @param {ReadableStream} stream */
+export async function drain(stream) {
+  const chunks = await Array.fromAsync(stream);
+  if (!chunks.every((chunk) => chunk instanceof Uint8Array)) throw new TypeError("a body's stream must have bytes");
+  return concat(chunks);
+}
+
+/** @param {Bytes} bytes */
+function decode(bytes) {
+  const text = decodeUtf8(bytes, false);
+  return text.startsWith("\ufeff") ? text.slice(1) : text;
+}
+
 /**
- * The bytes of a body, without using it up. Null if there is no body.
- * @type {(body: Body) => Uint8Array<ArrayBuffer> | null}
+ * The content of a body, which stays readable. Bytes are kept after they have been read.
+ * @type {(body: Body) => Content}
  */
 export let peek;
 
 /**
- * Uses up a body, and returns its bytes. Null if there is no body.
- * @type {(body: Body) => Uint8Array<ArrayBuffer> | null}
+ * Uses up a body, and returns its content.
+ * @type {(body: Body) => Content}
  */
 export let take;
 
 export class Body {
-  #bytes = /** @type {Uint8Array<ArrayBuffer> | null} */ (null);
+  #content = /** @type {Content} */ (null);
+  /** @type {ReadableStream | undefined} */
+  #streamOfBytes;
   #isUsed = false;
   #headers;
 
   /**
-   * @param {unknown} content
+   * @param {unknown} value
    * @param {Headers} headers get a content type if they have none
    */
-  constructor(content, headers) {
+  constructor(value, headers) {
     this.#headers = headers;
-    if (content === null || content === undefined) return;
-    const [bytes, type] = extract(content);
-    this.#bytes = bytes;
+    if (value === null || value === undefined) return;
+    const [content, type] = extract(value);
+    this.#content = content;
     if (type && !headers.has("content-type")) headers.set("content-type", type);
   }
 
   static {
-    peek = (body) => body.#bytes;
+    peek = (body) => {
+      if (!isStream(body.#content) || body.#isUsed) return body.#content;
+      const [kept, copy] = body.#content.tee();
+      body.#content = kept;
+      return copy;
+    };
     take = (body) => {
       if (body.#isUsed) throw new TypeError("the body has already been read");
-      body.#isUsed = body.#bytes !== null;
-      return body.#bytes;
+      body.#isUsed = body.#content !== null;
+      return body.#content;
     };
   }
 
@@ -74,33 +103,45 @@ export class Body {
     return this.#headers;
   }
 
+  get body() {
+    if (!(this.#content instanceof Uint8Array)) return this.#content;
+    /** @param {ReadableStreamDefaultController<Content>} controller */
+    const pull = (controller) => (controller.enqueue(take(this)), controller.close());
+    const cancel = () => void (this.#isUsed = true);
+    return (this.#streamOfBytes ??= new ReadableStream({ pull, cancel }, { highWaterMark: 0 }));
+  }
+
   get bodyUsed() {
     return this.#isUsed;
   }
 
-  async bytes() {
-    return take(this) ?? new Uint8Array();
+  bytes() {
+    return this.#read((bytes) => bytes);
   }
 
-  async arrayBuffer() {
-    return (take(this) ?? new Uint8Array()).buffer;
+  arrayBuffer() {
+    return this.#read((bytes) => bytes.buffer);
   }
 
-  async blob() {
-    return new (blobs().Blob)([take(this) ?? ""], { type: this.#headers.get("content-type") ?? "" });
+  blob() {
+    return this.#read((bytes) => new (blobs().Blob)([bytes], { type: this.#headers.get("content-type") ?? "" }));
   }
 
-  async text() {
-    return this.#text();
+  text() {
+    return this.#read(decode);
   }
 
-  // It does not await, so that the stack of a syntax error has the caller's line.
-  async json() {
-    return JSON.parse(this.#text());
+  json() {
+    return this.#read((bytes) => JSON.parse(decode(bytes)));
   }
 
-  #text() {
-    const text = decodeUtf8(take(this) ?? new Uint8Array(), false);
-    return text.startsWith("\ufeff") ? text.slice(1) : text;
+  /**
+   * It awaits only a stream, so that the stack of a syntax error usually has the caller's line.
+   * @template T
+   * @param {(bytes: Bytes) => T} convert
+   */
+  async #read(convert) {
+    const content = take(this);
+    return convert(isStream(content) ? await drain(content) : (content ?? new Uint8Array()));
   }
 }

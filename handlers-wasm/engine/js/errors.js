@@ -76,7 +76,7 @@ export function loadMessage(thrown) {
   const reason = typeof val === "string" ? val : val.reason;
   if (misuses.has(thrown) || thrown instanceof SyntaxError || thrown instanceof ReferenceError) return reason;
   const message = isFailure(thrown) ? `${scriptName}: ${reason}` : reason;
-  const mayNeedConfig = isFailure(thrown) || /\bconfig\b/.test(scriptSource());
+  const mayNeedConfig = isFailure(thrown) || /\bconfig\b.*["']picored["']/.test(scriptSource());
   return mayNeedConfig ? `${message.slice(0, MAX_REASON - NO_CONFIG.length)}${NO_CONFIG}` : message;
 }
 

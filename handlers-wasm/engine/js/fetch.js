@@ -1,7 +1,7 @@
 // fetch, Request and Response, on the contract's `http.start`. The host checks each request against the grants, also
 // each one that a redirect leads to.
 
-import { Body, peek, take } from "./body.js";
+import { Body, drain, isStream, peek, take } from "./body.js";
 import { Headers, TOKEN } from "./headers.js";
 import { startRequest } from "./loop.js";
 import { URL } from "./url.js";
@@ -174,7 +174,8 @@ export class Response extends Body {
  */
 export function exchangeOf(response) {
   const { status, url } = response;
-  const [headers, body] = [[...response.headers], peek(response) ?? new Uint8Array()];
+  const [headers, content] = [[...response.headers], peek(response)];
+  const body = content instanceof Uint8Array ? content : new Uint8Array();
   return {
     subject: url ? `${received.get(response)?.method} ${withoutQuery(url)}` : "response",
     status,
@@ -212,8 +213,11 @@ export async function fetch(input, init) {
   const request = new Request(input, init);
   const { headers, redirect, signal } = request;
   let { method, url } = request;
-  let body = take(request) ?? new Uint8Array();
+  const content = take(request);
+  let body = isStream(content) ? await drain(content) : (content ?? new Uint8Array());
   for (const name of DROPPED_HEADERS) headers.delete(name);
+  // Libraries that sign requests set it. The host refuses any other value, with its reason.
+  if (headers.has("host") && headers.get("host") === new URL(url).host) headers.delete("host");
   if (!headers.has("accept")) headers.set("accept", "*/*");
   if (!headers.has("user-agent")) headers.set("user-agent", navigator.userAgent);
 

@@ -13,6 +13,7 @@ const MODULES = {
   fetch: ["fetch", "Request", "Response"],
   headers: ["Headers"],
   "search-params": ["URLSearchParams"],
+  stream: ["ReadableStream"],
   url: ["URL"],
 };
 

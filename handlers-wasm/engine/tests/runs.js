@@ -38,7 +38,7 @@ const PROBES = {
   longDelay: () => Promise.reject(retryAfter(Infinity, "later")),
 
   get: () => fetch(`${URL}?token=1#fragment`),
-  post: () => fetch(URL, { method: "post", body: "ä", headers: { "Content-Length": "9", authorization: "a" } }),
+  post: () => fetch(URL, { method: "post", body: "ä", headers: { "Content-Length": "9", host: "example.org" } }),
   forgotten: () => void fetch(URL, { method: "POST" }).then(ensureOk),
   invalid: () => fetch(URL, { headers: { host: "a" } }),
   wrapped: () => fetch(URL, { headers: { host: "a" } }).catch((cause) => Promise.reject(new Error("a", { cause }))),

@@ -134,6 +134,50 @@ async function bodies() {
   await check(() => new Response(null, { status: 99 }), "throws RangeError");
 }
 
+async function streams() {
+  /** @param {ReadableStream | null} stream */
+  const chunks = async (stream) => {
+    const all = [];
+    for await (const chunk of stream ?? []) all.push(`${chunk}`);
+    return all;
+  };
+  await check(() => new Response().body, null);
+  await check(async () => {
+    const response = new Response("ab");
+    return [response.body === response.body, response.bodyUsed, await chunks(response.body), response.bodyUsed];
+  }, [true, false, ["97,98"], true]);
+  await check(async () => {
+    const response = new Response(ReadableStream.from([bytes(97), bytes(98)]));
+    return [await response.clone().text(), await response.text(), response.headers.has("content-type")];
+  }, ["ab", "ab", false]);
+  await check(() => new Response(ReadableStream.from([untyped(1)])).text(), "throws TypeError");
+  await check(
+    () => Promise.all(ReadableStream.from([1, 2]).tee().map(chunks)),
+    [
+      ["1", "2"],
+      ["1", "2"],
+    ],
+  );
+  await check(() => chunks(new ReadableStream({ pull: () => Promise.reject(new RangeError()) })), "throws RangeError");
+  await check(async () => {
+    let [pulls, reason] = [0, untyped(null)];
+    const stream = new ReadableStream(
+      { pull: (controller) => controller.enqueue(++pulls), cancel: (given) => void (reason = given) },
+      { highWaterMark: 2 },
+    );
+    const reader = stream.getReader();
+    const { value } = await reader.read();
+    await sleep(1);
+    await reader.cancel("enough");
+    return [value, pulls, reason, stream.locked, (await reader.read()).done];
+  }, [1, 3, "enough", true, true]);
+  await check(() => {
+    const stream = new ReadableStream();
+    stream.getReader();
+    stream.getReader();
+  }, "throws TypeError");
+}
+
 async function searchParams() {
   await check(
     () => [...new URLSearchParams("?a=1&&b&=c&d=e=f+%2B%zz%ff")],
@@ -263,7 +307,8 @@ async function random() {
 }
 
 export default async function () {
-  for (const group of [encoding, headers, bodies, searchParams, timers, signals, clones, random]) await group();
+  for (const group of [encoding, headers, bodies, streams, searchParams, timers, signals, clones, random])
+    await group();
   if (failures.length > 0) throw new Error(failures.join("\n"));
   return `${count} checks pass`;
 }

@@ -113,8 +113,8 @@ declare module "picored:handler/http" {
   export function fetch(request: Request): Response;
   /**
    * Begins a request without waiting for it, and returns its number, which counts from 0 in each run. Four requests
-   * are in flight at a time, and the others wait in order. Requests that are unfinished when `handle` returns are
-   * cancelled. Since 0.1.2.
+   * are in flight at a time, and the others wait in order. The call blocks only while the unfinished requests hold
+   * more than 4 MiB. Requests that are unfinished when `handle` returns are cancelled. Since 0.1.2.
    */
   export function start(request: Request): number;
   /**

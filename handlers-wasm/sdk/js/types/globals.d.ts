@@ -183,10 +183,46 @@ declare class Headers {
   delete(name: string): void;
 }
 
-type BodyInit = string | BufferSource | Blob | FormData | URLSearchParams;
+type ReadableStreamReadResult<T> = { done: false; value: T } | { done: true; value: undefined };
 
-/** A body is in memory as a whole. There is no `body` stream. */
+interface ReadableStreamDefaultController<T = any> {
+  readonly desiredSize: number;
+  enqueue(chunk: T): void;
+  close(): void;
+  error(reason?: unknown): void;
+}
+
+interface ReadableStreamDefaultReader<T = any> {
+  readonly closed: Promise<void>;
+  read(): Promise<ReadableStreamReadResult<T>>;
+  cancel(reason?: unknown): Promise<void>;
+  releaseLock(): void;
+}
+
+/** It cannot be piped. */
+declare class ReadableStream<T = any> {
+  constructor(
+    source?: {
+      start?(controller: ReadableStreamDefaultController<T>): unknown;
+      pull?(controller: ReadableStreamDefaultController<T>): unknown;
+      cancel?(reason: unknown): unknown;
+    },
+    strategy?: { highWaterMark?: number },
+  );
+  static from<T>(iterable: Iterable<T> | AsyncIterable<T>): ReadableStream<T>;
+  readonly locked: boolean;
+  cancel(reason?: unknown): Promise<void>;
+  getReader(): ReadableStreamDefaultReader<T>;
+  tee(): [ReadableStream<T>, ReadableStream<T>];
+  values(options?: { preventCancel?: boolean }): AsyncIterableIterator<T>;
+  [Symbol.asyncIterator](): AsyncIterableIterator<T>;
+}
+
+type BodyInit = string | BufferSource | Blob | FormData | URLSearchParams | ReadableStream<Uint8Array>;
+
+/** A body is sent and received as a whole, also if it is a stream. */
 interface Body {
+  readonly body: ReadableStream<Uint8Array<ArrayBuffer>> | null;
   readonly headers: Headers;
   readonly bodyUsed: boolean;
   arrayBuffer(): Promise<ArrayBuffer>;
