@@ -18,7 +18,7 @@ use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use picored_core::types::event::EventKind;
 use picored_core::types::name::{AppName, HandlerName};
-use picored_core::types::status::{HandlerStatus, MemberStatus};
+use picored_core::types::status::{HandlerStatus, MemberStatus, RolloutStatus};
 use serde::de::DeserializeOwned;
 use tokio::net::UnixStream;
 use tokio::task::JoinSet;
@@ -28,7 +28,8 @@ use super::commands::COMMAND_TIMEOUT;
 use super::routes::command_target;
 use super::views::events_target;
 use super::{
-    Command, Deliveries, HandlerChange, HandlerRun, NodeStatus, Provenance, Rollback, Run, Upgrade, Upload, View,
+    Command, Deliveries, HandlerChange, HandlerRun, NodeStatus, Provenance, Rollback, Run, Submit, Upgrade, Upload,
+    View,
 };
 use crate::telemetry::events::Wanted;
 
@@ -145,6 +146,22 @@ pub async fn upgrade(
     provenance: &Provenance,
 ) -> Result<HandlerChange, ClientError> {
     upload(socket, &Upgrade { handler: handler.clone(), provenance: provenance.clone() }, component).await
+}
+
+/// Shorthand for [`get`] of the rollouts.
+pub async fn rollouts(socket: &Path) -> Result<Vec<RolloutStatus>, ClientError> {
+    get(socket).await
+}
+
+/// Shorthand for [`upload`] of a [`Submit`]. `component` may be empty if a node has it already.
+pub async fn submit(
+    socket: &Path,
+    handler: &HandlerName,
+    order: &[u8],
+    component: &[u8],
+) -> Result<RolloutStatus, ClientError> {
+    let command = Submit { handler: handler.clone(), order_bytes: order.len() as u64 };
+    upload(socket, &command, [order, component].concat()).await
 }
 
 /// Shorthand for [`send`] of a [`Rollback`].

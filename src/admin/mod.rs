@@ -17,6 +17,7 @@ mod views;
 
 pub use self::commands::handlers::*;
 pub use self::commands::node::*;
+pub use self::commands::rollouts::*;
 pub use self::commands::values::*;
 pub use self::commands::{AnyCall, Call, Command, Reply};
 pub use self::queue::Commands;

@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use super::commands::Query;
 use super::connection::{Response, Timeout, json};
 use super::server::Sources;
-use super::{AnyCall, Body, Call, Command, HandlerCall, NodeCall, Refusal, ValueCall, View, views};
+use super::{AnyCall, Body, Call, Command, HandlerCall, NodeCall, Refusal, RolloutCall, ValueCall, View, views};
 
 /// The method and path of every route.
 pub fn routes() -> impl Iterator<Item = (&'static str, &'static str)> {
@@ -19,7 +19,7 @@ pub fn routes() -> impl Iterator<Item = (&'static str, &'static str)> {
 }
 
 fn all() -> impl Iterator<Item = &'static Route> {
-    [views::ROUTES, NodeCall::ROUTES, HandlerCall::ROUTES, ValueCall::ROUTES].into_iter().flatten()
+    [views::ROUTES, NodeCall::ROUTES, HandlerCall::ROUTES, RolloutCall::ROUTES, ValueCall::ROUTES].into_iter().flatten()
 }
 
 /// A request that matched a route and is permitted.

@@ -3,7 +3,7 @@
 use http_body_util::{Either, Full};
 use hyper::StatusCode;
 use hyper::header::HeaderValue;
-use picored_core::types::status::{DeliveryStatus, HandlerStatus, MemberStatus, Status};
+use picored_core::types::status::{DeliveryStatus, HandlerStatus, MemberStatus, RolloutStatus, Status};
 use picored_core::types::value_status::ValueStatus;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -23,6 +23,7 @@ pub(super) const ROUTES: &[Route] = &[
     Route::get(EVENTS_PATH, |request| Box::pin(serve_events(request))),
     Route::view::<Vec<HandlerStatus>>(),
     Route::view::<Deliveries>(),
+    Route::view::<Vec<RolloutStatus>>(),
     Route::view::<Vec<ValueStatus>>(),
     Route::get("/metrics", |request| Box::pin(serve_metrics(request))),
 ];
@@ -77,6 +78,14 @@ impl View for Vec<HandlerStatus> {
 
     fn from_status(status: Status) -> Self {
         status.handlers
+    }
+}
+
+impl View for Vec<RolloutStatus> {
+    const PATH: &'static str = "/v1/rollouts";
+
+    fn from_status(status: Status) -> Self {
+        status.rollouts
     }
 }
 

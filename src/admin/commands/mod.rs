@@ -1,9 +1,9 @@
 //! The commands: the `POST` routes, which change something and are executed by the driver.
 //!
 //! A command is a struct of parameters that implements [`Command`] and is named in the list at the top of its file:
-//! `node` for the node and its cluster, `handlers` for handlers and their deliveries, `values` for cluster-wide values.
-//! The route and the client follow from that, and the driver does not compile until it executes the command. No command
-//! checks permissions.
+//! `node` for the node and its cluster, `handlers` for handlers and their deliveries, `rollouts` for signed orders,
+//! `values` for cluster-wide values. The route and the client follow from that, and the driver does not compile until
+//! it executes the command. No command checks permissions.
 
 use std::fmt::{Debug, Display};
 use std::str::FromStr;
@@ -39,6 +39,7 @@ macro_rules! command_list {
 
 pub(super) mod handlers;
 pub(super) mod node;
+pub(super) mod rollouts;
 pub(super) mod values;
 
 /// The daemon replies to a command within this time: the longest compilation plus a margin.
@@ -84,6 +85,8 @@ pub enum AnyCall {
     Node(node::NodeCall),
     /// A command for a handler or a delivery.
     Handler(handlers::HandlerCall),
+    /// A command for a rollout.
+    Rollout(rollouts::RolloutCall),
     /// A command for a cluster-wide value.
     Value(values::ValueCall),
 }

@@ -39,6 +39,8 @@ impl Dispatcher {
                 pin: book.map_or("", |book| book.pin(handler)).to_owned(),
                 pinned: book.and_then(|book| book.pinned.as_deref().cloned()),
                 held: book.and_then(|book| book.held.as_deref().cloned()),
+                // The shell knows where a section comes from.
+                signed: None,
                 upgrade: book.and_then(|book| book.upgrade.clone()),
                 pending: self.ledger.pending(&handler.name),
                 dead: self.ledger.dead().iter().filter(|letter| letter.handler == handler.name).count(),

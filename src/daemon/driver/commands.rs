@@ -23,6 +23,7 @@ impl Driver {
         match call {
             AnyCall::Node(call) => self.node_command(call),
             AnyCall::Handler(call) => self.handler_command(call),
+            AnyCall::Rollout(call) => drop(call),
             AnyCall::Value(call) => self.value_command(call),
         }
     }

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::SignedStatus;
+
 /// One handler on this node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct HandlerStatus {
@@ -25,6 +27,9 @@ pub struct HandlerStatus {
     /// The component that waits for `picored handler approve`.
     #[serde(default)]
     pub held: Option<HeldStatus>,
+    /// Set if its section comes from a signed order, and not from the config.
+    #[serde(default)]
+    pub signed: Option<SignedStatus>,
     /// How the last upgrade or rollback since the start went.
     pub upgrade: Option<LastUpgrade>,
     /// Rights that it asks for and that the config does not grant; it is refused what needs them.

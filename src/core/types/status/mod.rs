@@ -4,6 +4,7 @@
 
 mod dns;
 mod handler;
+mod rollout;
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -15,6 +16,7 @@ pub use self::dns::{DnsFailure, DnsStatus};
 pub use self::handler::{
     FailingStatus, GainStatus, HandlerStatus, HeldStatus, LastRun, LastUpgrade, MismatchStatus, MissingAsk, PinStatus,
 };
+pub use self::rollout::{NodeProgress, Phase, RolloutStatus, SignedStatus, Step};
 use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
 use crate::types::tag::Tags;
 use crate::types::value_status::ValueStatus;
@@ -79,6 +81,9 @@ pub struct Status {
     pub foreign: Vec<ForeignStatus>,
     /// The handlers, in the order of the config.
     pub handlers: Vec<HandlerStatus>,
+    /// The newest signed order for each handler that has one.
+    #[serde(default)]
+    pub rollouts: Vec<RolloutStatus>,
     /// Datagrams and frames by fate: `sent`, `accepted`, and a name for each reason of refusal.
     pub datagrams: std::collections::BTreeMap<String, u64>,
     /// Deliveries that run or wait, by handler and scope; `/v1/deliveries` has them.

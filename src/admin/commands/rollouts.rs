@@ -1,0 +1,88 @@
+//! Commands for signed orders, each with its parameters and route. `GET /v1/rollouts` shows their progress.
+
+use picored_core::types::digest::Digest;
+use picored_core::types::name::HandlerName;
+use picored_core::types::status::RolloutStatus;
+use serde::{Deserialize, Serialize};
+use url::form_urlencoded;
+
+use super::{AnyCall, Call, Command, Query, parse_name, parse_value};
+use crate::admin::routes::Route;
+use crate::admin::{Refusal, Upload};
+
+command_list! {
+    /// A received command for a rollout.
+    RolloutCall in AnyCall::Rollout { ReadBase, Submit }
+}
+
+/// Returns what the next order for a handler has to build on. This is a command because a section may have settings
+/// that not every reader of the status may see.
+#[derive(Debug)]
+pub struct ReadBase {
+    /// The handler. It need not exist.
+    pub handler: HandlerName,
+}
+
+impl Command for ReadBase {
+    const PATH: &'static str = "/v1/rollouts/NAME/base";
+    type Body = ();
+    type Response = RolloutBase;
+
+    fn encode(&self, _: &mut Query) -> Vec<String> {
+        vec![self.handler.to_string()]
+    }
+
+    fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
+        if !query.is_empty() {
+            return Err(Refusal::bad_request("this route has no parameters"));
+        }
+        Ok(Self { handler: parse_name("handler", &names[0])? })
+    }
+}
+
+/// The response to [`ReadBase`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RolloutBase {
+    /// The cluster's name.
+    pub cluster: String,
+    /// The highest sequence number of any order for the handler; 0 if there is none.
+    pub sequence: u64,
+    /// The signed order that decides what runs. Without one, each node's config does.
+    pub order: Option<String>,
+    /// Whether that order was rolled back, so that its fallback runs instead of its target.
+    pub is_rolled_back: bool,
+    /// A file on this server with the component that runs here, unless it is built in or none is loaded.
+    pub component: Option<std::path::PathBuf>,
+    /// That component's digest.
+    pub digest: Option<Digest>,
+}
+
+/// Starts a rollout. The body is the signed order, followed by its component unless a node has that already. The
+/// response is sent when this node has accepted and persisted the order.
+#[derive(Debug)]
+pub struct Submit {
+    /// The handler that the order is for.
+    pub handler: HandlerName,
+    /// The length of the order in bytes.
+    pub order_bytes: u64,
+}
+
+impl Command for Submit {
+    const PATH: &'static str = "/v1/rollouts/NAME";
+    type Body = Upload;
+    type Response = RolloutStatus;
+
+    fn encode(&self, query: &mut Query) -> Vec<String> {
+        query.append_pair("order-bytes", &self.order_bytes.to_string());
+        vec![self.handler.to_string()]
+    }
+
+    fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
+        match &form_urlencoded::parse(query.as_bytes()).collect::<Vec<_>>()[..] {
+            [(key, value)] if key == "order-bytes" => {
+                Ok(Self { handler: parse_name("handler", &names[0])?, order_bytes: parse_value(key, value)? })
+            }
+            _ => Err(Refusal::bad_request("add `order-bytes=LENGTH`, and no other parameter")),
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! The part of the status that describes signed orders and how far each node has got with them.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::types::digest::Digest;
+
+/// How far an order has got in the cluster. When two nodes disagree, the later variant wins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Phase {
+    /// The nodes fetch, compile and try the new version. The old one still runs everywhere.
+    Staging,
+    /// A node refused the order, or its trial failed. Nothing has changed.
+    Refused,
+    /// The new version runs, and all nodes go back if it fails.
+    Probation,
+    /// The new version failed, and the order's fallback runs.
+    RolledBack,
+    /// The new version runs and stays.
+    Confirmed,
+}
+
+impl Phase {
+    /// The phase's name in JSON, events and metrics.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Staging => "staging",
+            Self::Refused => "refused",
+            Self::Probation => "probation",
+            Self::RolledBack => "rolled-back",
+            Self::Confirmed => "confirmed",
+        }
+    }
+
+    /// Whether the order decides what runs, so that it replaces all earlier ones.
+    pub const fn is_committed(self) -> bool {
+        !matches!(self, Self::Staging | Self::Refused)
+    }
+}
+
+/// How far one node has got with an order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Step {
+    /// It does not have the order yet, or has not reported on it.
+    Waiting,
+    /// It fetches the component from another node.
+    Fetching,
+    /// It checks and compiles the component.
+    Compiling,
+    /// It can switch at any time.
+    Ready,
+    /// It tries the new version in a dry run.
+    Trying,
+    /// It is ready, and the dry run has passed.
+    Tried,
+    /// It runs what the order's phase demands: the new version, or the fallback after a rollback.
+    Done,
+    /// It does not accept the order, or cannot carry it out.
+    Refused,
+    /// The order was refused, so the node runs what it ran before.
+    Unchanged,
+    /// It is down or has left, and catches up when it returns.
+    Offline,
+    /// It cannot take part: its release is too old, or its config names no operator key.
+    Unable,
+}
+
+impl Step {
+    /// The step's name in JSON and tables.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Waiting => "waiting",
+            Self::Fetching => "fetching",
+            Self::Compiling => "compiling",
+            Self::Ready => "ready",
+            Self::Trying => "trying",
+            Self::Tried => "tried",
+            Self::Done => "done",
+            Self::Refused => "refused",
+            Self::Unchanged => "unchanged",
+            Self::Offline => "offline",
+            Self::Unable => "unable",
+        }
+    }
+
+    /// Whether the node has nothing more to do in the order's present phase.
+    pub const fn is_final(self) -> bool {
+        matches!(self, Self::Done | Self::Refused | Self::Unchanged | Self::Offline | Self::Unable)
+    }
+}
+
+impl fmt::Display for Phase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// The newest order for one handler.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RolloutStatus {
+    /// The handler's name.
+    pub handler: String,
+    /// The SHA-256 of the signed order.
+    pub order: Digest,
+    /// Its sequence number.
+    pub sequence: u64,
+    /// How far it has got.
+    pub phase: Phase,
+    /// Why it was refused or rolled back; otherwise empty.
+    pub reason: String,
+    /// Whether a run of the new version has succeeded on any node that is up.
+    pub has_succeeded: bool,
+    /// Every known node, by name.
+    pub nodes: Vec<NodeProgress>,
+}
+
+impl RolloutStatus {
+    /// Whether staging is over, and no node that is up has anything left to do.
+    pub fn is_settled(&self) -> bool {
+        self.phase != Phase::Staging && self.nodes.iter().all(|node| node.step.is_final())
+    }
+}
+
+/// One node's part in a rollout.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeProgress {
+    /// The node's name.
+    pub node: String,
+    /// How far it has got.
+    pub step: Step,
+    /// Why it refuses the order, or cannot take part; otherwise empty.
+    pub reason: String,
+}
+
+/// The signed section that a handler runs with.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SignedStatus {
+    /// The sequence number of the order that has the section.
+    pub sequence: u64,
+    /// Whether the config has a section of the same name, which is ignored.
+    pub overrides_config: bool,
+}
