@@ -18,5 +18,6 @@ mod peers;
 pub mod permissions;
 pub mod protocol;
 pub mod publisher;
+mod rollout;
 pub mod types;
 mod values;

@@ -22,6 +22,7 @@ mod records;
 pub mod rendezvous;
 mod replace;
 mod reports;
+mod rollouts;
 mod runner;
 mod single_scope;
 mod snapshot;
@@ -41,7 +42,7 @@ use crate::cluster::known::Known;
 use crate::dispatcher::agreement::Difference;
 use crate::dispatcher::ledger::{Ledger, Pending, ScopeKey};
 use crate::dispatcher::versions::Versions;
-use crate::node::effect::Outbox;
+use crate::node::effect::{Outbox, RolloutNews};
 use crate::protocol::identity::Place;
 use crate::protocol::receipt::Receipt;
 use crate::protocol::reports::Notified;
@@ -130,6 +131,7 @@ pub(crate) struct Dispatcher {
     pub(crate) incidents: incidents::Incidents,
     /// Whether a node of an earlier release, which follows no leader, is a member too.
     is_mixed: bool,
+    rollouts: RolloutNews,
     rng: StdRng,
     pub(crate) out: Outbox,
 }
@@ -151,6 +153,7 @@ impl Dispatcher {
             reports: reports::Reports::new(),
             incidents: incidents::Incidents::new(notified),
             is_mixed: false,
+            rollouts: RolloutNews::default(),
             rng,
             out: Outbox::default(),
         }

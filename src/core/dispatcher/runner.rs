@@ -81,9 +81,11 @@ impl Dispatcher {
             RunOn::Every | RunOn::Subject => {
                 let own = claims.iter().find(|claim| *claim.node == known.settings.name);
                 // This node's runs wait while it has only just started, or while the component is being loaded. No
-                // other node would do them.
+                // other node would do them. For the same reason it runs either version while the nodes switch.
                 let may_run = |own: &&Candidate<'_>| {
-                    agreed.includes(own.tag) || (agreed.difference(own.tag).is_none() && self.is_loading(&key.handler))
+                    agreed.includes(own.tag)
+                        || self.is_switching(&key.handler)
+                        || (agreed.difference(own.tag).is_none() && self.is_loading(&key.handler))
                 };
                 own.filter(may_run).map(|own| own.node)
             }
@@ -138,6 +140,9 @@ impl Dispatcher {
     /// Reports nodes that start to differ from the majority, and nodes that no longer do.
     pub(super) fn report_mismatches(&mut self, known: &Known) {
         for config @ Handler { name: handler, .. } in &known.settings.handlers {
+            if self.is_switching(handler) {
+                continue;
+            }
             let now = if is_per_node(config) { BTreeMap::new() } else { Self::find_mismatches(known, handler) };
             let Some(book) = self.books.get_mut(handler) else { continue };
             let before = std::mem::replace(&mut book.mismatches, now.clone());

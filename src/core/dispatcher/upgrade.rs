@@ -58,7 +58,7 @@ impl Dispatcher {
         book.versions.take_over(version, takeover);
         let outcome = match takeover {
             Takeover::Load => None,
-            Takeover::Upgrade => Some("upgraded"),
+            Takeover::Upgrade | Takeover::Rollout => Some("upgraded"),
             Takeover::Rollback => Some("rolled-back"),
         };
         if let Some(outcome) = outcome {

@@ -19,6 +19,8 @@ pub enum Takeover {
     Upgrade,
     /// The operator went back to the version before.
     Rollback,
+    /// A signed order was committed. The whole cluster judges this version, so it is not on trial here.
+    Rollout,
 }
 
 /// The versions of one handler.

@@ -64,6 +64,7 @@ impl Local {
             handlers: Vec::new(),
             failing: Vec::new(),
             values: None,
+            rollouts: None,
             holding: Self::holding_tags(known),
             sees_down: self.sees_down_tags(),
             release: Release::OWN,

@@ -26,9 +26,10 @@ use crate::publisher::governor::Gate;
 use crate::types::digest::Digest;
 use crate::types::event::{DeliveryId, Event, Outcome, RunEnd};
 use crate::types::name::{AppName, ClusterName, HandlerName, HoldName, NodeName, ValueKey};
+use crate::types::rollout::{Task, TaskEnd};
 use crate::types::snapshot::Snapshot;
 use crate::types::status::{
-    Evidence, HeldStatus, LeaderStatus, MissingAsk, NameClaimStatus, PinStatus, ProblemStatus, RenewedStatus,
+    Evidence, HeldStatus, LeaderStatus, MissingAsk, NameClaimStatus, Phase, PinStatus, ProblemStatus, RenewedStatus,
 };
 use crate::types::tag::{Tags, Text};
 use crate::types::time::Wall;
@@ -234,6 +235,8 @@ pub enum Input {
         /// Whether they are on the disk.
         is_saved: bool,
     },
+    /// The task of an [`Output::Rollout`] has ended.
+    Rollout(Box<TaskEnd>),
     /// Leave the cluster. [`Output::Left`] follows when all members know, or after three seconds at the latest.
     Leave,
 }
@@ -341,6 +344,8 @@ pub enum Output {
         /// The values.
         store: Box<Store>,
     },
+    /// Do a task for a rollout.
+    Rollout(Box<Task>),
     /// Keep this delivery for the next start, in place of what was kept of it before. It must be on the disk before the
     /// [`Notice::Ended`] that follows is shown to anybody. No run waits for this.
     Keep(Arc<StoredDelivery>),
@@ -434,6 +439,17 @@ pub enum Notice {
         /// The version that failed.
         failed: Digest,
         /// How its last run ended.
+        reason: String,
+    },
+    /// A signed order has arrived, or has reached another phase.
+    Rollout {
+        /// The handler.
+        handler: HandlerName,
+        /// The order's sequence number.
+        sequence: u64,
+        /// The phase.
+        phase: Phase,
+        /// Why it was refused or rolled back.
         reason: String,
     },
     /// A component waits for an operator's approval.

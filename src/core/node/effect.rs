@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use super::{Notice, Output};
 use crate::dispatcher::ledger::ScopeKey;
@@ -12,11 +13,38 @@ use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::{Receipt, Scope};
 use crate::protocol::route::Route;
 use crate::protocol::vote::Out;
-use crate::types::name::{AppName, NodeName};
-use crate::types::time::Instant;
+use crate::types::event::{EventKind, RunEnd};
+use crate::types::name::{AppName, HandlerName, NodeName};
+use crate::types::time::{Instant, Wall};
 
 /// Members that are given up, each with the voters that it does not answer.
 pub(crate) type GivenUp = BTreeMap<ShortDigest, BTreeSet<ShortDigest>>;
+
+/// How a handler's run on this node has ended.
+#[derive(Debug)]
+pub(crate) struct RunResult {
+    pub(crate) handler: HandlerName,
+    pub(crate) kind: EventKind,
+    pub(crate) end: RunEnd,
+    pub(crate) took: Duration,
+}
+
+/// What the dispatcher has to know about rollouts.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct RolloutNews {
+    /// The handlers whose version the nodes are changing.
+    pub(crate) switching: BTreeSet<HandlerName>,
+    pub(crate) failed: Vec<FailedRollout>,
+}
+
+/// An order that was rolled back.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct FailedRollout {
+    pub(crate) handler: HandlerName,
+    pub(crate) sequence: u64,
+    pub(crate) time: Wall,
+    pub(crate) reason: String,
+}
 
 /// An entry in the node's table of timers.
 #[derive(Debug)]
@@ -88,6 +116,10 @@ pub(crate) enum Effect {
         is_unconfirmed: bool,
     },
     Reconcile(Vec<AppName>),
+
+    /// A run counts for or against a version on probation.
+    Ran(RunResult),
+    Rollouts(RolloutNews),
 
     /// This node leaves now.
     Leave,

@@ -3,7 +3,7 @@
 //! Inputs go in through [`Node::handle`], and time through [`Node::handle_timeout`], due at [`Node::poll_timeout`].
 //! Effects come out of [`Node::poll_output`]. There are no callbacks and no shared state.
 //!
-//! Six owners share the work. Each is a type that knows none of the others. It gets what the node knows (`Known`) and
+//! Seven owners share the work. Each is a type that knows none of the others. It gets what the node knows (`Known`) and
 //! a few facts, and gives back values and effects (`effect`). `wiring` passes them on.
 //!
 //! | owner | what it does |
@@ -14,6 +14,7 @@
 //! | `publisher` | which members are published |
 //! | `dispatcher` | which handler runs where and when, and what is owed |
 //! | `values` | the cluster-wide values and their replication |
+//! | `rollout` | signed orders: their replication, staging and probation |
 //!
 //! A change passes through them in `Node::settle`, in five calls: `look`, `govern`, `deliver`, `dispatch`, and
 //! `on_run_done` when the run has ended.
@@ -23,6 +24,7 @@ pub(crate) mod effect;
 mod orders;
 mod reconfigure;
 mod restart;
+mod rollouts;
 mod settle;
 mod status;
 #[cfg(test)]
@@ -42,6 +44,7 @@ use crate::election::Election;
 use crate::local::Local;
 use crate::peers::Peers;
 use crate::publisher::Publisher;
+use crate::rollout::Rollouts;
 use crate::types::time::{Instant, Now, TimerQueue};
 use crate::values::Values;
 
@@ -50,6 +53,7 @@ pub use self::reconfigure::Reconfiguration;
 pub use crate::dispatcher::ManualError;
 pub use crate::local::{BeatError, ForgetError, Held, HoldError, Maintained, Maintenance, NoSuchApp};
 pub use crate::peers::MAX_REMEMBERED;
+pub use crate::rollout::SubmitError;
 pub use crate::values::ValueError;
 
 /// One node.
@@ -61,6 +65,7 @@ pub struct Node {
     publisher: Publisher,
     dispatcher: Dispatcher,
     values: Values,
+    rollouts: Rollouts,
     timers: TimerQueue<Tick>,
     outputs: VecDeque<Output>,
 }
@@ -81,6 +86,7 @@ impl Node {
             publisher: Publisher::default(),
             dispatcher: Dispatcher::new(notified, rng()),
             values: Values::new(&values, rng()),
+            rollouts: Rollouts::new(rng()),
             timers: TimerQueue::default(),
             outputs: VecDeque::new(),
             known,
@@ -190,6 +196,7 @@ impl Node {
                 self.dispatcher(now, |it, known, facts| it.on_targets_changed(known, facts, now, &handler));
             }
             Input::ValuesPersisted { digest, is_saved } => self.values.on_persisted(digest, is_saved),
+            Input::Rollout(end) => self.rollouts(now, |it, known, _| it.on_task_end(known, now.at, *end)),
             Input::Leave => {
                 let is_irreplaceable = self.election.is_irreplaceable(&self.known, now.at);
                 self.local(now, |it, known| it.leave(known, now.at, is_irreplaceable));
@@ -221,6 +228,7 @@ impl Node {
                     self.dispatcher(now, |it, known, _| it.repeat_failures(known));
                     self.dispatcher(now, |it, _, _| it.expire_letters(now.wall));
                     self.values(now, |it, known| it.resync(known, now.at));
+                    self.advance_rollouts(now);
                 }
                 Tick::LookAgain(key) => {
                     self.dispatcher(now, |it, known, facts| it.on_look_again(known, facts, now, &key));
@@ -268,6 +276,7 @@ impl Node {
             publisher.poll_timeout(known),
             dispatcher.reconcile_at(),
             values.poll_timeout(),
+            self.rollouts.poll_timeout(),
             if dispatcher.is_idle() { None } else { next_delivery() },
         ];
         owners.into_iter().chain([self.timers.next_at(), self.known.membership.poll_timeout()]).flatten().min()

@@ -27,6 +27,7 @@ impl Node {
         let mut has_changed = !self.known.dirty.is_empty();
         if has_changed {
             let events = self.look(now);
+            self.advance_rollouts(now);
             let changed = self.govern(now);
             self.deliver(now, &events, &changed);
             // A new member must not wait for its vote: until then it cannot replace one that dies.
@@ -36,6 +37,9 @@ impl Node {
             let changed = self.govern(now);
             self.carry_out(now, Effect::Reconcile(changed));
             has_changed = true;
+        }
+        if self.rollouts.poll_timeout().is_some_and(|at| at <= now.at) {
+            self.advance_rollouts(now);
         }
         if self.values.take_change() || has_changed {
             self.values(now, |it, known| it.pull(known, now.at));
@@ -60,6 +64,7 @@ impl Node {
             &self.publisher.out,
             &self.dispatcher.out,
             &self.values.out,
+            &self.rollouts.out,
         ];
         debug_assert!(outboxes.iter().all(|out| out.is_empty()), "each call of an owner has its effects");
     }

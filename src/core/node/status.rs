@@ -66,7 +66,7 @@ impl Node {
             certificates: Vec::new(),
             foreign: self.dispatcher.foreign_status(&self.known),
             handlers: self.dispatcher.handler_status(&self.known),
-            rollouts: Vec::new(),
+            rollouts: self.rollouts.status(&self.known, &self.unseen()),
             datagrams: self.peers.counts().map(|(fate, count)| (fate.to_owned(), count)).collect(),
             deliveries: self.dispatcher.delivery_status(&self.known),
             dead: self.dispatcher.dead_letters().to_vec(),

@@ -14,10 +14,11 @@ use crate::protocol::node_state::NodeState;
 use crate::protocol::route::Route;
 use crate::protocol::vote::{LeaderUpdate, VoteRequest};
 use crate::publisher::Publisher;
+use crate::rollout::Rollouts;
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, Now};
 use crate::values::Values;
-use crate::{dispatcher, election};
+use crate::{dispatcher, election, rollout};
 
 pub(super) fn election_facts<'a>(
     now: Instant,
@@ -103,6 +104,17 @@ impl Node {
         result
     }
 
+    pub(super) fn rollouts<T>(
+        &mut self,
+        now: Now,
+        call: impl FnOnce(&mut Rollouts, &Known, &rollout::Facts<'_>) -> T,
+    ) -> T {
+        let (leader, has_quorum) = (self.election.leader(&self.known), self.election.has_quorum(&self.known, now.at));
+        let result = call(&mut self.rollouts, &self.known, &rollout::Facts { leader, has_quorum });
+        self.rollouts.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
+        result
+    }
+
     pub(super) fn carry_out(&mut self, now: Now, effect: Effect) {
         match effect {
             Effect::Output(output) => self.outputs.push_back(output),
@@ -153,6 +165,11 @@ impl Node {
             Effect::Reconcile(apps) => {
                 self.dispatcher(now, |it, known, facts| it.reconcile_apps(known, facts, now, &apps));
             }
+            Effect::Ran(run) => self.rollouts.record_run(now.at, run),
+            Effect::Rollouts(news) => {
+                self.dispatcher.on_rollouts(news);
+                self.known.dirty = Dirty::All;
+            }
             Effect::Leave => {
                 self.election.retire();
                 let introduced = self.peers.introduced_to().map(|(name, address)| (name.clone(), address)).collect();
@@ -192,6 +209,12 @@ impl Node {
             Message::ResultResponse { key, revision, result } => {
                 self.values(now, |it, known| it.on_result(known, (from, sender), &key, &revision, &result));
             }
+            Message::ChunkRequest { item, offset } => {
+                self.rollouts(now, |it, known, _| it.on_request(known, from, item, offset));
+            }
+            Message::Chunk(chunk) => {
+                self.rollouts(now, |it, known, _| it.on_chunk(known, now.at, from, &sender, chunk))
+            }
             Message::RunReport(report) => self.dispatcher.store_report(&self.known, now, sender, *report),
             Message::DescribeHandlers(tags) => self.local(now, |it, known| it.describe_handlers(known, from, &tags)),
             Message::Handlers(infos) => self.local(now, |it, known| it.on_handlers(known, infos)),
@@ -220,6 +243,7 @@ impl Node {
             handlers: self.dispatcher.handler_tags(&self.known),
             failing: self.dispatcher.failing_tags(),
             values: Some(self.values.summary()),
+            rollouts: self.rollouts.digest(),
             ..self.local.own_state(&self.known, sequence)
         }
     }

@@ -165,6 +165,8 @@ impl Peers {
             | Message::ValuesPage(_)
             | Message::ResultRequest(_)
             | Message::ResultResponse { .. }
+            | Message::ChunkRequest { .. }
+            | Message::Chunk(_)
             | Message::RunReport(_)
             | Message::DescribeHandlers(_)
             | Message::Handlers(_)

@@ -49,7 +49,7 @@ pub(crate) enum About {
     Verdict(NodeName),
     /// Testing whether a member that came up accepts connections.
     Reach,
-    /// Getting decisions of the leader that are too large for a datagram.
+    /// Getting an answer that is too large for a datagram, such as the leader's decisions or a part of a component.
     Decisions,
     /// Asking the holder of a name whether it is alive, because another node claims the name.
     Name,

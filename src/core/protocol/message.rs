@@ -7,6 +7,7 @@ use crate::protocol::identity::{Identity, Place};
 use crate::protocol::node_state::{ShortDigest, Version};
 use crate::protocol::receipt::Receipt;
 use crate::protocol::reports::{HandlerInfo, Notified, RunReport};
+use crate::protocol::rollout::{Chunk, Item};
 use crate::protocol::values::Page;
 use crate::protocol::vote::{LeaderUpdate, Stamp, VoteRequest, VoteResponse};
 use crate::protocol::wire::Report;
@@ -154,6 +155,15 @@ pub enum Message {
         /// The sender's result for that revision.
         result: ValueResult,
     },
+    /// Asks a member for a part of a report about rollouts, of a signed order or of a component.
+    ChunkRequest {
+        /// The item.
+        item: Item,
+        /// Where the part starts.
+        offset: u64,
+    },
+    /// The answer to that. Over TCP several follow each other.
+    Chunk(Chunk),
 }
 
 /// What such a node needs besides receipts.

@@ -10,6 +10,7 @@ pub mod receipt;
 pub mod replay;
 pub mod reports;
 pub mod restart;
+pub mod rollout;
 pub mod route;
 pub mod values;
 pub mod vote;

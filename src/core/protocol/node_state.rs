@@ -23,7 +23,7 @@ use crate::types::tag::Tags;
 /// The maximum length of a broadcast in bytes, so that it fits into one datagram with foca's header.
 pub const MAX_BROADCAST: usize = 820;
 /// The maximum length of a whole record in bytes, so that it fits into one frame with everything around it.
-pub const MAX_NODE_STATE: usize = (15 << 10) + VALUES_BYTES + 1 + Reasons::MAX_SIZE;
+pub const MAX_NODE_STATE: usize = (15 << 10) + VALUES_BYTES + ROLLOUTS_BYTES + 1 + Reasons::MAX_SIZE;
 /// The maximum number of failing scopes and handlers that a record names.
 pub const MAX_FAILING: usize = 8;
 /// The maximum number of applications and members that an operator can hold on one node.
@@ -34,6 +34,8 @@ pub const MAX_SEES_DOWN: usize = 4;
 const HANDLER_BYTES: usize = 13;
 /// The maximum size of the summary of values in a record, with the empty list of tags before it.
 const VALUES_BYTES: usize = 20;
+/// The maximum size of the digest of a node's report about rollouts.
+const ROLLOUTS_BYTES: usize = 11;
 /// A process uses at most this many generations above its boot; the boot of the next process is higher.
 pub const RENEWALS: u64 = 1024;
 /// The maximum number of records that a node keeps; a cluster has a few hundred nodes.
@@ -128,6 +130,7 @@ const CONDITION: usize = crate::types::name::MAX_LEN
     + (4 * MAX_SEES_DOWN + 1)
     + (1 + Reasons::MAX_SIZE)
     + VALUES_BYTES
+    + ROLLOUTS_BYTES
     + 30;
 
 const _: () = assert!(
@@ -284,6 +287,8 @@ pub struct NodeState {
     pub tags: Tags,
     /// Which cluster-wide values the owner has. `None` if its release has no values.
     pub values: Option<Summary>,
+    /// The digest of the owner's report about rollouts. `None` if it takes no part in them.
+    pub rollouts: Option<u64>,
     /// Whether the owner drains in order to stop, so that its applications are in maintenance for that reason.
     pub is_stopping: bool,
     /// Why the owner's checks fail, both of its own applications and of those that it observes.
@@ -309,6 +314,7 @@ impl NodeState {
             release: Release::OWN,
             tags: Tags::new(),
             values: None,
+            rollouts: None,
             is_stopping: false,
             reasons: Reasons::default(),
             later: Later::default(),

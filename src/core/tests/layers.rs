@@ -30,7 +30,7 @@ const CORE: &[Layer] = &[
          dispatcher::agreement dispatcher::ledger dispatcher::rendezvous dispatcher::versions",
     ),
     together("shared by the owners", "cluster::known node::boundary node::effect"),
-    separate("owners", "peers local election publisher dispatcher values"),
+    separate("owners", "peers local election publisher dispatcher values rollout"),
     separate("node", "node"),
 ];
 
@@ -123,7 +123,7 @@ fn the_shell_keeps_its_layers() {
 #[test]
 fn only_peers_and_local_change_what_the_node_knows() {
     let mut files = Vec::new();
-    for owner in ["election", "publisher", "dispatcher", "values"] {
+    for owner in ["election", "publisher", "dispatcher", "values", "rollout"] {
         sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(owner), &mut files);
     }
     files.retain(|file| std::fs::read_to_string(file).unwrap().contains("&mut Known"));

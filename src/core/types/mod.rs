@@ -6,6 +6,7 @@ pub mod dry_run;
 pub mod event;
 pub mod name;
 pub mod redact;
+pub mod rollout;
 pub mod snapshot;
 pub mod status;
 pub mod tag;

@@ -532,7 +532,7 @@ impl Simulation {
                 self.on_stream(machine, output);
             }
             // All seeds are addresses here, and there is only one version.
-            Output::Resolve { .. } | Output::RollBack { .. } | Output::PersistValues { .. } => {}
+            Output::Resolve { .. } | Output::RollBack { .. } | Output::PersistValues { .. } | Output::Rollout(_) => {}
         }
     }
 

@@ -11,6 +11,7 @@ use crate::config::Handler;
 use crate::dispatcher::Facts;
 use crate::dispatcher::records::Records;
 use crate::dispatcher::rendezvous;
+use crate::node::effect::FailedRollout;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::Reported;
 use crate::publisher::governor::Gate;
@@ -20,6 +21,8 @@ use crate::types::time::Instant;
 
 /// How long a notice waits for DNS to follow, or for the other applications of a returning server.
 const MAX_WAIT: Duration = Duration::from_secs(30);
+/// A rollback is reported only if it happened this recently, so that a new notifier does not report old ones.
+const RECENT_ROLLBACK: Duration = Duration::from_secs(3600);
 
 /// Changes to the open incidents. `None` resolves one.
 pub(super) type Changes = Vec<(ShortDigest, Option<Reported>)>;
@@ -28,8 +31,10 @@ pub(super) type Changes = Vec<(ShortDigest, Option<Reported>)>;
 pub(super) struct Notice {
     pub(super) kind: EventKind,
     pub(super) app: Option<AppName>,
-    /// `None` for a notice about DNS.
+    /// `None` for a notice about DNS or a rollout.
     pub(super) server: Option<NodeName>,
+    /// The attribute `incident`, which is the same for all notices about one subject.
+    pub(super) incident: String,
     /// `open`, `update` or `resolved`.
     pub(super) state: &'static str,
     pub(super) attributes: Attributes,
@@ -178,7 +183,28 @@ impl<'a> Assessment<'a> {
     fn notice(kind: EventKind, state: &'static str, text: &str, first: &Condition<'_>, changes: Changes) -> Notice {
         let mut attributes = wording::attributes(first);
         attributes.push(wording::message(text));
-        Notice { kind, app: first.app.cloned(), server: Some(first.server.clone()), state, attributes, changes }
+        let (server, incident) = (Some(first.server.clone()), format!("server/{}", first.server));
+        Notice { kind, app: first.app.cloned(), server, incident, state, attributes, changes }
+    }
+
+    /// The next notice about a new version of a handler that has failed. The rollback has resolved it already.
+    pub(super) fn rollback(&self, failed: &[FailedRollout]) -> Option<Notice> {
+        let key = |it: &FailedRollout| ShortDigest::of_scope(&it.handler, &format!("order {}", it.sequence));
+        let is_recent = |it: &FailedRollout| self.known.seen.wall.since(it.time) < RECENT_ROLLBACK;
+        let failed = failed.iter().find(|it| is_recent(it) && !self.open.contains_key(&key(it)))?;
+        let FailedRollout { handler, reason, .. } = failed;
+        let text = format!(
+            "The rollout of handler {handler} is rolled back on all servers. The new version failed on {reason}"
+        );
+        Some(Notice {
+            kind: EventKind::Reconcile,
+            app: None,
+            server: None,
+            incident: format!("rollout/{handler}"),
+            state: "resolved",
+            attributes: vec![("cause".into(), "rollout".into()), wording::message(&text)],
+            changes: vec![(key(failed), Some(Reported::default()))],
+        })
     }
 
     /// The next notice about DNS updates. Records that fail together, as with one revoked token, share it.
@@ -201,6 +227,7 @@ impl<'a> Assessment<'a> {
             kind: EventKind::Reconcile,
             app: Some(records[0].scope.1.clone()),
             server: None,
+            incident: "dns".into(),
             state,
             attributes: vec![("cause".into(), "dns".into()), wording::message(&text)],
             changes: records.iter().map(|records| (key(records), reported)).collect(),

@@ -140,12 +140,12 @@ impl Dispatcher {
         handler: &Handler,
     ) -> Option<(Event, Changes)> {
         loop {
-            let Notice { kind, app, server, state, mut attributes, changes } = self.assess(known, facts, handler)?;
+            let Notice { kind, app, server, incident, state, mut attributes, changes } =
+                self.assess(known, facts, handler)?;
             if server.is_some() && !handler.on.contains(&kind) {
                 self.record_notified(known, now, handler, changes);
                 continue;
             }
-            let incident = server.as_ref().map_or_else(|| "dns".to_owned(), |server| format!("server/{server}"));
             let epoch = self.incidents.notified.get(&ShortDigest::of_name(&handler.name)).map_or(0, |it| it.epoch);
             let id = format!("incident/{incident}/{state}/{epoch}");
             attributes.extend([("incident".into(), incident), ("incident-state".into(), state.into())]);
@@ -184,6 +184,7 @@ impl Dispatcher {
         {
             first = first.or(assessment.server(server, member));
         }
+        let first = first.or_else(|| assessment.rollback(&self.rollouts.failed).filter(|_| !is_subject));
         let waiting = assessment.waiting;
         let has_failure = self.reports.iter().any(|(scope, runs)| runs.failure(known, scope).is_some());
         self.incidents.is_timed |= has_failure || !waiting.is_empty();

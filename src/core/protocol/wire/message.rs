@@ -62,6 +62,8 @@ kinds!(Message {
     27 ValuesPage(page),
     28 ResultRequest(key),
     29 ResultResponse { key, revision, result },
+    30 ChunkRequest { item, offset },
+    31 Chunk(chunk),
 });
 
-alone!(Message, 30 kinds);
+alone!(Message, 32 kinds);

@@ -14,6 +14,7 @@
 mod broadcast;
 mod message;
 mod node_state;
+mod rollout;
 mod values;
 mod vote;
 

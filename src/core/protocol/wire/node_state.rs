@@ -38,6 +38,7 @@ pub struct Report {
     /// The node's tags, if it has no applications.
     tags: Tags,
     values: Option<Summary>,
+    rollouts: Option<u64>,
     later: Later,
 }
 
@@ -64,7 +65,7 @@ struct Description {
 
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
-    optional is_stopping, reasons, tags, values; later
+    optional is_stopping, reasons, tags, values, rollouts; later
 });
 fields!(growing Description { name, port, publish, observers; optional tags, node_tags; later });
 fields!(fixed HandlerTag { name, config, component });
@@ -163,6 +164,7 @@ impl From<&NodeState> for Report {
             is_stopping: record.is_stopping,
             reasons: record.reasons.clone(),
             values: record.values,
+            rollouts: record.rollouts,
             tags: if record.apps.is_empty() { record.tags.clone() } else { Tags::new() },
             later,
         }
@@ -221,6 +223,7 @@ impl Report {
             is_stopping: self.is_stopping,
             reasons: self.reasons,
             values: self.values,
+            rollouts: self.rollouts,
             tags,
             later,
         })

@@ -1,0 +1,47 @@
+//! The dispatcher's part in rollouts: the event for a trial, and what it is told about their state.
+
+use std::sync::Arc;
+
+use super::single_scope::has_single_scope;
+use super::{Dispatcher, Facts};
+use crate::cluster::known::Known;
+use crate::config::Handler;
+use crate::node::effect::RolloutNews;
+use crate::types::event::{Event, EventKind};
+use crate::types::name::HandlerName;
+use crate::types::snapshot::Snapshot;
+use crate::types::time::Now;
+
+impl Dispatcher {
+    pub(crate) fn on_rollouts(&mut self, news: RolloutNews) {
+        self.rollouts = news;
+        self.incidents.mark_changed();
+    }
+
+    /// Whether the nodes are changing the version of `handler`, so that a difference between them is no fault.
+    pub(super) fn is_switching(&self, handler: &HandlerName) -> bool {
+        self.rollouts.switching.contains(handler)
+    }
+
+    /// What a dry run of a new version gets: a `reconcile` if it takes one, otherwise an event about this node.
+    pub(crate) fn trial(
+        &self,
+        known: &Known,
+        facts: &Facts<'_>,
+        now: Now,
+        handler: &Handler,
+        is_notifier: bool,
+    ) -> (Event, Arc<Snapshot>) {
+        let kind = handler.on.first().filter(|_| !handler.on.contains(&EventKind::Reconcile));
+        let member = kind.map(|_| known.settings.name.clone());
+        let mut apps = known.view.apps().filter(|app| handler.sees(app) && facts.governor.wanted(app).is_some());
+        let app = apps.next().filter(|_| member.is_some() || !has_single_scope(handler));
+        let event = if is_notifier {
+            Self::test_notice(known, now)
+        } else {
+            let id = format!("trial/{}/{}", known.settings.name, now.wall.0);
+            Event::new(id, kind.copied().unwrap_or(EventKind::Reconcile), app.cloned(), member, now.wall)
+        };
+        (event, Arc::new(Self::snapshot(known, facts, handler, None)))
+    }
+}

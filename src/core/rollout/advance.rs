@@ -1,0 +1,187 @@
+//! Decides what happens next: the phase of each order, and this node's next job for it.
+//!
+//! An order is committed when every node that is up and takes part is ready, and one of them has tried the new version.
+//! If one of them refuses, the order is refused for all. Nodes that are down, or cannot take part, are not waited for.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::replicate::participants;
+use super::{Facts, Key, Rollout, Rollouts};
+use crate::cluster::known::Known;
+use crate::node::boundary::Notice;
+use crate::node::effect::{Effect, FailedRollout, RolloutNews};
+use crate::protocol::rollout::{MAX_REASON, Record};
+use crate::types::name::{HandlerName, NodeName};
+use crate::types::rollout::{Job, JobEnd, Task, Version};
+use crate::types::status::{Phase, Step};
+use crate::types::text::{list, shorten};
+use crate::types::time::{Instant, Now, Wall};
+
+/// An order is refused if the nodes are not ready after this time.
+const MAX_STAGING_TIME: Duration = Duration::from_secs(15 * 60);
+/// How often staging is checked without any news, because it also depends on the quorum and on the time.
+const STAGING_INTERVAL: Duration = Duration::from_secs(1);
+/// A node that refused a committed order tries again after this time, as its disk or a secret may have been repaired.
+const RETRY_AFTER_REFUSAL: Duration = Duration::from_secs(300);
+
+impl Rollouts {
+    /// Acts on everything that has changed: members, reports, the ends of tasks, and the time.
+    pub(crate) fn advance(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+        if !self.is_enabled && self.due.is_none() {
+            return;
+        }
+        if self.is_enabled {
+            self.merge_reports(known, now.at);
+            let decided = self.rollouts.values().filter_map(|rollout| {
+                let (phase, reason) = match rollout.record.phase {
+                    Phase::Staging => self.judge_staging(known, facts, now.at, rollout),
+                    Phase::Probation => self.judge_probation(known, rollout),
+                    _ => None,
+                }?;
+                let (time, reason) =
+                    (if phase == Phase::RolledBack { now.wall.0 } else { 0 }, shorten(&reason, MAX_REASON));
+                Some((rollout.terms.clone(), Record { phase, time, reason, ..rollout.record.clone() }))
+            });
+            for (terms, record) in decided.collect::<Vec<_>>() {
+                self.merge(now.at, terms, record);
+            }
+        }
+        for key in self.rollouts.keys().cloned().collect::<Vec<_>>() {
+            self.start_next_job(known, facts, now.at, &key);
+        }
+        if std::mem::take(&mut self.is_unsaved) {
+            self.start(Task::Persist(self.store()));
+        }
+        self.write_report();
+        let next_transfer = self.run_transfers(known, now.at);
+        let is_staging = self.rollouts.values().any(|rollout| rollout.record.phase == Phase::Staging);
+        self.due = next_transfer.into_iter().chain(is_staging.then(|| now.at + STAGING_INTERVAL)).min();
+        self.inform_dispatcher(known, now.at);
+    }
+
+    /// The phase that follows staging and the reason for it, if it is decided.
+    fn judge_staging(
+        &self,
+        known: &Known,
+        facts: &Facts<'_>,
+        now: Instant,
+        rollout: &Rollout,
+    ) -> Option<(Phase, String)> {
+        let progress: Vec<_> = self.progress(known, rollout).collect();
+        if let Some((node, _, reason)) = progress.iter().find(|(_, step, _)| *step == Step::Refused) {
+            return Some((Phase::Refused, format!("{node}: {reason}")));
+        }
+        if rollout.missing.is_some_and(|(file, _)| self.is_unavailable(file)) {
+            let reason = "no server that it can reach has an intact copy of the component";
+            return Some((Phase::Refused, format!("{}: {reason}", known.settings.name)));
+        }
+        let is_late = |step| !matches!(step, Step::Ready | Step::Tried | Step::Offline | Step::Unable);
+        let late: Vec<_> = progress.iter().filter(|(_, step, _)| is_late(*step)).collect();
+        let is_tried = progress.iter().any(|(_, step, _)| *step == Step::Tried);
+        if late.is_empty() && is_tried && known.is_ready() && facts.has_quorum {
+            return Some((Phase::Probation, String::new()));
+        }
+        (now.since(rollout.since) >= MAX_STAGING_TIME).then(|| {
+            let late: Vec<_> = late.iter().map(|(node, step, _)| format!("{node} ({step})")).collect();
+            let awaited = if late.is_empty() { "a majority of the servers".into() } else { list(&late, 5) };
+            (Phase::Refused, format!("waited {} minutes for {awaited}", MAX_STAGING_TIME.as_secs() / 60))
+        })
+    }
+
+    /// The node that tries a new version: the leader, since it usually runs the handlers, or else the first by name.
+    fn tester<'a>(known: &'a Known, facts: &Facts<'_>) -> Option<&'a NodeName> {
+        let leader = facts.leader.filter(|_| facts.has_quorum)?;
+        let nodes = participants(known).map(|(name, _)| name).chain([&known.settings.name]);
+        nodes.min_by_key(|name| (*name != leader, *name))
+    }
+
+    fn start_next_job(&mut self, known: &Known, facts: &Facts<'_>, now: Instant, key: &Key) {
+        let Some(rollout) = self.rollouts.get_mut(key) else { return };
+        let ((handler, is_committed), version) = (key, rollout.version());
+        let is_applied = self.applied.get(handler) == Some(&version) && !self.damaged.contains(handler);
+        let may_retry = rollout.refusal.as_ref().is_some_and(|(at, _)| now.since(*at) >= RETRY_AFTER_REFUSAL);
+        let is_tester = || known.is_ready() && Self::tester(known, facts) == Some(&known.settings.name);
+        let (step, job) = match rollout.step {
+            Step::Refused if !(*is_committed && may_retry) => return,
+            _ if rollout.record.phase == Phase::Refused => (Step::Unchanged, None),
+            _ if *is_committed && is_applied => (Step::Done, None),
+            Step::Waiting | Step::Done | Step::Refused => (Step::Compiling, Some(Job::Prepare)),
+            Step::Ready | Step::Trying | Step::Tried if *is_committed && !rollout.is_applying => {
+                (Step::Ready, Some(Job::Apply))
+            }
+            Step::Ready if !is_committed && is_tester() => (Step::Trying, Some(Job::Try)),
+            _ => return,
+        };
+        rollout.set_step(step);
+        rollout.is_applying = job == Some(Job::Apply);
+        if let Some(job) = job {
+            self.start(Task::Job(handler.clone(), version, job));
+        }
+    }
+
+    pub(super) fn on_job_end(&mut self, now: Instant, handler: &HandlerName, version: Version, job: Job, end: JobEnd) {
+        // The shell has switched, even if another version is wanted by now.
+        if (job, &end) == (Job::Apply, &JobEnd::Done) {
+            self.applied.insert(handler.clone(), version);
+            self.damaged.remove(handler);
+            self.is_unsaved = true;
+        }
+        let is_awaited = |rollout: &&mut Rollout| match job {
+            _ if rollout.version() != version => false,
+            Job::Prepare => rollout.step == Step::Compiling,
+            Job::Try => rollout.step == Step::Trying,
+            Job::Apply => rollout.is_applying,
+        };
+        let Some(rollout) = self.rollouts.values_mut().find(is_awaited) else { return };
+        match (end, job) {
+            (JobEnd::Done, Job::Prepare) => rollout.set_step(Step::Ready),
+            (JobEnd::Done, Job::Try) => rollout.set_step(Step::Tried),
+            (JobEnd::Done, Job::Apply) => {
+                rollout.set_step(Step::Done);
+                rollout.runs.start(now, self.failing.contains(handler));
+            }
+            (JobEnd::Unprepared, _) => rollout.set_step(Step::Waiting),
+            (JobEnd::Missing { file, max_bytes }, _) => {
+                rollout.set_step(Step::Fetching);
+                rollout.missing = Some((file, max_bytes));
+            }
+            (JobEnd::Refused(reason), _) => self.out.notice(rollout.refuse(now, &reason)),
+        }
+    }
+
+    /// The handlers whose versions may differ between nodes only because some have switched before others.
+    fn switching(&self, known: &Known, now: Instant) -> BTreeSet<HandlerName> {
+        if self.is_catching_up() {
+            return known.settings.handlers.iter().map(|handler| handler.name.clone()).collect();
+        }
+        let recent = self.rollouts.values().filter(|rollout| now.since(rollout.since) < MAX_STAGING_TIME);
+        let open = recent.filter(|rollout| rollout.record.phase != Phase::Refused);
+        let open = open.filter(|rollout| self.progress(known, rollout).any(|(_, step, _)| !step.is_final()));
+        open.map(|rollout| rollout.terms.handler.clone()).collect()
+    }
+
+    fn inform_dispatcher(&mut self, known: &Known, now: Instant) {
+        let failed = self.rollouts.values().filter(|rollout| rollout.record.phase == Phase::RolledBack);
+        let failed = failed.map(|Rollout { terms, record, .. }| FailedRollout {
+            handler: terms.handler.clone(),
+            sequence: record.sequence,
+            time: Wall(record.time),
+            reason: record.reason.clone(),
+        });
+        let news = RolloutNews { switching: self.switching(known, now), failed: failed.collect() };
+        if news != self.news {
+            self.news = news.clone();
+            self.out.push(Effect::Rollouts(news));
+        }
+    }
+}
+
+impl Rollout {
+    /// Gives up on the order, and returns the notice for that.
+    pub(super) fn refuse(&mut self, now: Instant, reason: &str) -> Notice {
+        self.set_step(Step::Refused);
+        self.refusal = Some((now, shorten(reason, MAX_REASON)));
+        Notice::UpgradeRefused { handler: self.terms.handler.clone(), reason: reason.to_owned() }
+    }
+}

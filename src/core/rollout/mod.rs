@@ -1,0 +1,249 @@
+//! Owns this node's part in rollouts: replicates signed orders, and takes each from staging to its end.
+//!
+//! There is no coordinator. Each node reports the orders that it has and its own progress, and fetches the reports of
+//! the others (`transfer`). Phases only grow, and merge by their maximum (`replicate`). Any node advances a phase when
+//! the reports allow it (`advance`, `probation`), so a rollout does not depend on the node that took the order.
+//!
+//! A member can lie about a phase, but an order counts only after the shell has verified its signature.
+
+mod advance;
+mod probation;
+mod replicate;
+mod status;
+mod transfer;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rand::rngs::StdRng;
+
+use self::probation::Runs;
+use self::replicate::Check;
+use self::transfer::Transfer;
+use crate::cluster::known::Known;
+use crate::node::boundary::Output;
+use crate::node::effect::{Outbox, RolloutNews};
+use crate::protocol::rollout::{Item, MAX_ROLLOUTS, Record, Report};
+use crate::types::digest::Digest;
+use crate::types::name::{HandlerName, NodeName};
+use crate::types::rollout::{Store, Task, TaskEnd, Terms, Trust, Version};
+use crate::types::status::{Phase, Step};
+use crate::types::time::Instant;
+
+/// Why a node does not take an operator's order.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SubmitError {
+    /// The node may not know the newest orders.
+    #[error("this server sees no majority of its cluster: see `picored status`, or run the command on another server")]
+    NoQuorum,
+    /// The order is not the newest.
+    #[error(
+        "the order has the sequence number {sequence}, but the cluster is at {highest} already: nothing was changed. \
+         Run the command again to sign a new order"
+    )]
+    Outdated {
+        /// The order's number.
+        sequence: u64,
+        /// The highest known number.
+        highest: u64,
+    },
+    /// The order's fallback may not be what runs when the order takes over.
+    #[error("another rollout of {0} is under way: see `picored handler list`, and try again when it has ended")]
+    Busy(HandlerName),
+    /// There is no room for another handler.
+    #[error("a cluster can have orders for at most {MAX_ROLLOUTS} handler names: reuse the name of a removed handler")]
+    TooMany,
+}
+
+/// What rollouts need from the other owners.
+pub(crate) struct Facts<'a> {
+    pub(crate) leader: Option<&'a NodeName>,
+    pub(crate) has_quorum: bool,
+}
+
+/// One order, and this node's progress with it.
+#[derive(Debug)]
+struct Rollout {
+    terms: Terms,
+    record: Record,
+    /// When this node learned of the phase.
+    since: Instant,
+    step: Step,
+    /// When and why this node has refused.
+    refusal: Option<(Instant, String)>,
+    /// The file that is being fetched, and its maximum size.
+    missing: Option<(Digest, u64)>,
+    is_applying: bool,
+    runs: Runs,
+}
+
+impl Rollout {
+    fn new(now: Instant, terms: Terms, record: Record) -> Self {
+        let (step, runs) = (Step::Waiting, Runs::default());
+        Self { terms, record, since: now, step, refusal: None, missing: None, is_applying: false, runs }
+    }
+
+    /// The version that the phase calls for.
+    fn version(&self) -> Version {
+        Version { order: self.record.order, is_fallback: self.record.phase == Phase::RolledBack }
+    }
+
+    fn set_step(&mut self, step: Step) {
+        (self.step, self.refusal, self.missing, self.is_applying) = (step, None, None, false);
+    }
+}
+
+/// Each handler has a committed order, one that is not committed, or both.
+type Key = (HandlerName, bool);
+
+fn key(handler: &HandlerName, record: &Record) -> Key {
+    (handler.clone(), record.phase.is_committed())
+}
+
+/// All orders that this node knows.
+#[derive(Debug)]
+pub(crate) struct Rollouts {
+    is_enabled: bool,
+    rollouts: BTreeMap<Key, Rollout>,
+    /// Stored orders that no key of the config has signed. They count again if the key returns.
+    distrusted: Vec<(Terms, Record)>,
+    applied: BTreeMap<HandlerName, Version>,
+    /// The handlers whose applied version must be prepared again.
+    damaged: BTreeSet<HandlerName>,
+    /// Orders that members report and this node has not adopted.
+    checks: BTreeMap<Digest, Check>,
+    /// The digest of this node's report.
+    digest: Option<u64>,
+    /// This node's report and those of the active members, by digest.
+    reports: BTreeMap<u64, Report>,
+    transfers: BTreeMap<Item, Transfer>,
+    /// The handlers whose last run failed on this node.
+    failing: BTreeSet<HandlerName>,
+    /// What the dispatcher was told last.
+    news: RolloutNews,
+    /// When [`Self::advance`] has to be called, even if no member changes.
+    due: Option<Instant>,
+    is_unsaved: bool,
+    rng: StdRng,
+    pub(crate) out: Outbox,
+}
+
+impl Rollouts {
+    pub(crate) fn new(rng: StdRng) -> Self {
+        Self {
+            is_enabled: false,
+            rollouts: BTreeMap::new(),
+            distrusted: Vec::new(),
+            applied: BTreeMap::new(),
+            damaged: BTreeSet::new(),
+            checks: BTreeMap::new(),
+            digest: None,
+            reports: BTreeMap::new(),
+            transfers: BTreeMap::new(),
+            failing: BTreeSet::new(),
+            news: RolloutNews::default(),
+            due: None,
+            is_unsaved: false,
+            rng,
+            out: Outbox::default(),
+        }
+    }
+
+    /// Takes the store from the disk. Its orders count after [`Self::trust`].
+    pub(crate) fn restore(&mut self, store: Store) {
+        (self.distrusted, self.applied) = (store.orders, store.applied);
+    }
+
+    /// Follows a new config. The shell has dropped all jobs, so they are started again.
+    pub(crate) fn trust(&mut self, now: Instant, trust: Trust) {
+        let is_trusted = |record: &Record| trust.is_enabled && !trust.distrusted.contains(&record.order);
+        let lost = self.rollouts.extract_if(.., |_, rollout| !is_trusted(&rollout.record));
+        self.distrusted.extend(lost.map(|(_, rollout)| (rollout.terms, rollout.record)));
+        for (terms, record) in std::mem::take(&mut self.distrusted) {
+            if is_trusted(&record) {
+                self.adopt(now, terms, record);
+            } else {
+                self.distrusted.push((terms, record));
+            }
+        }
+        self.rollouts.values_mut().for_each(|rollout| rollout.set_step(Step::Waiting));
+        self.is_unsaved |= self.applied.extract_if(.., |handler, _| trust.withdrawn.contains(handler)).count() > 0;
+        self.checks.clear();
+        (self.is_enabled, self.damaged, self.due) = (trust.is_enabled, trust.damaged, Some(now));
+    }
+
+    /// Takes an order that an operator gave to this node, and that the shell has verified. Repeating it changes nothing.
+    pub(crate) fn submit(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        now: Instant,
+        (order, terms): (Digest, Terms),
+    ) -> Result<(), SubmitError> {
+        let (handler, sequence) = (terms.handler.clone(), terms.sequence);
+        match self.newest(&handler).map(|rollout| &rollout.record) {
+            Some(newest) if newest.order == order => return Ok(()),
+            Some(newest) if newest.sequence >= sequence => {
+                return Err(SubmitError::Outdated { sequence, highest: newest.sequence });
+            }
+            Some(newest) if newest.phase == Phase::Staging => return Err(SubmitError::Busy(handler)),
+            _ if !(known.is_member() && facts.has_quorum) => return Err(SubmitError::NoQuorum),
+            _ if !self.has_room_for(&handler) => return Err(SubmitError::TooMany),
+            _ => {}
+        }
+        self.merge(now, terms, Record { sequence, phase: Phase::Staging, order, time: 0, reason: String::new() });
+        self.due = Some(now);
+        Ok(())
+    }
+
+    pub(crate) fn on_task_end(&mut self, known: &Known, now: Instant, end: TaskEnd) {
+        match end {
+            TaskEnd::Read(read, part) => return self.on_read(known, read, part),
+            TaskEnd::Verified(order, terms) => self.on_verified(order, terms),
+            TaskEnd::Job(handler, version, job, end) => self.on_job_end(now, &handler, version, job, end),
+            TaskEnd::Written(file, written) => self.on_written(known, now, file, written),
+        }
+        self.due = Some(now);
+    }
+
+    /// The digest for this node's state; `None` if it takes no part in rollouts.
+    pub(crate) const fn digest(&self) -> Option<u64> {
+        self.digest
+    }
+
+    pub(crate) const fn poll_timeout(&self) -> Option<Instant> {
+        self.due
+    }
+
+    pub(crate) fn store(&self) -> Store {
+        let orders = self.rollouts.values().map(|rollout| (rollout.terms.clone(), rollout.record.clone()));
+        Store { orders: orders.chain(self.distrusted.iter().cloned()).collect(), applied: self.applied.clone() }
+    }
+
+    /// The orders and components that the shell has to keep.
+    pub(crate) fn files(&self) -> BTreeSet<Digest> {
+        let mut files: BTreeSet<_> = self.applied.values().map(|version| version.order).collect();
+        for (terms, record) in self.store().orders {
+            files.insert(record.order);
+            files.extend(terms.components.iter().filter(|_| record.phase != Phase::Refused));
+        }
+        files.extend(self.checks.iter().filter(|(_, check)| check.needs_file()).map(|(order, _)| order));
+        files
+    }
+
+    /// The handler's order with the highest sequence number.
+    fn newest(&self, handler: &HandlerName) -> Option<&Rollout> {
+        [false, true].into_iter().find_map(|is_committed| self.rollouts.get(&(handler.clone(), is_committed)))
+    }
+
+    fn handlers(&self) -> BTreeSet<&HandlerName> {
+        self.rollouts.keys().map(|(handler, _)| handler).collect()
+    }
+
+    fn has_room_for(&self, handler: &HandlerName) -> bool {
+        self.newest(handler).is_some() || self.handlers().len() < MAX_ROLLOUTS
+    }
+
+    fn start(&mut self, task: Task) {
+        self.out.output(Output::Rollout(Box::new(task)));
+    }
+}

@@ -1,0 +1,77 @@
+//! Each node's progress with an order, as far as its report tells.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Rollout, Rollouts};
+use crate::cluster::known::Known;
+use crate::types::name::NodeName;
+use crate::types::status::{NodeProgress, Phase, RolloutStatus, Step};
+
+impl Rollouts {
+    /// The step of every member, with the reason if it refuses or cannot take part.
+    pub(super) fn progress<'a>(
+        &'a self,
+        known: &'a Known,
+        rollout: &'a Rollout,
+    ) -> impl Iterator<Item = (&'a NodeName, Step, &'a str)> {
+        known.view.members().iter().map(move |(name, member)| {
+            let (step, reason) = if *name == known.settings.name {
+                (rollout.step, rollout.refusal.as_ref().map_or("", |(_, reason)| reason.as_str()))
+            } else if member.state.is_active() {
+                self.reported_step(known, name, rollout)
+            } else {
+                (Step::Offline, "")
+            };
+            (name, step, reason)
+        })
+    }
+
+    fn reported_step(&self, known: &Known, member: &NodeName, rollout: &Rollout) -> (Step, &str) {
+        let report = match known.node_states.get(member).map(|state| (state.rollouts, state.values)) {
+            // Values and rollouts came with the same release.
+            Some((None, None)) => return (Step::Unable, "its release of picored has no rollouts"),
+            Some((None, _)) => return (Step::Unable, "its config names no operator key"),
+            state => state.and_then(|(digest, _)| self.reports.get(&digest?)),
+        };
+        let Some(report) = report else { return (Step::Waiting, "") };
+        if let Some((_, reason)) = report.rejected.iter().find(|(order, _)| *order == rollout.record.order) {
+            return (Step::Refused, reason);
+        }
+        let line = report.line(&rollout.record.order);
+        match line.filter(|line| (line.record.phase == Phase::RolledBack) == rollout.version().is_fallback) {
+            Some(line) if line.step == Step::Refused => (line.step, &line.reason),
+            Some(line) => (line.step, ""),
+            None => (Step::Waiting, ""),
+        }
+    }
+
+    /// The newest order of each handler. `unseen` are the members that this node knows only by name.
+    pub(crate) fn status(&self, known: &Known, unseen: &BTreeSet<&NodeName>) -> Vec<RolloutStatus> {
+        let newest = self.handlers().into_iter().filter_map(|handler| self.newest(handler));
+        newest.map(|rollout| self.status_of(known, unseen, rollout)).collect()
+    }
+
+    fn status_of(&self, known: &Known, unseen: &BTreeSet<&NodeName>, rollout: &Rollout) -> RolloutStatus {
+        let record = &rollout.record;
+        let mut nodes: BTreeMap<_, _> = unseen.iter().map(|name| (*name, (Step::Offline, ""))).collect();
+        nodes.extend(self.progress(known, rollout).map(|(name, step, reason)| match step {
+            _ if record.phase == Phase::Refused && !step.is_final() => (name, (Step::Unchanged, "")),
+            step => (name, (step, reason)),
+        }));
+        let progress = |(node, (step, reason)): (&NodeName, (Step, &str))| NodeProgress {
+            node: node.to_string(),
+            step,
+            reason: reason.to_owned(),
+        };
+        let mut lines = self.reports.values().filter_map(|report| report.line(&record.order));
+        RolloutStatus {
+            handler: rollout.terms.handler.to_string(),
+            order: record.order,
+            sequence: record.sequence,
+            phase: record.phase,
+            reason: record.reason.clone(),
+            has_succeeded: record.phase == Phase::Confirmed || lines.any(|line| line.has_succeeded),
+            nodes: nodes.into_iter().map(progress).collect(),
+        }
+    }
+}
