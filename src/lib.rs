@@ -12,6 +12,7 @@ pub mod demo;
 pub mod diagnostics;
 pub mod handler;
 pub mod net;
+pub mod operator;
 mod registry;
 pub mod storage;
 pub mod sys;

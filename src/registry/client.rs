@@ -82,8 +82,10 @@ impl<'r> Client<'r> {
         if kind.split(';').next().map(str::trim) != Some(MANIFEST) {
             return Err(no_component(format!("it is {kind}, that of a component is {MANIFEST}")));
         }
-        let manifest = serde_json::from_slice(&text);
-        Ok((digest, manifest.map_err(|error| no_component(format!("its manifest cannot be read: {error}")))?))
+        let manifest = serde_json::from_slice::<Manifest>(&text);
+        let mut manifest = manifest.map_err(|error| no_component(format!("its manifest cannot be read: {error}")))?;
+        manifest.bytes = text;
+        Ok((digest, manifest))
     }
 
     /// Lists the referrers of a manifest, using the referrers API or, if the registry lacks it, the fallback tag.

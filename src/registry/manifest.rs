@@ -33,6 +33,9 @@ const COSIGN_SIGN: &str = "https://sigstore.dev/cosign/sign/v1";
 pub(super) struct Manifest {
     config: Descriptor,
     layers: Vec<Descriptor>,
+    /// The manifest as the registry sent it, which is what its digest covers.
+    #[serde(skip)]
+    pub(super) bytes: Vec<u8>,
 }
 
 /// The fields of an image index that picored uses.

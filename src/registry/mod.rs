@@ -1,13 +1,14 @@
 //! Fetches components from OCI registries, where they are stored as artifacts with a single WebAssembly layer, and
 //! verifies the signatures stored alongside them.
 //!
-//! Any invalid response aborts the fetch with an error; nothing is retried. Only the CLI uses this module: the daemon
-//! never contacts a registry.
+//! Any invalid response aborts the fetch with an error; nothing is retried. Only the CLI fetches: the daemon never
+//! contacts a registry, and only verifies [`Evidence`].
 
 mod challenge;
 mod client;
 mod cosign;
 mod credentials;
+mod evidence;
 mod manifest;
 mod proxy;
 mod signature;
@@ -24,6 +25,7 @@ use picored_core::types::digest::Digest;
 
 use self::client::Client;
 use self::cosign::Signed;
+pub use self::evidence::{Evidence, Provenance};
 use self::manifest::Manifest;
 pub(crate) use self::signature::{Keys, SignatureError};
 

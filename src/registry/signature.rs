@@ -41,6 +41,14 @@ pub(crate) enum SignatureError {
     Other(String),
     #[error("its signature is wrong: the bytes are not those that {signer} signed")]
     Wrong { signer: String },
+    #[error("it cannot be read: {0}")]
+    Component(std::io::ErrorKind),
+}
+
+impl SignatureError {
+    fn component(error: std::io::Error) -> Self {
+        Self::Component(error.kind())
+    }
 }
 
 /// The trusted public keys.
@@ -105,13 +113,29 @@ impl Keys {
 
     /// Verifies `component` and returns the signer's name. `signature` is the content of a `.minisig` file.
     pub(crate) fn minisign(&self, component: &[u8], signature: &str) -> Result<String, SignatureError> {
+        self.minisign_stream(component, signature)
+    }
+
+    /// Like [`Self::minisign`], for a file that is not read into memory.
+    pub(super) fn minisign_file(&self, path: &Path, signature: &str) -> Result<String, SignatureError> {
+        self.minisign_stream(File::open(path).map_err(SignatureError::component)?, signature)
+    }
+
+    fn minisign_stream(&self, mut component: impl Read, signature: &str) -> Result<String, SignatureError> {
         let signature = Signature::decode(signature).map_err(|error| SignatureError::Unreadable(error.to_string()))?;
         for Key { name, public } in &self.keys {
             let Public::Minisign(key) = public else { continue };
-            match key.verify(component, &signature, false) {
-                Ok(()) => return Ok(name.clone()),
+            match key.verify_stream(&signature) {
+                Ok(mut verifier) => {
+                    let mut chunk = [0; 8 << 10];
+                    while let count @ 1.. = component.read(&mut chunk).map_err(SignatureError::component)? {
+                        verifier.update(&chunk[..count]);
+                    }
+                    let wrong = |_| SignatureError::Wrong { signer: name.clone() };
+                    return verifier.finalize().map(|()| name.clone()).map_err(wrong);
+                }
                 Err(minisign_verify::Error::UnexpectedKeyId) => {}
-                Err(minisign_verify::Error::UnexpectedAlgorithm) => {
+                Err(minisign_verify::Error::UnsupportedLegacyMode) => {
                     let why = "it has minisign's old format: sign again with minisign 0.10 or later";
                     return Err(SignatureError::Unreadable(why.into()));
                 }
@@ -124,7 +148,7 @@ impl Keys {
     /// Verifies a cosign signature, whose payload must name `manifest`, and returns the signer's name.
     pub(super) fn cosign(&self, signed: &Signed, manifest: &Digest) -> Result<String, SignatureError> {
         let is_by = |key: &&Key| match &key.public {
-            Public::Cosign(key) => signed.signatures.iter().any(|one| key.has_signed(signed.message(), one)),
+            Public::Cosign(key) => signed.signatures.iter().any(|one| key.has_signed(&signed.message(), &one.0)),
             Public::Minisign(_) => false,
         };
         let signer = self.keys.iter().find(is_by).ok_or_else(|| self.foreign())?;

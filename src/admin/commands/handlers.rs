@@ -12,6 +12,7 @@ use url::form_urlencoded;
 use super::{AnyCall, Call, Command, Query, encode_flag, encode_optional, parse_name, parse_value};
 use crate::admin::routes::Route;
 use crate::admin::{Refusal, Upload};
+pub use crate::registry::Provenance;
 
 command_list! {
     /// A received command for a handler or a delivery.
@@ -145,17 +146,6 @@ impl Command for Upgrade {
         }
         Ok(Self { handler, provenance })
     }
-}
-
-/// A component's origin as the client states it. The daemon does not verify it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Provenance {
-    /// The reference that it was fetched by, such as `oci://HOST/REPOSITORY:TAG@sha256:DIGEST` or `file:PATH`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reference: Option<String>,
-    /// The signer whose signature the client verified.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub signer: Option<String>,
 }
 
 /// The response to [`Upgrade`], [`Approve`] and [`Rollback`].

@@ -10,7 +10,7 @@ use std::mem::discriminant;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::{Action, App, Cluster, Config, GovernorRules, Handler, ManagedFile, Node, SecretSource};
+use crate::config::{Action, App, Cluster, Config, GovernorRules, Handler, ManagedFile, Node, Operator, SecretSource};
 use crate::types::name::{HandlerName, SecretName};
 
 /// The effects of a reload.
@@ -19,7 +19,7 @@ pub struct Plan {
     /// The changed keys that need a restart, as `section.key`, in the order of the documentation.
     pub restart: Vec<String>,
     /// The changes that a running node can apply: applications, handlers, files, actions and secrets, each sorted by
-    /// name, then the node, the cluster and the governor.
+    /// name, then the node, the cluster, the governor and the operator.
     pub changes: Vec<Change>,
 }
 
@@ -57,6 +57,8 @@ pub enum Subject {
     Action,
     /// `[node]`. Only its tags can change.
     Node,
+    /// `[operator]`, and the `[[registry]]` rules for signed sections.
+    Operator,
 }
 
 /// What happens to a thing.
@@ -85,6 +87,7 @@ impl Subject {
             Self::File => "file",
             Self::Action => "action",
             Self::Node => "node",
+            Self::Operator => "operator",
         }
     }
 }
@@ -142,9 +145,9 @@ impl fmt::Display for Change {
 /// The plan that leads from `old` to `new`. The sources of the handlers in `replaced` have another component than the
 /// one that runs.
 pub fn diff(old: &Config, new: &Config, replaced: &BTreeSet<HandlerName>) -> Plan {
-    // Here and below, the patterns have no `..`, so that a new key cannot be forgotten. Registries are left out,
-    // because only the command line uses them, and it reads the file each time.
-    let Config { node, cluster, apps, handlers, files, actions, governor, metrics, web, secrets, registries: _ } = old;
+    // Here and below, the patterns have no `..`, so that a new key cannot be forgotten.
+    let Config { node, cluster, apps, handlers, files, actions, governor, metrics, web, secrets, registries, operator } =
+        old;
     let mut restart = node_keys(node, &new.node);
     let (fixed, live) = cluster_keys(cluster, &new.cluster);
     restart.extend(fixed);
@@ -176,6 +179,11 @@ pub fn diff(old: &Config, new: &Config, replaced: &BTreeSet<HandlerName>) -> Pla
         (Subject::Node, differing([("tags", node.tags != new.node.tags)])),
         (Subject::Cluster, live),
         (Subject::Governor, governor_keys(governor, &new.governor)),
+        // Without an operator key only the command line uses the registries, and it reads the file each time.
+        (
+            Subject::Operator,
+            operator_keys(operator, &new.operator, operator.is_enabled() && *registries != new.registries),
+        ),
     ];
     let changed = sections.into_iter().filter(|(_, keys)| !keys.is_empty());
     changes.extend(changed.map(|(what, keys)| Change { what, name: None, change: Kind::Changed, keys }));
@@ -252,6 +260,20 @@ fn governor_keys(old: &GovernorRules, new: &GovernorRules) -> Vec<String> {
         ("budget_ratio", *budget_ratio != new.budget_ratio),
         ("flap_hold", *flap_hold != new.flap_hold),
         ("panic_ratio", *panic_ratio != new.panic_ratio),
+    ])
+}
+
+fn operator_keys(old: &Operator, new: &Operator, has_other_registries: bool) -> Vec<String> {
+    let Operator { keys, cluster_id, http, files, actions, unsigned_components, signed_values } = old;
+    differing([
+        ("actions", *actions != new.actions),
+        ("cluster_id", *cluster_id != new.cluster_id),
+        ("files", *files != new.files),
+        ("http", *http != new.http),
+        ("keys", *keys != new.keys),
+        ("registry", has_other_registries),
+        ("signed_values", *signed_values != new.signed_values),
+        ("unsigned_components", *unsigned_components != new.unsigned_components),
     ])
 }
 

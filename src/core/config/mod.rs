@@ -10,9 +10,11 @@ pub mod diff;
 mod digest;
 mod error;
 mod managed;
+mod operator;
 mod pattern;
 mod raw;
 mod reference;
+mod section;
 mod seeds;
 mod validate;
 
@@ -31,6 +33,7 @@ use crate::types::tag::Tags;
 pub use self::validate::{CASE_SECTIONS, DEFAULT_ADMIN_SOCKET, MAX_FLAP_HOLD, SECTIONS, Spoken, parse_duration};
 pub use error::{ConfigError, ConfigErrors};
 pub use managed::{Action, Command, Content, MAX_ACTIONS, MAX_FILES, ManagedFile};
+pub use operator::{NotDelegated, Operator};
 pub use pattern::{Pattern, matches};
 pub use reference::{Reference, ReferenceError, Registry, SignatureScheme, Signers};
 pub(crate) use seeds::one_way_each;
@@ -79,8 +82,10 @@ pub struct Config {
     pub web: Option<Web>,
     /// `[secrets]`: the source of each secret. A config never has the values.
     pub secrets: BTreeMap<SecretName, SecretSource>,
-    /// `[[registry]]`, in the order of the file. Only the command line uses registries, never the daemon.
+    /// `[[registry]]`, in the order of the file. Only the command line connects to registries.
     pub registries: Vec<Registry>,
+    /// `[operator]`
+    pub operator: Operator,
 }
 
 impl Config {

@@ -176,8 +176,8 @@ fn is_path_part(part: &str) -> bool {
             .all(|between| matches!(between, "." | "_" | "__") || between.bytes().all(|byte| byte == b'-'))
 }
 
-/// `[[registry]]`: the rules for a registry and for the components that come from it. Only the command line uses them,
-/// because the daemon never connects to a registry.
+/// `[[registry]]`: the rules for a registry and for the components that come from it. The daemon never connects to a
+/// registry: it only uses `require`, for the components of signed sections.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Registry {
     /// The start of the references that it applies to. Empty: all. If several sections fit, the longest prefix counts.

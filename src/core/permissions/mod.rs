@@ -3,4 +3,5 @@
 pub mod lock;
 pub mod policy;
 pub mod shape;
+pub mod signature;
 pub mod wants;

@@ -1,5 +1,4 @@
-//! A component's SHA-256, which identifies a version of a handler. The shell computes it; here it is compared and
-//! shown.
+//! A component's SHA-256, which identifies a version of a handler. The shell computes it from the file.
 
 use std::fmt;
 use std::str::FromStr;
@@ -20,6 +19,11 @@ impl Digest {
     /// A digest from its bytes.
     pub const fn new(bytes: [u8; 32]) -> Self {
         Self(bytes)
+    }
+
+    /// The SHA-256 of `bytes`.
+    pub fn of(bytes: &[u8]) -> Self {
+        Self(ring::digest::digest(&ring::digest::SHA256, bytes).as_ref().try_into().expect("SHA-256 has 32 bytes"))
     }
 
     /// The digest's bytes.

@@ -52,6 +52,13 @@ pub(super) struct Defined<'a> {
     pub(super) actions: Option<&'a [&'a str]>,
 }
 
+impl<'a> Defined<'a> {
+    /// For a section outside of a config, whose files and actions cannot be looked up.
+    pub(super) const fn anything(secrets: &'a Secrets<'a>) -> Self {
+        Self { secrets, files: None, actions: None }
+    }
+}
+
 /// Reads one handler.
 pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut Findings) -> Result<Handler, Reported> {
     let seconds = Duration::from_secs;
@@ -155,7 +162,7 @@ fn on(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<EventKind>, Repo
 }
 
 /// The list at `key`, with at most `limit` entries and none of them twice.
-fn list<T>(
+pub(super) fn list<T>(
     table: &Table<'_>,
     key: &str,
     limit: usize,
@@ -173,7 +180,7 @@ fn list<T>(
 }
 
 /// The handler's files or actions, depending on `kind`. Each must be one of the sections that are `defined`.
-fn references<N: FromStr<Err = NameError>>(
+pub(super) fn references<N: FromStr<Err = NameError>>(
     table: &Table<'_>,
     kind: &str,
     defined: Option<&[&str]>,
@@ -198,7 +205,7 @@ fn references<N: FromStr<Err = NameError>>(
 }
 
 /// A name, or the start of names with a `*`.
-fn pattern(key: &str, text: &Text<'_>, findings: &mut Findings) -> Result<Pattern, Reported> {
+pub(super) fn pattern(key: &str, text: &Text<'_>, findings: &mut Findings) -> Result<Pattern, Reported> {
     let written = *text.get_ref();
     let wrong = match written.strip_suffix('*') {
         Some("") => None,
@@ -274,7 +281,7 @@ pub(super) fn pairs(
     .map(|pairs| pairs.into_iter().collect())
 }
 
-fn grant(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings) -> Result<Grant, Reported> {
+pub(super) fn grant(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings) -> Result<Grant, Reported> {
     let origin: Result<Origin, Reported> = table
         .required("allow", "\"https://api.example.org\"", findings)
         .and_then(|text| part("allow", &text, findings));

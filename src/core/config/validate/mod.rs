@@ -10,6 +10,7 @@ mod command;
 mod exec_check;
 mod handler;
 mod managed;
+mod operator;
 mod registry;
 mod remedy;
 mod secret;
@@ -31,8 +32,8 @@ use super::advice::{UrlParts, did_you_mean, respell};
 use super::error::{Findings, Reported, all};
 use super::raw::{Table, Text, document};
 use super::{
-    Cluster, Config, Drain, GovernorRules, MAX_APPS, MAX_EXPECT, MAX_HANDLERS, MAX_SEEDS, MAX_TEXT_LEN, Node, Profile,
-    Seed, TcpCheck, TwoNode, Web,
+    Cluster, Config, Drain, GovernorRules, Handler, MAX_APPS, MAX_EXPECT, MAX_HANDLERS, MAX_SEEDS, MAX_TEXT_LEN, Node,
+    Operator, Profile, Seed, TcpCheck, TwoNode, Web,
 };
 use crate::permissions::policy::{host_name_problem, port_slip, quoted};
 
@@ -54,7 +55,7 @@ const MAX_SOCKET_PATH: usize = 107;
 /// Every section of a config with its keys. `app.check` is a table in `[[app]]`; in `secrets` the keys are those of each
 /// secret. The same holds for `file` and `action`. `tags`, `handler.config`, `app.check.headers` and `app.check.env`
 /// take any key and are not listed.
-pub const SECTIONS: [(&str, &[&str]); 14] = [
+pub const SECTIONS: [(&str, &[&str]); 17] = [
     ("node", &NODE_KEYS),
     ("cluster", &CLUSTER_KEYS),
     ("governor", &GOVERNOR_KEYS),
@@ -66,6 +67,9 @@ pub const SECTIONS: [(&str, &[&str]); 14] = [
     ("file", &managed::FILE_KEYS),
     ("action", &managed::ACTION_KEYS),
     ("registry", &registry::KEYS),
+    ("operator", &operator::KEYS),
+    ("operator.http", &handler::GRANT_KEYS),
+    ("operator.http.auth", &secret::AUTH_KEYS),
     ("metrics", &METRICS_KEYS),
     ("web", &WEB_KEYS),
     ("secrets", &secret::SOURCE_KEYS),
@@ -110,6 +114,7 @@ pub(super) fn config(text: &str, findings: &mut Findings) -> Result<Config, Repo
         unique("handlers", &tables, findings);
         all(tables.iter().map(|table| handler::handler(table, &defined, findings)))
     });
+    let operator = operator::operator(&root, &defined, findings);
     let governor = governor(&root, findings);
     let metrics = metrics(&root, findings);
     let web = web(&root, findings);
@@ -126,7 +131,29 @@ pub(super) fn config(text: &str, findings: &mut Findings) -> Result<Config, Repo
         web: web?,
         secrets: secrets.sources?,
         registries: registries?,
+        operator: operator?,
     })
+}
+
+/// Reads a text that has one `[[handler]]` and nothing else.
+pub(super) fn handler_section(text: &str, findings: &mut Findings) -> Result<Handler, Reported> {
+    let document = document(text, findings)?;
+    let root = Table::root("a handler's section", &document, &["handler"], findings);
+    match &root.tables("handler", "[[handler]]", &handler::KEYS, findings)?[..] {
+        [table] => handler::handler(table, &handler::Defined::anything(&secret::Secrets::any()), findings),
+        tables => {
+            let message = format!("there are {} [[handler]], and there must be one", tables.len());
+            Err(findings.report(tables.get(1).map_or(0..0, Table::place), message, "write one handler's section"))
+        }
+    }
+}
+
+/// Reads the delegations in a text that has `[operator]` and nothing else.
+pub(super) fn operator_section(text: &str, findings: &mut Findings) -> Result<Operator, Reported> {
+    let document = document(text, findings)?;
+    let root = Table::root("the delegations", &document, &["operator"], findings);
+    let table = section(&root, "operator", "[operator]", &operator::KEYS, "files = []", findings)?;
+    operator::delegations(&table, &handler::Defined::anything(&secret::Secrets::any()), findings)
 }
 
 const GOVERNOR_KEYS: [&str; 3] = ["budget_ratio", "panic_ratio", "flap_hold"];

@@ -38,18 +38,26 @@ const MAX_SOURCE_LEN: usize = 255;
 /// The secrets of `[secrets]`, and their names, which are known even if a source is wrong.
 pub(super) struct Secrets<'t> {
     pub(super) sources: Result<BTreeMap<SecretName, SecretSource>, Reported>,
-    known: Vec<&'t str>,
+    /// `None` allows every name.
+    known: Option<Vec<&'t str>>,
+}
+
+impl Secrets<'_> {
+    /// For a section outside of a config, whose secrets cannot be looked up.
+    pub(super) const fn any() -> Self {
+        Self { sources: Ok(BTreeMap::new()), known: None }
+    }
 }
 
 /// Reads all secrets.
 pub(super) fn secrets<'t>(root: &Table<'t>, findings: &mut Findings) -> Secrets<'t> {
     let table = match root.table("secrets", "[secrets]", None, findings) {
         Ok(Some(table)) => table,
-        Ok(None) => return Secrets { sources: Ok(BTreeMap::new()), known: Vec::new() },
-        Err(reported) => return Secrets { sources: Err(reported), known: Vec::new() },
+        Ok(None) => return Secrets { sources: Ok(BTreeMap::new()), known: Some(Vec::new()) },
+        Err(reported) => return Secrets { sources: Err(reported), known: Some(Vec::new()) },
     };
     let keys: Vec<Text<'t>> = table.entries().map(|(key, _)| key).collect();
-    let known = keys.iter().map(|key| *key.get_ref()).collect();
+    let known = Some(keys.iter().map(|key| *key.get_ref()).collect());
     let limit = at_most(MAX_SECRETS, "secrets", keys.iter().map(Text::span), findings);
     let sources = limit.and_then(|()| all(keys.iter().map(|key| source(&table, key, findings))));
     Secrets { sources: sources.map(|sources| sources.into_iter().collect()), known }
@@ -162,14 +170,14 @@ pub(super) fn auth(
 fn secret(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings) -> Result<SecretName, Reported> {
     let text = table.required("secret", "\"NAME\"", findings)?;
     let name = parse_name("secret", &text, findings)?;
-    if !secrets.known.contains(text.get_ref()) {
-        let help = if secrets.known.is_empty() {
+    if let Some(known) = secrets.known.as_ref().filter(|known| !known.contains(text.get_ref())) {
+        let help = if known.is_empty() {
             format!(
                 "add its source to [secrets]: {} = {{ file = \"/etc/picored/{name}\" }}",
                 advice::key(text.get_ref())
             )
         } else {
-            did_you_mean(text.get_ref(), &secrets.known)
+            did_you_mean(text.get_ref(), known)
         };
         return Err(findings.report(text.span(), format!("there is no secret `{name}`"), help));
     }

@@ -31,6 +31,11 @@ impl Cidr {
         Self { base: address, prefix: width(address) }
     }
 
+    /// Whether all of `other` is in the range.
+    pub fn covers(&self, other: &Self) -> bool {
+        self.prefix <= other.prefix && self.contains(other.base)
+    }
+
     /// Whether `address` is in the range. An IPv6 range contains no IPv4 address, and the reverse.
     pub fn contains(&self, address: IpAddr) -> bool {
         self.base.is_ipv4() == address.is_ipv4() && masked(address, self.prefix) == bits(self.base)

@@ -1,0 +1,262 @@
+//! `[operator]`: whose signed changes this node accepts, and what its config delegates to them.
+//!
+//! A signed section comes from another machine. It may call public hosts without a secret. Everything that belongs to
+//! this machine (secrets, private addresses, proxies, trusted certificates, files and actions) it only gets by
+//! delegation, which [`Operator::admit`] enforces.
+
+use super::{Config, Handler, Pattern, Source};
+use crate::permissions::policy::{Grant, Origin};
+use crate::permissions::signature::OperatorKey;
+use crate::types::name::{ActionName, ClusterName, FileName, SecretName, ValueKey};
+
+/// `[operator]`. The default has no keys, so it accepts nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Operator {
+    /// The public keys. A signature by any of them is enough.
+    pub keys: Vec<OperatorKey>,
+    /// Tells this cluster from others with the same name and keys.
+    pub cluster_id: Option<ClusterName>,
+    /// `[[operator.http]]`: the widest grants in which signed sections may use secrets and private addresses. Here,
+    /// an empty list of methods allows all.
+    pub http: Vec<Grant>,
+    /// The files that signed sections may write.
+    pub files: Vec<FileName>,
+    /// The actions that signed sections may run.
+    pub actions: Vec<ActionName>,
+    /// Whether a component for which no `[[registry]]` requires a signature is accepted without its author's, although
+    /// other components need one.
+    pub unsigned_components: bool,
+    /// The values that this node's handlers only see if an operator has signed them.
+    pub signed_values: Vec<Pattern>,
+}
+
+/// What a signed section wants and may not have.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NotDelegated {
+    /// Its source is a local path.
+    #[error("a signed section cannot have a `file:` source")]
+    FileSource,
+    /// A grant names a local path, or a route around the address filter.
+    #[error("a signed section cannot set `{key}`: set it in an [[operator.http]] with allow = \"{origin}\"")]
+    LocalKey {
+        /// The key of the grant.
+        key: &'static str,
+        /// The grant's origin.
+        origin: Origin,
+    },
+    /// A grant uses a secret.
+    #[error(
+        "the secret `{secret}` is not delegated for {origin}: the config needs an [[operator.http]] with the same \
+         `allow` and `auth` that covers the grant's methods, paths and `allow_private`"
+    )]
+    Secret {
+        /// The secret.
+        secret: SecretName,
+        /// Where the grant would send it.
+        origin: Origin,
+    },
+    /// A grant opens private addresses.
+    #[error(
+        "private addresses are not delegated for {0}: the config needs an [[operator.http]] with the same `allow` \
+         that covers the grant's methods, paths and `allow_private`"
+    )]
+    Private(Origin),
+    /// It writes a file.
+    #[error("the file `{0}` is not delegated: add it to `files` in [operator]")]
+    File(FileName),
+    /// It runs an action.
+    #[error("the action `{0}` is not delegated: add it to `actions` in [operator]")]
+    Action(ActionName),
+}
+
+impl Config {
+    /// How signatures name this cluster: `NAME`, or `NAME/ID` if it has a `cluster_id`.
+    pub fn cluster_label(&self) -> String {
+        match &self.operator.cluster_id {
+            Some(id) => format!("{}/{id}", self.cluster.name),
+            None => self.cluster.name.to_string(),
+        }
+    }
+}
+
+impl Operator {
+    /// Whether this node accepts signed changes at all.
+    pub fn is_enabled(&self) -> bool {
+        !self.keys.is_empty()
+    }
+
+    /// Whether handlers only see the value of `key` if it is signed.
+    pub fn requires_signature(&self, key: &ValueKey) -> bool {
+        self.signed_values.iter().any(|pattern| pattern.matches(key.as_str()))
+    }
+
+    /// The handler of a signed section as it runs on this node: each delegated grant gets the proxy, the trusted
+    /// certificates and the private ranges of its delegation.
+    ///
+    /// # Errors
+    /// The first thing that the section may not have.
+    pub fn admit(&self, signed: Handler) -> Result<Handler, NotDelegated> {
+        // This also rules out `watch`, which is only valid with a file.
+        if matches!(signed.source, Source::File(_)) {
+            return Err(NotDelegated::FileSource);
+        }
+        if let Some(file) = signed.files.iter().find(|file| !self.files.contains(file)) {
+            return Err(NotDelegated::File(file.clone()));
+        }
+        if let Some(action) = signed.actions.iter().find(|action| !self.actions.contains(action)) {
+            return Err(NotDelegated::Action(action.clone()));
+        }
+        let http = signed.http.into_iter().map(|grant| self.admit_grant(grant)).collect::<Result<_, _>>()?;
+        Ok(Handler { http, ..signed })
+    }
+
+    fn admit_grant(&self, grant: Grant) -> Result<Grant, NotDelegated> {
+        // Destructured without `..`, so that a new key of grants cannot be forgotten here.
+        let Grant { origin, methods: _, paths: _, allow_private, auth, proxy, ca_file } = &grant;
+        for (key, is_set) in [("proxy", proxy.is_some()), ("ca_file", ca_file.is_some())] {
+            if is_set {
+                return Err(NotDelegated::LocalKey { key, origin: origin.clone() });
+            }
+        }
+        match (self.http.iter().find(|delegated| delegated.delegates(&grant)), auth) {
+            (Some(delegated), _) => Ok(Grant {
+                allow_private: if allow_private.is_empty() { &delegated.allow_private } else { allow_private }.clone(),
+                proxy: delegated.proxy.clone(),
+                ca_file: delegated.ca_file.clone(),
+                ..grant
+            }),
+            (None, Some(auth)) => Err(NotDelegated::Secret { secret: auth.secret.clone(), origin: origin.clone() }),
+            (None, None) if !allow_private.is_empty() => Err(NotDelegated::Private(origin.clone())),
+            (None, None) => Ok(grant),
+        }
+    }
+}
+
+impl Grant {
+    /// Whether this `[[operator.http]]` covers `grant`. The `auth` must be the same in every detail, because a secret
+    /// in another header or in the path could end up where the server shows it to others.
+    pub fn delegates(&self, grant: &Self) -> bool {
+        self.origin.covers(&grant.origin)
+            && (self.methods.is_empty() || grant.methods.iter().all(|method| self.methods.contains(method)))
+            && grant.paths.iter().all(|path| self.paths.iter().any(|prefix| prefix.matches(path.as_str())))
+            && grant.allow_private.iter().all(|range| self.allow_private.iter().any(|own| own.covers(range)))
+            && (grant.auth.is_none() || grant.auth == self.auth)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CONFIG: &str = r#"
+        node = { name = "a", bind = "127.0.0.1:0" }
+        cluster = { name = "shop" }
+        secrets = { dns = { env = "DNS" }, chat = { env = "CHAT" }, other = { env = "OTHER" } }
+        file.list = { path = "/list", any_text = true }
+        file.hosts = { path = "/hosts", any_text = true }
+        action.deploy = { command = ["/deploy"] }
+        action.reboot = { command = ["/reboot"] }
+
+        [operator]
+        keys = ["RWQAAQIDBAUGBwgJCgsMDQ4PEBESExQVFhcYGRobHB0eHyAhIiMkJSYn"]
+        files = ["list"]
+        actions = ["deploy"]
+
+        [[operator.http]]
+        allow = "https://dns.example"
+        methods = ["GET", "PATCH"]
+        paths = ["/zones"]
+        auth = { header = "X-API-Key", secret = "dns" }
+        allow_private = ["10.0.0.0/16"]
+        ca_file = "/ca.pem"
+        proxy = "http://proxy.example:3128"
+
+        [[operator.http]]
+        allow = "https://chat.example"
+        paths = ["/bot{secret}"]
+        auth = { scheme = "path", secret = "chat" }
+    "#;
+    const DNS: &str = r#"allow = "https://dns.example", paths = ["/zones/a"]"#;
+    const KEY: &str = r#"auth = { header = "x-api-key", secret = "dns" }"#;
+
+    fn admit(lines: &str) -> Result<Handler, NotDelegated> {
+        let source = if lines.contains("source") { "" } else { "source = \"builtin:a\"" };
+        let section = Handler::parse_section(&format!("[[handler]]\nname = \"h\"\n{source}\n{lines}")).unwrap();
+        Config::parse(CONFIG).unwrap().operator.admit(section)
+    }
+
+    fn grant(keys: &str) -> Result<Grant, NotDelegated> {
+        admit(&format!("http = [{{ {keys} }}]")).map(|mut handler| handler.http.remove(0))
+    }
+
+    #[test]
+    fn delegated_grant_gets_the_local_route() {
+        let admitted = grant(&format!("{DNS}, {KEY}")).unwrap();
+        assert!(admitted.proxy.is_some() && admitted.ca_file.is_some() && admitted.opens([10, 0, 9, 9].into()));
+        let narrower = grant(&format!("{DNS}, allow_private = [\"10.0.1.0/24\"]")).unwrap();
+        assert!(narrower.auth.is_none() && !narrower.opens([10, 0, 9, 9].into()));
+        let public = grant(r#"allow = "https://*.example", methods = ["POST"]"#).unwrap();
+        assert!(public.proxy.is_none() && public.allow_private.is_empty());
+        let chat = r#"allow = "https://chat.example", methods = ["POST"], paths = ["/bot{secret}/send"]"#;
+        grant(&format!("{chat}, auth = {{ scheme = \"path\", secret = \"chat\" }}")).unwrap();
+    }
+
+    #[test]
+    fn secret_goes_only_where_and_how_it_is_delegated() {
+        for keys in [
+            format!(r#"allow = "https://else.example", paths = ["/zones"], {KEY}"#),
+            format!(r#"allow = "https://dns.example:8443", paths = ["/zones"], {KEY}"#),
+            format!(r#"allow = "https://a.dns.example", paths = ["/zones"], {KEY}"#),
+            format!(r#"allow = "https://dns.example", {KEY}"#),
+            format!(r#"allow = "https://dns.example", paths = ["/zones", "/zones2"], {KEY}"#),
+            format!(r#"{DNS}, methods = ["GET", "DELETE"], {KEY}"#),
+            format!(r#"{DNS}, allow_private = ["10.0.0.0/8"], {KEY}"#),
+            format!(r#"{DNS}, auth = {{ header = "User-Agent", secret = "dns" }}"#),
+            format!(r#"{DNS}, auth = {{ header = "X-API-Key", secret = "other" }}"#),
+            r#"allow = "http://dns.example:443", paths = ["/zones"], auth = { header = "X-API-Key", secret = "dns", allow_plaintext = true }"#.into(),
+            r#"allow = "https://dns.example", paths = ["/zones/{secret}"], auth = { scheme = "path", secret = "dns" }"#.into(),
+            r#"allow = "https://chat.example", paths = ["/botMINE/{secret}"], auth = { scheme = "path", secret = "chat" }"#.into(),
+        ] {
+            assert!(matches!(grant(&keys), Err(NotDelegated::Secret { .. })), "{keys}");
+        }
+    }
+
+    #[test]
+    fn local_resources_need_a_delegation() {
+        let origin = || "https://dns.example".parse().unwrap();
+        for (keys, refusal) in [
+            (r#"proxy = "http://10.0.0.1:80""#, NotDelegated::LocalKey { key: "proxy", origin: origin() }),
+            (r#"ca_file = "/ca.pem""#, NotDelegated::LocalKey { key: "ca_file", origin: origin() }),
+            (r#"allow_private = ["10.1.0.0/24"]"#, NotDelegated::Private(origin())),
+        ] {
+            assert_eq!(grant(&format!("{DNS}, {keys}")), Err(refusal));
+        }
+        assert_eq!(admit("source = \"file:/a.wasm\"\nwatch = true"), Err(NotDelegated::FileSource));
+        assert_eq!(admit("files = [\"list\", \"hosts\"]"), Err(NotDelegated::File("hosts".parse().unwrap())));
+        assert_eq!(admit("actions = [\"reboot\"]"), Err(NotDelegated::Action("reboot".parse().unwrap())));
+        admit("files = [\"list\"]\nactions = [\"deploy\"]").unwrap();
+    }
+
+    #[test]
+    fn delegations_survive_their_text() {
+        let operator = Config::parse(CONFIG).unwrap().operator;
+        let read = Operator::parse_section(&operator.to_section()).unwrap();
+        let portable = operator.http.iter().map(|grant| Grant { proxy: None, ca_file: None, ..grant.clone() });
+        assert_eq!(read, Operator { keys: Vec::new(), http: portable.collect(), ..operator.clone() });
+    }
+
+    #[test]
+    fn mistakes_name_their_remedy() {
+        let key = CONFIG.lines().find(|line| line.contains("keys =")).unwrap();
+        for (from, to, part) in [
+            (key, "keys = [\"/etc/picored/operator.pub\"]", "the last line of"),
+            (key, "", "[operator] has no `keys`"),
+            ("files = [\"list\"]", "files = [\"lost\"]", "there is no file `lost`"),
+            ("secret = \"chat\"", "secret = \"chats\"", "there is no secret `chats`"),
+            ("https://dns.example", "https://*.dns.example", "every host below"),
+        ] {
+            let errors = Config::parse(&CONFIG.replace(from, to)).unwrap_err().to_string();
+            assert!(errors.contains(part), "{errors}");
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! Single sections as TOML text, for signed changes: the `[[handler]]` that an operator signs, and the delegations of
+//! `[operator]` that help to write it.
+//!
+//! The text has no comments and no character that could hide something on a terminal. It leaves out the keys that only
+//! make sense on one machine: `watch`, `ca_file`, `proxy` and `proxy_auth`.
+
+use std::fmt::{Display, Write};
+use std::time::Duration;
+
+use super::error::Findings;
+use super::{ConfigErrors, Handler, Operator, validate};
+use crate::permissions::policy::{Auth, AuthScheme, Grant, Scheme};
+use crate::permissions::wants::is_bare_key;
+use crate::types::event::EventKind;
+
+impl Handler {
+    /// Reads a text with exactly one `[[handler]]`. The secrets, files and actions that it names are not looked up.
+    ///
+    /// # Errors
+    /// Every mistake in the text.
+    pub fn parse_section(text: &str) -> Result<Self, ConfigErrors> {
+        let mut findings = Findings::default();
+        let handler = validate::handler_section(text, &mut findings);
+        findings.finish(text, handler)
+    }
+
+    /// The handler's section.
+    pub fn to_section(&self) -> String {
+        let Self { name, source, watch: _, on, apps, run_on, reconcile_every, timeout, config, http, .. } = self;
+        let mut text = format!("[[handler]]\nname = {}\nsource = {}\n", string(name), string(source));
+        if on[..] != EventKind::ALL {
+            text += &list("on", on);
+        }
+        text += &list("apps", apps);
+        let _ = writeln!(text, "run_on = {}", string(run_on.as_str()));
+        let _ = writeln!(text, "reconcile_every = {}\ntimeout = {}", duration(*reconcile_every), duration(*timeout));
+        text.extend([list("tags", &self.tags), list("values", &self.values)]);
+        text.extend([list("files", &self.files), list("actions", &self.actions)]);
+        if !config.is_empty() {
+            text += "\n[handler.config]\n";
+        }
+        for (key, value) in config {
+            let key = if is_bare_key(key) { key.clone() } else { string(key) };
+            let _ = writeln!(text, "{key} = {}", string(value));
+        }
+        text.extend(http.iter().map(|it| grant("handler", it)));
+        text
+    }
+}
+
+impl Operator {
+    /// Reads the text of [`Self::to_section`].
+    ///
+    /// # Errors
+    /// Every mistake in the text.
+    pub fn parse_section(text: &str) -> Result<Self, ConfigErrors> {
+        let mut findings = Findings::default();
+        let operator = validate::operator_section(text, &mut findings);
+        findings.finish(text, operator)
+    }
+
+    /// What this node delegates: files, actions and grants.
+    pub fn to_section(&self) -> String {
+        let mut text = format!("[operator]\n{}{}", list("files", &self.files), list("actions", &self.actions));
+        text.extend(self.http.iter().map(|it| grant("operator", it)));
+        text
+    }
+}
+
+fn grant(parent: &str, grant: &Grant) -> String {
+    let Grant { origin, methods, paths, allow_private, auth, proxy: _, ca_file: _ } = grant;
+    let mut text = format!("\n[[{parent}.http]]\nallow = {}\n", string(origin));
+    text.extend([list("methods", methods), list("paths", paths), list("allow_private", allow_private)]);
+    let Some(Auth { scheme, secret }) = auth else { return text };
+    let details = match scheme {
+        AuthScheme::Bearer | AuthScheme::Token | AuthScheme::Path => Vec::new(),
+        AuthScheme::Basic { user } => vec![("user", user)],
+        AuthScheme::Header { header } | AuthScheme::HmacSha256Header { header } => vec![("header", header)],
+        AuthScheme::SigV4 { access_key_id, region, service } => {
+            vec![("access_key_id", access_key_id), ("region", region), ("service", service)]
+        }
+    };
+    let details: String = details.into_iter().map(|(key, value)| format!(", {key} = {}", string(value))).collect();
+    let is_plaintext = origin.scheme == Scheme::Http && scheme.discloses();
+    let plaintext = if is_plaintext { ", allow_plaintext = true" } else { "" };
+    text + &format!("auth = {{ scheme = {}{details}, secret = {}{plaintext} }}\n", string(scheme), string(secret))
+}
+
+/// The line for a list; nothing if it is empty.
+fn list(key: &str, items: &[impl Display]) -> String {
+    let items: Vec<String> = items.iter().map(string).collect();
+    if items.is_empty() { String::new() } else { format!("{key} = [{}]\n", items.join(", ")) }
+}
+
+fn duration(time: Duration) -> String {
+    match time.subsec_millis() {
+        0 => format!("\"{}s\"", time.as_secs()),
+        _ => format!("\"{}ms\"", time.as_millis()),
+    }
+}
+
+/// A TOML string in printable ASCII.
+fn string(value: impl Display) -> String {
+    let escaped = |c: char| match c {
+        '"' | '\\' => format!("\\{c}"),
+        '\n' => "\\n".to_owned(),
+        ' '..='~' => c.to_string(),
+        '\0'..='\u{ffff}' => format!("\\u{:04X}", u32::from(c)),
+        _ => format!("\\U{:08X}", u32::from(c)),
+    };
+    format!("\"{}\"", value.to_string().chars().map(escaped).collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn section_reads_back_as_the_same_handler() {
+        let text = r#"
+            [[handler]]
+            name = "dns"
+            source = "oci://ghcr.io/acme/dns:1"
+            on = ["app-*"]
+            apps = ["www*"]
+            timeout = "1500ms"
+            tags = ["zone"]
+            values = ["release"]
+            files = ["list"]
+            actions = ["deploy"]
+            run_on = "one"
+            config = { "a.b" = "x\"\n[[handler.http]]\\ \u001b[2K \u202e \U0001F600", ttl = 60 }
+            http = [
+                { allow = "https://*.example.org", methods = ["PUT", "GET"], paths = ["/a", "/bücher.example"] },
+                { allow = "http://10.0.0.1:81", allow_private = ["10.0.0.0/8"], auth = { scheme = "basic", user = "u", secret = "s", allow_plaintext = true } },
+                { allow = "https://a.example", paths = ["/bot{secret}"], auth = { scheme = "path", secret = "s" } },
+                { allow = "https://b.example", auth = { scheme = "hmac-sha256-header", header = "X-Sig", secret = "s" } },
+                { allow = "https://c.example", auth = { scheme = "sigv4", access_key_id = "A", region = "r", service = "v", secret = "s" } },
+            ]
+        "#;
+        let handler = Handler::parse_section(text).unwrap();
+        let section = handler.to_section();
+        assert_eq!(Handler::parse_section(&section).unwrap(), handler, "{section}");
+        assert!(section.chars().all(|c| matches!(c, '\n' | ' '..='~')), "{section}");
+    }
+
+    #[test]
+    fn section_holds_one_handler_and_nothing_else() {
+        let one = "[[handler]]\nname = \"a\"\nsource = \"builtin:a\"\n";
+        for text in [String::new(), one.repeat(2), format!("{one}[secrets]\ns = {{ file = \"/etc/shadow\" }}")] {
+            assert!(Handler::parse_section(&text).is_err(), "{text}");
+        }
+    }
+}

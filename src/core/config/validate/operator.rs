@@ -1,0 +1,70 @@
+//! `[operator]`: the operators' public keys, and what their signed sections may use.
+
+use super::super::MAX_GRANTS;
+use super::super::Operator;
+use super::super::error::{Findings, Reported, all};
+use super::super::raw::{Table, Text};
+use super::at_most;
+use super::handler::{Defined, GRANT_KEYS, grant, list, pattern, references};
+use super::value::parse_name;
+use crate::permissions::policy::Grant;
+use crate::permissions::signature::OperatorKey;
+
+pub(super) const KEYS: [&str; 7] =
+    ["keys", "cluster_id", "http", "files", "actions", "unsigned_components", "signed_values"];
+
+/// The maximum number of keys.
+const MAX_KEYS: usize = 16;
+/// The maximum number of patterns in `signed_values`.
+const MAX_PATTERNS: usize = 64;
+
+/// Reads the section. Without it, no signed change is accepted.
+pub(super) fn operator(root: &Table<'_>, defined: &Defined<'_>, findings: &mut Findings) -> Result<Operator, Reported> {
+    let Some(table) = root.table("operator", "[operator]", Some(&KEYS), findings)? else {
+        return Ok(Operator::default());
+    };
+    let keys = match table.get("keys") {
+        Some(_) => list(&table, "keys", MAX_KEYS, findings, key),
+        None => Err(table.missing("keys", "[\"RW...\"]", findings)),
+    };
+    let cluster_id = table.text("cluster_id", findings);
+    let cluster_id = cluster_id.and_then(|text| text.map(|text| parse_name("cluster_id", &text, findings)).transpose());
+    let unsigned_components = table.truth("unsigned_components", findings);
+    let signed_values = list(&table, "signed_values", MAX_PATTERNS, findings, |text, findings| {
+        pattern("signed_values", text, findings)
+    });
+    let delegations = delegations(&table, defined, findings);
+    Ok(Operator {
+        keys: keys?,
+        cluster_id: cluster_id?,
+        unsigned_components: unsigned_components?.unwrap_or(false),
+        signed_values: signed_values?,
+        ..delegations?
+    })
+}
+
+/// Reads only the files, actions and grants.
+pub(super) fn delegations(
+    table: &Table<'_>,
+    defined: &Defined<'_>,
+    findings: &mut Findings,
+) -> Result<Operator, Reported> {
+    let files = references(table, "file", defined.files, findings);
+    let actions = references(table, "action", defined.actions, findings);
+    let http = table.tables("http", "[[operator.http]]", &GRANT_KEYS, findings).and_then(|tables| {
+        at_most(MAX_GRANTS, "[[operator.http]]", tables.iter().map(Table::place), findings)?;
+        all(tables.iter().map(|table| {
+            let grant = grant(table, defined.secrets, findings)?;
+            Ok(if table.get("methods").is_some() { grant } else { Grant { methods: Vec::new(), ..grant } })
+        }))
+    });
+    Ok(Operator { files: files?, actions: actions?, http: http?, ..Operator::default() })
+}
+
+fn key(text: &Text<'_>, findings: &mut Findings) -> Result<OperatorKey, Reported> {
+    text.get_ref().parse().map_err(|error| {
+        let help = "paste the last line of the `.pub` file that `picored keygen --signing` wrote".to_owned();
+        // A private key also begins with RW, so the text is not shown.
+        findings.report_secret(text.span(), format!("`keys` takes the public keys themselves: {error}"), help)
+    })
+}
