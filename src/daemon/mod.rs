@@ -10,7 +10,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use picored_core::config::{Config, DEFAULT_ADMIN_SOCKET};
+use picored_core::config::{Config, DEFAULT_ADMIN_SOCKET, Handler};
 use picored_core::node::{Node, Settings};
 use picored_core::protocol::envelope::ClusterKey;
 use ring::rand::{SecureRandom, SystemRandom};
@@ -20,12 +20,12 @@ use tokio::task::JoinHandle;
 use crate::admin::{self, Commands};
 use crate::apply::Client;
 use crate::checks::Prober;
-use crate::daemon::driver::{Clock, Driver, Parts, wall};
+use crate::daemon::driver::{Audit, Clock, Driver, Parts, wall};
 use crate::handler::{Host, HostConfig, Limits, MAX_COMPONENT_BYTES, Managed, Secrets};
 use crate::net::gossip::{BindError, Socket, Streams, bind_both};
 use crate::net::http;
 use crate::net::tls::Tls;
-use crate::storage::state_dir::{self, StateDir};
+use crate::storage::state_dir::{self, SignedFiles, StateDir};
 use crate::sys::children;
 use crate::sys::signals::Signals;
 use crate::sys::systemd::Service;
@@ -81,14 +81,22 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
             tracing::warn!(target: "picored::daemon", %error, "processes that are left to the daemon stay zombies");
         }
     });
-    let secrets = read_secrets(&config)?;
-    let Config { node, cluster, apps, handlers, governor, metrics: metrics_address, web, .. } = &config;
+    let mut secrets = read_secrets(&config, &config.handlers)?;
+    let Config { node, cluster, apps, governor, metrics: metrics_address, web, .. } = &config;
     let key = match &cluster.key_file {
         Some(path) => ClusterKey::new(state_dir::read_key(path)?),
         None => ClusterKey::none(),
     };
     let state = StateDir::open(&node.state_dir)?;
     let boot = state.next_generation(wall().0);
+    let orders = state.orders();
+    let Audit { sections, trust, warnings } = Audit::new(&SignedFiles::new(state.path()), &config, &orders);
+    warnings.iter().for_each(|warning| tracing::warn!(target: "picored::rollout", "{warning}"));
+    let handlers = &sections.beside(&config.handlers);
+    if handlers.len() > config.handlers.len() {
+        secrets = read_secrets(&config, handlers)?;
+    }
+    secrets.warnings().iter().for_each(|warning| tracing::warn!(target: "picored::daemon", "{warning}"));
     let metrics = Metrics::default();
     let host = Host::new(HostConfig {
         cache_dir: state.cache_dir().to_owned(),
@@ -167,14 +175,14 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         maintained_by_clock: maintenance.by_clock,
         held: holds.ends,
         held_by_clock: holds.by_clock,
-        handlers: handlers.clone(),
+        handlers: sections.apply_to(&config.handlers),
         values: state.values(),
         letters,
         restart_note: state.take_note(),
         random,
     };
-    #[cfg_attr(not(debug_assertions), expect(unused_mut, reason = "only tests change it"))]
     let mut core = Node::new(clock.now(), settings)?;
+    core.restore_orders(clock.now(), orders, trust);
     // For the tests of two releases side by side.
     #[cfg(debug_assertions)]
     if std::env::var_os("PICORED_OF_TOMORROW").is_some() {
@@ -217,6 +225,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         state,
         journal,
         config,
+        sections,
         config_path,
         prober,
         signals,
@@ -238,16 +247,12 @@ async fn recover_files(client: Client) {
     }
 }
 
-/// The secrets that handlers use. Logs a warning for each that other users can read.
-fn read_secrets(config: &Config) -> anyhow::Result<Arc<Secrets>> {
-    let secrets = Secrets::read(&config.secrets, &config.handlers).map_err(|errors| {
+/// The secrets that `handlers` use.
+fn read_secrets(config: &Config, handlers: &[Handler]) -> anyhow::Result<Arc<Secrets>> {
+    Secrets::read(&config.secrets, handlers).map_err(|errors| {
         let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
         anyhow::anyhow!("{}", errors.join("\n"))
-    })?;
-    for warning in secrets.warnings() {
-        tracing::warn!(target: "picored::daemon", "{warning}");
-    }
-    Ok(secrets)
+    })
 }
 
 /// Makes the folder of the default socket, which disappears at each boot. The operator makes any other folder. If this

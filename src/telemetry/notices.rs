@@ -13,7 +13,7 @@ use picored_core::node::Notice;
 use picored_core::protocol::node_state::AppState;
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{Outcome, RunEnd};
-use picored_core::types::status::{Evidence, HeldStatus, ProblemStatus, Status, name_taken};
+use picored_core::types::status::{Evidence, HeldStatus, Phase, ProblemStatus, Status, name_taken};
 
 /// Converts to milliseconds for display, with microsecond precision.
 pub(crate) fn milliseconds(duration: Duration) -> f64 {
@@ -88,6 +88,14 @@ pub(crate) fn log(notice: &Notice) {
             let (version, before) = (version.short(), failed.short());
             let text = "the new version failed, so the old one runs again";
             tracing::error!(target: "picored::handler", %handler, version, before, reason, text, "rolled-back");
+        }
+        Notice::Rollout { handler, sequence, phase: phase @ (Phase::Refused | Phase::RolledBack), reason } => {
+            let (state, text) = (phase.as_str(), phase.explanation());
+            tracing::error!(target: "picored::rollout", %handler, sequence, state, reason, text, "rollout");
+        }
+        Notice::Rollout { handler, sequence, phase, .. } => {
+            let (state, text) = (phase.as_str(), phase.explanation());
+            tracing::info!(target: "picored::rollout", %handler, sequence, state, text, "rollout");
         }
         Notice::UpgradeRefused { handler, reason } => {
             let text = "the new version cannot be used, so the old one keeps running";

@@ -1,6 +1,5 @@
 //! Commands for signed orders, each with its parameters and route. `GET /v1/rollouts` shows their progress.
 
-use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
 use picored_core::types::status::RolloutStatus;
 use serde::{Deserialize, Serialize};
@@ -41,20 +40,28 @@ impl Command for ReadBase {
 }
 
 /// The response to [`ReadBase`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RolloutBase {
-    /// The cluster's name.
+    /// The cluster, as signatures name it.
     pub cluster: String,
+    /// Whether this node's config names an operator key.
+    pub is_enabled: bool,
+    /// Its `[operator]` section, in TOML.
+    pub delegated: String,
     /// The highest sequence number of any order for the handler; 0 if there is none.
     pub sequence: u64,
     /// The signed order that decides what runs. Without one, each node's config does.
     pub order: Option<String>,
     /// Whether that order was rolled back, so that its fallback runs instead of its target.
     pub is_rolled_back: bool,
-    /// A file on this server with the component that runs here, unless it is built in or none is loaded.
-    pub component: Option<std::path::PathBuf>,
-    /// That component's digest.
-    pub digest: Option<Digest>,
+    /// The config's own section for the handler, in TOML.
+    pub section: Option<String>,
+    /// The version that the running component declares.
+    pub version: Option<String>,
+    /// The size of the component that waits for approval on this node.
+    pub held_size: Option<u64>,
+    /// Where that component came from.
+    pub held_reference: Option<String>,
 }
 
 /// Starts a rollout. The body is the signed order, followed by its component unless a node has that already. The

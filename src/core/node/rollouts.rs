@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::{Node, SubmitError};
 use crate::config::Handler;
-use crate::rollout::Rollouts;
+use crate::protocol::rollout::Record;
 use crate::types::digest::Digest;
 use crate::types::event::Event;
 use crate::types::rollout::{Store, Terms, Trust};
@@ -41,6 +41,11 @@ impl Node {
         self.rollouts.store()
     }
 
+    /// Those of them that an operator key of the config has signed.
+    pub fn trusted_orders(&self) -> Vec<(Terms, Record)> {
+        self.rollouts.trusted()
+    }
+
     /// The digests of the orders and components that the node still needs.
     pub fn order_files(&self) -> BTreeSet<Digest> {
         self.rollouts.files()
@@ -52,6 +57,6 @@ impl Node {
     }
 
     pub(super) fn advance_rollouts(&mut self, now: Now) {
-        self.rollouts(now, |it: &mut Rollouts, known, facts| it.advance(known, facts, now));
+        self.rollouts(now, |it, known, facts| it.advance(known, facts, now));
     }
 }

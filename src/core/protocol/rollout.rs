@@ -8,12 +8,13 @@ use serde::{Deserialize, Serialize};
 use crate::protocol::wire::{self, Wire};
 use crate::types::digest::Digest;
 use crate::types::name::HandlerName;
+use crate::types::rollout::Version;
 use crate::types::status::{Phase, Step};
 
 /// The maximum number of handler names with orders, including removed handlers.
 pub const MAX_ROLLOUTS: usize = 64;
 /// The maximum size of a signed order in bytes.
-pub const MAX_ORDER_BYTES: u64 = 256 << 10;
+pub const MAX_ORDER_BYTES: u64 = 64 << 10;
 /// The maximum length of a reason in bytes.
 pub(crate) const MAX_REASON: usize = 400;
 /// The maximum number of orders that a report names as rejected.
@@ -37,6 +38,13 @@ pub struct Record {
     pub time: u64,
     /// Why it was refused or rolled back.
     pub reason: String,
+}
+
+impl Record {
+    /// The version that the phase calls for.
+    pub fn version(&self) -> Version {
+        Version { order: self.order, is_fallback: self.phase == Phase::RolledBack }
+    }
 }
 
 /// A record, and how far the reporting node has got with it.

@@ -82,9 +82,8 @@ impl Rollout {
         Self { terms, record, since: now, step, refusal: None, missing: None, is_applying: false, runs }
     }
 
-    /// The version that the phase calls for.
     fn version(&self) -> Version {
-        Version { order: self.record.order, is_fallback: self.record.phase == Phase::RolledBack }
+        self.record.version()
     }
 
     fn set_step(&mut self, step: Step) {
@@ -214,9 +213,12 @@ impl Rollouts {
         self.due
     }
 
+    pub(crate) fn trusted(&self) -> Vec<(Terms, Record)> {
+        self.rollouts.values().map(|rollout| (rollout.terms.clone(), rollout.record.clone())).collect()
+    }
+
     pub(crate) fn store(&self) -> Store {
-        let orders = self.rollouts.values().map(|rollout| (rollout.terms.clone(), rollout.record.clone()));
-        Store { orders: orders.chain(self.distrusted.iter().cloned()).collect(), applied: self.applied.clone() }
+        Store { orders: [self.trusted(), self.distrusted.clone()].concat(), applied: self.applied.clone() }
     }
 
     /// The orders and components that the shell has to keep.

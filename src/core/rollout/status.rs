@@ -38,7 +38,7 @@ impl Rollouts {
             return (Step::Refused, reason);
         }
         let line = report.line(&rollout.record.order);
-        match line.filter(|line| (line.record.phase == Phase::RolledBack) == rollout.version().is_fallback) {
+        match line.filter(|line| line.record.version() == rollout.version()) {
             Some(line) if line.step == Step::Refused => (line.step, &line.reason),
             Some(line) => (line.step, ""),
             None => (Step::Waiting, ""),

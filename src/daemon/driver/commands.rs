@@ -23,7 +23,7 @@ impl Driver {
         match call {
             AnyCall::Node(call) => self.node_command(call),
             AnyCall::Handler(call) => self.handler_command(call),
-            AnyCall::Rollout(call) => drop(call),
+            AnyCall::Rollout(call) => self.rollout_command(call),
             AnyCall::Value(call) => self.value_command(call),
         }
     }
@@ -203,7 +203,7 @@ impl Driver {
 
     /// Replies once the node's state is persisted, so that a confirmed command survives a restart. Does not block the
     /// loop.
-    fn reply_when_persisted<T: Send + 'static>(&mut self, result: Result<T, Refusal>, reply: Reply<T>) {
+    pub(super) fn reply_when_persisted<T: Send + 'static>(&mut self, result: Result<T, Refusal>, reply: Reply<T>) {
         self.do_outputs();
         let written = self.state.written();
         tokio::spawn(async move {

@@ -9,6 +9,7 @@ mod deliveries;
 mod deployment;
 mod handlers;
 mod reload;
+mod rollout;
 mod runs;
 mod status;
 mod versions;
@@ -36,6 +37,8 @@ pub use self::deliveries::letters;
 use self::deliveries::{Kept, Word};
 use self::handlers::Handlers;
 use self::reload::{Reload, Request};
+use self::rollout::Rollouts;
+pub use self::rollout::{Audit, Sections};
 use self::versions::Found;
 use crate::admin::{AnyCall, HandlerChange, HandlerRun, Refusal, Reply};
 use crate::checks::Prober;
@@ -95,8 +98,8 @@ pub fn wall() -> Wall {
 enum Report {
     /// With an input for the node.
     Node(Input),
-    /// With a first version of a handler, or why there is none.
-    Loaded { config: Box<Handler>, found: Result<Found, String> },
+    /// With a first version of a handler, or why there is none. `order` is the sequence number of a signed section.
+    Loaded { config: Box<Handler>, order: Option<u64>, found: Result<Found, String> },
     /// With another version of a handler, if there is any. `reply` waits for the result.
     Prepared {
         handler: HandlerName,
@@ -122,6 +125,8 @@ pub struct Parts {
     pub journal: Option<Journal>,
     /// What the node was made from.
     pub config: Config,
+    /// The signed sections that override the config's.
+    pub sections: Sections,
     /// The path of the config, which a reload reads again.
     pub config_path: PathBuf,
     /// Checks the applications.
@@ -154,6 +159,7 @@ pub struct Driver {
     reload: Reload,
     signals: Signals,
     handlers: Handlers,
+    rollouts: Rollouts,
     status: StatusReaders,
     metrics: Metrics,
     check_history: Option<CheckHistory>,
@@ -186,6 +192,7 @@ impl Driver {
             state,
             journal,
             config,
+            sections,
             config_path,
             prober,
             signals,
@@ -197,7 +204,7 @@ impl Driver {
             service,
         } = parts;
         let reports = mpsc::channel(REPORTS);
-        let handlers = Handlers::new(host, &state, config.handlers.clone(), metrics.clone(), reports.0.clone());
+        let handlers = Handlers::new(host, &state, (&config.handlers, sections), metrics.clone(), reports.0.clone());
         Self {
             node,
             clock,
@@ -207,6 +214,7 @@ impl Driver {
             kept: Kept::new(journal),
             prober,
             handlers,
+            rollouts: Rollouts::default(),
             reload: Reload::new(config_path, config),
             signals,
             status,
@@ -235,6 +243,9 @@ impl Driver {
         let mut told_to_stop = 0;
         loop {
             self.do_outputs();
+            while self.start_next_job() {
+                self.do_outputs();
+            }
             if let Some(ended) = self.ended.take() {
                 return ended;
             }
@@ -261,6 +272,7 @@ impl Driver {
                         self.tell_people(&word, time);
                     }
                 }
+                ended = self.rollouts.next() => self.on_rollout_task(*ended),
                 Some(command) = self.commands.recv() => self.command(command),
                 Some(asked) = self.status.recv() => drop(asked.send(self.status())),
                 () = sleep => {
@@ -396,6 +408,7 @@ impl Driver {
                     let written = self.state.written();
                     self.start(async move { Input::ValuesPersisted { digest, is_saved: written.await } });
                 }
+                Output::Rollout(task) => self.start_task(*task),
                 Output::Keep(letter) => self.kept.keep(&letter),
                 Output::Settled(id) => self.kept.settle(&id),
                 Output::Notice(notice) => self.say(Word::Notice(notice), now.wall),

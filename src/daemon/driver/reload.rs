@@ -3,6 +3,8 @@
 //! Everything that can fail or takes time happens in a task beside the loop. If it fails, the old config stays in
 //! force. Otherwise the new one is applied between two inputs. One reload runs at a time. Requests that arrive
 //! meanwhile share the next one, which reads the file after the last of them.
+//!
+//! What is compared and loaded are the handlers as they run, with signed sections in place of the config's own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -14,9 +16,11 @@ use picored_core::config::{Config, Handler, Source};
 use picored_core::node::{Input, Reconfiguration};
 use picored_core::permissions::lock::needs_pin;
 use picored_core::types::name::{AppName, HandlerName};
+use picored_core::types::rollout::Store;
 use tokio::task::JoinHandle;
 
 use super::handlers::Standing;
+use super::rollout::{Audit, Sections};
 use super::versions::{self, Found};
 use super::{Driver, config_file};
 use crate::admin::{Refusal, Reloaded, Reply};
@@ -25,7 +29,7 @@ use crate::checks::Prober;
 use crate::diagnostics::config_lint;
 use crate::handler::{self, Host, Managed, Secrets};
 use crate::net::tls::Tls;
-use crate::storage::state_dir::Components;
+use crate::storage::state_dir::{Components, SignedFiles};
 use crate::telemetry::notices;
 
 /// How many requests may wait for the next reload.
@@ -52,12 +56,15 @@ pub(super) struct Reload {
 struct Attempt {
     task: JoinHandle<Result<Prepared, Refusal>>,
     requests: Vec<Request>,
+    /// The generation of the rollouts when it started.
+    rollouts: u64,
 }
 
 /// A config that can be applied, unless its plan forbids it.
 pub(super) struct Prepared {
     plan: Plan,
     config: Config,
+    audit: Audit,
     prober: Prober,
     tls: Arc<Tls>,
     secrets: Arc<Secrets>,
@@ -76,6 +83,11 @@ impl Reload {
     /// The config in force.
     pub(super) fn config(&self) -> &Config {
         &self.config
+    }
+
+    /// The same, for a task.
+    pub(super) fn shared_config(&self) -> Arc<Config> {
+        self.config.clone()
     }
 
     /// Resolves with the result of the reload that is under way. Without one it never does. Dropping it loses nothing.
@@ -110,16 +122,22 @@ impl Driver {
             let status = self.node.status();
             let apps =
                 status.members.iter().flat_map(|member| &member.apps).filter_map(|app| AppName::new(&app.name).ok());
+            let old = (config, self.handlers.sections().clone(), self.node.orders());
             let preparing =
-                prepare(host, state_dir, path, config, self.handlers.standing(), (apps.collect(), status.known_size));
+                prepare(host, state_dir, path, old, self.handlers.standing(), (apps.collect(), status.known_size));
             let (task, requests) = (tokio::spawn(preparing), std::mem::take(&mut self.reload.waiting));
-            self.reload.current = Some(Attempt { task, requests });
+            self.reload.current = Some(Attempt { task, requests, rollouts: self.rollouts.generation() });
         }
     }
 
     /// Applies the prepared config if that was requested, and answers all requests.
     pub(super) fn take_in(&mut self, prepared: Result<Prepared, Refusal>) {
-        let Some(Attempt { requests, .. }) = self.reload.current.take() else { return };
+        let Some(Attempt { requests, rollouts, .. }) = self.reload.current.take() else { return };
+        if rollouts != self.rollouts.generation() {
+            // The config was compared with orders that have changed since.
+            self.reload.waiting.extend(requests);
+            return self.begin_reload();
+        }
         let (tries, orders): (Vec<_>, Vec<_>) = requests.into_iter().partition(|request| request.dry_run);
         let tried = match &prepared {
             Ok(prepared) => {
@@ -141,6 +159,7 @@ impl Driver {
         }
         // Components that were read and not used need no copy.
         if !self.handlers.is_busy()
+            && !self.rollouts.is_busy()
             && let Err(error) = self.state.retain_components(&self.reload.config.handlers)
         {
             tracing::warn!(target: "picored::handler", %error, "copies of components that nothing names may be left");
@@ -152,33 +171,32 @@ impl Driver {
 
     fn apply(
         &mut self,
-        Prepared { plan, config, prober, tls, secrets, found, warnings }: Prepared,
+        Prepared { plan, config, audit, prober, tls, secrets, found, warnings }: Prepared,
     ) -> Result<Reloaded, Refusal> {
         let conflict = |reason: String| Refusal::new(StatusCode::CONFLICT, format!("nothing was changed: {reason}"));
         if plan.needs_restart() {
             let keys = plan.restart.join(", ");
             return Err(conflict(format!("a running server cannot change {keys}: restart it, or undo that change")));
         }
-        if plan.is_empty() {
+        if plan.is_empty() && audit.trust.withdrawn.is_empty() {
             // Files that the config names may still have changed, such as a renewed `ca_file`.
             self.prober = prober;
             self.handlers.host().replace_tls(tls);
+            if config.operator.is_enabled() {
+                // So may a section that is overridden, or whatever made this node refuse an order.
+                self.handlers.host().replace_secrets(secrets);
+                self.reload.config = Arc::new(config);
+                self.trust_orders(audit.trust);
+            }
             return Ok(Reloaded { applied: true, plan, warnings });
         }
         let handlers = plan.changes.iter().filter(|change| change.what == Subject::Handler);
         if let Some(name) = self.handlers.changing(handlers.filter_map(|change| change.name.as_deref())) {
             return Err(conflict(format!("an upgrade or rollback of {name} is under way, or just over: reload again")));
         }
-        let new = Reconfiguration {
-            tags: config.node.tags.clone(),
-            apps: config.apps.clone(),
-            handlers: config.handlers.clone(),
-            seeds: config.cluster.seeds.clone(),
-            expect: config.cluster.expect,
-            two_node: config.cluster.two_node,
-            witness: config.cluster.witness.clone(),
-            governor: config.governor,
-        };
+        let old = with_sections(&self.reload.config, self.handlers.sections());
+        let running = with_sections(&config, &audit.sections);
+        let new = reconfiguration(&config, running.handlers.clone());
         self.node.reconfigure(self.clock.now(), new).map_err(|error| conflict(error.to_string()))?;
         // A running handler keeps its config. Its next run uses the new one.
         self.prober = prober;
@@ -186,21 +204,43 @@ impl Driver {
         self.handlers.host().replace_tls(tls);
         let client = Client::new(self.reload.path.clone(), self.state.path().to_owned());
         self.handlers.host().replace_managed(Managed::of(&config, client));
-        for input in self.handlers.replace(&config.handlers, found) {
+        self.handlers.replace_sections(audit.sections, &audit.trust.withdrawn);
+        for input in self.handlers.replace(&running.handlers, found) {
             self.tell(Some(input));
         }
-        for handler in with_changed_targets(&self.reload.config, &config) {
+        audit.trust.withdrawn.iter().for_each(|handler| self.handlers.load(handler));
+        for handler in with_changed_targets(&old, &running) {
             self.tell(Some(Input::HandlerTargetsChanged { handler }));
         }
         let held = plan.changes.iter().filter(|change| change.change == Kind::Held);
-        for handler in &config.handlers {
+        for handler in &running.handlers {
             if held.clone().any(|held| held.name.as_deref() == Some(handler.name.as_str())) {
                 self.handlers.look(&handler.name);
             }
         }
         self.reload.config = Arc::new(config);
+        self.trust_orders(audit.trust);
         Ok(Reloaded { applied: true, plan, warnings })
     }
+}
+
+/// What the node gets of `config`, with these handlers.
+pub(super) fn reconfiguration(config: &Config, handlers: Vec<Handler>) -> Reconfiguration {
+    Reconfiguration {
+        tags: config.node.tags.clone(),
+        apps: config.apps.clone(),
+        handlers,
+        seeds: config.cluster.seeds.clone(),
+        expect: config.cluster.expect,
+        two_node: config.cluster.two_node,
+        witness: config.cluster.witness.clone(),
+        governor: config.governor,
+    }
+}
+
+/// The config with the handlers that run.
+fn with_sections(config: &Config, sections: &Sections) -> Config {
+    Config { handlers: sections.apply_to(&config.handlers), ..config.clone() }
 }
 
 /// The handlers whose own section is unchanged, but not that of a file or an action which they are granted.
@@ -229,26 +269,37 @@ async fn prepare(
     host: Host,
     state_dir: PathBuf,
     path: PathBuf,
-    old: Arc<Config>,
-    standing: BTreeMap<HandlerName, Standing>,
+    (old_file, old_sections, orders): (Arc<Config>, Sections, Store),
+    mut standing: BTreeMap<HandlerName, Standing>,
     (apps, size): (BTreeSet<AppName>, usize),
 ) -> Result<Prepared, Refusal> {
     let unusable = |reason: String| Refusal::new(StatusCode::UNPROCESSABLE_ENTITY, reason);
+    let files = SignedFiles::new(&state_dir);
     let read = tokio::task::spawn_blocking(move || {
-        let config = config_file::read(&path).map_err(|error| format!("{error:#}"))?;
+        let file = config_file::read(&path).map_err(|error| format!("{error:#}"))?;
+        let mut audit = Audit::new(&files, &file, &orders);
+        standing.retain(|name, _| !audit.trust.withdrawn.contains(name));
+        let ignored =
+            file.handlers.iter().filter(|it| audit.sections.overrides(&it.name) && !old_file.handlers.contains(it));
+        audit.warnings.extend(ignored.map(|Handler { name, .. }| {
+            format!("the change to handler {name} has no effect, because a signed order overrides its section")
+        }));
+        let (old, config) = (with_sections(&old_file, &old_sections), with_sections(&file, &audit.sections));
+        let all = audit.sections.beside(&file.handlers);
         let replaced = replaced(&config, &standing)?;
         let plan = diff(&old, &config, &replaced);
-        let tls = Arc::new(Tls::for_handlers(&config.handlers).map_err(|errors| lines(&errors))?);
+        let tls = Arc::new(Tls::for_handlers(&all).map_err(|errors| lines(&errors))?);
         let prober = Prober::new(&config.apps, tls.clone()).map_err(|errors| lines(&errors))?;
-        let secrets = Secrets::read(&config.secrets, &config.handlers).map_err(|errors| lines(&errors))?;
-        Ok((config, plan, replaced, (prober, tls, secrets), old, standing))
+        let secrets = Secrets::read(&config.secrets, &all).map_err(|errors| lines(&errors))?;
+        Ok(((file, config, audit), plan, replaced, (prober, tls, secrets), old, standing))
     });
     let read = read.await.map_err(|fault| internal(&fault.to_string()))?.map_err(unusable)?;
-    let (config, plan, replaced, (prober, tls, secrets), old, standing) = read;
+    let ((file, config, mut audit), plan, replaced, (prober, tls, secrets), old, standing) = read;
     tls.take_over(&host.tls()).await;
     let (mut found, mut warnings) = (BTreeMap::new(), Vec::new());
     if !plan.needs_restart() {
         warnings = config_lint::of_node(&config, Some(size)).await;
+        warnings.append(&mut audit.warnings);
         let is_new =
             |handler: &&Handler| !old.handlers.contains(handler) || (handler.watch && replaced.contains(&handler.name));
         for handler in config.handlers.iter().filter(is_new) {
@@ -257,7 +308,10 @@ async fn prepare(
             // A component in a registry may be fetched later, unless the handler runs something now.
             let may_wait = before.is_none() && matches!(handler.source, Source::Oci(_));
             let components = Components::new(state_dir.clone(), name.clone());
-            let version = versions::of_config(&host, &components, handler, before).await;
+            let version = match audit.sections.get(&name) {
+                Some(signed) => signed.load(&host, before).await,
+                None => versions::of_config(&host, &components, handler, before).await,
+            };
             let version = match version {
                 Err(reason) if !may_wait => return Err(unusable(format!("handler {name}: {reason}"))),
                 version => version,
@@ -268,7 +322,7 @@ async fn prepare(
             found.insert(name, version);
         }
     }
-    Ok(Prepared { plan, config, prober, tls, secrets, found, warnings })
+    Ok(Prepared { plan, config: file, audit, prober, tls, secrets, found, warnings })
 }
 
 fn lines(errors: &[impl ToString]) -> String {

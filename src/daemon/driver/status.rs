@@ -1,6 +1,6 @@
 //! The status for readers: the node's own, with what only the shell can see.
 
-use picored_core::types::status::{ProblemStatus, Status};
+use picored_core::types::status::{ProblemStatus, SignedStatus, Status};
 
 use super::Driver;
 
@@ -8,6 +8,13 @@ impl Driver {
     pub(super) fn status(&mut self) -> Status {
         let (mut status, now) = (self.node.status(), self.clock.now().wall);
         status.certificates = self.prober.expiring(now);
+        for signed in self.handlers.sections().signed() {
+            let name = &signed.handler.name;
+            let overrides_config = self.reload.config().handlers.iter().any(|own| own.name == *name);
+            if let Some(handler) = status.handlers.iter_mut().find(|handler| handler.name == name.as_str()) {
+                handler.signed = Some(SignedStatus { sequence: signed.sequence, overrides_config });
+            }
+        }
         let problem = |kind: &str, text: String, remedy: &str| {
             let earlier = self.machine_problems.iter().find(|earlier| earlier.text == text);
             let since = earlier.map_or_else(|| now.rfc3339(), |earlier| earlier.since.clone());

@@ -17,6 +17,7 @@ mod key;
 mod members;
 mod orders;
 mod restart;
+mod rollouts;
 mod space;
 mod values;
 mod writer;
@@ -38,6 +39,7 @@ use self::writer::Writer;
 pub use components::Components;
 pub use generation::GENERATIONS_AHEAD;
 pub use key::{KeyError, create_key_file, encode_key, new_key, read_key};
+pub use rollouts::SignedFiles;
 
 /// The maximum size of one of these files, in bytes.
 const FILE_LIMIT: u64 = 4096;
@@ -164,8 +166,8 @@ impl StateDir {
                 // Its pins must not be forgotten: see `retain_components`.
                 Some(_) if name == components::LOCK => {}
                 Some(reason) => damage::give_up(path, name, &reason),
-                // Releases up to 0.2.0 do not create it.
-                None if name == values::FILE && !inventory.has(name) => {}
+                // Releases up to 0.2.0 create neither, and only the first order creates the second.
+                None if [values::FILE, rollouts::FILE].contains(&name) && !inventory.has(name) => {}
                 None if is_known => {
                     if let Some(reason) = lost(path, name) {
                         damage::report(path, name, reason, None);

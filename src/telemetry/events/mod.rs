@@ -30,7 +30,7 @@ const ROOM: usize = REMEMBERED * 1536;
 const TEXT: usize = 1024;
 
 /// The kinds that no handler gets, in the order of [`Happening::kind`]'s documentation.
-const OTHER_KINDS: [&str; 33] = [
+const OTHER_KINDS: [&str; 34] = [
     "verdict",
     "refuted",
     "joined",
@@ -64,6 +64,7 @@ const OTHER_KINDS: [&str; 33] = [
     "problem-over",
     "value-set",
     "value-unset",
+    "rollout",
 ];
 
 /// All kinds.
@@ -91,7 +92,8 @@ pub struct Happening {
     /// refused), `drained` (it leaves when resolvers have forgotten it), `witness-up`, `witness-down` (the one that
     /// vouches for one of two answers, or does not), `observed-up`, `observed-down` (this node, an observer of the
     /// member's application, reaches it, or does not any more), `problem` (something keeps this node from its cluster or
-    /// puts the cluster at risk; `reason` is its kind), `problem-over`, `value-set`, `value-unset`.
+    /// puts the cluster at risk; `reason` is its kind), `problem-over`, `value-set`, `value-unset`, `rollout` (a signed
+    /// order has reached the phase in `state`).
     pub kind: String,
     /// The event's id.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -105,7 +107,7 @@ pub struct Happening {
     /// The key of the cluster-wide value that it is about.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// The application's state: `up`, `down`.
+    /// The application's state (`up`, `down`), or the phase of a rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
     /// Why it was `held`, `released` or `refused`, in a word.
@@ -194,6 +196,11 @@ impl Happening {
             Notice::RolledBack { handler, version, failed, reason } => {
                 let text = format!("runs {} again: {} failed: {reason}", version.short(), failed.short());
                 Self { handler: some(handler), text: Some(text), ..kind("rolled-back") }
+            }
+            Notice::Rollout { handler, sequence, phase, reason } => {
+                let colon = if reason.is_empty() { "" } else { ": " };
+                let text = Some(format!("{}{colon}{reason}", phase.explanation()));
+                Self { id: some(sequence), handler: some(handler), state: some(phase), text, ..kind("rollout") }
             }
             Notice::UpgradeRefused { handler, reason } => {
                 let text = format!("the new version cannot be used, so the old one keeps running: {reason}");

@@ -20,6 +20,7 @@ mod receipts;
 mod recheck;
 mod rejoin;
 mod reload;
+mod rollouts;
 mod runner;
 #[cfg(test)]
 pub(crate) mod seeds;

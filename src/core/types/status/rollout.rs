@@ -34,6 +34,17 @@ impl Phase {
         }
     }
 
+    /// What the phase means, for people.
+    pub const fn explanation(self) -> &'static str {
+        match self {
+            Self::Staging => "the servers prepare and try a signed order",
+            Self::Refused => "the order is refused, and nothing has changed",
+            Self::Probation => "the new version takes over, and all servers go back if its first runs fail",
+            Self::RolledBack => "the new version failed, so all servers go back",
+            Self::Confirmed => "the order is in force, and is no longer rolled back automatically",
+        }
+    }
+
     /// Whether the order decides what runs, so that it replaces all earlier ones.
     pub const fn is_committed(self) -> bool {
         !matches!(self, Self::Staging | Self::Refused)
@@ -117,7 +128,7 @@ pub struct RolloutStatus {
     pub phase: Phase,
     /// Why it was refused or rolled back; otherwise empty.
     pub reason: String,
-    /// Whether a run of the new version has succeeded on any node that is up.
+    /// Whether the order is confirmed, or a run on probation has succeeded on a node that is up.
     pub has_succeeded: bool,
     /// Every known node, by name.
     pub nodes: Vec<NodeProgress>,

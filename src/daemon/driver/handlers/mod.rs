@@ -5,6 +5,8 @@
 //! Components are read, compiled and tried in tasks (`versions`), which end in a [`Report`]. The core decides whether a
 //! version has failed, and which one must wait for an operator.
 
+mod signed;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
 use std::path::PathBuf;
@@ -27,6 +29,7 @@ use tokio::time::Instant;
 use super::Report;
 use super::deliveries::Word;
 use super::deployment::Slot;
+use super::rollout::Sections;
 use super::runs::Runs;
 use super::versions::{self, Found};
 use crate::admin::{HandlerChange, Provenance, Refusal, Reply, Upload};
@@ -35,11 +38,12 @@ use crate::storage::state_dir::StateDir;
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::notices;
 
-/// All handlers of the config.
+/// All handlers of the config and of signed orders.
 pub(super) struct Handlers {
     host: Host,
     state_dir: PathBuf,
     slots: BTreeMap<HandlerName, Slot>,
+    sections: Sections,
     /// Handlers that the start has not loaded yet.
     to_load: VecDeque<HandlerName>,
     is_started: bool,
@@ -70,22 +74,22 @@ impl Handlers {
     pub(super) fn new(
         host: Host,
         state: &StateDir,
-        handlers: Vec<Handler>,
+        (own, sections): (&[Handler], Sections),
         metrics: Metrics,
         reports: mpsc::Sender<Report>,
     ) -> Self {
-        if let Err(error) = state.retain_components(&handlers) {
+        if let Err(error) = state.retain_components(own) {
             tracing::error!(target: "picored::handler", %error, "the lock cannot be used: handlers that it pins do not run");
         }
         let state_dir = state.path().to_owned();
         let slot = |config: Handler| (config.name.clone(), Slot::new(&state_dir, config));
-        let slots: BTreeMap<_, _> = handlers.into_iter().map(slot).collect();
+        let slots: BTreeMap<_, _> = sections.apply_to(own).into_iter().map(slot).collect();
         // Compiling a large component takes many seconds, and must not delay a failover or its notice.
         let mut to_load: Vec<_> = slots.values().map(|slot| &slot.config).collect();
         to_load.sort_by_key(|it| (!is_dns_handler(it), !matches!(it.source, Source::Builtin(_))));
         let to_load = to_load.into_iter().map(|handler| handler.name.clone()).collect();
         let runs = Runs::new(metrics.clone(), reports.clone());
-        Self { host, state_dir, slots, to_load, is_started: false, metrics, reports, runs }
+        Self { host, state_dir, slots, sections, to_load, is_started: false, metrics, reports, runs }
     }
 
     /// Loads the handlers one after the other, DNS handlers and then stock handlers first, and watches their files.
@@ -157,7 +161,7 @@ impl Handlers {
             let name = handler.name.clone();
             let new = || Slot::new(&self.state_dir, handler.clone());
             let slot = self.slots.entry(name.clone()).or_insert_with(new);
-            if slot.config == *handler && slot.current.is_some() {
+            if slot.config == *handler && slot.current.is_some() && self.sections.get(&name).is_none() {
                 // Other bytes alone, in a watched file, are an upgrade like any other, with a trial and a way back.
                 let found = found.map(Some).map_err(|reason| Refusal::new(StatusCode::UNPROCESSABLE_ENTITY, reason));
                 news.extend(self.finish(name, Takeover::Upgrade, found, None));
@@ -177,7 +181,7 @@ impl Handlers {
 
     /// The input that tells the node about a handler's lock.
     pub(super) fn lock_status(&self, name: &HandlerName) -> Option<Input> {
-        self.slots.get(name).map(Slot::lock_status)
+        self.signed_status(name).or_else(|| self.slots.get(name).map(Slot::lock_status))
     }
 
     /// Lets another component take over a handler. Returns an input for the node.
@@ -213,6 +217,7 @@ impl Handlers {
 
     fn may_change(&self, name: &HandlerName, order: &Order) -> Result<(), Refusal> {
         let conflict = |reason: String| Err(Refusal::new(StatusCode::CONFLICT, reason));
+        self.check_unsigned(name)?;
         match self.slots.get(name) {
             None => {
                 let reason =
@@ -257,7 +262,7 @@ impl Handlers {
     pub(super) fn take(&mut self, report: Report) -> Option<Input> {
         match report {
             Report::Node(input) => Some(input),
-            Report::Loaded { config, found } => self.loaded(&config, found),
+            Report::Loaded { config, order, found } => self.loaded(&config, order, found),
             Report::Prepared { handler, takeover, found, reply } => self.finish(handler, takeover, found, reply),
             Report::FileChanged { handler, taken } => {
                 let slot = self.slots.get(&handler).filter(|slot| slot.config.watch)?;
@@ -285,22 +290,25 @@ impl Handlers {
         let Some(slot) = self.slots.get_mut(name).filter(|slot| slot.current.is_none()) else { return };
         if !std::mem::replace(&mut slot.is_loading, true) {
             let (host, components, config) = (self.host.clone(), slot.components.clone(), slot.config.clone());
-            let config = Box::new(config);
+            let (config, signed) = (Box::new(config), self.sections.get(name).cloned().map(Box::new));
             self.report(async move {
-                let found = versions::of_config(&host, &components, &config, None).await;
-                Report::Loaded { config, found }
+                let found = match &signed {
+                    Some(signed) => signed.load(&host, None).await,
+                    None => versions::of_config(&host, &components, &config, None).await,
+                };
+                Report::Loaded { config, order: signed.map(|signed| signed.sequence), found }
             });
         }
     }
 
-    fn loaded(&mut self, config: &Handler, found: Result<Found, String>) -> Option<Input> {
+    fn loaded(&mut self, config: &Handler, order: Option<u64>, found: Result<Found, String>) -> Option<Input> {
         let slot = self.slots.get_mut(&config.name);
         let is_of_now = slot.is_some_and(|slot| {
             slot.is_loading = false;
-            slot.config == *config
+            slot.config == *config && self.sections.get(&config.name).map(|signed| signed.sequence) == order
         });
         let input = if !is_of_now {
-            // A reload came first: a version that was prepared with the old rights does not run after it.
+            // A reload or a rollout came first: a version that was prepared with the old rights does not run after it.
             self.load(&config.name);
             None
         } else if self.current(&config.name).is_some() {
@@ -318,7 +326,13 @@ impl Handlers {
     fn begin(&mut self, name: &HandlerName, found: Result<Found, String>) -> Option<Input> {
         let slot = self.slots.get_mut(name)?;
         let version = found.as_ref().map(|found| found.loaded.digest()).ok();
-        let begun = found.and_then(|found| slot.begin(found).map_err(|error| format!("is not pinned: {error}")));
+        let begun = found.and_then(|found| match self.sections.get(name) {
+            None => slot.begin(found).map_err(|error| format!("is not pinned: {error}")),
+            Some(_) => {
+                (slot.current, slot.previous, slot.source) = (Some(found.loaded), None, None);
+                Ok(false)
+            }
+        });
         match (begun, version) {
             (Ok(is_news), Some(version)) => {
                 self.start_waiting(name, None);
@@ -384,6 +398,8 @@ impl Handlers {
         found: Result<Option<Found>, Refusal>,
         reply: Option<Reply<HandlerChange>>,
     ) -> Option<Input> {
+        // An order may have taken over while this version was being prepared.
+        let found = self.check_unsigned(&name).and(found);
         let slot = self.slots.get_mut(&name)?;
         (slot.is_changing, slot.is_changed) = (false, true);
         let ran = slot.current.as_ref().map(|loaded| loaded.digest());

@@ -35,7 +35,7 @@ fn handlers(dir: &Path) -> (Handlers, mpsc::Receiver<Report>) {
     .unwrap();
     let state = StateDir::open(&dir.join("state")).unwrap();
     let (reports, ended) = mpsc::channel(8);
-    (Handlers::new(host, &state, config.handlers, Metrics::default(), reports), ended)
+    (Handlers::new(host, &state, (&config.handlers, Sections::default()), Metrics::default(), reports), ended)
 }
 
 /// Which handler, and how.

@@ -1,6 +1,7 @@
 //! A cluster of whole nodes on a virtual clock and a seeded network: loss, delay, cuts, crashes and restarts.
 
 mod report;
+mod rollouts;
 mod start;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,6 +12,8 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 pub(super) use self::report::{Line, What, wanted};
+use self::rollouts::Shell;
+pub(super) use self::rollouts::component;
 use self::start::published;
 pub(super) use self::start::{CHAT, address, names, node_name, www};
 use super::super::{Held, Input, Invocation, Maintained, Node, Output, OwnedAddresses, Reconfiguration, SettingsError};
@@ -106,6 +109,7 @@ pub(super) struct Net {
     /// The values that each disk keeps, and the disks that never finish writing them.
     pub(super) values: BTreeMap<usize, Store>,
     pub(super) stalled_disks: BTreeSet<usize>,
+    pub(super) shell: Shell,
     notified: BTreeMap<usize, Vec<Notified>>,
     /// A version whose runs all end like this.
     pub(super) bad_version: Option<(Digest, RunEnd)>,
@@ -173,6 +177,7 @@ impl Net {
             receipts: BTreeMap::new(),
             values: BTreeMap::new(),
             stalled_disks: BTreeSet::new(),
+            shell: Shell::default(),
             notified: BTreeMap::new(),
             bad_version: None,
             slow: BTreeSet::new(),
@@ -355,6 +360,7 @@ impl Net {
                     self.values.insert(slot, *store);
                     self.tell_later(slot, Input::ValuesPersisted { digest, is_saved: true });
                 }
+                Output::Rollout(task) => self.on_rollout_task(slot, *task),
                 Output::KeepClaimed(claimed) => drop(self.claimed.insert(slot, claimed)),
                 Output::KeepNotified(notified) => drop(self.notified.insert(slot, notified)),
                 Output::KeepReceipts(receipts) => drop(self.receipts.insert(slot, receipts)),

@@ -1,0 +1,216 @@
+//! The work for a rollout that takes time: accepting and verifying an order, preparing a version, and trying it.
+//!
+//! These tasks run beside the driver's loop, and change nothing that runs.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use picored_core::config::{Config, Handler};
+use picored_core::types::digest::Digest;
+use picored_core::types::dry_run::RecordedRequest;
+use picored_core::types::event::{Event, RunEnd, StopReason};
+use picored_core::types::name::HandlerName;
+use picored_core::types::rollout::{JobEnd, Terms, Version};
+use picored_core::types::snapshot::Snapshot;
+
+use super::super::versions::{self, Found};
+use super::sections::{self, Signed, refused};
+use crate::admin::{Refusal, RolloutBase, Submit, Upload};
+use crate::handler::{Host, Loaded, Secrets};
+use crate::net::tls::Tls;
+use crate::operator::{Goal, MAX_ORDER_BYTES, OrderError, SignedOrder, Target};
+use crate::storage::state_dir::{Components, SignedFiles};
+
+/// What every job needs.
+#[derive(Clone)]
+pub(super) struct Context {
+    pub(super) host: Host,
+    pub(super) config: Arc<Config>,
+    pub(super) state_dir: PathBuf,
+}
+
+/// A version that can take over at once.
+pub(super) enum Staged {
+    /// The config's own section, if it has one. A rollback goes ahead even if its component cannot be loaded.
+    Config(Option<(Handler, Result<Found, String>)>),
+    Removed,
+    Signed(Signed, Found),
+}
+
+impl Staged {
+    pub(super) fn loaded(&self) -> Option<&Arc<Loaded>> {
+        match self {
+            Self::Config(Some((_, Ok(found)))) | Self::Signed(_, found) => Some(&found.loaded),
+            Self::Config(_) | Self::Removed => None,
+        }
+    }
+}
+
+/// The secrets and certificates of all handlers, if a staged version needs any.
+pub(super) type Credentials = Option<(Arc<Secrets>, Arc<Tls>)>;
+
+/// A version with the input of its dry run.
+pub(super) type Trial = (Arc<Loaded>, (Event, Arc<Snapshot>));
+
+impl Context {
+    fn files(&self) -> SignedFiles {
+        SignedFiles::new(&self.state_dir)
+    }
+
+    fn components(&self, handler: &HandlerName) -> Components {
+        Components::new(self.state_dir.clone(), handler.clone())
+    }
+
+    /// Stores an operator's order and its component, if this node would run them. Blocks.
+    pub(super) fn accept(&self, args: &Submit, upload: &Upload) -> Result<(Digest, Terms), Refusal> {
+        let invalid = |reason: String| Refusal::new(StatusCode::UNPROCESSABLE_ENTITY, reason);
+        let disk = |error| Refusal::new(StatusCode::INSUFFICIENT_STORAGE, self.disk_error(&error));
+        let length = usize::try_from(args.order_bytes).unwrap_or(usize::MAX);
+        if length > MAX_ORDER_BYTES {
+            return Err(invalid(OrderError::TooLarge(length).to_string()));
+        }
+        let (mut body, mut bytes) = (File::open(upload.path()).map_err(disk)?, vec![0; length]);
+        body.read_exact(&mut bytes).map_err(|_| Refusal::bad_request("the body is shorter than `order-bytes`"))?;
+        let order = SignedOrder::from_bytes(&bytes).and_then(|signed| signed.verify(&self.config));
+        let order = order.map_err(|error| invalid(error.to_string()))?;
+        if order.handler != args.handler {
+            return Err(invalid(format!("the order is for the handler {}, not {}", order.handler, args.handler)));
+        }
+        if body.metadata().map_err(disk)?.len() > args.order_bytes {
+            let digest = order.goal.target().and_then(|target| target.digest);
+            let digest = digest.ok_or_else(|| invalid("the order names no component, but one was sent".into()))?;
+            if !self.files().import(&digest, upload.path(), args.order_bytes).map_err(disk)? {
+                return Err(invalid(format!("the component was altered: the operator signed sha256:{digest}")));
+            }
+        }
+        if let Some(Err(JobEnd::Refused(reason))) =
+            order.goal.target().map(|target| self.admit(&order.handler, order.sequence, target))
+        {
+            return Err(invalid(reason));
+        }
+        Ok((self.files().add(&bytes).map_err(disk)?, sections::terms(&order, &self.config)))
+    }
+
+    pub(super) fn disk_error(&self, error: &io::Error) -> String {
+        format!("cannot write to {}: {error}", self.state_dir.display())
+    }
+
+    /// Blocks.
+    pub(super) fn verify(&self, order: Digest) -> Result<Terms, String> {
+        match sections::read_order(&self.files(), &self.config, order) {
+            Ok(order) => Ok(sections::terms(&order, &self.config)),
+            Err(JobEnd::Refused(reason)) => Err(reason),
+            Err(_) => Err("the order cannot be read back from the disk".into()),
+        }
+    }
+
+    /// Checks a target, whose component may also be one that the lock names. Blocks.
+    fn admit(&self, handler: &HandlerName, sequence: u64, target: &Target) -> Result<Signed, JobEnd> {
+        let files = self.files();
+        if let Some(digest) = target.digest.filter(|digest| !files.path(digest).exists()) {
+            // Usually there is no such copy, and the component is fetched.
+            let _ = files.import(&digest, &self.components(handler).path(&digest), 0);
+        }
+        match sections::admit(&files, &self.config, sequence, target)? {
+            Signed { component: Some((file, _)), provenance: None, .. } => {
+                Err(JobEnd::Missing { file, max_bytes: target.size })
+            }
+            signed => Ok(signed),
+        }
+    }
+
+    /// Checks and loads a version. `others` are the handlers whose credentials have to stay available.
+    pub(super) async fn prepare(
+        self,
+        version: Version,
+        before: Option<Arc<Loaded>>,
+        mut others: Vec<Handler>,
+    ) -> Result<(Staged, Credentials), JobEnd> {
+        let context = self.clone();
+        let order = blocking(move || sections::read_order(&context.files(), &context.config, version.order)).await??;
+        let target = match sections::goal(&order, version) {
+            Goal::Run(target) => target.clone(),
+            Goal::Removed => return Ok((Staged::Removed, None)),
+            Goal::Config => return Ok((self.prepare_own(&order.handler, version).await?, None)),
+        };
+        let context = self.clone();
+        let admitted = blocking(move || {
+            let signed = context.admit(&order.handler, order.sequence, &target)?;
+            if signed.handler.http.iter().all(|grant| grant.auth.is_none() && grant.ca_file.is_none()) {
+                return Ok((signed, None));
+            }
+            others.push(signed.handler.clone());
+            let secrets = Secrets::read(&context.config.secrets, &others).map_err(|errors| first(&errors))?;
+            let tls = Tls::for_handlers(&others).map_err(|errors| first(&errors))?;
+            Ok((signed, Some((secrets, Arc::new(tls)))))
+        });
+        let (signed, credentials) = admitted.await??;
+        if let Some((_, tls)) = &credentials {
+            tls.take_over(&self.host.tls()).await;
+        }
+        let found = signed.load(&self.host, before).await.map_err(JobEnd::Refused)?;
+        Ok((Staged::Signed(signed, found), credentials))
+    }
+
+    async fn prepare_own(&self, name: &HandlerName, version: Version) -> Result<Staged, JobEnd> {
+        let Some(handler) = self.config.handlers.iter().find(|handler| handler.name == *name) else {
+            return Ok(Staged::Config(None));
+        };
+        match versions::of_config(&self.host, &self.components(name), handler, None).await {
+            Err(reason) if !version.is_fallback => Err(refused(format!("the config's section cannot run: {reason}"))),
+            found => Ok(Staged::Config(Some((handler.clone(), found)))),
+        }
+    }
+
+    /// Completes `base` with the order in force and the component that waits for approval. Blocks.
+    pub(super) fn read_base(
+        &self,
+        handler: &HandlerName,
+        order: Option<Digest>,
+        base: RolloutBase,
+    ) -> Result<RolloutBase, Refusal> {
+        let order = order.map(|order| self.files().read(&order, 0, MAX_ORDER_BYTES)).transpose().map_err(|error| {
+            let reason = format!("cannot read the order in force ({error}): run the command on another server");
+            Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, reason)
+        })?;
+        let components = self.components(handler);
+        let held = components.locked().ok().flatten().and_then(|locked| locked.held);
+        Ok(RolloutBase {
+            order: order.map(|(_, bytes)| String::from_utf8_lossy(&bytes).into_owned()),
+            held_size: held.as_ref().and_then(|held| components.path(&held.sha256).metadata().ok()).map(|it| it.len()),
+            held_reference: held.and_then(|held| held.reference),
+            ..base
+        })
+    }
+}
+
+/// Does a dry run of the new version. Its failure counts unless the old version fails as well.
+pub(super) async fn try_out(new: Trial, old: Option<Trial>) -> JobEnd {
+    let Some(failure) = dry_run(new).await else { return JobEnd::Done };
+    match old {
+        Some(old) if dry_run(old.clone()).await.is_some() => JobEnd::Done,
+        _ => refused(format!("the dry run of the new version failed: {failure}")),
+    }
+}
+
+/// Why a dry run has failed, if it has.
+async fn dry_run((loaded, (event, snapshot)): Trial) -> Option<String> {
+    // A handler may need more from the answer to a write than a dry run makes up.
+    let is_made_up = |request: &RecordedRequest| !request.sent && request.answer.starts_with("status");
+    match loaded.dry_run(event, snapshot).await {
+        (RunEnd::Done { .. } | RunEnd::RetryAfter(..) | RunEnd::Stopped(StopReason::Fenced, _), _) => None,
+        (_, recorded) if recorded.requests.iter().any(is_made_up) => None,
+        (end, _) => Some(format!("{}: {}", end.word(), end.text())),
+    }
+}
+
+fn first(errors: &[impl ToString]) -> JobEnd {
+    JobEnd::Refused(errors.first().map(ToString::to_string).unwrap_or_default())
+}
+
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JobEnd> {
+    tokio::task::spawn_blocking(work).await.map_err(refused)
+}

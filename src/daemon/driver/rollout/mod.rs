@@ -1,0 +1,331 @@
+//! Carries out the node's tasks for rollouts, and the commands that start one.
+//!
+//! Jobs run one at a time, so that none removes a file or a secret that another has just added. Parts of files are read
+//! and written beside them. A switch to a prepared version waits for neither: it happens between two inputs, as a
+//! reload does.
+
+mod jobs;
+mod sections;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use picored_core::config::{Handler, MAX_HANDLERS};
+use picored_core::dispatcher::versions::Takeover;
+use picored_core::node::Input;
+use picored_core::types::digest::Digest;
+use picored_core::types::name::HandlerName;
+use picored_core::types::rollout::{Job, JobEnd, Store, Task, TaskEnd, Terms, Trust, Version, WriteError};
+use picored_core::types::status::{Phase, RolloutStatus};
+use tokio::task::JoinSet;
+
+use self::jobs::{Context, Credentials, Staged};
+pub use self::sections::{Audit, Sections};
+use super::{Driver, reload};
+use crate::admin::{Call, ReadBase, Refusal, Reply, RolloutBase, RolloutCall, Submit};
+use crate::handler::Loaded;
+use crate::storage::state_dir::SignedFiles;
+
+/// How many parts of files may be read at a time. Members repeat the requests that get no answer.
+const MAX_READS: usize = 16;
+/// How many orders of operators may wait for their turn.
+const MAX_SUBMITTED: usize = 8;
+
+/// A job that waits for its turn.
+enum Queued {
+    Submit(Call<Submit>),
+    Verify(Digest),
+    Prepare(HandlerName, Version),
+    Try(HandlerName, Version),
+    /// Removes the files that the node no longer needs.
+    Tidy,
+}
+
+/// The result of a task.
+pub(super) enum Ended {
+    Task(TaskEnd),
+    Accepted(Result<(Digest, Terms), Refusal>, Reply<RolloutStatus>),
+    Prepared(HandlerName, Version, Result<(Staged, Credentials), JobEnd>),
+    Nothing,
+}
+
+#[derive(Default)]
+pub(super) struct Rollouts {
+    queue: VecDeque<Queued>,
+    job: JoinSet<Box<Ended>>,
+    /// Whether that job started under an earlier config, so that its result does not count.
+    is_job_stale: bool,
+    transfers: JoinSet<Box<Ended>>,
+    switches: VecDeque<(HandlerName, Version)>,
+    staged: BTreeMap<Version, Box<Staged>>,
+    /// Grows with every change that a reload which is being prepared would miss.
+    generation: u64,
+}
+
+impl Rollouts {
+    /// Waits for the end of a task. Without one it never resolves. Dropping it loses nothing.
+    pub(super) async fn next(&mut self) -> Box<Ended> {
+        let ended = tokio::select! {
+            Some(ended) = self.transfers.join_next() => ended,
+            Some(ended) = self.job.join_next() => match std::mem::take(&mut self.is_job_stale) {
+                true => ended.map(|ended| discard(*ended)),
+                false => ended,
+            },
+            else => std::future::pending().await,
+        };
+        ended.unwrap_or_else(|fault| {
+            tracing::error!(target: "picored::rollout", %fault, "a task of a rollout has crashed");
+            Box::new(Ended::Nothing)
+        })
+    }
+
+    pub(super) const fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    /// Whether a component may be about to be pinned.
+    pub(super) fn is_busy(&self) -> bool {
+        !(self.job.is_empty() && self.staged.is_empty())
+    }
+
+    fn tidy_later(&mut self) {
+        self.queue.retain(|queued| !matches!(queued, Queued::Tidy));
+        self.queue.push_back(Queued::Tidy);
+    }
+}
+
+fn discard(ended: Ended) -> Box<Ended> {
+    if let Ended::Accepted(_, reply) = ended {
+        let reason = "the server has just reloaded its config: nothing was changed, run the command again";
+        let _ = reply.send(Err(Refusal::new(StatusCode::CONFLICT, reason)));
+    }
+    Box::new(Ended::Nothing)
+}
+
+impl Driver {
+    fn context(&self) -> Context {
+        let (host, state_dir) = (self.handlers.host().clone(), self.state.path().to_owned());
+        Context { host, config: self.reload.shared_config(), state_dir }
+    }
+
+    pub(super) fn rollout_command(&mut self, call: RolloutCall) {
+        let submitted = self.rollouts.queue.iter().filter(|queued| matches!(queued, Queued::Submit(_))).count();
+        match call {
+            RolloutCall::ReadBase(call) => self.read_base(call),
+            RolloutCall::Submit(Call { reply, .. }) if submitted >= MAX_SUBMITTED => {
+                let reason = format!("too many orders wait on this server (limit {MAX_SUBMITTED}): try again");
+                let _ = reply.send(Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, reason)));
+            }
+            RolloutCall::Submit(call) => self.rollouts.queue.push_back(Queued::Submit(call)),
+        }
+    }
+
+    fn read_base(&self, Call { args: ReadBase { handler }, reply, .. }: Call<ReadBase>) {
+        let (context, orders) = (self.context(), self.node.trusted_orders());
+        let records = || orders.iter().filter(|(terms, _)| terms.handler == handler).map(|(_, record)| record);
+        let in_force = records().find(|record| record.phase.is_committed());
+        let config = &context.config;
+        let base = RolloutBase {
+            cluster: config.cluster_label(),
+            is_enabled: config.operator.is_enabled(),
+            delegated: config.operator.to_section(),
+            sequence: records().map(|record| record.sequence).max().unwrap_or_default(),
+            is_rolled_back: in_force.is_some_and(|record| record.phase == Phase::RolledBack),
+            section: config.handlers.iter().find(|own| own.name == handler).map(Handler::to_section),
+            version: self.handlers.current(&handler).map(|loaded| loaded.description().version.clone()),
+            ..RolloutBase::default()
+        };
+        let order = in_force.map(|record| record.order);
+        tokio::task::spawn_blocking(move || drop(reply.send(context.read_base(&handler, order, base))));
+    }
+
+    pub(super) fn start_task(&mut self, task: Task) {
+        let files = SignedFiles::new(self.state.path());
+        match task {
+            Task::Persist(store) => self.persist_orders(&store),
+            Task::Verify(order) => self.rollouts.queue.push_back(Queued::Verify(order)),
+            Task::Job(name, version, Job::Prepare) => self.rollouts.queue.push_back(Queued::Prepare(name, version)),
+            Task::Job(name, version, Job::Try) => self.rollouts.queue.push_back(Queued::Try(name, version)),
+            Task::Job(name, version, Job::Apply) => self.rollouts.switches.push_back((name, version)),
+            Task::Read(_) if self.rollouts.transfers.len() >= MAX_READS => {}
+            Task::Read(read) => {
+                let part = move || TaskEnd::Read(read, files.read(&read.file, read.offset, read.length).ok());
+                self.rollouts.transfers.spawn_blocking(move || Box::new(Ended::Task(part())));
+            }
+            Task::Write { file, offset, bytes, is_last } => {
+                let context = self.context();
+                self.rollouts.transfers.spawn_blocking(move || {
+                    let written = files.write_part(&file, offset, &bytes);
+                    let written = match written.and_then(|()| if is_last { files.complete(&file) } else { Ok(true) }) {
+                        Ok(true) => Ok(()),
+                        Ok(false) => {
+                            tracing::error!(target: "picored::rollout", %file, "a server sent an altered file; it is discarded");
+                            Err(WriteError::Altered)
+                        }
+                        Err(error) => Err(WriteError::Disk(context.disk_error(&error))),
+                    };
+                    Box::new(Ended::Task(TaskEnd::Written(file, written)))
+                });
+            }
+        }
+    }
+
+    fn persist_orders(&mut self, store: &Store) {
+        self.state.persist_orders(store);
+        self.rollouts.generation += 1;
+        self.rollouts.tidy_later();
+    }
+
+    /// Starts the next job if it is its turn. Returns whether the node may have new outputs, or another job is due.
+    pub(super) fn start_next_job(&mut self) -> bool {
+        if let Some((name, version)) = self.rollouts.switches.pop_front() {
+            let end = self.switch(&name, version);
+            self.end_task(TaskEnd::Job(name, version, Job::Apply, end));
+            return true;
+        }
+        let Some(queued) = self.rollouts.job.is_empty().then(|| self.rollouts.queue.pop_front()).flatten() else {
+            return false;
+        };
+        let context = self.context();
+        match queued {
+            Queued::Submit(Call { args, body, reply }) => {
+                self.rollouts
+                    .job
+                    .spawn_blocking(move || Box::new(Ended::Accepted(context.accept(&args, &body), reply)));
+            }
+            Queued::Verify(order) => {
+                let verified = move || TaskEnd::Verified(order, context.verify(order));
+                self.rollouts.job.spawn_blocking(move || Box::new(Ended::Task(verified())));
+                self.rollouts.tidy_later();
+            }
+            Queued::Prepare(name, version) => {
+                let mut others = self.handlers.sections().beside(&context.config.handlers);
+                others.extend(self.rollouts.staged.values().filter_map(|it| Some(it.loaded()?.handler().clone())));
+                let prepared = Box::pin(context.prepare(version, self.handlers.current(&name), others));
+                self.rollouts.job.spawn(async move { Box::new(Ended::Prepared(name, version, prepared.await)) });
+            }
+            Queued::Try(name, version) => self.try_out(name, version),
+            Queued::Tidy => self.tidy(),
+        }
+        true
+    }
+
+    fn try_out(&mut self, name: HandlerName, version: Version) {
+        let staged = self.rollouts.staged.get(&version).map(|staged| staged.loaded().cloned());
+        let Some(Some(new)) = staged else {
+            let end = if staged.is_some() { JobEnd::Done } else { JobEnd::Unprepared };
+            return self.end_task(TaskEnd::Job(name, version, Job::Try, end));
+        };
+        let old = self.handlers.current(&name);
+        let mut trial = |loaded: Arc<Loaded>| {
+            let input = self.node.trial(self.clock.now(), loaded.handler(), loaded.description().is_notifier);
+            (loaded, input)
+        };
+        let end = Box::pin(jobs::try_out(trial(new), old.map(trial)));
+        self.rollouts.job.spawn(async move { Box::new(Ended::Task(TaskEnd::Job(name, version, Job::Try, end.await))) });
+    }
+
+    /// Drops the versions that no order calls for, and removes their files once the disk no longer names them.
+    fn tidy(&mut self) {
+        let orders = self.node.trusted_orders();
+        let open = orders.iter().map(|(_, record)| record).filter(|record| record.phase != Phase::Refused);
+        let wanted: Vec<_> = open.map(|record| record.version()).collect();
+        self.rollouts.staged.retain(|version, _| wanted.contains(version));
+        let mut needed = self.node.order_files();
+        needed.extend(self.handlers.sections().signed().filter_map(|signed| Some(signed.component.as_ref()?.0)));
+        let (files, written) = (SignedFiles::new(self.state.path()), self.state.written());
+        self.rollouts.job.spawn(async move {
+            if written.await {
+                let _ = tokio::task::spawn_blocking(move || files.retain(&needed)).await;
+            }
+            crate::sys::memory::release();
+            Box::new(Ended::Nothing)
+        });
+    }
+
+    pub(super) fn on_rollout_task(&mut self, ended: Ended) {
+        match ended {
+            Ended::Task(end) => self.end_task(end),
+            Ended::Accepted(accepted, reply) => {
+                let status = accepted.and_then(|(order, terms)| self.submit(order, terms));
+                self.reply_when_persisted(status, reply);
+                self.rollouts.tidy_later();
+            }
+            Ended::Prepared(name, version, prepared) => {
+                let end = prepared.map_or_else(|end| end, |prepared| self.stage(&name, version, prepared));
+                self.end_task(TaskEnd::Job(name, version, Job::Prepare, end));
+                self.rollouts.tidy_later();
+            }
+            Ended::Nothing => {}
+        }
+    }
+
+    fn end_task(&mut self, end: TaskEnd) {
+        self.node.handle(self.clock.now(), Input::Rollout(Box::new(end)));
+    }
+
+    fn submit(&mut self, order: Digest, terms: Terms) -> Result<RolloutStatus, Refusal> {
+        let conflict = |reason: String| Refusal::new(StatusCode::CONFLICT, reason);
+        self.node.submit_order(self.clock.now(), order, terms).map_err(|error| conflict(error.to_string()))?;
+        let status = self.node.status().rollouts.into_iter().find(|rollout| rollout.order == order);
+        status.ok_or_else(|| conflict("a newer order has replaced this one".into()))
+    }
+
+    fn stage(&mut self, name: &HandlerName, version: Version, (staged, credentials): (Staged, Credentials)) -> JobEnd {
+        let running = self.handlers.sections().apply_to(&self.reload.config().handlers);
+        if staged.loaded().is_some() && running.iter().filter(|it| it.name != *name).count() >= MAX_HANDLERS {
+            return JobEnd::Refused(format!("a server can have at most {MAX_HANDLERS} handlers"));
+        }
+        if let Some((secrets, tls)) = credentials {
+            self.handlers.host().replace_secrets(secrets);
+            self.handlers.host().replace_tls(tls);
+        }
+        self.rollouts.staged.insert(version, Box::new(staged));
+        self.rollouts.generation += 1;
+        JobEnd::Done
+    }
+
+    /// Lets a staged version take over.
+    fn switch(&mut self, name: &HandlerName, version: Version) -> JobEnd {
+        let Some(staged) = self.rollouts.staged.remove(&version) else { return JobEnd::Unprepared };
+        let mut sections = self.handlers.sections().clone();
+        let next = match *staged {
+            Staged::Config(_) if !sections.overrides(name) => return JobEnd::Done,
+            Staged::Config(own) => {
+                sections.remove(name);
+                own
+            }
+            Staged::Removed => {
+                sections.insert(name.clone(), None);
+                None
+            }
+            Staged::Signed(signed, found) => {
+                let handler = signed.handler.clone();
+                sections.insert(name.clone(), Some(signed));
+                Some((handler, Ok(found)))
+            }
+        };
+        let config = self.reload.config();
+        let new = reload::reconfiguration(config, sections.apply_to(&config.handlers));
+        if let Err(error) = self.node.reconfigure(self.clock.now(), new) {
+            return JobEnd::Refused(error.to_string());
+        }
+        let takeover = if version.is_fallback { Takeover::Rollback } else { Takeover::Rollout };
+        let input = self.handlers.switch(sections, name, next, takeover);
+        self.tell(input);
+        JobEnd::Done
+    }
+
+    /// Has the node start its jobs again under the config that was just loaded.
+    pub(super) fn trust_orders(&mut self, trust: Trust) {
+        // Jobs that the node has asked for under the old config must not start either.
+        self.do_outputs();
+        let Rollouts { queue, job, is_job_stale, switches, staged, .. } = &mut self.rollouts;
+        queue.retain(|queued| matches!(queued, Queued::Submit(_)));
+        switches.clear();
+        staged.clear();
+        *is_job_stale = !job.is_empty();
+        self.node.trust_orders(self.clock.now(), trust);
+    }
+}
