@@ -199,7 +199,7 @@ pub(super) async fn try_out(new: Trial, old: Option<Trial>) -> JobEnd {
 /// Why a dry run has failed, if it has.
 async fn dry_run((loaded, (event, snapshot)): Trial) -> Option<String> {
     // A handler may need more from the answer to a write than a dry run makes up.
-    let is_made_up = |request: &RecordedRequest| !request.sent && request.answer.starts_with("status");
+    let is_made_up = |request: &RecordedRequest| !request.sent && request.answer.parse::<StatusCode>().is_ok();
     match loaded.dry_run(event, snapshot).await {
         (RunEnd::Done { .. } | RunEnd::RetryAfter(..) | RunEnd::Stopped(StopReason::Fenced, _), _) => None,
         (_, recorded) if recorded.requests.iter().any(is_made_up) => None,
