@@ -1,6 +1,6 @@
 //! Which daemon a verb asks, and how: the flags and the runtime that these verbs share.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use picored_core::config::{Config, DEFAULT_ADMIN_SOCKET};
 
@@ -30,6 +30,16 @@ impl Daemon {
             (None, None) => config_file::usual(),
             (None, Some(_)) => Ok(None),
         }
+    }
+
+    /// The value of `--config`.
+    pub(in crate::cli) fn named_config(&self) -> Option<&Path> {
+        self.config.as_deref()
+    }
+
+    /// The value of `--socket`.
+    pub(in crate::cli) fn named_socket(&self) -> Option<&Path> {
+        self.socket.as_deref()
     }
 
     /// Sends `command` to the daemon and waits for its result.

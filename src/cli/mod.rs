@@ -20,11 +20,13 @@ mod maintenance;
 mod man;
 mod members;
 mod notify;
+mod operator;
 mod redeliver;
 mod reload;
 mod run;
 mod signing_key;
 mod sim;
+mod ssh;
 mod status;
 mod values;
 mod why;
@@ -100,6 +102,8 @@ enum Verb {
     CompileComponent,
     #[command(hide = true)]
     Apply(apply::Args),
+    #[command(hide = true)]
+    AdminBridge(ssh::BridgeArgs),
 }
 
 /// The command line: every verb with its flags and their help.
@@ -159,6 +163,7 @@ fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
         Verb::Man(man::Args {}) => man::run(command()),
         Verb::CompileComponent => Ok(crate::handler::load::compile::child_main()),
         Verb::Apply(args) => apply::run(&args),
+        Verb::AdminBridge(args) => ssh::bridge(&args),
     }
 }
 

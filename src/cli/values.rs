@@ -3,8 +3,10 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use anyhow::Context;
 use picored_core::config::Spoken;
-use picored_core::protocol::values::MAX_VALUES;
+use picored_core::permissions::signature::{Purpose, Signature};
+use picored_core::protocol::values::{MAX_VALUES, ValueSignature};
 use picored_core::types::name::ValueKey;
 use picored_core::types::status::all;
 use picored_core::types::tag::{MAX_TEXT_LEN, Text};
@@ -12,6 +14,7 @@ use picored_core::types::value_status::{NodeResult, ResultState, ValueResults, V
 
 use super::client::Daemon;
 use super::maintenance::duration;
+use super::operator::{Server, SigningArgs, now_ms};
 use crate::admin::{PollResults, SetValue, UnsetValue, client};
 
 /// How often `--wait` asks the daemon for the results.
@@ -25,7 +28,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A cluster has at most 64 values. A value has at most 256 letters, digits and `._:/+=@-`, and does not start with `-`.
 /// Values are not secret.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Examples:\n  picored set release v2\n  picored set release v2 --wait --timeout 30m")]
+#[command(after_help = "Examples:\n  picored set release v2\n  picored set release v2 --wait --timeout 30m\n  \
+                        picored set release v2 --sign=shop --ssh root@web1")]
 pub(super) struct SetArgs {
     /// The key
     key: ValueKey,
@@ -33,6 +37,8 @@ pub(super) struct SetArgs {
     value: Text,
     #[command(flatten)]
     wait: Wait,
+    #[command(flatten)]
+    sign: Sign,
     #[command(flatten)]
     daemon: Daemon,
 }
@@ -64,6 +70,8 @@ pub(super) struct UnsetArgs {
     #[command(flatten)]
     wait: Wait,
     #[command(flatten)]
+    sign: Sign,
+    #[command(flatten)]
     daemon: Daemon,
 }
 
@@ -77,19 +85,58 @@ struct Wait {
     timeout: Duration,
 }
 
+#[derive(Debug, clap::Args)]
+struct Sign {
+    /// Sign with the operator's key, for servers that demand it. Without a config, name the cluster as the value
+    #[arg(long = "sign", id = "signed", value_name = "CLUSTER", require_equals = true)]
+    #[expect(clippy::option_option, reason = "clap's type for a flag with an optional value")]
+    cluster: Option<Option<String>>,
+    #[command(flatten)]
+    signing: SigningArgs,
+}
+
+impl Sign {
+    /// Signs the write if that is wanted. Nothing in the signature comes from a server.
+    fn signature(
+        &self,
+        daemon: &Daemon,
+        key: &ValueKey,
+        text: Option<&Text>,
+    ) -> anyhow::Result<Option<ValueSignature>> {
+        let cluster = match &self.cluster {
+            None => return Ok(None),
+            Some(Some(cluster)) => cluster.clone(),
+            Some(None) => self.signing.config(daemon)?.map(|config| config.cluster_label()).context(
+                "without a config, name the cluster: --sign=NAME, or --sign=NAME/ID if [operator] has a `cluster_id`",
+            )?,
+        };
+        let (private, counter) = (self.signing.key()?, now_ms());
+        let message = Purpose::Value.message(&ValueSignature::payload(&cluster, key, text, counter));
+        let signature = Signature::from_minisig(&private.sign(&message, Purpose::Value.label())?)?;
+        Ok(Some(ValueSignature { counter, signature }))
+    }
+}
+
 pub(super) fn set(args: &SetArgs) -> anyhow::Result<ExitCode> {
-    let write = args.daemon.send(&SetValue { key: args.key.clone(), value: args.value.clone() })?;
-    report(&args.daemon, &write, &args.wait)
+    let signature = args.sign.signature(&args.daemon, &args.key, Some(&args.value))?;
+    let server = args.sign.signing.connect(&args.daemon)?;
+    let write = server.send(&SetValue { key: args.key.clone(), value: args.value.clone(), signature })?;
+    report(&server, &args.daemon, &write, &args.wait)
 }
 
 pub(super) fn unset(args: &UnsetArgs) -> anyhow::Result<ExitCode> {
-    let write = args.daemon.send(&UnsetValue { key: args.key.clone() })?;
-    report(&args.daemon, &write, &args.wait)
+    let signature = args.sign.signature(&args.daemon, &args.key, None)?;
+    let server = args.sign.signing.connect(&args.daemon)?;
+    let write = server.send(&UnsetValue { key: args.key.clone(), signature })?;
+    report(&server, &args.daemon, &write, &args.wait)
 }
 
 pub(super) fn get(args: &GetArgs) -> anyhow::Result<ExitCode> {
     let values: Vec<ValueStatus> = args.daemon.ask(async |socket| client::get(&socket).await)?;
     let text = |status: &ValueStatus| status.value.as_ref().map(ToString::to_string).unwrap_or_default();
+    let ignored = values.iter().filter(|it| it.is_ignored && args.key.as_ref().is_none_or(|key| *key == it.key));
+    let ignored = ignored.map(|it| format!("this server's handlers ignore {}: it lacks a valid signature", it.key));
+    super::warn(&ignored.collect::<Vec<_>>());
     match (&args.key, args.daemon.json) {
         (None, true) => super::print_json(&values)?,
         (None, false) => {
@@ -106,13 +153,13 @@ pub(super) fn get(args: &GetArgs) -> anyhow::Result<ExitCode> {
 }
 
 /// Prints a write that the daemon has accepted, and what becomes of it on the other servers.
-fn report(daemon: &Daemon, write: &ValueStatus, wait: &Wait) -> anyhow::Result<ExitCode> {
+fn report(server: &Server, daemon: &Daemon, write: &ValueStatus, wait: &Wait) -> anyhow::Result<ExitCode> {
     if !daemon.json {
         super::print(&(describe(write) + "\n"))?;
     }
     let started = Instant::now();
     let results = loop {
-        let results = daemon.send(&PollResults { key: write.key.clone() })?;
+        let results = server.send(&PollResults { key: write.key.clone() })?;
         let is_over = results.write != *write || servers(&results, ResultState::Pending).is_none();
         if !wait.wait || is_over || started.elapsed() >= wait.timeout {
             break results;
@@ -183,7 +230,7 @@ mod tests {
 
     fn results(states: &[ResultState]) -> ValueResults {
         let (key, node) = ("release".parse().unwrap(), "web1".parse().unwrap());
-        let write = ValueStatus { key, value: "v2".parse().ok(), revision: "1-web1".into(), node };
+        let write = ValueStatus { key, value: "v2".parse().ok(), revision: "1-web1".into(), node, is_ignored: false };
         let result = |(state, number): (&ResultState, u8)| NodeResult {
             node: format!("web{number}").parse().unwrap(),
             result: ValueResult::new(*state, ""),

@@ -173,8 +173,8 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         restart_note: state.take_note(),
         random,
     };
-    #[cfg_attr(not(debug_assertions), expect(unused_mut, reason = "only tests change it"))]
     let mut core = Node::new(clock.now(), settings)?;
+    core.set_value_signers(clock.now(), &config);
     // For the tests of two releases side by side.
     #[cfg(debug_assertions)]
     if std::env::var_os("PICORED_OF_TOMORROW").is_some() {

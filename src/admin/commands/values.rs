@@ -1,11 +1,12 @@
 //! Commands for cluster-wide values, each with its parameters and route.
 
+use picored_core::protocol::values::ValueSignature;
 use picored_core::types::name::ValueKey;
 use picored_core::types::tag::Text;
 use picored_core::types::value_status::{ValueResults, ValueStatus};
 use url::form_urlencoded;
 
-use super::{AnyCall, Call, Command, Query, parse_value};
+use super::{AnyCall, Call, Command, Query, encode_optional, parse_value};
 use crate::admin::Refusal;
 use crate::admin::routes::Route;
 
@@ -21,6 +22,8 @@ pub struct SetValue {
     pub key: ValueKey,
     /// The value.
     pub value: Text,
+    /// The operator's signature.
+    pub signature: Option<ValueSignature>,
 }
 
 impl Command for SetValue {
@@ -30,15 +33,17 @@ impl Command for SetValue {
 
     fn encode(&self, query: &mut Query) -> Vec<String> {
         query.append_pair("value", self.value.as_str());
+        encode_optional(query, "signature", self.signature.as_ref());
         vec![self.key.to_string()]
     }
 
     fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
-        match &form_urlencoded::parse(query.as_bytes()).collect::<Vec<_>>()[..] {
+        let (signature, others) = split_signature(query)?;
+        match &others[..] {
             [(name, value)] if name == "value" => {
-                Ok(Self { key: parse_value("KEY", &names[0])?, value: parse_value(name, value)? })
+                Ok(Self { key: parse_value("KEY", &names[0])?, value: parse_value(name, value)?, signature })
             }
-            _ => Err(Refusal::bad_request("add `value=TEXT`, and no other parameter")),
+            _ => Err(Refusal::bad_request("add `value=TEXT`, and no other parameter but `signature`")),
         }
     }
 }
@@ -48,6 +53,8 @@ impl Command for SetValue {
 pub struct UnsetValue {
     /// The key.
     pub key: ValueKey,
+    /// The operator's signature.
+    pub signature: Option<ValueSignature>,
 }
 
 impl Command for UnsetValue {
@@ -55,12 +62,17 @@ impl Command for UnsetValue {
     type Body = ();
     type Response = ValueStatus;
 
-    fn encode(&self, _: &mut Query) -> Vec<String> {
+    fn encode(&self, query: &mut Query) -> Vec<String> {
+        encode_optional(query, "signature", self.signature.as_ref());
         vec![self.key.to_string()]
     }
 
     fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
-        Ok(Self { key: parse_only_key(names, query)? })
+        let (signature, others) = split_signature(query)?;
+        if !others.is_empty() {
+            return Err(Refusal::bad_request("this route has no parameters but `signature`"));
+        }
+        Ok(Self { key: parse_value("KEY", &names[0])?, signature })
     }
 }
 
@@ -83,6 +95,15 @@ impl Command for PollResults {
     fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
         Ok(Self { key: parse_only_key(names, query)? })
     }
+}
+
+type Parameters = Vec<(String, String)>;
+
+/// The parameter `signature`, and all others.
+fn split_signature(query: &str) -> Result<(Option<ValueSignature>, Parameters), Refusal> {
+    let mut others: Parameters = form_urlencoded::parse(query.as_bytes()).into_owned().collect();
+    let signature = others.iter().position(|(name, _)| name == "signature").map(|index| others.remove(index));
+    Ok((signature.map(|(name, text)| parse_value(&name, &text)).transpose()?, others))
 }
 
 fn parse_only_key(names: &[String], query: &str) -> Result<ValueKey, Refusal> {

@@ -7,6 +7,7 @@ use anyhow::{Context, bail};
 use picored_core::config::{Handler, Reference, Source};
 use picored_core::types::name::HandlerName;
 
+use super::cluster::{ClusterArgs, SectionArgs};
 use super::component::{Component, parse};
 use super::{inspect, section, upgrade};
 use crate::cli::client::Daemon;
@@ -20,6 +21,9 @@ use crate::cli::client::Daemon;
 /// If the config has no section for this handler, nothing is installed. Instead the command prints a section that grants
 /// what the component asks for: read it, complete it, and paste it into the config. With --json: what `picored handler
 /// upgrade --json` prints, or that section as `section`.
+///
+/// With --cluster, all servers get the handler, and no config changes. The command derives the narrowest section from what
+/// the component asks for and from the flags, shows it, and asks before it signs.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  picored handler add dns\n  picored handler add dns oci://ghcr.io/acme/dns:1.0\n\n\
@@ -32,10 +36,17 @@ pub(super) struct Args {
     reference: Option<String>,
     #[command(flatten)]
     daemon: Daemon,
+    #[command(flatten)]
+    cluster: ClusterArgs,
+    #[command(flatten)]
+    flags: SectionArgs,
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let Args { name, reference, daemon } = args;
+    let Args { name, reference, daemon, cluster, flags } = args;
+    if cluster.is_set() {
+        return cluster.open(name, daemon)?.add(reference.as_deref(), flags);
+    }
     let config = daemon.config()?.with_context(|| {
         format!("there is no config at {}: name it with --config", crate::storage::config_file::USUAL)
     })?;

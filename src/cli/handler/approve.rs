@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use picored_core::types::name::HandlerName;
 
+use super::cluster::ClusterArgs;
 use crate::admin::Approve;
 use crate::cli::client::Daemon;
 
@@ -12,6 +13,8 @@ use crate::cli::client::Daemon;
 /// A new component waits for approval if it asks for more rights than the running one, or if it appeared in the handler's
 /// file by itself. `picored handler list` shows what it would gain, and the whole command to approve it. With --json: an
 /// object with `handler`, `version` and `before`, and `downgrade` if it is an older version.
+///
+/// With --cluster, all servers get the component that waits on this one.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  picored handler approve dns \
                         5891b5b522d5df086d0ff0b110fbd9d21bb4fc7163af34d08286a2e846f6be03")]
@@ -23,9 +26,14 @@ pub(super) struct Args {
     version: String,
     #[command(flatten)]
     daemon: Daemon,
+    #[command(flatten)]
+    cluster: ClusterArgs,
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
+    if args.cluster.is_set() {
+        return args.cluster.open(&args.name, &args.daemon)?.approve(&args.version);
+    }
     let change = args.daemon.send(&Approve { handler: args.name.clone(), version: args.version.clone() })?;
     super::show(&change, args.daemon.json)
 }

@@ -155,10 +155,10 @@ pub(super) fn unless_interrupted<T>(work: impl Future<Output = anyhow::Result<T>
 }
 
 /// A temporary folder that only this user can open; removed when dropped.
-pub(super) struct Folder(PathBuf);
+pub(in crate::cli) struct Folder(PathBuf);
 
 impl Folder {
-    pub(super) fn new() -> anyhow::Result<Self> {
+    pub(in crate::cli) fn new() -> anyhow::Result<Self> {
         let id: String = state_dir::new_key()[..8].iter().map(|byte| format!("{byte:02x}")).collect();
         let path = std::env::temp_dir().join(format!("picored-{id}"));
         let made = DirBuilder::new().mode(0o700).create(&path);
@@ -168,7 +168,7 @@ impl Folder {
         Ok(Self(path))
     }
 
-    pub(super) fn path(&self) -> &Path {
+    pub(in crate::cli) fn path(&self) -> &Path {
         &self.0
     }
 

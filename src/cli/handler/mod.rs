@@ -3,6 +3,7 @@
 mod add;
 mod approve;
 mod build;
+mod cluster;
 mod component;
 mod inspect;
 mod language;
@@ -19,6 +20,7 @@ mod verify;
 
 use std::process::ExitCode;
 
+pub(super) use self::component::Folder;
 pub(super) use self::lint::doubts;
 pub(super) use inspect::with_host;
 
@@ -38,8 +40,8 @@ pub(super) struct Args {
 #[derive(Debug, Subcommand)]
 enum Verb {
     List(list::Args),
-    Add(add::Args),
-    Upgrade(upgrade::Args),
+    Add(Box<add::Args>),
+    Upgrade(Box<upgrade::Args>),
     Approve(approve::Args),
     Rollback(rollback::Args),
     Remove(remove::Args),

@@ -6,30 +6,44 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::{MetadataExt, chown};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use picored_core::config::Config;
 use picored_core::types::name::HandlerName;
 
+use super::cluster::ClusterArgs;
+use crate::cli::client::Daemon;
 use crate::storage::config_file::{self, USUAL};
 
 /// Remove a handler's section from the config
 ///
 /// The rest of the file stays as it is. Run `picored reload` afterwards: the daemon then stops the handler and forgets its
 /// pinned component.
+///
+/// With --cluster, no config changes: all servers stop the handler, also those whose config has a section for it.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Examples:\n  picored handler remove dns && picored reload")]
+#[command(
+    after_help = "Examples:\n  picored handler remove dns && picored reload\n  picored handler remove dns --cluster"
+)]
 pub(super) struct Args {
     /// The handler's name in the config
     name: HandlerName,
-    /// The config
-    #[arg(long, value_name = "FILE", default_value = USUAL)]
-    config: PathBuf,
+    #[command(flatten)]
+    daemon: Daemon,
+    #[command(flatten)]
+    cluster: ClusterArgs,
 }
 
-pub(super) fn run(Args { name, config: path }: &Args) -> anyhow::Result<ExitCode> {
+pub(super) fn run(Args { name, daemon, cluster }: &Args) -> anyhow::Result<ExitCode> {
+    if cluster.is_set() {
+        return cluster.open(name, daemon)?.remove();
+    }
+    if daemon.json || daemon.named_socket().is_some() {
+        bail!("--socket and --json go with --cluster: without it, this command only edits the config");
+    }
+    let path = daemon.named_config().unwrap_or(Path::new(USUAL));
     let mut config = config_file::read(path)?;
     let Some(index) = config.handlers.iter().position(|handler| handler.name == *name) else {
         bail!("{} has no handler {name}", path.display());

@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use picored_core::types::name::HandlerName;
 
+use super::cluster::ClusterArgs;
 use crate::admin::Rollback;
 use crate::cli::client::Daemon;
 
@@ -11,16 +12,26 @@ use crate::cli::client::Daemon;
 ///
 /// One earlier component is kept. Without one, a `builtin:` handler goes back to the component that is part of picored.
 /// With --json: an object with `handler`, `version` and `before`.
+///
+/// With --cluster, all servers go back to the component and the section from before the last signed change.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example:\n  picored handler rollback dns")]
+#[command(after_help = "Examples:\n  picored handler rollback dns\n  picored handler rollback dns --cluster")]
 pub(super) struct Args {
     /// The handler's name in the config
     name: HandlerName,
     #[command(flatten)]
     daemon: Daemon,
+    #[command(flatten)]
+    cluster: ClusterArgs,
+    /// Drop the signed section, so that each server's config decides again
+    #[arg(long, requires = "signed")]
+    to_config: bool,
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
+    if args.cluster.is_set() {
+        return args.cluster.open(&args.name, &args.daemon)?.rollback(args.to_config);
+    }
     let change = args.daemon.send(&Rollback { handler: args.name.clone() })?;
     super::show(&change, args.daemon.json)
 }

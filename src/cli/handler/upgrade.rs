@@ -7,6 +7,7 @@ use picored_core::config::{Config, Reference, Signers, Source};
 use picored_core::types::name::HandlerName;
 use picored_core::types::status::{HandlerStatus, PinStatus};
 
+use super::cluster::{ClusterArgs, SectionArgs};
 use super::component::{Component, parse, unless_interrupted};
 use super::verify::minisign_keys;
 use crate::admin::client;
@@ -23,6 +24,9 @@ use crate::cli::client::Daemon;
 /// A component from a registry must have the signature that [[registry]] in the config requires. So must a file that
 /// replaces such a component, with its minisign signature beside it as FILE.minisig. With --json: an object with
 /// `handler`, `version` and `before`, `held` if it waits for approval, and `downgrade` if it is an older version.
+///
+/// With --cluster, all servers change together, and all go back if the new version fails. Without a component, only the
+/// section changes.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored handler upgrade dns ./dns-powerdns.wasm\n  picored handler upgrade dns \
                         oci://ghcr.io/acme/dns:1.1\n\nExit code 1 if it does not run, or not yet.")]
@@ -30,13 +34,20 @@ pub(super) struct Args {
     /// The handler's name in the config
     name: HandlerName,
     /// The component: a file, or oci://REGISTRY/REPOSITORY:TAG
-    #[arg(value_name = "FILE|REFERENCE")]
-    source: String,
+    #[arg(value_name = "FILE|REFERENCE", required_unless_present = "signed")]
+    source: Option<String>,
     #[command(flatten)]
     daemon: Daemon,
+    #[command(flatten)]
+    cluster: ClusterArgs,
+    #[command(flatten)]
+    flags: SectionArgs,
 }
 
-pub(super) fn run(Args { name, source, daemon }: &Args) -> anyhow::Result<ExitCode> {
+pub(super) fn run(Args { name, source, daemon, cluster, flags }: &Args) -> anyhow::Result<ExitCode> {
+    let Some(source) = source.as_ref().filter(|_| !cluster.is_set()) else {
+        return cluster.open(name, daemon)?.upgrade(source.as_deref(), flags);
+    };
     let (config, source) = (daemon.config()?, parse(source)?);
     let demanded = match &config {
         Some(config) => demanded(config, name, daemon)?,

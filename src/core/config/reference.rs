@@ -75,6 +75,11 @@ impl Reference {
         is_repository && is_tag && (self.digest.is_none() || self.digest == fetched.digest)
     }
 
+    /// Whether the registry is on this machine.
+    pub fn is_on_loopback(&self) -> bool {
+        is_loopback(&self.registry)
+    }
+
     /// The same reference, pinned to the manifest with this digest.
     pub fn pinned(&self, digest: Digest) -> Self {
         Self { digest: Some(digest), ..self.clone() }

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use super::effect::Effect;
 use super::{BeatError, ForgetError, Held, HoldError, Maintenance, ManualError, NoSuchApp, Node, ValueError};
+use crate::config::Config;
 use crate::config::Drain;
 use crate::dispatcher::Dispatcher;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::local::Local;
 use crate::protocol::node_state::AppState;
+use crate::protocol::values::ValueSignature;
 use crate::publisher::governor::Gate;
 use crate::types::event::{DeliveryId, Event, EventKind};
 use crate::types::name::{AppName, HandlerName, HoldName, NodeName, ValueKey};
@@ -109,7 +111,27 @@ impl Node {
     /// # Errors
     /// If this node is no member, or there is no room for another key.
     pub fn write_value(&mut self, now: Now, key: &ValueKey, text: Option<Text>) -> Result<ValueStatus, ValueError> {
-        self.values(now, |it, known| it.write(known, now, key, text)).inspect(|_| self.settle(now))
+        self.write_signed_value(now, key, text, None)
+    }
+
+    /// Like [`Self::write_value`], with the operator's signature if there is one.
+    ///
+    /// # Errors
+    /// Also if the signature is invalid, or missing although this node demands it.
+    pub fn write_signed_value(
+        &mut self,
+        now: Now,
+        key: &ValueKey,
+        text: Option<Text>,
+        signature: Option<&ValueSignature>,
+    ) -> Result<ValueStatus, ValueError> {
+        self.values(now, |it, known| it.write(known, now, key, text, signature)).inspect(|_| self.settle(now))
+    }
+
+    /// Applies the config's `[operator]` to values. Call it before the first input, and after each reload.
+    pub fn set_value_signers(&mut self, now: Now, config: &Config) {
+        self.values(now, |it, _| it.set_trust(config.cluster_label(), config.operator.clone()));
+        self.settle(now);
     }
 
     /// Each node's result for the latest write of `key`, as far as it is known. Nodes that have not finished are asked,

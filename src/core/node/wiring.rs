@@ -56,7 +56,7 @@ pub(super) fn dispatcher_facts<'a>(
         told_until: election.told_until(now),
         is_one_of_two: election.is_one_of_two(known),
         unseen: peers.unseen(),
-        values: values.store(),
+        values: values.visible(),
         are_values_settled: values.is_settled(known),
     }
 }

@@ -68,9 +68,13 @@ impl Pin {
     /// Whether this is an older version of `other` according to their own versions. Components with different names or
     /// invalid versions are not compared.
     pub fn is_older_than(&self, other: &Self) -> bool {
-        let versions = version(&self.version).zip(version(&other.version));
-        self.name == other.name && versions.is_some_and(|(own, others)| own.cmp_precedence(&others).is_lt())
+        self.name == other.name && is_older(&self.version, &other.version)
     }
+}
+
+/// Whether both are semantic versions, and `own` is the older one.
+pub fn is_older(own: &str, other: &str) -> bool {
+    version(own).zip(version(other)).is_some_and(|(own, other)| own.cmp_precedence(&other).is_lt())
 }
 
 /// A semantic version, or the start of one: `1.0` is `1.0.0`.

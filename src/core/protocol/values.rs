@@ -5,11 +5,15 @@
 //! every write of it up to its floor.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::ops::Bound;
+use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::permissions::signature::{Signature, SignatureError};
 use crate::protocol::wire;
+use crate::types::digest::Digest;
 use crate::types::name::{NodeName, ValueKey};
 use crate::types::snapshot::Value;
 use crate::types::tag::Text;
@@ -46,6 +50,59 @@ impl Write {
     }
 }
 
+/// An operator's signature of a value, or of its removal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ValueSignature {
+    /// The time of signing in Unix milliseconds. Of two signed values of a key, the later one counts.
+    pub counter: u64,
+    /// The signature of [`Self::payload`].
+    pub signature: Signature,
+}
+
+impl ValueSignature {
+    /// The keys under which the store has signatures begin with this.
+    pub const PREFIX: &str = "picored.signature.";
+
+    /// The text to sign. No part can contain a line break, and a value is never empty.
+    pub fn payload(cluster: &str, key: &ValueKey, text: Option<&Text>, counter: u64) -> String {
+        format!("{cluster}\n{key}\n{}\n{counter}\n", text.map_or("", Text::as_str))
+    }
+
+    /// The key under which the store has the signature of `key`.
+    pub(crate) fn key(key: &ValueKey) -> ValueKey {
+        let hash = Digest::of(key.as_str().as_bytes()).to_string();
+        ValueKey::new(&format!("{}{}", Self::PREFIX, &hash[..32])).expect("it is short enough")
+    }
+
+    pub(crate) fn is_reserved(key: &ValueKey) -> bool {
+        key.as_str().starts_with(Self::PREFIX)
+    }
+}
+
+/// A valid text for a value.
+impl fmt::Display for ValueSignature {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.counter, self.signature)
+    }
+}
+
+impl FromStr for ValueSignature {
+    type Err = SignatureError;
+
+    fn from_str(text: &str) -> Result<Self, SignatureError> {
+        let (counter, signature) = text.split_once(':').ok_or(SignatureError::Malformed)?;
+        Ok(Self { counter: counter.parse().map_err(|_| SignatureError::Malformed)?, signature: signature.parse()? })
+    }
+}
+
+/// A write whose signature this node has verified.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Accepted {
+    /// The signature's counter.
+    pub(crate) counter: u64,
+    pub(crate) write: Write,
+}
+
 /// What a node state says about its node's store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
@@ -77,6 +134,9 @@ pub struct Store {
     /// The counter of the newest tombstone that was dropped.
     pub(crate) floor: u64,
     pub(crate) entries: BTreeMap<ValueKey, Write>,
+    /// The newest signed write of each key that needs a signature here. It is persisted, but not replicated.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) accepted: BTreeMap<ValueKey, Accepted>,
 }
 
 impl Store {
@@ -86,17 +146,17 @@ impl Store {
         Some(Value { text: write.text.clone()?, revision: write.revision() })
     }
 
-    /// The entries of the keys that are set.
+    /// The entries of the keys that are set, without signatures.
     pub(crate) fn live(&self) -> impl Iterator<Item = (&ValueKey, &Write)> {
-        self.entries.iter().filter(|(_, write)| write.text.is_some())
+        self.entries.iter().filter(|(key, write)| write.text.is_some() && !ValueSignature::is_reserved(key))
     }
 
     pub(crate) fn summary(&self) -> Summary {
-        if *self == Self::default() {
+        if self.floor == 0 && self.entries.is_empty() {
             return Summary::default();
         }
         let counter = self.entries.values().map(|write| write.counter).fold(self.floor, u64::max);
-        Summary { digest: wire::short_hash(&wire::bytes(self)), counter }
+        Summary { digest: wire::short_hash(&[wire::bytes(&self.floor), wire::bytes(&self.entries)].concat()), counter }
     }
 
     /// Whether a node that follows the rules could have this store.
@@ -151,7 +211,7 @@ pub(crate) mod tests {
     pub(crate) fn store(node: &str, writes: impl IntoIterator<Item = (String, u64)>, text: Option<&str>) -> Store {
         let write = |counter| Write { counter, node: node.parse().unwrap(), text: text.map(|it| it.parse().unwrap()) };
         let entries = writes.into_iter().map(|(key, counter)| (key.parse().unwrap(), write(counter)));
-        Store { floor: 0, entries: entries.collect() }
+        Store { entries: entries.collect(), ..Store::default() }
     }
 
     fn one(node: &str, counter: u64, text: Option<&str>) -> Store {

@@ -16,6 +16,9 @@ pub struct ValueStatus {
     pub revision: String,
     /// The node on which it was written.
     pub node: NodeName,
+    /// Whether this node's handlers do not see the write, because it lacks the operator's signature.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_ignored: bool,
 }
 
 /// How far a node has got with a write.

@@ -5,6 +5,7 @@
 
 mod pull;
 mod results;
+mod signed;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,8 @@ use rand::rngs::StdRng;
 use crate::cluster::known::Known;
 use crate::node::boundary::{Notice, Output};
 use crate::node::effect::{Effect, Outbox};
-use crate::protocol::values::{MAX_COUNTER, MAX_VALUES, Store, Summary, Write};
+use crate::permissions::signature::SignatureError;
+use crate::protocol::values::{MAX_COUNTER, MAX_VALUES, Store, Summary, ValueSignature, Write};
 use crate::types::name::ValueKey;
 use crate::types::tag::Text;
 use crate::types::time::Now;
@@ -40,6 +42,18 @@ pub enum ValueError {
     /// No write can be newer than those that exist.
     #[error("the counter of values has reached its limit: the clock or the state_dir of a server is damaged")]
     CounterExhausted,
+    /// The key is one under which signatures are stored.
+    #[error("keys that begin with `{prefix}`, such as {0}, are reserved: choose another", prefix = ValueSignature::PREFIX)]
+    Reserved(ValueKey),
+    /// This node's config demands a signature for the key.
+    #[error("{0} needs the operator's signature (`signed_values` in [operator]): add --sign")]
+    Unsigned(ValueKey),
+    /// The signature is not valid in the cluster with this label.
+    #[error("the value is refused in the cluster {1}: {0}, or it is signed for another cluster")]
+    Signature(SignatureError, String),
+    /// A later signature was accepted already.
+    #[error("{0} has a value that was signed later than this one: check the clock of the machine that signs")]
+    OldSignature(ValueKey),
 }
 
 /// The values, and the transfers and questions that concern them.
@@ -47,6 +61,9 @@ pub enum ValueError {
 pub(crate) struct Values {
     store: Store,
     summary: Summary,
+    trust: signed::Trust,
+    /// What handlers see, if some keys need a signature.
+    visible: Option<Store>,
     /// Whether the disk has the store; `None` while it is being written.
     is_saved: Option<bool>,
     /// Whether the store has changed since the last call of [`Self::take_change`].
@@ -57,20 +74,19 @@ pub(crate) struct Values {
     pub(crate) out: Outbox,
 }
 
-fn status(key: &ValueKey, write: &Write) -> ValueStatus {
-    ValueStatus { key: key.clone(), value: write.text.clone(), revision: write.revision(), node: write.node.clone() }
-}
-
 impl Values {
     /// Starts with the store from the disk.
     pub(crate) fn new(saved: &Store, rng: StdRng) -> Self {
         let mut store = Store::default();
         if saved.is_valid() {
             store.merge(saved);
+            store.accepted.clone_from(&saved.accepted);
         }
         Self {
             summary: store.summary(),
             store,
+            trust: signed::Trust::default(),
+            visible: None,
             is_saved: Some(true),
             has_changed: false,
             pull: pull::State::default(),
@@ -80,8 +96,9 @@ impl Values {
         }
     }
 
-    pub(crate) const fn store(&self) -> &Store {
-        &self.store
+    fn status_of(&self, key: &ValueKey, write: &Write) -> ValueStatus {
+        let (value, node) = (write.text.clone(), write.node.clone());
+        ValueStatus { key: key.clone(), value, revision: write.revision(), node, is_ignored: self.ignores(key) }
     }
 
     pub(crate) const fn summary(&self) -> Summary {
@@ -90,7 +107,7 @@ impl Values {
 
     /// The values that are set.
     pub(crate) fn status(&self) -> Vec<ValueStatus> {
-        self.store.live().map(|(key, write)| status(key, write)).collect()
+        self.store.live().map(|(key, write)| self.status_of(key, write)).collect()
     }
 
     /// Whether handlers may act on the store: it has been written to the disk, and no newer one is about to arrive.
@@ -109,10 +126,12 @@ impl Values {
         now: Now,
         key: &ValueKey,
         text: Option<Text>,
+        signature: Option<&ValueSignature>,
     ) -> Result<ValueStatus, ValueError> {
         if !known.is_member() {
             return Err(if known.is_leaving { ValueError::Leaving } else { ValueError::NotJoined });
         }
+        self.check_signature(key, text.as_ref(), signature)?;
         if text.is_some() && self.store.value(key).is_none() && self.store.live().count() >= MAX_VALUES {
             return Err(ValueError::TooMany(key.clone()));
         }
@@ -123,9 +142,16 @@ impl Values {
         if write.counter > MAX_COUNTER {
             return Err(ValueError::CounterExhausted);
         }
-        let written = status(key, &write);
-        self.merge(&Store { floor: 0, entries: [(key.clone(), write)].into() });
-        Ok(written)
+        let mut entries = BTreeMap::new();
+        if let Some(signature) = signature {
+            entries
+                .extend(self.expired_signatures().into_iter().map(|key| (key, Write { text: None, ..write.clone() })));
+            let text = Text::new(&signature.to_string()).expect("a signature is a valid text");
+            entries.insert(ValueSignature::key(key), Write { text: Some(text), ..write.clone() });
+        }
+        entries.insert(key.clone(), write.clone());
+        self.merge(&Store { entries, ..Store::default() });
+        Ok(self.status_of(key, &write))
     }
 
     /// Merges `other` into the store. A change is persisted, announced and reported.
@@ -136,9 +162,10 @@ impl Values {
             return;
         }
         self.pull.record_merged(self.summary.digest);
-        (self.summary, self.is_saved, self.has_changed) = (self.store.summary(), None, true);
+        (self.summary, self.has_changed) = (self.store.summary(), true);
+        self.accept_signed();
         self.polls.retain(|key, _| self.store.entries.get(key) == before.entries.get(key));
-        self.out.output(Output::PersistValues { digest: self.summary.digest, store: Box::new(self.store.clone()) });
+        self.persist();
         self.out.push(Effect::Announce);
         let keys: BTreeSet<_> = before.live().chain(self.store.live()).map(|(key, _)| key).collect();
         for key in keys.into_iter().filter(|key| before.value(key) != self.store.value(key)) {
@@ -146,6 +173,11 @@ impl Values {
             let (text, node) = (write.and_then(|it| it.text.clone()), write.map(|it| it.node.clone()));
             self.out.notice(Notice::Value { key: key.clone(), text, node });
         }
+    }
+
+    fn persist(&mut self) {
+        self.is_saved = None;
+        self.out.output(Output::PersistValues { digest: self.summary.digest, store: Box::new(self.store.clone()) });
     }
 
     /// The disk has taken or refused the store with this digest.

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{Values, status};
+use super::Values;
 use crate::cluster::known::{Known, PERIOD};
 use crate::node::effect::Effect;
 use crate::protocol::message::Message;
@@ -44,8 +44,8 @@ impl Values {
         handlers: ValueResult,
         unseen: &BTreeSet<NodeName>,
     ) -> Option<ValueResults> {
-        let write = status(key, self.store.entries.get(key)?);
-        let mut results = BTreeMap::from([(known.settings.name.clone(), self.own_result(handlers))]);
+        let write = self.status_of(key, self.store.entries.get(key)?);
+        let mut results = BTreeMap::from([(known.settings.name.clone(), self.own_result(key, handlers))]);
         let poll = self.polls.entry(key.clone()).or_default();
         let may_ask = poll.asked.is_none_or(|asked| now.since(asked) >= ASK_INTERVAL);
         if may_ask {
@@ -81,8 +81,11 @@ impl Values {
         Some(ValueResults { write, results: results.collect() })
     }
 
-    fn own_result(&self, handlers: ValueResult) -> ValueResult {
+    fn own_result(&self, key: &ValueKey, handlers: ValueResult) -> ValueResult {
         match self.is_saved {
+            Some(true) if self.ignores(key) => {
+                ValueResult::new(ResultState::Failed, "it ignores the value, which lacks a valid signature: add --sign")
+            }
             Some(true) => handlers,
             Some(false) => ValueResult::new(ResultState::Failed, "it cannot save the value: free or repair its disk"),
             None => ValueResult::new(ResultState::Pending, "it is saving the value"),
@@ -92,7 +95,8 @@ impl Values {
     /// Tells a member this node's result for `key`.
     pub(crate) fn on_result_request(&mut self, from: Route, key: ValueKey, handlers: ValueResult) {
         let revision = self.store.entries.get(&key).map(Write::revision).unwrap_or_default();
-        self.out.send(from, Message::ResultResponse { key, revision, result: self.own_result(handlers) });
+        let result = self.own_result(&key, handlers);
+        self.out.send(from, Message::ResultResponse { key, revision, result });
     }
 
     pub(crate) fn on_result(

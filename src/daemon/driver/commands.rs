@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use picored_core::node::{BeatError, Held, HoldError, Input, Maintenance, ManualError, Notice, ValueError};
+use picored_core::protocol::values::ValueSignature;
 use picored_core::types::event::{DeliveryId, EventKind, RunEnd};
 use picored_core::types::name::{AppName, HandlerName, HoldName, NodeName, ValueKey};
 use picored_core::types::tag::Text;
@@ -61,8 +62,12 @@ impl Driver {
 
     fn value_command(&mut self, call: ValueCall) {
         match call {
-            ValueCall::SetValue(Call { args, reply, .. }) => self.write_value(&args.key, Some(args.value), reply),
-            ValueCall::UnsetValue(Call { args, reply, .. }) => self.write_value(&args.key, None, reply),
+            ValueCall::SetValue(Call { args, reply, .. }) => {
+                self.write_value(&args.key, Some(args.value), args.signature.as_ref(), reply)
+            }
+            ValueCall::UnsetValue(Call { args, reply, .. }) => {
+                self.write_value(&args.key, None, args.signature.as_ref(), reply)
+            }
             ValueCall::PollResults(Call { args, reply, .. }) => {
                 let unknown = || Refusal::new(StatusCode::NOT_FOUND, format!("{} is not set", args.key));
                 let _ = reply.send(self.node.value_results(self.clock.now(), &args.key).ok_or_else(unknown));
@@ -70,8 +75,14 @@ impl Driver {
         }
     }
 
-    fn write_value(&mut self, key: &ValueKey, text: Option<Text>, reply: Reply<ValueStatus>) {
-        let done = self.node.write_value(self.clock.now(), key, text);
+    fn write_value(
+        &mut self,
+        key: &ValueKey,
+        text: Option<Text>,
+        signature: Option<&ValueSignature>,
+        reply: Reply<ValueStatus>,
+    ) {
+        let done = self.node.write_signed_value(self.clock.now(), key, text, signature);
         let refused = |error: ValueError| Refusal::new(StatusCode::CONFLICT, error.to_string());
         self.reply_when_persisted(done.map_err(refused), reply);
     }

@@ -180,6 +180,7 @@ impl Driver {
             governor: config.governor,
         };
         self.node.reconfigure(self.clock.now(), new).map_err(|error| conflict(error.to_string()))?;
+        self.node.set_value_signers(self.clock.now(), &config);
         // A running handler keeps its config. Its next run uses the new one.
         self.prober = prober;
         self.handlers.host().replace_secrets(secrets);

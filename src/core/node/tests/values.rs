@@ -226,12 +226,12 @@ fn invalid_pages_end_the_transfer_and_change_nothing() {
     let mut net = settled(1, 3);
     set(&mut net, 0, "v1");
     net.run(1000);
-    let before = net.node(0).values.store().clone();
+    let before = net.node(0).values.visible().clone();
     let keys = |page: u64, counter| store("web2", (0..100).map(|key| (format!("k{page}-{key}"), counter)), Some("x"));
     assert_eq!(pull_from_faulty(&mut net, |page| (keys(page, 5), false)), 6, "too many entries");
     assert_eq!(pull_from_faulty(&mut net, |_| (keys(0, 5), false)), 2, "no progress");
     assert_eq!(pull_from_faulty(&mut net, |_| (keys(0, u64::MAX), true)), 1, "impossible counter");
     assert_eq!(pull_from_faulty(&mut net, |_| (Store { floor: u64::MAX, ..Store::default() }, true)), 1);
-    assert_eq!(*net.node(0).values.store(), before);
+    assert_eq!(*net.node(0).values.visible(), before);
     set(&mut net, 0, "v2");
 }

@@ -1,11 +1,10 @@
 //! The bytes of cluster-wide values and of the results for them.
 
 use super::{Wire, fields, kinds};
-use crate::protocol::values::{Page, Store, Summary, Write};
+use crate::protocol::values::{Page, Summary, Write};
 use crate::types::value_status::{ResultState, ValueResult};
 
 fields!(fixed Write { counter, node, text });
-fields!(fixed Store { floor, entries });
 fields!(fixed Summary { digest, counter });
 fields!(fixed Page { request, digest, floor, is_last, entries });
 fields!(fixed ValueResult { state, text });

@@ -1,0 +1,126 @@
+//! The component of a new order: fetched and described on the operator's machine, with its author's signatures.
+
+use std::fs;
+use std::io::Read;
+use std::path::Path;
+
+use anyhow::{Context, bail};
+use picored_core::config::{Config, Handler, Reference, Registry, Source};
+use picored_core::types::digest::Digest;
+
+use super::super::component::{Component, Folder, unless_interrupted};
+use super::super::inspect;
+use crate::handler::{Description, MAX_COMPONENT_BYTES};
+use crate::operator::{Evidence, Target};
+use crate::registry;
+
+/// The maximum size of a `.minisig` file.
+const MAX_SIGNATURE_BYTES: u64 = 4 << 10;
+
+/// A component as it is shown, signed and sent.
+pub(super) struct Artifact {
+    /// The `source` of its signed section.
+    pub(super) source: Source,
+    pub(super) description: Description,
+    /// Its author, if this machine's config requires one.
+    pub(super) signer: Option<String>,
+    /// `None` for a built-in handler.
+    bytes: Option<Vec<u8>>,
+    reference: Option<String>,
+    evidence: Evidence,
+}
+
+impl Artifact {
+    /// Reads the component once, so that the bytes that are described are the ones that are signed.
+    pub(super) fn fetch(source: &Source, config: Option<&Config>, plain_http: bool) -> anyhow::Result<Self> {
+        let folder = Folder::new()?;
+        let copy = folder.path().join(match source {
+            Source::File(path) => path.file_name().unwrap_or("component".as_ref()),
+            _ => "component".as_ref(),
+        });
+        let describe = |source: Source| -> anyhow::Result<Description> {
+            let (_, described) =
+                inspect::look(&inspect::nothing_granted(), &Component::get(source, None, None)?, false)?;
+            described
+                .map_err(|error| anyhow::Error::msg(error.replace(&format!("file:{}/", folder.path().display()), "")))
+        };
+        let (source, signer, bytes, reference, evidence) = match source {
+            Source::Builtin(_) => (source.clone(), None, None, None, Evidence::default()),
+            Source::File(path) => {
+                let bytes = Component::get(source.clone(), None, None)?.read()?;
+                fs::write(&copy, &bytes).with_context(|| format!("cannot write {}", copy.display()))?;
+                // The operator's folders mean nothing on the servers.
+                let name = format!("file:{}", copy.file_name().unwrap_or_default().display());
+                (Target::file_source(Digest::of(&bytes)), None, Some(bytes), Some(name), beside(path)?)
+            }
+            Source::Oci(reference) => {
+                let rules = rules(reference, config, plain_http)?;
+                let (fetched, evidence) = unless_interrupted(async {
+                    let fetched = registry::fetch(reference, &rules, MAX_COMPONENT_BYTES, &copy).await?;
+                    let evidence = Evidence::collect(&fetched.reference, &rules).await?;
+                    Ok((fetched, evidence))
+                })?;
+                (Source::Oci(fetched.reference), fetched.signer, Some(fs::read(&copy)?), None, evidence)
+            }
+        };
+        let description = describe(if bytes.is_some() { Source::File(copy) } else { source.clone() })?;
+        Ok(Self { source, description, signer, bytes, reference, evidence })
+    }
+
+    /// The target that runs this component with `section`.
+    pub(super) fn target(&self, section: &Handler) -> Target {
+        Target {
+            section: section.to_section(),
+            digest: self.bytes.as_deref().map(Digest::of),
+            size: self.bytes.as_ref().map_or(0, |bytes| bytes.len() as u64),
+            version: self.description.version.clone(),
+            reference: self.reference.clone(),
+            evidence: Box::new(self.evidence.clone()),
+        }
+    }
+
+    /// The bytes to send; none for a built-in handler.
+    pub(super) fn bytes(&self) -> &[u8] {
+        self.bytes.as_deref().unwrap_or_default()
+    }
+}
+
+/// The target for a component that only the server has. The operator has typed its digest. The server reports the rest:
+/// its size, the name and version that it `says` it has, and its `origin`.
+pub(super) fn held(
+    section: Handler,
+    digest: Digest,
+    size: u64,
+    says: &str,
+    origin: Option<&str>,
+    config: Option<&Config>,
+) -> anyhow::Result<Target> {
+    let (source, reference, evidence) = match origin.and_then(|origin| origin.parse::<Reference>().ok()) {
+        Some(reference) => {
+            let rules = rules(&reference, config, false)?;
+            let evidence = unless_interrupted(async { Ok(Evidence::collect(&reference, &rules).await?) })?;
+            (Source::Oci(reference), None, evidence)
+        }
+        None => (Target::file_source(digest), origin.map(str::to_owned), Evidence::default()),
+    };
+    let (section, version) = (Handler { source, ..section }.to_section(), says.rsplit(' ').next().unwrap_or_default());
+    Ok(Target { section, digest: Some(digest), size, version: version.into(), reference, evidence: Box::new(evidence) })
+}
+
+fn rules(reference: &Reference, config: Option<&Config>, plain_http: bool) -> anyhow::Result<Registry> {
+    if plain_http && !reference.is_on_loopback() {
+        bail!("--plain-http is only for registries on this machine: on a network, others could answer");
+    }
+    let rules = config.map_or_else(Registry::unlisted, |config| config.registry(reference));
+    Ok(Registry { plain_http: rules.plain_http || plain_http, ..rules })
+}
+
+/// The signature that `minisign -S` wrote beside the file, if there is one.
+fn beside(component: &Path) -> anyhow::Result<Evidence> {
+    let (path, mut text) = (component.with_added_extension("minisig"), String::new());
+    match fs::File::open(&path).and_then(|file| file.take(MAX_SIGNATURE_BYTES).read_to_string(&mut text)) {
+        Ok(_) => Ok(Evidence::minisign(text)),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Evidence::default()),
+        Err(error) => Err(error).with_context(|| format!("cannot read {}", path.display())),
+    }
+}

@@ -1,0 +1,185 @@
+//! What a server reports about a handler, checked as far as the operator's own key and config allow.
+
+use anyhow::{Context, bail, ensure};
+use picored_core::config::{Config, Handler, Operator};
+use picored_core::permissions::signature::OperatorKey;
+use picored_core::types::name::{ClusterName, HandlerName};
+
+use crate::admin::RolloutBase;
+use crate::operator::{Goal, SignedOrder, Target};
+
+/// How far a reported sequence number may be ahead of this machine's clock, in milliseconds. A server that could choose
+/// any number could hold back the signed order, and use it later to override newer ones.
+const MAX_CLOCK_SKEW_MS: u64 = 5 * 60 * 1000;
+
+/// The state that a new order starts from.
+pub(super) struct Base {
+    /// The cluster's label.
+    pub(super) cluster: String,
+    /// What runs now.
+    pub(super) current: Goal,
+    /// What ran before, if it is kept.
+    pub(super) previous: Option<Goal>,
+    /// The goal of the newest order, if it failed and was rolled back.
+    pub(super) failed: Option<Goal>,
+    /// The section that runs now, signed or from the config.
+    pub(super) section: Option<Handler>,
+    /// The version that runs now.
+    pub(super) version: Option<String>,
+    /// Whether the goals and the section come from a verified order or from this machine's config.
+    pub(super) is_trusted: bool,
+    /// What the server's config delegates. Each node enforces its own, so a lie gains nothing.
+    pub(super) delegated: Operator,
+    /// The size and origin of a component that waits for approval.
+    pub(super) held_size: Option<u64>,
+    pub(super) held_reference: Option<String>,
+    sequence: u64,
+}
+
+impl Base {
+    pub(super) fn new(
+        name: &HandlerName,
+        reported: RolloutBase,
+        own_key: &OperatorKey,
+        config: Option<&Config>,
+    ) -> anyhow::Result<Self> {
+        let RolloutBase { cluster, sequence, is_rolled_back, held_size, held_reference, .. } = reported;
+        ensure!(
+            cluster.splitn(2, '/').all(|part| ClusterName::new(part).is_ok()),
+            "the server reports no valid cluster"
+        );
+        if !reported.is_enabled {
+            bail!(
+                "the server accepts no signed changes: add [operator] with your public key in `keys` to each server's \
+                 config, and run `picored reload`"
+            );
+        }
+        let mut keys = vec![own_key.clone()];
+        keys.extend(config.iter().flat_map(|config| config.operator.keys.iter().cloned()));
+        let (mut current, mut previous, mut failed, mut is_trusted) = (Goal::Config, None, None, true);
+        if let Some(signed) = reported.order.map(SignedOrder::try_from).transpose()? {
+            let order = signed.unverified()?;
+            ensure!(order.handler == *name, "the server reports an order for {} instead of {name}", order.handler);
+            is_trusted = signed.verify_with(&keys, &cluster).is_ok();
+            (current, previous) = (normalized(order.goal)?, order.fallback.map(normalized).transpose()?);
+            if is_rolled_back && let Some(fallback) = previous.take() {
+                failed = Some(std::mem::replace(&mut current, fallback));
+            }
+        }
+        let section = match (&current, config) {
+            (Goal::Run(target), _) => Some(parse(&target.section)?),
+            (Goal::Removed, _) => None,
+            (Goal::Config, Some(config)) => {
+                let own = config.handlers.iter().find(|handler| handler.name == *name);
+                own.map(|handler| parse(&handler.to_section())).transpose()?
+            }
+            (Goal::Config, None) => {
+                is_trusted &= reported.section.is_none();
+                reported.section.as_deref().map(parse).transpose()?
+            }
+        };
+        let version = current.target().map(|target| target.version.clone()).or(reported.version);
+        let delegated = Operator::parse_section(&reported.delegated).context("cannot read the server's [operator]")?;
+        Ok(Self {
+            cluster,
+            current,
+            previous,
+            failed,
+            section,
+            version,
+            is_trusted,
+            delegated,
+            held_size,
+            held_reference,
+            sequence,
+        })
+    }
+
+    /// The sequence number for an order that is signed at `now_ms`.
+    pub(super) fn next_sequence(&self, now_ms: u64) -> anyhow::Result<u64> {
+        let next = self.sequence.saturating_add(1);
+        if next > now_ms.saturating_add(MAX_CLOCK_SKEW_MS) {
+            bail!(
+                "the server reports an order from the future: check this machine's clock. If the last order was signed \
+                 with a wrong clock, add --sequence {next}"
+            );
+        }
+        Ok(next.max(now_ms))
+    }
+}
+
+fn parse(section: &str) -> anyhow::Result<Handler> {
+    Handler::parse_section(section).context("cannot read the handler's present section: is this picored older?")
+}
+
+/// Rewrites the section as it will be shown, so that no text is signed that the operator did not see.
+fn normalized(goal: Goal) -> anyhow::Result<Goal> {
+    Ok(match goal {
+        Goal::Run(target) => Goal::Run(Target { section: parse(&target.section)?.to_section(), ..target }),
+        other => other,
+    })
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use crate::operator::Order;
+    use crate::operator::testing::TestKey;
+
+    pub(in crate::cli::handler::cluster) fn goal(version: &str, lines: &str) -> Goal {
+        let section =
+            parse(&format!("[[handler]]\nname = \"dns\"\nsource = \"builtin:a\"\n{lines}")).unwrap().to_section();
+        let (version, evidence) = (version.into(), Box::default());
+        Goal::Run(Target { section, digest: None, size: 0, version, reference: None, evidence })
+    }
+
+    pub(in crate::cli::handler::cluster) fn order(goal: Goal, fallback: Option<Goal>) -> Order {
+        Order { cluster: "shop".into(), handler: "dns".parse().unwrap(), sequence: 1000, goal, fallback }
+    }
+
+    /// What the owner of `own` makes of a server that reports `signed`, and the other fields in `json`.
+    pub(in crate::cli::handler::cluster) fn base(
+        own: &TestKey,
+        signed: Option<SignedOrder>,
+        json: &serde_json::Value,
+    ) -> anyhow::Result<Base> {
+        let mut reported = serde_json::json!({
+            "cluster": "shop", "is_enabled": true, "sequence": 1000, "order": signed, "is_rolled_back": false,
+            "delegated": "[operator]",
+        });
+        reported.as_object_mut().unwrap().extend(json.as_object().unwrap().clone());
+        Base::new(&"dns".parse()?, serde_json::from_value(reported)?, &own.public().parse()?, None)
+    }
+
+    #[test]
+    fn only_a_verified_order_is_trusted() {
+        let (own, order, none) = (TestKey::new(), order(goal("2", ""), Some(goal("1", ""))), serde_json::json!({}));
+        assert!(base(&own, Some(own.sign(&order)), &none).unwrap().is_trusted);
+        assert!(base(&own, None, &none).unwrap().is_trusted, "there is nothing to distrust");
+        let widened = String::from(own.sign(&order)).replace("builtin:a", "builtin:b").try_into().unwrap();
+        let of_staging = own.sign(&Order { cluster: "staging".into(), ..order.clone() });
+        for signed in [widened, of_staging, TestKey::new().sign(&order)] {
+            assert!(!base(&own, Some(signed), &none).unwrap().is_trusted);
+        }
+        let section = serde_json::json!({ "section": order.goal.target().unwrap().section });
+        assert!(!base(&own, None, &section).unwrap().is_trusted);
+        assert!(base(&own, None, &serde_json::json!({ "cluster": "shop\x1b[2K" })).is_err());
+    }
+
+    #[test]
+    fn after_a_failure_the_fallback_is_current_and_nothing_is_previous() {
+        let own = TestKey::new();
+        let signed = own.sign(&order(goal("2", ""), Some(goal("1", ""))));
+        let base = base(&own, Some(signed), &serde_json::json!({ "is_rolled_back": true })).unwrap();
+        assert_eq!((base.current, base.previous, base.failed), (goal("1", ""), None, Some(goal("2", ""))));
+    }
+
+    #[test]
+    fn server_cannot_choose_a_sequence_number_from_the_future() {
+        let next = |highest: u64| {
+            let base = base(&TestKey::new(), None, &serde_json::json!({ "sequence": highest })).unwrap();
+            base.next_sequence(5000).ok()
+        };
+        assert_eq!([0, 6000, 5000 + MAX_CLOCK_SKEW_MS, u64::MAX].map(next), [Some(5000), Some(6001), None, None]);
+    }
+}

@@ -1,0 +1,383 @@
+//! Builds the section of a new order from the flags and from what the component asks for.
+//!
+//! A component gets the requests, values and tags that it needs, as narrowly as it describes them. It never gets a
+//! secret, a file or an action by asking: the operator has to name those.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, anyhow, bail, ensure};
+use picored_core::config::{Handler, MAX_TEXT_LEN, Operator, Pattern, RunOn, Source};
+use picored_core::permissions::policy::{Grant, PLACEHOLDER, Target};
+use picored_core::permissions::wants::{self, Named, WantStatus};
+use picored_core::types::event::EventKind;
+use picored_core::types::name::{ActionName, FileName, HandlerName, SecretName, ValueKey};
+
+use super::artifact::Artifact;
+use super::review::gains;
+use crate::handler::{Want, want_status};
+
+/// The flags that make a handler's section.
+#[derive(Debug, Default, clap::Args)]
+#[command(next_help_heading = "The signed section, with --cluster")]
+pub(in crate::cli::handler) struct SectionArgs {
+    /// Start from the [[handler]] in this file, and derive no grants from the component
+    #[arg(long, value_name = "FILE", requires = "signed")]
+    section: Option<PathBuf>,
+    /// Set a key of [handler.config]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = pair, requires = "signed")]
+    set: Vec<(String, String)>,
+    /// Remove a key of [handler.config]
+    #[arg(long, value_name = "KEY", requires = "signed")]
+    unset: Vec<String>,
+    /// Grant requests with this method to this URL and the paths below it
+    #[arg(long, value_name = "METHOD URL", requires = "signed")]
+    allow: Vec<String>,
+    /// Send this secret with the granted requests for which the server's config delegates it
+    #[arg(long, value_name = "NAME", requires = "signed")]
+    secret: Vec<SecretName>,
+    /// Grant a file that the servers' configs delegate
+    #[arg(long, value_name = "NAME", requires = "signed")]
+    file: Vec<FileName>,
+    /// Grant an action that the servers' configs delegate
+    #[arg(long, value_name = "NAME", requires = "signed")]
+    action: Vec<ActionName>,
+    /// Grant a cluster-wide value
+    #[arg(long, value_name = "KEY", requires = "signed")]
+    value: Vec<ValueKey>,
+    /// Grant a tag, or all tags with a prefix
+    #[arg(long, value_name = "PATTERN", requires = "signed")]
+    tag: Vec<String>,
+    /// Show the handler only these applications [default: all]
+    #[arg(long, value_name = "PATTERN", requires = "signed")]
+    app: Vec<String>,
+    /// Deliver only these events [default: those that the component asks for]
+    #[arg(long, value_name = "EVENT", value_parser = event, requires = "signed")]
+    on: Vec<String>,
+    /// What an upgrade grants if the new component asks for more [default: asked, unless there is --yes]
+    #[arg(long, value_name = "WHICH", requires = "signed", conflicts_with = "section")]
+    rights: Option<Rights>,
+    /// Fetch without TLS from a registry on this machine
+    #[arg(long, requires = "signed")]
+    pub(super) plain_http: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum Rights {
+    /// Add what the new component needs
+    Asked,
+    /// Keep the present grants
+    Current,
+}
+
+fn pair(text: &str) -> Result<(String, String), &'static str> {
+    text.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned())).ok_or("write KEY=VALUE")
+}
+
+fn event(text: &str) -> Result<String, String> {
+    match EventKind::ALL.iter().any(|kind| kind.fits(text)) {
+        true => Ok(text.to_owned()),
+        false => Err(format!("the events are {}", EventKind::ALL.map(EventKind::as_str).join(", "))),
+    }
+}
+
+impl SectionArgs {
+    /// The handler of `--section`.
+    pub(super) fn read_section(&self, name: &HandlerName) -> anyhow::Result<Option<Handler>> {
+        let Some(path) = &self.section else { return Ok(None) };
+        let (shown, mut text) = (path.display(), String::new());
+        let limited = std::fs::File::open(path).map(|file| std::io::Read::take(file, MAX_TEXT_LEN as u64 + 1));
+        let read = limited.and_then(|mut file| std::io::Read::read_to_string(&mut file, &mut text));
+        read.with_context(|| format!("cannot read the section {shown}"))?;
+        ensure!(text.len() <= MAX_TEXT_LEN, "{shown} is larger than {} KiB: is it the right file?", MAX_TEXT_LEN >> 10);
+        let handler =
+            Handler::parse_section(&text).map_err(|it| anyhow!("the section {shown} cannot be used\n{it}"))?;
+        ensure!(handler.name == *name, "{shown} has the section of {}, not of {name}", handler.name);
+        ensure!(
+            !handler.watch && handler.http.iter().all(|grant| grant.proxy.is_none() && grant.ca_file.is_none()),
+            "{shown} sets `watch`, `proxy` or `ca_file`, which a signed section cannot: each server takes the last two \
+             from its [[operator.http]]"
+        );
+        Ok(Some(handler))
+    }
+
+    /// A new section for `artifact`.
+    pub(super) fn derive(
+        &self,
+        name: &HandlerName,
+        artifact: &Artifact,
+        delegated: &Operator,
+    ) -> anyhow::Result<Handler> {
+        self.derive_from(name, &artifact.source, &artifact.description.wants, delegated)
+    }
+
+    fn derive_from(
+        &self,
+        name: &HandlerName,
+        source: &Source,
+        wants: &[Want],
+        delegated: &Operator,
+    ) -> anyhow::Result<Handler> {
+        let mut handler = Handler::parse_section(&format!("[[handler]]\nname = \"{name}\"\nsource = \"builtin:any\""))?;
+        handler.timeout = source.default_timeout();
+        set_events(&mut handler, wants.iter().filter(|want| want.kind == "event").map(|want| &want.value));
+        self.apply(&mut handler, source)?;
+        grant_wants(&mut handler, wants)?;
+        attach_secrets(&mut handler.http, &self.secret, delegated, true)?;
+        if wants.iter().any(|want| want.kind == "secret" && !want.is_optional()) && self.secret.is_empty() {
+            let fitting = delegated.http.iter().filter(|it| handler.http.iter().any(|grant| it.delegates(grant)));
+            if let Some(auth) = fitting.filter_map(|it| it.auth.as_ref()).next() {
+                bail!("the component needs a secret, and the server delegates one: add --secret {}", auth.secret);
+            }
+        }
+        checked(&handler)
+    }
+
+    /// `handler` with another source, and with what the flags change.
+    pub(super) fn adjust(
+        &self,
+        mut handler: Handler,
+        source: &Source,
+        delegated: &Operator,
+    ) -> anyhow::Result<Handler> {
+        self.apply(&mut handler, source)?;
+        attach_secrets(&mut handler.http, &self.secret, delegated, true)?;
+        checked(&handler)
+    }
+
+    /// `handler` with what a new component needs, as far as `--rights` allows. `is_unattended` if nobody reads the result.
+    pub(super) fn widen(
+        &self,
+        handler: Handler,
+        artifact: &Artifact,
+        delegated: &Operator,
+        is_unattended: bool,
+    ) -> anyhow::Result<Handler> {
+        if self.rights == Some(Rights::Current) {
+            return Ok(handler);
+        }
+        let mut wider = Handler { http: handler.http.clone(), ..handler.clone() };
+        grant_wants(&mut wider, &artifact.description.wants)?;
+        let secrets: Vec<_> = handler.http.iter().flat_map(Grant::secrets).cloned().collect();
+        attach_secrets(&mut wider.http[handler.http.len()..], &secrets, delegated, false)?;
+        let gained = gains(Some(&handler), &wider);
+        if is_unattended && self.rights.is_none() && !gained.is_empty() {
+            bail!(
+                "the new component needs more rights:\n  {}\nAdd `--rights asked` to grant them, or `--rights current` \
+                 to run it without them",
+                gained.join("\n  ")
+            );
+        }
+        checked(&wider)
+    }
+
+    fn apply(&self, handler: &mut Handler, source: &Source) -> anyhow::Result<()> {
+        handler.source = source.clone();
+        handler.config.retain(|key, _| !self.unset.contains(key));
+        handler.config.extend(self.set.iter().cloned());
+        set_events(handler, self.on.iter());
+        if !self.app.is_empty() {
+            handler.apps = self.app.iter().map(|app| Pattern::new(app)).collect();
+        }
+        // Files and actions belong to one machine, so each machine has to run the handler.
+        if handler.files.is_empty() && handler.actions.is_empty() && !(self.file.is_empty() && self.action.is_empty()) {
+            handler.run_on = RunOn::Every;
+        }
+        extend(&mut handler.files, self.file.iter().cloned());
+        extend(&mut handler.actions, self.action.iter().cloned());
+        extend(&mut handler.values, self.value.iter().cloned());
+        extend(&mut handler.tags, self.tag.iter().map(|tag| Pattern::new(tag)));
+        for request in &self.allow {
+            if wants::http(request, handler) != WantStatus::Granted {
+                let grant = narrowest(request, handler).with_context(|| {
+                    format!("cannot grant `{request}`: write a method and a URL, such as \"GET https://example.org/a\"")
+                })?;
+                handler.http.push(grant);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Subscribes to the events that match `patterns`, unless there are none.
+fn set_events<'a>(handler: &mut Handler, patterns: impl Iterator<Item = &'a String> + Clone) {
+    let events: Vec<_> = EventKind::ALL.into_iter().filter(|kind| patterns.clone().any(|it| kind.fits(it))).collect();
+    if !events.is_empty() {
+        handler.on = events;
+    }
+}
+
+fn extend<T: PartialEq>(list: &mut Vec<T>, items: impl IntoIterator<Item = T>) {
+    for item in items {
+        if !list.contains(&item) {
+            list.push(item);
+        }
+    }
+}
+
+/// Grants the wants that are not optional. New grants are appended. The error lists the flags for all other wants.
+fn grant_wants(handler: &mut Handler, wants: &[Want]) -> anyhow::Result<()> {
+    let (mut flags, present) = (Vec::new(), handler.http.len());
+    let lacks_settings = |handler: &Handler| {
+        wants.iter().any(|it| it.kind == "config" && !it.is_optional() && !handler.config.contains_key(&it.value))
+    };
+    for want in wants.iter().filter(|want| !want.is_optional()) {
+        let Want { kind, value, reason } = want;
+        if matches!(want_status(kind, value, handler), WantStatus::Granted | WantStatus::Unknown(_)) {
+            continue;
+        }
+        let named = Named::ALL.into_iter().find(|named| named.as_str() == kind);
+        let flag = match (kind.as_str(), named.and_then(|it| it.wanted(value, &handler.config).ok().flatten())) {
+            ("config", _) => format!("--set {value}=VALUE"),
+            ("http", _) => match narrowest(value, handler) {
+                Some(grant) => {
+                    let is_same_place = |it: &&mut Grant| it.origin == grant.origin && it.paths == grant.paths;
+                    match handler.http[present..].iter_mut().find(is_same_place) {
+                        Some(other) => other.methods.extend(grant.methods),
+                        None => handler.http.push(grant),
+                    }
+                    continue;
+                }
+                None if lacks_settings(handler) => continue,
+                None => format!(
+                    "--set the key in braces, or --allow \"{}\" with its value",
+                    wants::filled(value, &handler.config)
+                ),
+            },
+            ("value", Some(name)) => {
+                extend(&mut handler.values, [name.parse()?]);
+                continue;
+            }
+            ("tag", Some(name)) => {
+                extend(&mut handler.tags, [Pattern::new(&name)]);
+                continue;
+            }
+            ("file" | "action" | "value", name) => format!("--{kind} {}", name.as_deref().unwrap_or("NAME")),
+            _ => continue,
+        };
+        flags.push(format!("{flag}  ({reason})"));
+    }
+    ensure!(flags.is_empty(), "the component needs more, so add\n  {}", flags.join("\n  "));
+    Ok(())
+}
+
+/// The grant for `METHOD URL`; `None` if it is invalid, or the config leaves a part of the URL open.
+fn narrowest(request: &str, handler: &Handler) -> Option<Grant> {
+    let url = wants::filled(request.split_once(' ')?.1.trim(), &handler.config);
+    if url.replace(PLACEHOLDER, "").contains('{') {
+        return None;
+    }
+    // The secret's placeholder looks like an open segment, which `granted` takes from the requests.
+    let requests: Vec<Target> = Target::canonical(&url).into_iter().collect();
+    wants::granted(request, handler, &requests).ok().filter(|grant| !grant.paths.is_empty())
+}
+
+/// Gives each grant the `auth` with which one of `secrets` is delegated for it. With `must_use`, each secret needs a grant.
+fn attach_secrets(
+    grants: &mut [Grant],
+    secrets: &[SecretName],
+    delegated: &Operator,
+    must_use: bool,
+) -> anyhow::Result<()> {
+    for secret in secrets {
+        let offers: Vec<&Grant> = delegated.http.iter().filter(|it| it.secrets().any(|own| own == secret)).collect();
+        for grant in grants.iter_mut().filter(|grant| grant.auth.is_none()) {
+            grant.auth = offers.iter().find(|offer| offer.delegates(grant)).and_then(|offer| offer.auth.clone());
+        }
+        if must_use && !grants.iter().flat_map(Grant::secrets).any(|used| used == secret) {
+            let list = |grants: &mut dyn Iterator<Item = &Grant>| {
+                let lines: String = grants.flat_map(super::review::requests).map(|it| format!("\n  {it}")).collect();
+                if lines.is_empty() { " nothing".to_owned() } else { lines }
+            };
+            bail!(
+                "--secret {secret} fits none of the handler's grants. The server's [[operator.http]] delegates it for{}\n\
+                 The handler has{}",
+                list(&mut offers.into_iter()),
+                list(&mut grants.iter())
+            );
+        }
+    }
+    Ok(())
+}
+
+/// The handler as the servers will read it.
+fn checked(handler: &Handler) -> anyhow::Result<Handler> {
+    Handler::parse_section(&handler.to_section()).map_err(|errors| anyhow!("this gives no valid section\n{errors}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DELEGATED: &str = r#"
+        [operator]
+        http = [
+            { allow = "https://dns.example", paths = ["/zones"], auth = { header = "X-API-Key", secret = "dns" } },
+            { allow = "https://chat.example", paths = ["/hooks/{secret}"], auth = { scheme = "path", secret = "chat" } },
+        ]
+    "#;
+    const DNS: [(&str, &str, &str); 8] = [
+        ("event", "app-*", ""),
+        ("http", "GET {api}/zones/{zone}", ""),
+        ("http", "PATCH {api}/zones/{zone}", ""),
+        ("http", "PUT {api}/notify", "Optional: notifies"),
+        ("config", "api", "The API"),
+        ("config", "zone", "The zone"),
+        ("secret", "header", "The key"),
+        ("value", "release", ""),
+    ];
+
+    fn derive(wants: &[(&str, &str, &str)], set: &[&str], secret: &[&str]) -> Result<String, String> {
+        let want = |&(kind, value, reason): &(&str, &str, &str)| Want {
+            kind: kind.into(),
+            value: value.into(),
+            reason: reason.into(),
+        };
+        let flags = SectionArgs {
+            set: set.iter().map(|text| pair(text).unwrap()).collect(),
+            secret: secret.iter().map(|name| name.parse().unwrap()).collect(),
+            ..SectionArgs::default()
+        };
+        let (wants, delegated): (Vec<_>, _) = (wants.iter().map(want).collect(), Operator::parse_section(DELEGATED));
+        let handler =
+            flags.derive_from(&"h".parse().unwrap(), &Source::Builtin("a".into()), &wants, &delegated.unwrap());
+        handler.map(|handler| handler.to_section()).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn section_grants_only_what_is_needed() {
+        let section = derive(&DNS, &["api=https://dns.example/", "zone=a.org"], &["dns"]).unwrap();
+        let grant = "[[handler.http]]\nallow = \"https://dns.example\"\nmethods = [\"GET\", \"PATCH\"]\npaths = \
+                     [\"/zones/a.org\"]\nauth = { scheme = \"header\", header = \"x-api-key\", secret = \"dns\" }\n";
+        assert!(section.ends_with(&format!("zone = \"a.org\"\n\n{grant}")), "{section}");
+        assert!(section.contains("on = [\"app-up\", \"app-down\"]\n") && section.contains("values = [\"release\"]"));
+    }
+
+    #[test]
+    fn secret_can_go_into_the_path() {
+        let wants = [("http", "POST {url}", ""), ("config", "url", "")];
+        let section = derive(&wants, &["url=https://chat.example/hooks/{secret}"], &["chat"]).unwrap();
+        assert!(section.contains("paths = [\"/hooks/{secret}\"]\nauth = { scheme = \"path\""), "{section}");
+    }
+
+    #[test]
+    fn errors_name_the_missing_flags() {
+        let settings = ["api=https://dns.example", "zone=a.org"];
+        let local = [
+            ("action", "reboot", "Trust me"),
+            ("file", "{file}", "A list"),
+            ("http", "GET https://a.example/{id}", ""),
+        ];
+        for (result, part) in [
+            (derive(&DNS, &[], &[]), "add\n  --set api=VALUE  (The API)\n  --set zone=VALUE  (The zone)"),
+            (derive(&DNS, &settings, &[]), "add --secret dns"),
+            (derive(&DNS, &["api=https://else.example", "zone=a"], &["dns"]), "--secret dns fits none"),
+            (
+                derive(&local, &[], &[]),
+                "--action reboot  (Trust me)\n  --file NAME  (A list)\n  --set the key in braces",
+            ),
+        ] {
+            let error = result.unwrap_err();
+            assert!(error.contains(part), "{error}");
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! Follows a rollout until every server has finished, and turns its end into output and an exit code.
+
+use std::collections::BTreeMap;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, bail};
+use picored_core::types::name::HandlerName;
+use picored_core::types::status::{NodeProgress, Phase, RolloutStatus, Step, all};
+use serde_json::json;
+
+use super::review::Review;
+use crate::admin::client;
+use crate::cli::operator::Server;
+use crate::operator::{Goal, Order};
+use crate::telemetry::log::printable;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How long to wait for the first run to succeed or for the rollback, after all servers have switched.
+const FIRST_RUN_WAIT: Duration = Duration::from_secs(30);
+
+/// Shows each server's steps, and returns the status at the end or after `timeout`.
+pub(super) fn follow(
+    server: &Server,
+    mut status: RolloutStatus,
+    timeout: Duration,
+    runs_at_once: bool,
+) -> anyhow::Result<RolloutStatus> {
+    let (started, mut settled, mut shown) = (Instant::now(), None, BTreeMap::new());
+    loop {
+        for NodeProgress { node, step, .. } in &status.nodes {
+            if shown.insert(node.clone(), *step) != Some(*step) && *step != Step::Waiting {
+                let elapsed = started.elapsed().as_secs_f32();
+                crate::cli::note(&format!("{elapsed:>6.1}s  {}: {step}\n", printable(node)));
+            }
+        }
+        let is_undecided = runs_at_once && status.phase == Phase::Probation && !status.has_succeeded;
+        let waited = status.is_settled().then(|| settled.get_or_insert_with(Instant::now).elapsed());
+        if waited.is_some_and(|waited| !is_undecided || waited >= FIRST_RUN_WAIT) || started.elapsed() >= timeout {
+            return Ok(status);
+        }
+        std::thread::sleep(POLL_INTERVAL);
+        let newest = newest(server, &status.handler).context(
+            "the server accepted the order, but cannot be asked any more: `picored status` on another server shows \
+             how the rollout ends",
+        )?;
+        status = newest.filter(|newest| newest.order == status.order).with_context(|| {
+            format!("another order for {} has replaced this one: see `picored status`", status.handler)
+        })?;
+    }
+}
+
+fn newest(server: &Server, handler: &str) -> anyhow::Result<Option<RolloutStatus>> {
+    let rollouts = server.ask(async |socket| client::rollouts(socket).await)?;
+    Ok(rollouts.into_iter().find(|status| status.handler == handler))
+}
+
+/// Reports that the cluster has the goal already. It is still a failure if a server does not run it.
+pub(super) fn unchanged(server: &Server, handler: &HandlerName, json: bool) -> anyhow::Result<ExitCode> {
+    // An order that was refused or rolled back is not the one that has this goal.
+    let status = newest(server, handler.as_str())?.filter(|it| matches!(it.phase, Phase::Probation | Phase::Confirmed));
+    if json {
+        crate::cli::print_json(&json!({ "handler": handler, "changed": false, "rollout": status }))?;
+    } else {
+        crate::cli::print(&format!("{handler} is already as requested: nothing was signed\n"))?;
+    }
+    match status.and_then(|status| servers(&status, |step| step == Step::Refused)) {
+        Some(names) => bail!("it does not run on {names}: `picored status` there says why"),
+        None => Ok(ExitCode::SUCCESS),
+    }
+}
+
+/// Prints how the rollout of `order` has ended.
+pub(super) fn report(order: &Order, review: &Review, status: &RolloutStatus, json: bool) -> anyhow::Result<ExitCode> {
+    let (handler, target, failure) = (&order.handler, order.goal.target(), failure(status));
+    let changed = matches!(status.phase, Phase::Probation | Phase::Confirmed);
+    if json {
+        crate::cli::print_json(&json!({
+            "handler": handler,
+            "changed": changed,
+            "version": target.and_then(|target| target.digest),
+            "semver": target.map(|target| &target.version),
+            "section": target.map(|target| &target.section),
+            "gains": review.gains,
+            "downgrade": review.downgrade,
+            "rollout": status,
+        }))?;
+    } else {
+        let row = |it: &NodeProgress| [it.node.clone(), it.step.to_string(), it.reason.clone()];
+        crate::cli::print(&crate::cli::table(["SERVER", "RESULT", "DETAILS"], status.nodes.iter().map(row)))?;
+    }
+    if let Some(failure) = failure {
+        bail!(failure);
+    }
+    if !json {
+        let state = match &order.goal {
+            Goal::Run(target) => format!("now runs {}", printable(&target.version)),
+            Goal::Removed => "is removed".into(),
+            Goal::Config => "follows the config again".into(),
+        };
+        let done = status.nodes.iter().filter(|node| node.step == Step::Done).count();
+        crate::cli::print(&format!("{handler} {state} on {done} of {} servers\n", status.nodes.len()))?;
+    }
+    crate::cli::warn(&warnings(status, target.is_some()));
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The names of the servers at these steps, if there are any.
+fn servers(status: &RolloutStatus, is_meant: impl Fn(Step) -> bool) -> Option<String> {
+    let names: Vec<_> = status.nodes.iter().filter(|it| is_meant(it.step)).map(|it| &it.node).collect();
+    (!names.is_empty()).then(|| all(&names))
+}
+
+fn failure(status: &RolloutStatus) -> Option<String> {
+    let reason = &status.reason;
+    match status.phase {
+        Phase::Refused => Some(format!("the order was refused, and nothing has changed: {reason}")),
+        Phase::RolledBack => Some(format!("the new version failed, and the servers go back: {reason}")),
+        _ if !status.is_settled() => {
+            let names = servers(status, |step| !step.is_final()).unwrap_or_else(|| "the servers".into());
+            Some(format!("timed out waiting for {names}. The rollout continues: see `picored status`"))
+        }
+        _ => servers(status, |step| step == Step::Refused)
+            .map(|names| format!("the order is in force, but was refused by {names}")),
+    }
+}
+
+fn warnings(status: &RolloutStatus, has_target: bool) -> Vec<String> {
+    let offline = servers(status, |step| step == Step::Offline);
+    let offline = offline.map(|names| format!("cannot reach {names}: the change arrives there later"));
+    let unable = servers(status, |step| step == Step::Unable);
+    let unable = unable.map(|names| format!("{names} cannot take part in rollouts, so nothing changes there"));
+    let is_untested = has_target && status.phase == Phase::Probation && !status.has_succeeded;
+    let untested = is_untested.then(|| "no run of this version has succeeded yet: watch `picored status`".to_owned());
+    [offline, unable, untested].into_iter().flatten().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use picored_core::types::digest::Digest;
+
+    use super::*;
+
+    #[test]
+    fn command_fails_unless_every_server_that_can_runs_the_goal() {
+        let failure = |phase, step| {
+            let node = |node: &str, step| NodeProgress { node: node.into(), step, reason: String::new() };
+            let (handler, reason, order) = ("dns".into(), "why".into(), Digest::of(b""));
+            let nodes = vec![node("web1", Step::Done), node("web2", step)];
+            failure(&RolloutStatus { handler, order, sequence: 1, phase, reason, has_succeeded: true, nodes })
+        };
+        for step in [Step::Done, Step::Offline, Step::Unable] {
+            assert_eq!(failure(Phase::Probation, step), None);
+        }
+        for (phase, step, part) in [
+            (Phase::Confirmed, Step::Refused, "refused by web2"),
+            (Phase::Probation, Step::Compiling, "timed out waiting for web2"),
+            (Phase::Staging, Step::Done, "timed out"),
+            (Phase::Refused, Step::Unchanged, "nothing has changed: why"),
+            (Phase::RolledBack, Step::Done, "go back: why"),
+        ] {
+            assert!(failure(phase, step).unwrap().contains(part), "{part}");
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! The text that the operator reads before signing an order.
+//!
+//! It is made from the order itself. Every line of the new section is there, and every line of the fallback, which is
+//! the present section. Foreign text is escaped, so it cannot hide or fake a line.
+
+use std::fmt::Write;
+
+use picored_core::config::Handler;
+use picored_core::permissions::lock::is_older;
+use picored_core::permissions::policy::Grant;
+use picored_core::permissions::wants::{Named, WantStatus};
+use picored_core::types::event::EventKind;
+use picored_core::types::status::HeldStatus;
+use similar::{ChangeTag, TextDiff};
+
+use super::artifact::Artifact;
+use super::base::Base;
+use crate::handler::want_status;
+use crate::operator::{Goal, Order, Target};
+use crate::telemetry::log::printable;
+
+/// The maximum length of a component's or a server's own words in one line.
+const MAX_FOREIGN_CHARS: usize = 200;
+
+/// An order, compared with what runs.
+pub(super) struct Review {
+    pub(super) text: String,
+    /// The rights that the handler does not have yet.
+    pub(super) gains: Vec<String>,
+    /// The present and the new version, if the new one is older.
+    pub(super) downgrade: Option<[String; 2]>,
+    /// Whether the new version runs as soon as it takes over, rather than at the next event.
+    pub(super) runs_at_once: bool,
+}
+
+impl Review {
+    pub(super) fn new(order: &Order, base: &Base, artifact: Option<&Artifact>) -> anyhow::Result<Self> {
+        let target = order.goal.target();
+        let section = target.map(|target| Handler::parse_section(&target.section)).transpose()?;
+        let gains = section.as_ref().map(|section| gains(base.section.as_ref(), section)).unwrap_or_default();
+        let versions = base.version.clone().zip(target).map(|(old, new)| [old, new.version.clone()]);
+        let downgrade = versions.filter(|[old, new]| is_older(new, old));
+
+        let mut rows = vec![("cluster", order.cluster.clone()), ("handler", order.handler.to_string())];
+        rows.push(("change to", describe(&order.goal)));
+        if let Some(Artifact { description: it, .. }) = artifact {
+            rows.push(("says it is", foreign(&format!("{}: {}", it.name, it.summary))));
+        }
+        if let Some(target) = target.filter(|target| target.digest.is_some()) {
+            rows.push(("author", author(target, artifact)));
+        }
+        rows.push((
+            "if it fails",
+            order.fallback.as_ref().map_or("it stays".into(), |it| format!("back to {}", describe(it))),
+        ));
+        let mut text: String = rows.iter().map(|(name, value)| format!("{name:<11}  {value}\n")).collect();
+
+        let old = base.section.as_ref().map(Handler::to_section).unwrap_or_default();
+        text += &diff(&old, target.map_or("", |target| &target.section));
+        text += &list("new rights", &gains);
+        if let Some((artifact, section)) = artifact.zip(section.as_ref()) {
+            text += &list("asked for, but not granted", &denied(artifact, section));
+        }
+        let mut warnings = Vec::new();
+        if let Some([old, new]) = &downgrade {
+            warnings.push(format!("this is a downgrade, from {} to {}", foreign(old), foreign(new)));
+        }
+        let failed = base.failed.as_ref().and_then(Goal::target).and_then(|failed| failed.digest);
+        if failed.is_some() && failed == target.and_then(|target| target.digest) {
+            warnings.push("this component failed before, and was rolled back".into());
+        }
+        if !base.is_trusted {
+            warnings
+                .push("only the server says that the present section is as shown: read the unmarked lines too".into());
+        }
+        text.push('\n');
+        text.extend(warnings.iter().map(|warning| format!("warning: {warning}\n")));
+        let runs_at_once = section.is_some_and(|section| section.on.contains(&EventKind::Reconcile));
+        Ok(Self { text, gains, downgrade, runs_at_once })
+    }
+}
+
+/// Shows why the server holds a component back.
+pub(super) fn show_gains(held: &HeldStatus) {
+    let gains: Vec<_> = held.gains.iter().map(|gain| foreign(&gain.right)).collect();
+    let text = list("it newly asks for, and gets only if the section grants it", &gains);
+    crate::cli::note(&format!("the server says that this is {}\n{text}\n", foreign(&held.says)));
+}
+
+fn foreign(text: &str) -> String {
+    printable(&text.chars().take(MAX_FOREIGN_CHARS).collect::<String>()).into_owned()
+}
+
+fn describe(goal: &Goal) -> String {
+    let Target { digest, version, reference, .. } = match goal {
+        Goal::Config => return "what each server's config has under this name, if anything".into(),
+        Goal::Removed => return "no handler".into(),
+        Goal::Run(target) => target,
+    };
+    let component = digest.map_or("built in".into(), |digest| format!("sha256:{digest}"));
+    let origin = reference.as_deref().map(|it| format!(", from {}", foreign(it))).unwrap_or_default();
+    format!("version {}, {component}{origin}", foreign(version))
+}
+
+fn author(target: &Target, artifact: Option<&Artifact>) -> String {
+    match artifact.and_then(|artifact| artifact.signer.as_ref()) {
+        Some(signer) => format!("signed by {signer}"),
+        None if target.evidence.is_empty() => "not signed".into(),
+        None => "signed; not verified here, but by each server whose [[registry]] requires it".into(),
+    }
+}
+
+/// All lines of both texts, with `-` and `+` before those that only one has.
+fn diff(old: &str, new: &str) -> String {
+    let mut text = String::from("\n");
+    for change in TextDiff::from_lines(old, new).iter_all_changes() {
+        let mark = match change.tag() {
+            ChangeTag::Delete => '-',
+            ChangeTag::Insert => '+',
+            ChangeTag::Equal => ' ',
+        };
+        let _ = writeln!(text, "{}", format!("{mark} {}", change.value()).trim_end());
+    }
+    text
+}
+
+fn list(title: &str, lines: &[String]) -> String {
+    let lines: String = lines.iter().map(|line| format!("  {line}\n")).collect();
+    if lines.is_empty() { lines } else { format!("\n{title}:\n{lines}") }
+}
+
+/// The wants that `section` leaves unmet, except for optional settings.
+fn denied(artifact: &Artifact, section: &Handler) -> Vec<String> {
+    let wants = artifact.description.wants.iter().filter(|want| want.kind != "config" || !want.is_optional());
+    let unmet = wants.filter(|want| want_status(&want.kind, &want.value, section) != WantStatus::Granted);
+    unmet.map(|want| foreign(&format!("{} {} ({})", want.kind, want.value, want.reason))).collect()
+}
+
+/// One line for each path of a grant.
+pub(super) fn requests(grant: &Grant) -> Vec<String> {
+    let methods: Vec<_> = grant.methods.iter().map(ToString::to_string).collect();
+    let methods = if methods.is_empty() { "any method".into() } else { methods.join(", ") };
+    let secret = grant.auth.as_ref().map(|auth| format!(" with the secret {}", auth.secret)).unwrap_or_default();
+    let private: String = grant.allow_private.iter().map(|range| format!(", also at {range}")).collect();
+    grant.paths.iter().map(|path| format!("{methods} {}{path}{secret}{private}", grant.origin)).collect()
+}
+
+/// What `new` may do and `old` may not.
+pub(super) fn gains(old: Option<&Handler>, new: &Handler) -> Vec<String> {
+    let is_new = |grant: &&Grant| !old.iter().flat_map(|old| &old.http).any(|present| present.delegates(grant));
+    let mut gains: Vec<String> =
+        new.http.iter().filter(is_new).flat_map(requests).map(|it| format!("http {it}")).collect();
+    for named in Named::ALL {
+        let present = old.map(|old| named.granted(old)).unwrap_or_default();
+        let added = named.granted(new).into_iter().filter(|name| !present.contains(name));
+        gains.extend(added.map(|name| format!("{} {name}", named.as_str())));
+    }
+    match old.map(|old| &old.apps) {
+        Some(present) if present.is_empty() => {}
+        _ if new.apps.is_empty() => gains.push("all applications".into()),
+        present => {
+            let added = new.apps.iter().filter(|app| present.is_none_or(|present| !present.contains(app)));
+            gains.extend(added.map(|app| format!("application {app}")));
+        }
+    }
+    gains
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::base::tests::{base, goal, order};
+    use super::*;
+    use crate::operator::testing::TestKey;
+
+    #[test]
+    fn review_shows_both_sections_the_gains_and_a_downgrade() {
+        let (key, http) = (TestKey::new(), "[[handler.http]]\nallow = \"https://a.example\"\n");
+        let old = goal("2.0.0", &format!("apps = [\"www\"]\nvalues = [\"gone\"]\n{http}"));
+        let new =
+            goal("1.9.0\x1b[2J", &format!("actions = [\"deploy\"]\n{http}paths = [\"/x\"]\n{http}methods = [\"PUT\"]"));
+        let base = base(&key, Some(key.sign(&order(old.clone(), None))), &serde_json::json!({})).unwrap();
+        let review = Review::new(&order(new.clone(), Some(old.clone())), &base, None).unwrap();
+        assert_eq!(review.gains, ["http PUT https://a.example/", "action deploy", "all applications"]);
+        assert!(!review.text.contains('\x1b'));
+        for (goal, other_mark) in [(&new, '-'), (&old, '+')] {
+            let shown =
+                review.text.lines().filter(|line| !line.starts_with(other_mark)).filter_map(|line| line.get(2..));
+            let mut shown = shown.collect::<Vec<_>>().into_iter();
+            let mut signed = goal.target().unwrap().section.lines().filter(|line| !line.is_empty());
+            assert!(signed.all(|line| shown.any(|it| it == line)), "{}", review.text);
+        }
+        let review = Review::new(&order(goal("1.9.0", ""), None), &base, None).unwrap();
+        assert!(review.text.contains("warning: this is a downgrade, from 2.0.0 to 1.9.0"), "{}", review.text);
+    }
+}
