@@ -89,6 +89,9 @@ fn init(dir: &Path, answers: &str, args: &[&str]) -> Output {
 fn talk(dir: &Path, args: &[&str], answers: &[(&str, &str)]) -> Ended {
     // Never a service: the machine is not the test's.
     let mut command = command(&[&FILES[..], &["--service", "no"], args].concat());
+    if !answers.iter().any(|(prompt, _)| prompt.contains("operator")) {
+        command.arg("--operator-key=none");
+    }
     let mut terminal = Terminal::start(command.current_dir(dir).env_remove("SUDO_USER"));
     for (prompt, answer) in answers {
         terminal.answer(prompt, answer);
@@ -414,4 +417,25 @@ fn terminal_asks_for_the_chat_and_hides_its_secret() {
             assert_eq!(fs::read_to_string(dir.path().join("etc").join(file)).unwrap(), "hunter222\n");
         }
     }
+}
+
+#[test]
+fn operator_key_delegates_the_written_grants_and_goes_to_the_other_servers() {
+    const KEY: &str = "RWQAAQIDBAUGBwgJCgsMDQ4PEBESExQVFhcYGRobHB0eHyAhIiMkJSYn";
+    let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let answers = [("operator's public key", "operator.pub"), ("last line of the `.pub` file", KEY)];
+    let ended = talk(first.path(), &[&ALL_BUT_CHAT[..], &["--chat=none"]].concat(), &answers);
+    assert_eq!(ended.code, Some(0), "{}", ended.shown);
+    let id = written(first.path()).operator.cluster_id.unwrap();
+    assert!(ended.result.contains(KEY) && ended.result.contains(&format!("--cluster-id {id} ")), "{}", ended.result);
+
+    let flags = ["--yes", "--try=no", "--publish=203.0.113.6", "--seed=203.0.113.5", "--operator-key", KEY];
+    let flags = [&flags[..], &["--dns=powerdns", "--record=www.example.org"]].concat();
+    let refused = init(second.path(), "", &flags);
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("--cluster-id is missing"), "{refused:?}");
+    let output = init(second.path(), "", &[&flags[..], &["--cluster-id", id.as_str()]].concat());
+    assert!(output.status.success(), "{output:?}");
+    let config = written(second.path());
+    assert_eq!(config.cluster_label(), format!("site/{id}"));
+    assert_eq!(config.operator.admit(config.handlers[0].clone()).as_ref(), Ok(&config.handlers[0]));
 }

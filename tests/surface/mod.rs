@@ -71,7 +71,7 @@ pub(crate) fn metrics() -> BTreeSet<String> {
 /// A sound config with a section of each kind, in which the section `section` also has `lines`: `key = value`, with `; `
 /// between several.
 pub(crate) fn config_with(section: &str, lines: &str) -> Result<Config, String> {
-    const BASE: [(&str, &str, &str); 14] = [
+    const BASE: [(&str, &str, &str); 17] = [
         ("node", "[node]", "name = \"web1\"\nadvertise = \"203.0.113.5:7946\""),
         ("cluster", "[cluster]", "name = \"example\"\nkey_file = \"key\""),
         ("governor", "[governor]", ""),
@@ -86,6 +86,9 @@ pub(crate) fn config_with(section: &str, lines: &str) -> Result<Config, String> 
         ("handler", "[[handler]]", "name = \"dns\"\nsource = \"file:dns.wasm\""),
         ("handler.http", "[[handler.http]]", "allow = \"https://api.example.org\""),
         ("handler.http.auth", "[handler.http.auth]", "header = \"X-API-Key\"\nsecret = \"key\""),
+        ("operator", "[operator]", "keys = [\"RWQAAQIDBAUGBwgJCgsMDQ4PEBESExQVFhcYGRobHB0eHyAhIiMkJSYn\"]"),
+        ("operator.http", "[[operator.http]]", "allow = \"https://api.example.org\""),
+        ("operator.http.auth", "[operator.http.auth]", "header = \"X-API-Key\"\nsecret = \"key\""),
     ];
     /// Of these an application's check has one.
     const KINDS: [&str; 4] = ["http", "tcp", "exec", "ttl"];
@@ -96,7 +99,7 @@ pub(crate) fn config_with(section: &str, lines: &str) -> Result<Config, String> 
     let mut text = String::new();
     for (name, header, base) in BASE {
         let is_given = keys.iter().any(|key| name == format!("{section}.{key}"));
-        if is_given || (name == "handler.http.auth" && name != section) {
+        if is_given || (name.ends_with(".auth") && name != section) {
             continue;
         }
         let is_other = |line: &str| {

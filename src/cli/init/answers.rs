@@ -11,6 +11,7 @@ use picored_core::permissions::policy::{port_slip, url_help};
 
 use super::chat::Chat;
 use super::dns::Dns;
+use super::operator::OperatorAnswers;
 use super::text;
 
 /// The port that nodes gossip on.
@@ -47,6 +48,8 @@ pub(super) struct Answers {
     pub(super) page: Option<bool>,
     /// The chat that gets notices.
     pub(super) chat: Option<Chat>,
+    /// The operator's key.
+    pub(super) operator: Option<OperatorAnswers>,
 }
 
 impl Answers {

@@ -10,6 +10,7 @@ mod chat_questions;
 mod dns;
 mod files;
 mod next;
+mod operator;
 mod own_address;
 mod prompt;
 mod questions;
@@ -42,7 +43,7 @@ const CLUSTER: &str = "site";
 ///
 /// Asks for this server's name, its public addresses, another server that runs picored, and what to check. These four
 /// may also be answered by a pipe, a line each. At a terminal it also asks for the size of the site, the DNS provider,
-/// the systemd service, the status page and a chat for notices, and tries each answer at once. An empty line takes the
+/// the systemd service, the status page, a chat for notices and the operator's key, and tries each answer at once. An empty line takes the
 /// default. A question that a flag answers is not asked. Never overwrites a file.
 #[derive(Debug, clap::Args)]
 #[command(
@@ -126,6 +127,12 @@ pub(super) struct Args {
     /// Where the webhook's secret or ntfy's access token is, or will be [default: beside the key; for ntfy, no token]
     #[arg(long, value_name = "FILE", help_heading = "Chat", requires = "chat")]
     chat_secret_file: Option<PathBuf>,
+    /// The public key that may change handlers on all servers, or none [default: asked at a terminal, else none]
+    #[arg(long, value_name = "KEY", help_heading = "Operator")]
+    operator_key: Option<String>,
+    /// The `cluster_id` of the other servers, or none [default on the first server: a random one]
+    #[arg(long, value_name = "ID", help_heading = "Operator", requires = "operator_key")]
+    cluster_id: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -157,6 +164,7 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     let service = if flagged.is_some() { flagged } else { wanted_service(&args, &ask)? };
     answers.page = questions.page()?;
     let (answers, chat_secret) = questions.chat(answers)?;
+    let answers = questions.operator(answers)?;
 
     let group = service.as_ref().map(Service::group).transpose()?;
     let mut files = NewFiles::of_group(group);

@@ -143,6 +143,10 @@ fn flags(args: &Args, answers: &Answers) -> Vec<String> {
     if let Some(witness) = &answers.witness {
         add("--witness", witness);
     }
+    if let Some(operator) = &answers.operator {
+        add("--operator-key", &operator.key);
+        add("--cluster-id", operator.cluster_id.as_deref().unwrap_or(NONE));
+    }
     add("--check", answers.check.as_deref().unwrap_or(NONE));
     add("--chat", answers.chat.as_ref().map_or(NONE, |chat| chat.service.name()));
     if let Some(chat) = &answers.chat {

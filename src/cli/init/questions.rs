@@ -45,6 +45,7 @@ impl Questions<'_> {
             dns: None,
             page: None,
             chat: None,
+            operator: None,
         };
         start.config().map_err(|why| anyhow::anyhow!("the flags make no good config: {why}"))?;
         let answers = self.name(&start)?;

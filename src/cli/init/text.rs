@@ -14,7 +14,8 @@ pub(super) fn config(answers: &Answers) -> String {
     let head =
         format!("# picored on {name}. After a change: `picored check` finds mistakes, `picored reload` applies it.\n");
     let chat = answers.chat.as_ref().map(|chat| format!("\n{}", chat.section())).unwrap_or_default();
-    [head, node(answers), cluster(answers), app, page(answers), dns + &chat].join("\n")
+    let operator = answers.operator.as_ref().map(|operator| operator.section()).unwrap_or_default();
+    [head, node(answers), cluster(answers), app, page(answers), dns + &chat + &operator].join("\n")
 }
 
 fn node(Answers { name, publish, .. }: &Answers) -> String {

@@ -109,3 +109,13 @@ impl Values {
         self.visible = visible;
     }
 }
+
+#[cfg(test)]
+impl Values {
+    /// Writes any entry without a check, as a faulty member could.
+    pub(crate) fn overwrite(&mut self, key: &ValueKey, text: &str) {
+        let write =
+            Write { counter: self.summary.counter + 1, node: "faulty".parse().unwrap(), text: text.parse().ok() };
+        self.merge(&Store { entries: [(key.clone(), write)].into(), ..Store::default() });
+    }
+}

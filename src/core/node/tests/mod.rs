@@ -23,6 +23,7 @@ mod reload;
 mod runner;
 #[cfg(test)]
 pub(crate) mod seeds;
+mod signed_values;
 mod single_scope;
 mod stand_in;
 mod stream;

@@ -11,14 +11,14 @@ use crate::protocol::values::{MAX_TOMBSTONES, MAX_VALUES, Page, Store, Summary};
 use crate::types::event::RunEnd;
 use crate::types::value_status::{ResultState, ValueResult};
 
-fn write(net: &mut Net, slot: usize, key: &str, text: Option<&str>) -> Result<(), ValueError> {
+pub(super) fn write(net: &mut Net, slot: usize, key: &str, text: Option<&str>) -> Result<(), ValueError> {
     let (now, text) = (net.now(), text.map(|text| text.parse().unwrap()));
     let written = net.slots[slot].node.as_mut().unwrap().write_value(now, &key.parse().unwrap(), text);
     net.drain(slot);
     written.map(drop)
 }
 
-fn set(net: &mut Net, slot: usize, text: &str) {
+pub(super) fn set(net: &mut Net, slot: usize, text: &str) {
     write(net, slot, "release", Some(text)).unwrap();
 }
 
@@ -28,7 +28,7 @@ fn saved(net: &Net, slot: usize) -> Option<String> {
 }
 
 /// The values of `release` that the runs on `slot` have read.
-fn deployed(net: &Net, slot: usize) -> Vec<&str> {
+pub(super) fn deployed(net: &Net, slot: usize) -> Vec<&str> {
     let runs = runs_on(net, slot).into_iter();
     runs.map(|(_, run)| run.snapshot.values.get("release").map_or("", |value| value.text.as_str())).collect()
 }
@@ -39,7 +39,7 @@ fn converge(net: &mut Net) {
 }
 
 /// Polls on the first node for two seconds.
-fn results(net: &mut Net) -> Vec<ValueResult> {
+pub(super) fn results(net: &mut Net) -> Vec<ValueResult> {
     let mut poll = || {
         net.run(250);
         let now = net.now();
@@ -212,7 +212,7 @@ fn pull_from_faulty(net: &mut Net, page: impl Fn(u64) -> (Store, bool)) -> u64 {
     node.values.pull(&node.known, now.at);
     let mut count = 0;
     while let Some(Effect::Tell(_, Message::ValuesRequest { request, .. })) = node.values.out.take().pop() {
-        let (Store { floor, entries }, is_last) = page(count);
+        let (Store { floor, entries, .. }, is_last) = page(count);
         let page = Page { request, digest: 7, floor, is_last, entries: entries.into_iter().collect() };
         node.values.on_page(&node.known, now.at, address(1).into(), &peer, page);
         count += 1;
