@@ -183,6 +183,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
     };
     let mut core = Node::new(clock.now(), settings)?;
     core.restore_orders(clock.now(), orders, trust);
+    core.set_value_signers(clock.now(), &config);
     // For the tests of two releases side by side.
     #[cfg(debug_assertions)]
     if std::env::var_os("PICORED_OF_TOMORROW").is_some() {

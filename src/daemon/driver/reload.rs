@@ -198,6 +198,7 @@ impl Driver {
         let running = with_sections(&config, &audit.sections);
         let new = reconfiguration(&config, running.handlers.clone());
         self.node.reconfigure(self.clock.now(), new).map_err(|error| conflict(error.to_string()))?;
+        self.node.set_value_signers(self.clock.now(), &config);
         // A running handler keeps its config. Its next run uses the new one.
         self.prober = prober;
         self.handlers.host().replace_secrets(secrets);

@@ -24,6 +24,7 @@ mod rollouts;
 mod runner;
 #[cfg(test)]
 pub(crate) mod seeds;
+mod signed_values;
 mod single_scope;
 mod stand_in;
 mod stream;
