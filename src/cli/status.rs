@@ -12,7 +12,7 @@ use crate::admin::{Deliveries, NodeStatus, client};
 use crate::daemon::driver::wall;
 use crate::diagnostics::explain::verdict::{self, Level};
 use crate::diagnostics::explain::when::moment;
-use crate::diagnostics::explain::{self, attention};
+use crate::diagnostics::explain::{self, attention, rollouts};
 use crate::telemetry::log::add_line;
 
 /// Show which servers are in DNS, what needs attention, and the state of this server
@@ -32,7 +32,8 @@ use crate::telemetry::log::add_line;
 /// `receipts` (what was written last, by which server, and the DNS `record`), `dns` (the `records` of each DNS handler,
 /// their `ttl`, and any `failure` or `warning`), `absent_handlers`, `problems` (each with `kind`, `since`, `text` and
 /// `remedy`), `certificates` (those that end within 14 days), `foreign` (addresses in DNS records that belong to no
-/// server), `handlers`, `datagrams`, `resident_bytes` and `anonymous_bytes` (null if the system does not report them).
+/// server), `handlers`, `rollouts`, `datagrams`, `resident_bytes` and `anonymous_bytes` (null if the system does not
+/// report them).
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  picored status\n  picored status --check\n  picored status --json | jq '.handlers[] | {name, state, \
@@ -109,9 +110,15 @@ fn text(node: &NodeStatus, deliveries: &Deliveries, now: Wall) -> String {
     }
     for handler in &status.handlers {
         add_line(&mut text, &format!("  {:<10} {}", "handler", of_handler(handler, now)));
+        if let Some(signed) = &handler.signed {
+            add_line(&mut text, &format!("  {:<10} {}", "", rollouts::section(signed)));
+        }
         if let Some(last) = &handler.last {
             add_line(&mut text, &format!("  {:<10} {}", "", last_run(last, now)));
         }
+    }
+    for rollout in &status.rollouts {
+        add_line(&mut text, &format!("  {:<10} {}", "rollout", rollouts::summary(rollout)));
     }
     text
 }

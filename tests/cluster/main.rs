@@ -33,6 +33,7 @@ mod released;
 mod releases;
 mod reload;
 mod restart;
+mod rollouts;
 mod secrets;
 #[path = "../shelf/mod.rs"]
 mod shelf;

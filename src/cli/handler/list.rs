@@ -2,10 +2,11 @@
 
 use std::process::ExitCode;
 
-use picored_core::types::status::{HandlerStatus, PinStatus};
+use picored_core::types::status::{HandlerStatus, PinStatus, RolloutStatus, Status};
 
 use crate::admin::client;
 use crate::cli::client::Daemon;
+use crate::diagnostics::explain::rollouts;
 use crate::telemetry::log::printable;
 
 /// List the handlers of a running daemon, their state and missing rights
@@ -15,8 +16,8 @@ use crate::telemetry::log::printable;
 /// for and the config does not grant.
 ///
 /// Below the table: where a component came from if not from SOURCE, and who signed it; new components that wait for
-/// `picored handler approve`; and the lines that grant missing rights. With --json: an array of objects as in `handlers`
-/// of `picored status --json`.
+/// `picored handler approve`; the lines that grant missing rights; and signed sections and their rollouts. With --json: an
+/// array of objects as in `handlers` of `picored status --json`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored handler list\n  picored handler list --json | jq -r '.[] | \
                         select(.missing != []) | .name'")]
@@ -26,11 +27,11 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let handlers = args.daemon.ask(async |socket| client::handlers(&socket).await)?;
+    let Status { handlers, rollouts, .. } = args.daemon.ask(async |socket| client::status(&socket).await)?.status;
     if args.daemon.json {
         crate::cli::print_json(&handlers)?;
     } else {
-        crate::cli::print(&text(&handlers))?;
+        crate::cli::print(&(text(&handlers) + &orders(&handlers, &rollouts)))?;
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -58,6 +59,15 @@ fn text(handlers: &[HandlerStatus]) -> String {
         }
     }
     text
+}
+
+/// The handlers that have a signed section, and the state of each rollout.
+fn orders(handlers: &[HandlerStatus], all: &[RolloutStatus]) -> String {
+    let sections =
+        handlers.iter().filter_map(|it| Some(format!("{}: {}", it.name, rollouts::section(it.signed.as_ref()?))));
+    let lines = sections.chain(all.iter().map(|rollout| format!("rollout of {}", rollouts::summary(rollout))));
+    let text: String = lines.map(|line| format!("{}\n", printable(&line))).collect();
+    if text.is_empty() { text } else { format!("\n{text}") }
 }
 
 fn row(handler: &HandlerStatus) -> [String; 6] {

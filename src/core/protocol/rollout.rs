@@ -77,10 +77,11 @@ impl Report {
     /// Reads a report, unless it breaks a limit.
     pub(crate) fn decode(mut bytes: &[u8]) -> Option<Self> {
         let report = Self::read(&mut bytes)?;
-        let reasons = report.lines.iter().flat_map(|line| [&line.reason, &line.record.reason]);
+        let is_short = |reason: &String| reason.len() <= MAX_REASON;
         let is_valid = report.lines.len() <= 2 * MAX_ROLLOUTS
             && report.rejected.len() <= MAX_REJECTED
-            && reasons.chain(report.rejected.iter().map(|(_, reason)| reason)).all(|it| it.len() <= MAX_REASON);
+            && report.lines.iter().all(|line| is_short(&line.reason) && is_short(&line.record.reason))
+            && report.rejected.iter().all(|(_, reason)| is_short(reason));
         is_valid.then_some(report)
     }
 

@@ -273,6 +273,7 @@ impl Fuzz {
             release: Release::OWN,
             tags: [("zone".parse().unwrap(), "fra".parse().unwrap())].into(),
             values: Some(picored_core::protocol::values::Summary { digest: sequence, counter: boot }),
+            rollouts: Some(sequence),
             is_stopping: false,
             reasons: Default::default(),
             later: Later::new(&vec![1; self.rng.random_range(0..3)]),

@@ -9,6 +9,7 @@ use picored_core::types::status::{
 use picored_core::types::text::list;
 use picored_core::types::time::Wall;
 
+use super::rollouts;
 use super::when::{day_to_come, moment};
 use crate::admin::Deliveries;
 
@@ -34,6 +35,7 @@ pub(crate) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Fin
     }));
     found.extend(status.certificates.iter().map(|it| certificate(it, &status.node, now)));
     found.extend(status.handlers.iter().flat_map(|handler| of_handler(handler, status)));
+    found.extend(rollouts::findings(status));
     found.extend(status.absent_handlers.iter().map(|handler| absent(handler, &status.node)));
     found.extend(failures(status, deliveries, false, now));
     let has_left = |name: &str| status.members.iter().any(|member| member.name == name && member.state == "left");
@@ -178,7 +180,8 @@ fn of_handler(handler: &HandlerStatus, status: &Status) -> Vec<Finding> {
         let text = format!("{name} asks for {} that it is not granted", super::plural(missing.len(), "right"));
         found.push((text, "`picored handler list` shows the lines that grant them.".into()));
     }
-    found.extend(mismatches.iter().map(|it| mismatch(name, it, status)));
+    let is_explained = |it: &MismatchStatus| rollouts::outsiders(status, name).any(|outsider| outsider.node == it.node);
+    found.extend(mismatches.iter().filter(|it| !is_explained(it)).map(|it| mismatch(name, it, status)));
     found.extend(stand_ins(name, failing.iter().filter(|it| !has_stand_in(status, name, it.scope.as_deref()))));
     found
 }

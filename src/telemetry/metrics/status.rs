@@ -101,6 +101,14 @@ pub(super) fn metrics(status: &Status) -> Vec<Box<dyn Collector>> {
             outcomes.with_label_values(&[name, outcome]).inc_by(count);
         }
     }
+    let phase =
+        gauge("picored_rollout_phase", "1 for the phase of a handler's newest signed order", &["handler", "phase"]);
+    let steps = gauge("picored_rollout_servers", "Servers by their progress with that order", &["handler", "step"]);
+    for rollout in &status.rollouts {
+        let name = rollout.handler.as_str();
+        phase.with_label_values(&[name, rollout.phase.as_str()]).set(1);
+        rollout.nodes.iter().for_each(|node| steps.with_label_values(&[name, node.step.as_str()]).inc());
+    }
     let datagrams = counter(
         "picored_datagrams_total",
         "Gossip messages by fate: sent, accepted, or why they were refused",
@@ -124,6 +132,8 @@ pub(super) fn metrics(status: &Status) -> Vec<Box<dyn Collector>> {
         Box::new(pending),
         Box::new(dead),
         Box::new(outcomes),
+        Box::new(phase),
+        Box::new(steps),
         Box::new(datagrams),
     ]
 }
