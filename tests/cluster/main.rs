@@ -19,10 +19,12 @@ mod handlers;
 mod health;
 mod hostile;
 mod join;
+mod laptop;
 mod lock;
 mod node;
 mod observe;
 mod operator;
+mod operator_key;
 #[path = "../ports/mod.rs"]
 mod ports;
 mod reach;
@@ -42,6 +44,9 @@ mod status;
 #[path = "../handlers/support.rs"]
 mod support;
 mod swaps;
+#[allow(dead_code, reason = "the tests of `init` use the rest")]
+#[path = "../cli/terminal.rs"]
+mod terminal;
 mod three_nodes;
 mod upgrade;
 mod values;

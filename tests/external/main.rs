@@ -10,6 +10,7 @@ mod generated;
 mod init;
 mod notices;
 mod page;
+mod publish_and_roll_out;
 mod recipes;
 mod registry;
 mod route53;
@@ -24,6 +25,8 @@ mod components;
 mod debian_powerdns;
 #[path = "../cluster/handler_command.rs"]
 mod handler_command;
+#[path = "../cluster/laptop.rs"]
+mod laptop;
 #[allow(dead_code)]
 #[path = "../cluster/node.rs"]
 mod node;

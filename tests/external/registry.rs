@@ -34,12 +34,12 @@ const NEEDED: &str = "install Debian's docker-registry and minisign (.ci/install
 /// The repository for all components.
 const REPOSITORY: &str = "acme/told";
 
-fn file(name: &str) -> PathBuf {
+pub(crate) fn file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/tls").join(name)
 }
 
 /// An empty registry, which is removed when it is dropped.
-struct Registry {
+pub(crate) struct Registry {
     process: Child,
     port: u16,
     folder: TempDir,
@@ -53,7 +53,7 @@ impl Drop for Registry {
 }
 
 impl Registry {
-    fn start() -> Self {
+    pub(crate) fn start() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let config = json!({
             "version": 0.1,
@@ -78,7 +78,7 @@ impl Registry {
         Self { process, port: port.expect("it says where it listens"), folder }
     }
 
-    fn reference(&self, tag: &str) -> String {
+    pub(crate) fn reference(&self, tag: &str) -> String {
         format!("oci://127.0.0.1:{}/{REPOSITORY}:{tag}", self.port)
     }
 

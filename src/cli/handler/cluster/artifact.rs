@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use picored_core::config::{Config, Handler, Reference, Registry, Source};
@@ -16,6 +16,17 @@ use crate::registry;
 
 /// The maximum size of a `.minisig` file.
 const MAX_SIGNATURE_BYTES: u64 = 4 << 10;
+
+/// How to reach a registry from a machine without a config.
+#[derive(Debug, Default, clap::Args)]
+pub(super) struct RegistryArgs {
+    /// Fetch without TLS from a registry on this machine
+    #[arg(long, requires = "signed")]
+    plain_http: bool,
+    /// The certificates to trust for the registry, instead of the system's
+    #[arg(long, value_name = "FILE", requires = "signed", conflicts_with = "plain_http")]
+    ca_file: Option<PathBuf>,
+}
 
 /// A component as it is shown, signed and sent.
 pub(super) struct Artifact {
@@ -32,7 +43,7 @@ pub(super) struct Artifact {
 
 impl Artifact {
     /// Reads the component once, so that the bytes that are described are the ones that are signed.
-    pub(super) fn fetch(source: &Source, config: Option<&Config>, plain_http: bool) -> anyhow::Result<Self> {
+    pub(super) fn fetch(source: &Source, config: Option<&Config>, flags: &RegistryArgs) -> anyhow::Result<Self> {
         let folder = Folder::new()?;
         let copy = folder.path().join(match source {
             Source::File(path) => path.file_name().unwrap_or("component".as_ref()),
@@ -54,7 +65,7 @@ impl Artifact {
                 (Target::file_source(Digest::of(&bytes)), None, Some(bytes), Some(name), beside(path)?)
             }
             Source::Oci(reference) => {
-                let rules = rules(reference, config, plain_http)?;
+                let rules = rules(reference, config, flags)?;
                 let (fetched, evidence) = unless_interrupted(async {
                     let fetched = registry::fetch(reference, &rules, MAX_COMPONENT_BYTES, &copy).await?;
                     let evidence = Evidence::collect(&fetched.reference, &rules).await?;
@@ -97,7 +108,7 @@ pub(super) fn held(
 ) -> anyhow::Result<Target> {
     let (source, reference, evidence) = match origin.and_then(|origin| origin.parse::<Reference>().ok()) {
         Some(reference) => {
-            let rules = rules(&reference, config, false)?;
+            let rules = rules(&reference, config, &RegistryArgs::default())?;
             let evidence = unless_interrupted(async { Ok(Evidence::collect(&reference, &rules).await?) })?;
             (Source::Oci(reference), None, evidence)
         }
@@ -107,12 +118,13 @@ pub(super) fn held(
     Ok(Target { section, digest: Some(digest), size, version: version.into(), reference, evidence: Box::new(evidence) })
 }
 
-fn rules(reference: &Reference, config: Option<&Config>, plain_http: bool) -> anyhow::Result<Registry> {
-    if plain_http && !reference.is_on_loopback() {
+fn rules(reference: &Reference, config: Option<&Config>, flags: &RegistryArgs) -> anyhow::Result<Registry> {
+    if flags.plain_http && !reference.is_on_loopback() {
         bail!("--plain-http is only for registries on this machine: on a network, others could answer");
     }
     let rules = config.map_or_else(Registry::unlisted, |config| config.registry(reference));
-    Ok(Registry { plain_http: rules.plain_http || plain_http, ..rules })
+    let ca_file = flags.ca_file.clone().or_else(|| rules.ca_file.clone());
+    Ok(Registry { plain_http: rules.plain_http || flags.plain_http, ca_file, ..rules })
 }
 
 /// The signature that `minisign -S` wrote beside the file, if there is one.

@@ -12,7 +12,7 @@ use picored_core::permissions::wants::{self, Named, WantStatus};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::{ActionName, FileName, HandlerName, SecretName, ValueKey};
 
-use super::artifact::Artifact;
+use super::artifact::{Artifact, RegistryArgs};
 use super::review::gains;
 use crate::handler::{Want, want_status};
 
@@ -56,9 +56,8 @@ pub(in crate::cli::handler) struct SectionArgs {
     /// What an upgrade grants if the new component asks for more [default: asked, unless there is --yes]
     #[arg(long, value_name = "WHICH", requires = "signed", conflicts_with = "section")]
     rights: Option<Rights>,
-    /// Fetch without TLS from a registry on this machine
-    #[arg(long, requires = "signed")]
-    pub(super) plain_http: bool,
+    #[command(flatten)]
+    pub(super) registry: RegistryArgs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]

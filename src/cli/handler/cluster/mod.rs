@@ -100,7 +100,7 @@ impl Session<'_> {
         let written = flags.read_section(name)?;
         let source = source.map(parse).transpose()?.or_else(|| Some(written.as_ref()?.source.clone()));
         let source = source.context("name the component: oci://REGISTRY/REPOSITORY:TAG, a file, or builtin:NAME")?;
-        let artifact = Artifact::fetch(&source, self.config.as_ref(), flags.plain_http)?;
+        let artifact = Artifact::fetch(&source, self.config.as_ref(), &flags.registry)?;
         let section = match written {
             Some(written) => flags.adjust(written, &artifact.source, &self.base.delegated)?,
             None => flags.derive(name, &artifact, &self.base.delegated)?,
@@ -130,7 +130,7 @@ impl Session<'_> {
             // The config's source need not be what runs, and a path in it is one on the server.
             (None, _) => bail!("{} has no signed section yet: name its component, or add --section", self.name),
         };
-        let artifact = Artifact::fetch(&source, self.config.as_ref(), flags.plain_http)?;
+        let artifact = Artifact::fetch(&source, self.config.as_ref(), &flags.registry)?;
         let mut section = flags.adjust(start, &artifact.source, &self.base.delegated)?;
         if !is_written {
             section = flags.widen(section, &artifact, &self.base.delegated, self.args.yes)?;

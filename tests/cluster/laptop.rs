@@ -1,0 +1,73 @@
+//! An operator's computer: it has a private key, but no config and no daemon. Its `ssh` runs the command on this machine.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+
+use crate::node::Node;
+use crate::site::Site;
+
+const SSH: &str = "#!/bin/sh\necho 'Welcome to this server'\nfor last; do :; done\nexec sh -c \"$last\"\n";
+
+pub(crate) struct Laptop {
+    home: PathBuf,
+}
+
+impl Laptop {
+    /// Makes a key at the usual path.
+    pub(crate) fn new(site: &Site, name: &str) -> Self {
+        let laptop = Self { home: site.path(name) };
+        fs::create_dir_all(laptop.path("bin")).unwrap();
+        // Another thread's child process could inherit a descriptor that is open for writing, and make `ssh` busy.
+        let written =
+            Command::new("sh").args(["-c", "printf %s \"$0\" > \"$1\"", SSH]).arg(laptop.path("bin/ssh")).status();
+        assert!(written.unwrap().success());
+        fs::set_permissions(laptop.path("bin/ssh"), PermissionsExt::from_mode(0o755)).unwrap();
+        laptop.keygen(".config/picored/operator.key");
+        laptop
+    }
+
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.home.join(name)
+    }
+
+    pub(crate) fn keygen(&self, file: &str) {
+        let made = self.command(&["keygen", "--signing", "--no-password", "--out", file]).output().unwrap();
+        assert!(made.status.success(), "{made:?}");
+    }
+
+    /// The start of a server's `[operator]` with this laptop's key.
+    pub(crate) fn section(&self) -> String {
+        let public = fs::read_to_string(self.path(".config/picored/operator.key.pub")).unwrap();
+        format!("[operator]\nkeys = [\"{}\"]\ncluster_id = \"prod\"\n", public.lines().last().unwrap())
+    }
+
+    pub(crate) fn command(&self, arguments: &[&str]) -> Command {
+        let program = Path::new(env!("CARGO_BIN_EXE_picored"));
+        let path = format!("{}:{}:/usr/bin:/bin", self.path("bin").display(), program.parent().unwrap().display());
+        let mut command = Command::new(program);
+        command.args(arguments).current_dir(&self.home).env("HOME", &self.home).env("PATH", path).stdin(Stdio::null());
+        command.env_remove("XDG_CONFIG_HOME").env_remove("PICORED_OPERATOR_KEY");
+        command
+    }
+
+    /// The command with these words, which reaches `node` through `ssh`.
+    pub(crate) fn through(&self, node: &Node<'_>, words: &str) -> Command {
+        let mut command = self.command(&words.split(' ').collect::<Vec<_>>());
+        command.args(["--ssh", "root@server", "--socket"]).arg(node.socket());
+        command
+    }
+
+    /// Runs `picored handler WORDS` for the whole cluster, as a script would.
+    pub(crate) fn handler(&self, node: &Node<'_>, words: &str) -> Output {
+        self.through(node, &format!("handler {words} --cluster=test/prod --yes --json")).output().unwrap()
+    }
+
+    /// Like [`Self::handler`], and returns the JSON of a success.
+    pub(crate) fn changes(&self, site: &Site, node: &Node<'_>, words: &str) -> serde_json::Value {
+        let output = self.handler(node, words);
+        assert!(output.status.success(), "{words}: {output:?}{}", site.last_lines());
+        serde_json::from_slice(&output.stdout).unwrap()
+    }
+}

@@ -1,0 +1,92 @@
+//! `--cluster` and `--sign`, typed on a computer that has nothing but the operator's key.
+
+use std::fs;
+
+use crate::components::marked;
+use crate::handler_command::{refused, runs};
+use crate::laptop::Laptop;
+use crate::node::{Node, has_ended};
+use crate::site::{Site, fixture};
+use crate::terminal::Terminal;
+
+/// Two nodes with the handler `own` in their configs, and with more lines of `[operator]` on each.
+async fn cluster<'s>(site: &'s Site, laptop: &Laptop, more: [&str; 2]) -> [Node<'s>; 2] {
+    let setup = |name: &str, more: &str| {
+        let rest = format!(
+            "run_on = \"every\"\nvalues = [\"release\"]\n[action.deploy]\ncommand = [\"/bin/true\"]\n{}{more}",
+            laptop.section()
+        );
+        site.setup(name, "127.0.0.1:0").in_cluster("profile = \"local\"").handler("own", &fixture("ok"), &rest)
+    };
+    let web1 = site.start(&setup("web1", more[0]));
+    let web2 = site.start(&setup("web2", more[1]).seed(web1.address().await));
+    for node in [&web1, &web2] {
+        node.sees(&["web1", "web2"]).await;
+        node.shows_handler("own", "that it is ready", |it| it.state == "ready").await;
+    }
+    [web1, web2]
+}
+
+#[tokio::test]
+async fn handler_is_changed_on_all_servers_from_a_laptop() {
+    let site = Site::new();
+    let laptop = Laptop::new(&site, "laptop");
+    let [web1, web2] = cluster(&site, &laptop, ["actions = [\"deploy\"]", ""]).await;
+    let component = marked("done");
+    fs::write(laptop.path("told.wasm"), &component).unwrap();
+
+    let mut terminal = Terminal::start(&mut laptop.through(&web1, "handler add told told.wasm --cluster --set a=1"));
+    terminal.answer("Sign this", "");
+    let declined = terminal.end();
+    assert!(declined.code == Some(1) && declined.shown.contains("+ a = \"1\""), "{}", declined.shown);
+    assert_eq!(web1.status().await.handlers.len(), 1);
+
+    let add = "add told told.wasm --set a=1 --on app-up";
+    assert_eq!(laptop.changes(&site, &web1, add)["changed"], true);
+    runs(&web2, &component).await;
+    assert_eq!(laptop.changes(&site, &web2, add)["changed"], false);
+    let changed = laptop.changes(&site, &web2, "upgrade told --value release");
+    assert_eq!(changed["gains"], serde_json::json!(["value release"]));
+
+    let stranger = Laptop::new(&site, "stranger");
+    let unnamed = laptop.through(&web1, "handler remove told --cluster --yes").output().unwrap();
+    let misnamed = laptop.through(&web1, "handler remove told --cluster=test --yes").output().unwrap();
+    for (output, part) in [
+        (unnamed, "--cluster=test/prod"),
+        (misnamed, "not in test:"),
+        (stranger.handler(&web1, "remove told"), "which is not in `keys`"),
+        (laptop.handler(&web1, "upgrade own told.wasm"), "--yes cannot check the section"),
+        (
+            laptop.handler(&web2, "upgrade told --action deploy"),
+            "nothing was signed: the action `deploy` is not delegated",
+        ),
+        // web1 delegates it, and web2 decides for itself.
+        (laptop.handler(&web1, "upgrade told --action deploy"), "nothing has changed"),
+    ] {
+        assert!(refused(&output).contains(part), "{part}: {output:?}");
+    }
+
+    laptop.changes(&site, &web1, "remove own");
+    web2.shows("only told", |status| (status.handlers.len() == 1).then_some(())).await;
+    laptop.changes(&site, &web1, "rollback own --to-config");
+    web2.shows_handler("own", "that it is back", |it| it.state == "ready").await;
+}
+
+#[tokio::test]
+async fn server_acts_only_on_signed_values() {
+    let site = Site::new();
+    let laptop = Laptop::new(&site, "laptop");
+    let [web1, web2] = cluster(&site, &laptop, ["", "signed_values = [\"release\"]"]).await;
+    let signed = laptop.through(&web1, "set release v1 --sign=test/prod --wait").output().unwrap();
+    assert!(signed.status.success(), "{signed:?}");
+    web2.logs("a run", 1, |line| has_ended(line, "own")).await;
+
+    let (code, _, error) = web2.told(&["set", "release", "v2"]).await;
+    assert!(code == Some(1) && error.contains("add --sign"), "{error}");
+    let (code, _, error) = web1.told(&["set", "release", "v2", "--wait"]).await;
+    assert!(code == Some(1) && error.contains("failed on web2"), "{error}");
+    let (_, listed, warning) = web2.told(&["get"]).await;
+    assert!(listed.lines().count() == 2 && warning.contains("handlers ignore release"), "{listed}{warning}");
+    let elsewhere = laptop.through(&web1, "unset release --sign=test").output().unwrap();
+    assert!(refused(&elsewhere).contains("the cluster test/prod"), "{elsewhere:?}");
+}
