@@ -47,6 +47,7 @@ mod swaps;
 #[allow(dead_code, reason = "the tests of `init` use the rest")]
 #[path = "../cli/terminal.rs"]
 mod terminal;
+mod sync;
 mod three_nodes;
 mod upgrade;
 mod values;

@@ -11,6 +11,7 @@ mod init;
 mod notices;
 mod page;
 mod publish_and_roll_out;
+mod publish;
 mod recipes;
 mod registry;
 mod route53;

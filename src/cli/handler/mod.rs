@@ -10,10 +10,12 @@ mod language;
 mod lint;
 mod list;
 mod new;
+mod publish;
 mod remove;
 mod rollback;
 mod run;
 mod section;
+mod sync;
 mod test;
 mod upgrade;
 mod verify;
@@ -45,12 +47,14 @@ enum Verb {
     Approve(approve::Args),
     Rollback(rollback::Args),
     Remove(remove::Args),
+    Sync(sync::Args),
     Inspect(inspect::Args),
     Verify(verify::Args),
     Run(run::Args),
     New(new::Args),
     Build(build::Args),
     Test(test::Args),
+    Publish(publish::Args),
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
@@ -61,12 +65,14 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         Verb::Approve(args) => approve::run(args),
         Verb::Rollback(args) => rollback::run(args),
         Verb::Remove(args) => remove::run(args),
+        Verb::Sync(args) => sync::run(args),
         Verb::Inspect(args) => inspect::run(args),
         Verb::Verify(args) => verify::run(args),
         Verb::Run(args) => run::run(args),
         Verb::New(args) => new::run(args),
         Verb::Build(args) => build::run(args),
         Verb::Test(args) => test::run(args),
+        Verb::Publish(args) => publish::run(args),
     }
 }
 
