@@ -44,10 +44,10 @@ mod status;
 #[path = "../handlers/support.rs"]
 mod support;
 mod swaps;
+mod sync;
 #[allow(dead_code, reason = "the tests of `init` use the rest")]
 #[path = "../cli/terminal.rs"]
 mod terminal;
-mod sync;
 mod three_nodes;
 mod upgrade;
 mod values;

@@ -44,6 +44,8 @@ impl Dispatcher {
                 pinned: book.and_then(|book| book.pinned.as_deref().cloned()),
                 held: book.and_then(|book| book.held.as_deref().cloned()),
                 lock: book.map(|book| book.lock.clone()).unwrap_or_default(),
+                // The shell knows where a section comes from.
+                signed: None,
                 upgrade: book.and_then(|book| book.upgrade.clone()),
                 pending: self.ledger.pending(&handler.name),
                 dead: self.ledger.dead().iter().filter(|letter| letter.handler == handler.name).count(),

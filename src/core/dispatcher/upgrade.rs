@@ -86,7 +86,7 @@ impl Dispatcher {
         book.rejection.follows_until = (takeover == Takeover::Upgrade).then(|| now.at + MAX_FOLLOW_TIME);
         let outcome = match takeover {
             Takeover::Load => None,
-            Takeover::Upgrade => Some("upgraded"),
+            Takeover::Upgrade | Takeover::Rollout => Some("upgraded"),
             Takeover::Rollback => Some("rolled-back"),
         };
         if let Some(outcome) = outcome {

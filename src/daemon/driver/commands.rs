@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use picored_core::node::{BeatError, Held, HoldError, Input, Maintenance, ManualError, Notice, ValueError};
-use picored_core::protocol::values::ValueSignature;
 use picored_core::permissions::lock::Consent;
+use picored_core::protocol::values::ValueSignature;
 use picored_core::types::event::{DeliveryId, EventKind, RunEnd};
 use picored_core::types::name::{AppName, HandlerName, HoldName, NodeName, ValueKey};
 use picored_core::types::tag::Text;
@@ -25,6 +25,7 @@ impl Driver {
         match call {
             AnyCall::Node(call) => self.node_command(call),
             AnyCall::Handler(call) => self.handler_command(call),
+            AnyCall::Rollout(call) => self.rollout_command(call),
             AnyCall::Value(call) => self.value_command(call),
         }
     }
@@ -215,7 +216,7 @@ impl Driver {
 
     /// Replies once the node's state is persisted, so that a confirmed command survives a restart. Does not block the
     /// loop.
-    fn reply_when_persisted<T: Send + 'static>(&mut self, result: Result<T, Refusal>, reply: Reply<T>) {
+    pub(super) fn reply_when_persisted<T: Send + 'static>(&mut self, result: Result<T, Refusal>, reply: Reply<T>) {
         self.do_outputs();
         let written = self.state.written();
         tokio::spawn(async move {

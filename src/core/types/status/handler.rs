@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::SignedStatus;
+
 /// One handler on this node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct HandlerStatus {
@@ -28,6 +30,9 @@ pub struct HandlerStatus {
     /// What else the lock says about the component.
     #[serde(flatten)]
     pub lock: LockStatus,
+    /// Set if its section comes from a signed order, and not from the config.
+    #[serde(default)]
+    pub signed: Option<SignedStatus>,
     /// How the last upgrade or rollback since the start went.
     pub upgrade: Option<LastUpgrade>,
     /// Rights that it asks for and that the config does not grant; it is refused what needs them.
