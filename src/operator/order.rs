@@ -165,9 +165,9 @@ impl SignedOrder {
         String::from(self.clone()).into_bytes()
     }
 
-    /// Identifies the order, whoever signed it.
+    /// The SHA-256 of those bytes.
     pub fn id(&self) -> Digest {
-        Digest::of(self.payload.as_bytes())
+        Digest::of(&self.to_bytes())
     }
 
     /// Returns the order if a key in the config's `[operator]` signed it for the config's cluster. The caller compares

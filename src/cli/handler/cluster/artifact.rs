@@ -112,7 +112,11 @@ pub(super) fn held(
             let evidence = unless_interrupted(async { Ok(Evidence::collect(&reference, &rules).await?) })?;
             (Source::Oci(reference), None, evidence)
         }
-        None => (Target::file_source(digest), origin.map(str::to_owned), Evidence::default()),
+        None => {
+            // The path is the server's, so the signature is only found if this command runs there.
+            let evidence = origin.and_then(|origin| beside(Path::new(origin.strip_prefix("file:")?)).ok());
+            (Target::file_source(digest), origin.map(str::to_owned), evidence.unwrap_or_default())
+        }
     };
     let (section, version) = (Handler { source, ..section }.to_section(), says.rsplit(' ').next().unwrap_or_default());
     Ok(Target { section, digest: Some(digest), size, version: version.into(), reference, evidence: Box::new(evidence) })

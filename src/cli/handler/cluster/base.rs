@@ -28,6 +28,8 @@ pub(super) struct Base {
     pub(super) version: Option<String>,
     /// Whether the goals and the section come from a verified order or from this machine's config.
     pub(super) is_trusted: bool,
+    /// Whether the order in force needs another key than the operator's own. Signing it again then changes something.
+    pub(super) has_other_signer: bool,
     /// What the server's config delegates. Each node enforces its own, so a lie gains nothing.
     pub(super) delegated: Operator,
     /// The size and origin of a component that waits for approval.
@@ -57,10 +59,12 @@ impl Base {
         let mut keys = vec![own_key.clone()];
         keys.extend(config.iter().flat_map(|config| config.operator.keys.iter().cloned()));
         let (mut current, mut previous, mut failed, mut is_trusted) = (Goal::Config, None, None, true);
+        let mut has_other_signer = false;
         if let Some(signed) = reported.order.map(SignedOrder::try_from).transpose()? {
             let order = signed.unverified()?;
             ensure!(order.handler == *name, "the server reports an order for {} instead of {name}", order.handler);
             is_trusted = signed.verify_with(&keys, &cluster).is_ok();
+            has_other_signer = signed.verify_with(&keys[..1], &cluster).is_err();
             (current, previous) = (normalized(order.goal)?, order.fallback.map(normalized).transpose()?);
             if is_rolled_back && let Some(fallback) = previous.take() {
                 failed = Some(std::mem::replace(&mut current, fallback));
@@ -88,6 +92,7 @@ impl Base {
             section,
             version,
             is_trusted,
+            has_other_signer,
             delegated,
             held_size,
             held_reference,

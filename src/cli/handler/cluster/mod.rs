@@ -14,7 +14,7 @@ use std::io::{self, BufRead, IsTerminal};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use picored_core::config::{Config, Handler, Source};
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
@@ -203,7 +203,7 @@ impl Session<'_> {
 
     fn carry_out(&self, goal: Goal, fallback: Option<Goal>, artifact: Option<&Artifact>) -> anyhow::Result<ExitCode> {
         let Self { args, json, name, base, server, .. } = self;
-        if goal == base.current && base.is_trusted {
+        if goal == base.current && !base.has_other_signer {
             return progress::unchanged(server, name, *json);
         }
         if fallback.as_ref().and_then(Goal::target).is_some() {
@@ -223,6 +223,7 @@ impl Session<'_> {
         let signed = order.sign(|bytes, comment| self.key.sign(bytes, comment))?;
         let component = artifact.map(Artifact::bytes).unwrap_or_default();
         let first = server.ask(async |socket| client::submit(socket, name, &signed.to_bytes(), component).await)?;
+        ensure!(first.order == signed.id(), "the server reports another order than the one that was signed");
         let last = progress::follow(server, first, args.timeout, review.runs_at_once)?;
         progress::report(&order, &review, &last, *json)
     }
