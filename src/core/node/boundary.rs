@@ -29,7 +29,8 @@ use crate::types::name::{AppName, ClusterName, HandlerName, HoldName, NodeName, 
 use crate::types::rollout::{Task, TaskEnd};
 use crate::types::snapshot::Snapshot;
 use crate::types::status::{
-    Evidence, HeldStatus, LeaderStatus, MissingAsk, NameClaimStatus, Phase, PinStatus, ProblemStatus, RenewedStatus,
+    Evidence, HeldStatus, LeaderStatus, LockStatus, MissingAsk, NameClaimStatus, Phase, PinStatus, ProblemStatus,
+    RenewedStatus,
 };
 use crate::types::tag::{Tags, Text};
 use crate::types::time::Wall;
@@ -206,6 +207,8 @@ pub enum Input {
         pinned: Option<Box<PinStatus>>,
         /// The component that waits for an operator's approval.
         held: Option<Box<HeldStatus>>,
+        /// The rest.
+        lock: Box<LockStatus>,
     },
     /// A version of a handler takes over: every run that starts from now on uses it.
     HandlerReady {

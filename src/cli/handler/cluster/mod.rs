@@ -14,7 +14,7 @@ use std::io::{self, BufRead, IsTerminal};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use picored_core::config::{Config, Handler, Source};
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
@@ -100,7 +100,7 @@ impl Session<'_> {
         let written = flags.read_section(name)?;
         let source = source.map(parse).transpose()?.or_else(|| Some(written.as_ref()?.source.clone()));
         let source = source.context("name the component: oci://REGISTRY/REPOSITORY:TAG, a file, or builtin:NAME")?;
-        let artifact = Artifact::fetch(&source, self.config.as_ref(), flags.plain_http)?;
+        let artifact = Artifact::fetch(&source, self.config.as_ref(), &flags.registry)?;
         let section = match written {
             Some(written) => flags.adjust(written, &artifact.source, &self.base.delegated)?,
             None => flags.derive(name, &artifact, &self.base.delegated)?,
@@ -130,7 +130,7 @@ impl Session<'_> {
             // The config's source need not be what runs, and a path in it is one on the server.
             (None, _) => bail!("{} has no signed section yet: name its component, or add --section", self.name),
         };
-        let artifact = Artifact::fetch(&source, self.config.as_ref(), flags.plain_http)?;
+        let artifact = Artifact::fetch(&source, self.config.as_ref(), &flags.registry)?;
         let mut section = flags.adjust(start, &artifact.source, &self.base.delegated)?;
         if !is_written {
             section = flags.widen(section, &artifact, &self.base.delegated, self.args.yes)?;
@@ -203,7 +203,7 @@ impl Session<'_> {
 
     fn carry_out(&self, goal: Goal, fallback: Option<Goal>, artifact: Option<&Artifact>) -> anyhow::Result<ExitCode> {
         let Self { args, json, name, base, server, .. } = self;
-        if goal == base.current && base.is_trusted {
+        if goal == base.current && !base.has_other_signer {
             return progress::unchanged(server, name, *json);
         }
         if fallback.as_ref().and_then(Goal::target).is_some() {
@@ -223,6 +223,7 @@ impl Session<'_> {
         let signed = order.sign(|bytes, comment| self.key.sign(bytes, comment))?;
         let component = artifact.map(Artifact::bytes).unwrap_or_default();
         let first = server.ask(async |socket| client::submit(socket, name, &signed.to_bytes(), component).await)?;
+        ensure!(first.order == signed.id(), "the server reports another order than the one that was signed");
         let last = progress::follow(server, first, args.timeout, review.runs_at_once)?;
         progress::report(&order, &review, &last, *json)
     }
