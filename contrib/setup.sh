@@ -1,6 +1,6 @@
 # Part of the scripts of both packages: contrib/package puts it in the place of their line `# setup.sh`.
 
-# The service's user, and the folder for the cluster's key.
+# The service's user, the folder for the cluster's key, and the one for drop-ins.
 make_user() {
     if ! getent passwd picored > /dev/null; then
         group=--user-group
@@ -9,6 +9,7 @@ make_user() {
         useradd --system $group --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin picored
     fi
     [ -d /etc/picored ] || install -d -m 750 -g picored /etc/picored
+    [ -d /etc/picored.d ] || install -d -m 755 /etc/picored.d
 }
 
 # A restart leaves DNS as it is. To stop and start the service would take this server out for a moment.

@@ -19,9 +19,9 @@ use super::command::{self, Runnable};
 use super::file::{self, Target};
 use super::lock::Lock;
 use super::protocol::{MAX_MESSAGE_LEN, Request, Response};
-use super::trust::Trust;
+use super::trust::{Symlinks, Trust};
 use super::{Error, ErrorKind};
-use crate::storage::config_file;
+use crate::storage::config_file::{self, DropIns, Sources};
 use crate::sys::accounts;
 
 /// The time that a caller has to send its whole request.
@@ -134,11 +134,24 @@ fn read_request(input: BorrowedFd<'_>) -> Result<Request, Error> {
         .map_err(|error| Error::failed(format!("invalid request: {:.200}", error.to_string())))
 }
 
+/// Root reads only files that no other user can change. The drop-in directory is verified before it is listed, because
+/// adding or removing a file changes the config too.
 fn read_config(settings: &Settings) -> Result<Config, Error> {
-    if geteuid().is_root() {
-        Trust::own().verify_file(&settings.config_file).map_err(|error| error.context("cannot trust the config"))?;
+    let failed = |error: anyhow::Error| Error::failed(format!("{error:#}"));
+    let untrusted = |error: Error| error.context("cannot trust the config");
+    let path = &settings.config_file;
+    if !geteuid().is_root() {
+        return config_file::read(path).map_err(failed);
     }
-    config_file::read(&settings.config_file).map_err(|error| Error::failed(format!("{error:#}")))
+    let trust = Trust::own();
+    trust.verify_file(path).map_err(untrusted)?;
+    let mut drop_ins = DropIns::default();
+    if let Some(directory) = DropIns::find_directory(path).map_err(failed)? {
+        trust.open_directory(&directory, Symlinks::Follow).map_err(untrusted)?;
+        drop_ins = DropIns::list(&directory).map_err(failed)?;
+    }
+    drop_ins.paths.iter().try_for_each(|path| trust.verify_file(path)).map_err(untrusted)?;
+    Sources::read_with(path, drop_ins).and_then(|sources| sources.config()).map_err(failed)
 }
 
 /// Waits for the lock. Waiters are not served in order, so a request whose caller has gone is abandoned: it could undo

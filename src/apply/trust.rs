@@ -2,7 +2,7 @@
 //!
 //! A path is walked from the root, one descriptor at a time, and the kernel follows no symlink. Once every step has
 //! passed, only trusted users can change where the path leads, so it is safe to use by name as well. Called for the
-//! config, the lock directory, commands and the directories of managed files.
+//! config and its drop-ins, the lock directory, commands and the directories of managed files.
 
 use std::ffi::{OsStr, OsString};
 use std::os::fd::OwnedFd;

@@ -15,13 +15,14 @@ use crate::checks::Prober;
 use crate::handler::{self, LoadError, Secrets};
 use crate::net::tls::Tls;
 use crate::registry;
-use crate::storage::config_file;
+use crate::storage::config_file::{self, Sources};
 use crate::storage::state_dir::{self, StateDir};
 use crate::sys::small_file;
+use crate::telemetry::log::add_line;
 
 /// Read a config as the daemon would, and say all that is wrong with it
 ///
-/// Looks at the files that the config names as well (keys, CA certificates, handlers from files, the state directory). So
+/// Lists the drop-ins. Looks at the files that the config names as well (keys, CA certificates, handlers from files, the state directory). So
 /// run it as the user that the daemon runs as, or as root: then it becomes the owner of the state directory. Compiles
 /// each handler and tries it without a network, to warn about what it would refuse. Asks the URL of each HTTP check once,
 /// and warns if it only redirects. Looks up the names in `seeds`. Changes nothing. Where a daemon runs,
@@ -35,7 +36,8 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let config = config_file::read(&args.config)?;
+    let sources = Sources::read(&args.config)?;
+    let config = sources.config()?;
     if let Some(code) = as_the_daemons_user(&config, &args.config) {
         return Ok(code);
     }
@@ -45,7 +47,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         bail!("the config {} is well formed but cannot be used\n{problems}", args.config.display());
     }
     super::warn(&super::handler::doubts(&config));
-    super::print(&summary(&config))?;
+    super::print(&(summary(&config) + &drop_ins(&sources)))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -89,9 +91,7 @@ fn surroundings(config: &Config) -> Vec<String> {
     if let Err(error) = StateDir::check(&config.node.state_dir) {
         problems.push(error.to_string());
     }
-    if let Some(path) = &config.cluster.key_file
-        && let Err(error) = state_dir::read_key(path)
-    {
+    if let Err(error) = state_dir::cluster_keys(config.cluster.key_file.as_deref()) {
         problems.push(error.to_string());
     }
     match Secrets::read(&config.secrets, &config.handlers) {
@@ -137,6 +137,22 @@ fn summary(config: &Config) -> String {
     );
     summary.extend(config.apps.iter().filter_map(pace));
     summary
+}
+
+/// A line for each entry of the drop-in directory, with the keys of the main file that it overrides.
+fn drop_ins(Sources { files, ignored, .. }: &Sources) -> String {
+    let (mut text, main) = (String::new(), files[0].keys());
+    for file in &files[1..] {
+        // An application's name only says which one is meant.
+        let is_override = |key: &Vec<String>| main.contains(key) && !(key[0] == "app" && key[2..] == ["name"]);
+        let keys: Vec<_> = file.keys().into_iter().filter(is_override).map(|key| key.join(".")).collect();
+        let overrides = if keys.is_empty() { String::new() } else { format!(", overrides {}", keys.join(", ")) };
+        add_line(&mut text, &format!("drop-in {}: read{overrides}", file.name));
+    }
+    for path in ignored {
+        add_line(&mut text, &format!("drop-in {}: ignored, because it is hidden or not named *.toml", path.display()));
+    }
+    text
 }
 
 /// How fast an application is known to be down.

@@ -18,11 +18,12 @@ use crate::telemetry::log::printable;
 /// are the applications of a running server, each with its health and the addresses that it publishes. With
 /// --verbose also why a server is suspected or down: which servers it did not answer, and since when.
 ///
-/// While a new release is being installed, RELEASE shows what each server runs. TAGS appears if a server has tags; those
-/// of an application follow it in brackets.
+/// While a new release is being installed, RELEASE shows what each server runs. While the cluster key is being rotated,
+/// KEYS shows the fingerprints of each server's keys; it sends with the first. TAGS appears if a server has tags; those of
+/// an application follow it in brackets.
 ///
-/// With --json: an array of objects with `name`, `address`, `state`, `generation`, `release`, `protocol`, `tags`, `apps`
-/// (each with `name`, `state`, `publish`, `port`, `tags`, `unreached_by`, `observed_down` and, if known, `since`, when it
+/// With --json: an array of objects with `name`, `address`, `state`, `generation`, `release`, `protocol`, `keys`, `tags`,
+/// `apps` (each with `name`, `state`, `publish`, `port`, `tags`, `unreached_by`, `observed_down` and, if known, `since`, when it
 /// came up or went down), and `evidence` if a server is suspected or down.
 #[derive(Debug, clap::Args)]
 #[command(
@@ -80,13 +81,24 @@ fn table(members: &[MemberStatus]) -> String {
     let releases: BTreeSet<_> =
         members.iter().filter(|member| is_there(member)).filter_map(|it| it.release.as_ref()).collect();
     let has_tags = members.iter().any(|member| !member.tags.is_empty());
-    let header = ["NAME", "ADDRESS", "STATE", "RELEASE", "GENERATION", "APPS", "TAGS"];
-    let is_shown = [true, true, true, releases.len() > 1, true, true, has_tags];
+    let keys = members.iter().filter(|member| member.state != "left").flat_map(|member| &member.keys);
+    let is_rotating = keys.collect::<BTreeSet<_>>().len() > 1;
+    let header = ["NAME", "ADDRESS", "STATE", "RELEASE", "KEYS", "GENERATION", "APPS", "TAGS"];
+    let is_shown = [true, true, true, releases.len() > 1, is_rotating, true, true, has_tags];
     let rows = members.iter().map(|member| {
         // What a member said before it went is no news of its applications.
         let apps = member.apps.iter().filter(|_| is_there(member)).map(app).collect::<Vec<_>>().join(", ");
-        let MemberStatus { name, address, state, release, generation, .. } = member.clone();
-        [name, address, state, release.unwrap_or_default(), generation.to_string(), apps, tags(&member.tags)]
+        let MemberStatus { name, address, state, release, keys, generation, .. } = member.clone();
+        [
+            name,
+            address,
+            state,
+            release.unwrap_or_default(),
+            keys.join(","),
+            generation.to_string(),
+            apps,
+            tags(&member.tags),
+        ]
     });
     super::table_with_columns(header, is_shown, rows)
 }

@@ -14,6 +14,7 @@ mod forget;
 mod handler;
 mod hold;
 mod init;
+mod join_script;
 mod keygen;
 mod leave;
 mod maintenance;
@@ -71,6 +72,7 @@ enum Verb {
     #[command(about = "Watch a cluster of three servers fail and recover, on this machine only")]
     Demo(crate::demo::DemoArgs),
     Init(Box<init::Args>),
+    JoinScript(join_script::Args),
     Check(check::Args),
     Keygen(keygen::Args),
     Members(members::Args),
@@ -154,6 +156,7 @@ fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
         Verb::Handler(args) => handler::run(&args),
         Verb::Sim(args) => sim::run(&args),
         Verb::Init(args) => init::run(*args),
+        Verb::JoinScript(args) => join_script::run(&args),
         Verb::Completions(args) => completions::run(&args, &mut command()),
         Verb::Man(man::Args {}) => man::run(command()),
         Verb::CompileComponent => Ok(crate::handler::load::compile::child_main()),

@@ -9,8 +9,9 @@ use crate::admin::{Reload, Reloaded};
 
 /// Apply a changed config to the running daemon
 ///
-/// The daemon reads the file that it was started with again. It applies all changes or none: a file with an error changes
-/// nothing, and neither does a key that needs a restart. If a handler's file holds another component, the old one keeps
+/// The daemon reads its config, the drop-in files and the cluster's key file again. It applies all changes or none: a file
+/// with an error changes nothing, and neither does a setting that needs a restart, or a cluster key that would cut this
+/// server off. If a handler's file holds another component, the old one keeps
 /// running until you approve the new one; `picored handler list` shows how. SIGHUP does the same, with the answer in the
 /// log.
 ///

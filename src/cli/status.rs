@@ -133,6 +133,8 @@ fn figures(node: &NodeStatus, now: Wall) -> Vec<(&'static str, String)> {
         ("leader", leader.as_ref().map_or("none".into(), |it| of_leader(it, now))),
         ("datagrams", counts(datagrams)),
     ];
+    let own = members.iter().find(|member| member.name == *name && !member.keys.is_empty());
+    figures.extend(own.map(|own| ("key", own.keys.join(", also accepts "))));
     figures.extend(witness.iter().map(|witness| ("witness", format!("{}, {}", witness.address, witness.state))));
     figures.extend(renewed.iter().map(|renewed| ("renewed", format!("{}: {renewed}", moment(&renewed.time, now)))));
     figures

@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use picored_core::config::{Config, DEFAULT_ADMIN_SOCKET};
 use picored_core::node::{Node, Settings};
-use picored_core::protocol::envelope::ClusterKey;
 use ring::rand::{SecureRandom, SystemRandom};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -83,10 +82,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
     });
     let secrets = read_secrets(&config)?;
     let Config { node, cluster, apps, handlers, governor, metrics: metrics_address, web, .. } = &config;
-    let key = match &cluster.key_file {
-        Some(path) => ClusterKey::new(state_dir::read_key(path)?),
-        None => ClusterKey::none(),
-    };
+    let keys = state_dir::cluster_keys(cluster.key_file.as_deref())?;
     let state = StateDir::open(&node.state_dir)?;
     let boot = state.next_generation(wall().0);
     let metrics = Metrics::default();
@@ -148,7 +144,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
     let settings = Settings {
         name: node.name.clone(),
         cluster: cluster.name.clone(),
-        key,
+        keys,
         boot,
         advertise,
         seeds: cluster.seeds.clone(),

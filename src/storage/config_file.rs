@@ -1,16 +1,22 @@
-//! Reads a config file or a case file, for CLI commands and for a reload. The core validates the text. Relative paths
-//! are resolved against the current directory.
+//! Reads a config with its drop-in files, or a case file, for CLI commands and for a reload. The core merges and validates
+//! the texts. Relative paths in them are resolved against the current directory, whichever file has them.
+//!
+//! The drop-ins of `NAME.toml` are the files `NAME.d/*.toml`. A drop-in or a directory that exists but cannot be read is
+//! an error: a partial config could be valid, and mean something else.
 
-use std::fs::File;
-use std::io::Read;
-use std::path::Path;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use picored_core::config::case::Cases;
-use picored_core::config::{Config, ConfigErrors, MAX_TEXT_LEN};
+use picored_core::config::{Config, ConfigErrors, ConfigFile, MAX_TEXT_LEN};
 
 /// The default for `--config`, and where `picored init` writes the config.
 pub(crate) const USUAL: &str = "/etc/picored.toml";
+/// The maximum number of entries in the drop-in directory, including ignored ones.
+const MAX_ENTRIES: usize = 256;
 
 /// The config at the usual path, if there is one.
 pub(crate) fn usual() -> anyhow::Result<Option<Config>> {
@@ -20,15 +26,124 @@ pub(crate) fn usual() -> anyhow::Result<Option<Config>> {
 
 /// Returns the validated config, or all of its errors.
 pub(crate) fn read(path: &Path) -> anyhow::Result<Config> {
-    parsed("config", path, Config::parse)
+    Sources::read(path)?.config()
 }
 
 /// Returns the validated cases, or all of their errors.
 pub(crate) fn read_cases(path: &Path) -> anyhow::Result<Cases> {
-    parsed("case file", path, Cases::parse)
+    let text = read_text("case file", path)?;
+    Cases::parse(&text).map_err(|errors| anyhow::anyhow!("the case file {} cannot be used\n{errors}", path.display()))
 }
 
-fn parsed<T>(what: &str, path: &Path, parse: fn(&str) -> Result<T, ConfigErrors>) -> anyhow::Result<T> {
+/// The texts of one config.
+#[derive(Clone, Debug)]
+pub(crate) struct Sources {
+    /// The main file, then the drop-ins.
+    pub(crate) paths: Vec<PathBuf>,
+    /// Their texts, in the same order.
+    pub(crate) files: Vec<ConfigFile>,
+    /// The entries of the drop-in directory that are not read.
+    pub(crate) ignored: Vec<PathBuf>,
+}
+
+impl Sources {
+    /// Reads the config at `path` and its drop-ins.
+    pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
+        let drop_ins = DropIns::find_directory(path)?.map(|directory| DropIns::list(&directory)).transpose()?;
+        Self::read_with(path, drop_ins.unwrap_or_default())
+    }
+
+    /// Reads the config at `path` and exactly these drop-ins.
+    pub(crate) fn read_with(path: &Path, DropIns { paths, ignored }: DropIns) -> anyhow::Result<Self> {
+        let file = |path: &Path, text| ConfigFile { name: path.display().to_string(), text };
+        let mut files = vec![file(path, read_text("config", path)?)];
+        for drop_in in &paths {
+            // Opening a FIFO would block.
+            let is_other = fs::metadata(drop_in).is_ok_and(|found| !found.is_file());
+            ensure!(!is_other, "the drop-in {} is not a regular file: rename or remove it", drop_in.display());
+            files.push(file(drop_in, read_text("drop-in", drop_in)?));
+            ensure!(
+                files.iter().map(|file| file.text.len()).sum::<usize>() <= MAX_TEXT_LEN,
+                "the config {} and its drop-ins up to {} are larger than {} KiB together",
+                path.display(),
+                drop_in.display(),
+                MAX_TEXT_LEN / 1024
+            );
+        }
+        Ok(Self { paths: [path.to_owned()].into_iter().chain(paths).collect(), files, ignored })
+    }
+
+    /// Merges and validates the texts, for this machine.
+    pub(crate) fn parse(&self) -> Result<Config, ConfigErrors> {
+        Config::from_files(&self.files, &rustix::system::uname().nodename().to_string_lossy())
+    }
+
+    /// Like [`Self::parse`], with an error that names the config.
+    pub(crate) fn config(&self) -> anyhow::Result<Config> {
+        self.parse().map_err(|errors| anyhow::anyhow!("the config {} cannot be used\n{errors}", self.files[0].name))
+    }
+}
+
+/// The entries of a drop-in directory, sorted by name.
+#[derive(Debug, Default)]
+pub(crate) struct DropIns {
+    /// The files to read.
+    pub(crate) paths: Vec<PathBuf>,
+    ignored: Vec<PathBuf>,
+}
+
+impl DropIns {
+    /// Where the drop-ins of the config at `path` belong.
+    pub(crate) fn directory_of(path: &Path) -> PathBuf {
+        path.with_extension("d")
+    }
+
+    /// The drop-in directory of the config at `path`, if there is one.
+    pub(crate) fn find_directory(path: &Path) -> anyhow::Result<Option<PathBuf>> {
+        let directory = Self::directory_of(path);
+        let entry = match fs::symlink_metadata(&directory) {
+            Ok(entry) if entry.is_dir() || entry.is_symlink() => entry,
+            Ok(_) => return Ok(None),
+            // If the config itself is out of reach too, reading it gives the better message.
+            Err(error) if error.kind() == io::ErrorKind::NotFound || !path.exists() => return Ok(None),
+            Err(error) => return Err(error).with_context(|| unreadable(&directory)),
+        };
+        // In a shared directory such as /tmp, anybody could have created it.
+        let parent = fs::metadata(directory.with_file_name(".")).with_context(|| unreadable(&directory))?;
+        let owners = [0, rustix::process::geteuid().as_raw(), fs::metadata(path).map_or(0, |config| config.uid())];
+        ensure!(
+            parent.mode() & 0o002 == 0 || owners.contains(&entry.uid()),
+            "the drop-in directory {} belongs to user id {}, who does not own the config: remove it, or move the config",
+            directory.display(),
+            entry.uid()
+        );
+        Ok(Some(directory))
+    }
+
+    /// Lists `directory`. Hidden files and other extensions are ignored, which covers what editors and package managers
+    /// leave behind: `.a.toml.swp`, `.#a.toml`, `a.toml~`, `a.toml.dpkg-old`, `a.toml.rpmnew`.
+    pub(crate) fn list(directory: &Path) -> anyhow::Result<Self> {
+        let entries = fs::read_dir(directory).and_then(|entries| {
+            entries.take(MAX_ENTRIES + 1).map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()
+        });
+        let mut entries = entries.with_context(|| unreadable(directory))?;
+        if entries.len() > MAX_ENTRIES {
+            bail!("the drop-in directory {} has more than {MAX_ENTRIES} entries: remove some", directory.display());
+        }
+        entries.sort();
+        let (paths, ignored) = entries.into_iter().partition(|path| {
+            let name = path.file_name().unwrap_or_default().as_encoded_bytes();
+            name.ends_with(b".toml") && !name.starts_with(b".")
+        });
+        Ok(Self { paths, ignored })
+    }
+}
+
+fn unreadable(directory: &Path) -> String {
+    format!("cannot read the drop-in directory {}", directory.display())
+}
+
+fn read_text(what: &str, path: &Path) -> anyhow::Result<String> {
     let shown = path.display();
     let mut bytes = Vec::new();
     File::open(path).and_then(|file| file.take(MAX_TEXT_LEN as u64 + 1).read_to_end(&mut bytes)).with_context(
@@ -40,6 +155,5 @@ fn parsed<T>(what: &str, path: &Path, parse: fn(&str) -> Result<T, ConfigErrors>
     if bytes.len() > MAX_TEXT_LEN {
         bail!("the {what} {shown} is larger than {} KiB: is it the right file?", MAX_TEXT_LEN / 1024);
     }
-    let text = String::from_utf8(bytes).with_context(|| format!("the {what} {shown} is not UTF-8 text"))?;
-    parse(&text).map_err(|errors| anyhow::anyhow!("the {what} {shown} cannot be used\n{errors}"))
+    String::from_utf8(bytes).with_context(|| format!("the {what} {shown} is not UTF-8 text"))
 }

@@ -5,8 +5,10 @@
 
 mod apply;
 mod check;
+mod drop_ins;
 mod handler;
 mod init;
+mod join_script;
 mod keygen;
 mod node;
 mod project;

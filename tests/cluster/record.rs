@@ -23,9 +23,9 @@ use crate::node::{Line, holds, is, on_a_full_disk};
 use crate::site::{Setup, Site, fixture, free_address};
 use crate::website::Website;
 
-const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
-const KEY: &str = "the-api-key-of-the-zone";
-const RECORD: &str = "www.example.org.";
+pub(crate) const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
+pub(crate) const KEY: &str = "the-api-key-of-the-zone";
+pub(crate) const RECORD: &str = "www.example.org.";
 
 /// A name for a second node that would be the runner if both nodes had the same config.
 fn second_name(first: &str) -> String {
@@ -38,7 +38,7 @@ fn second_name(first: &str) -> String {
 }
 
 /// Adds the handler that writes the record with this TTL, and another handler with the component of fixture `other`.
-fn handlers(setup: Setup, api: &str, key: &Path, ttl: u32, other: &str) -> Setup {
+pub(crate) fn handlers(setup: Setup, api: &str, key: &Path, ttl: u32, other: &str) -> Setup {
     let dns = Path::new(env!("CARGO_MANIFEST_DIR")).join("handlers-wasm/dist/dns-powerdns.wasm");
     let more = format!(
         "apps = [\"ww*\"]\n[handler.config]\napi = \"{api}\"\nzone = \"example.org.\"\nrecord = \"{RECORD}\"\nttl = {ttl}\n\
@@ -60,7 +60,7 @@ fn shown(status: &Status) -> Vec<(&str, Vec<(&str, &str)>)> {
 }
 
 /// Starts a DNS server with an API, and returns the API's URL.
-async fn provider() -> (Arc<Zone>, String) {
+pub(crate) async fn provider() -> (Arc<Zone>, String) {
     let zone = Arc::new(Zone::new("example.org.", [127, 0, 0, 1].into()).unwrap());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -70,7 +70,7 @@ async fn provider() -> (Arc<Zone>, String) {
 }
 
 /// Writes a secret into a file.
-fn secret(site: &Site, name: &str, key: &str) -> PathBuf {
+pub(crate) fn secret(site: &Site, name: &str, key: &str) -> PathBuf {
     let path = site.path(name);
     fs::write(&path, key).unwrap();
     fs::set_permissions(&path, Permissions::from_mode(0o600)).unwrap();

@@ -10,15 +10,15 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
-use picored_core::config::Config;
+use picored_core::config::ConfigFile;
 use picored_core::types::name::HandlerName;
 
-use crate::storage::config_file::{self, USUAL};
+use crate::storage::config_file::{Sources, USUAL};
 
 /// Remove a handler's section from the config
 ///
-/// The rest of the file stays as it is. Run `picored reload` afterwards: the daemon then stops the handler and forgets its
-/// pinned component.
+/// The section may be in a drop-in. The rest of its file stays as it is. Run `picored reload` afterwards: the daemon then
+/// stops the handler and forgets its pinned component.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored handler remove dns && picored reload")]
 pub(super) struct Args {
@@ -30,15 +30,16 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(Args { name, config: path }: &Args) -> anyhow::Result<ExitCode> {
-    let mut config = config_file::read(path)?;
-    let Some(index) = config.handlers.iter().position(|handler| handler.name == *name) else {
-        bail!("{} has no handler {name}", path.display());
-    };
-    config.handlers.remove(index);
-    let text = fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+    let mut sources = Sources::read(path)?;
+    let mut config = sources.config()?;
+    let found = sources.files.iter().enumerate().find_map(|(file, it)| Some((file, position(it, name)?)));
+    let Some((file, index)) = found else { bail!("{} has no handler {name}", path.display()) };
+    config.handlers.retain(|handler| handler.name != *name);
+    let path = &sources.paths[file];
     let by_hand = "remove the section by hand";
-    let rest = without(&text, index).with_context(|| format!("{}: {by_hand}", path.display()))?;
-    match Config::parse(&rest) {
+    let rest = without(&sources.files[file].text, index).with_context(|| format!("{}: {by_hand}", path.display()))?;
+    sources.files[file].text.clone_from(&rest);
+    match sources.parse() {
         Ok(left) if left == config => {}
         Ok(_) => bail!("without the lines of {name}, {} would mean something else: {by_hand}", path.display()),
         Err(errors) => {
@@ -48,6 +49,13 @@ pub(super) fn run(Args { name, config: path }: &Args) -> anyhow::Result<ExitCode
     replace(path, &rest).with_context(|| format!("cannot write {}", path.display()))?;
     crate::cli::print(&format!("removed {name} from {}. Run `picored reload` to stop it\n", path.display()))?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// How many handlers come before the handler `name` in `file`, if the file has it.
+fn position(file: &ConfigFile, name: &HandlerName) -> Option<usize> {
+    let is_handler_name =
+        |key: &Vec<String>| matches!(&key[..], [section, _, key] if section == "handler" && key == "name");
+    file.keys().into_iter().filter(is_handler_name).position(|key| key[1] == name.as_str())
 }
 
 /// The text without the handler at `index`, as a config has them in the order of its text: without its section and its

@@ -141,7 +141,7 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     check_folder(&args.out)?;
     let has_key = !is_free(&args.key);
     if has_key {
-        state_dir::read_key(&args.key)?;
+        state_dir::cluster_keys(Some(&args.key))?;
     }
     let flagged = match args.service {
         Some(Choice::Yes) => Some(Service::of_this_program().map_err(|why| anyhow::anyhow!("--service: {why}"))?),

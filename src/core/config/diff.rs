@@ -33,7 +33,7 @@ pub struct Change {
     /// What happens to it.
     pub change: Kind,
     /// The changed keys, sorted, if it stays. A key of `[handler.config]` is `config.KEY`. `component` means that an
-    /// unchanged source has a new component.
+    /// unchanged source has a new component, and `keys` that the cluster's key file holds other keys.
     pub keys: Vec<String>,
 }
 
@@ -110,6 +110,18 @@ impl Plan {
     /// Whether the plan cannot be applied to a running node.
     pub fn needs_restart(&self) -> bool {
         !self.restart.is_empty()
+    }
+
+    /// Records that the key file holds other keys, which [`diff`] cannot see.
+    pub fn add_changed_keys(&mut self) {
+        let cluster = self.changes.iter().position(|it| it.what == Subject::Cluster).unwrap_or_else(|| {
+            let at = self.changes.iter().take_while(|it| it.what != Subject::Governor).count();
+            let change = Change { what: Subject::Cluster, name: None, change: Kind::Changed, keys: Vec::new() };
+            self.changes.insert(at, change);
+            at
+        });
+        self.changes[cluster].keys.push("keys".to_owned());
+        self.changes[cluster].keys.sort();
     }
 }
 

@@ -6,6 +6,7 @@
 use std::fmt;
 use std::ops::Range;
 
+use super::files::{ConfigFile, file_at};
 use crate::types::redact::{masked, without_passwords};
 
 /// The maximum length of an excerpt, in characters.
@@ -16,6 +17,8 @@ const LEAD: usize = 30;
 /// One mistake.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigError {
+    /// The file's name, if the config has several.
+    pub file: Option<String>,
     /// The line, counted from 1.
     pub line: usize,
     /// The column in characters, counted from 1.
@@ -37,7 +40,10 @@ struct Excerpt {
 
 impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { line, column, message, help, excerpt } = self;
+        let Self { file, line, column, message, help, excerpt } = self;
+        if let Some(file) = file {
+            write!(f, "{file}, ")?;
+        }
         writeln!(f, "line {line}, column {column}: {message}")?;
         writeln!(f, "{line:>5} | {}", excerpt.text)?;
         writeln!(f, "      | {:before$}{:^<marked$}", "", "", before = excerpt.before, marked = excerpt.marked)?;
@@ -133,12 +139,30 @@ impl Findings {
     }
 
     /// The value, or all mistakes if there are any.
-    pub(super) fn finish<T>(mut self, text: &str, value: Result<T, Reported>) -> Result<T, ConfigErrors> {
+    pub(super) fn finish<T>(self, text: &str, value: Result<T, Reported>) -> Result<T, ConfigErrors> {
+        self.finish_with(value, |finding| finding.locate(text))
+    }
+
+    /// The same for places that count through several `files`.
+    pub(super) fn finish_files<T>(self, files: &[ConfigFile], value: Result<T, Reported>) -> Result<T, ConfigErrors> {
+        self.finish_with(value, |finding| {
+            let Some((offset, file)) = file_at(files, finding.place.start) else { return finding.locate("") };
+            let place = finding.place.start - offset..finding.place.end.saturating_sub(offset);
+            let error = Finding { place, ..finding }.locate(&file.text);
+            ConfigError { file: (files.len() > 1).then(|| file.name.clone()), ..error }
+        })
+    }
+
+    fn finish_with<T>(
+        mut self,
+        value: Result<T, Reported>,
+        locate: impl Fn(Finding) -> ConfigError,
+    ) -> Result<T, ConfigErrors> {
         match value {
             Ok(value) if self.0.is_empty() => Ok(value),
             _ => {
                 self.0.sort_by_key(|finding| finding.place.start);
-                Err(ConfigErrors(self.0.into_iter().map(|finding| finding.locate(text)).collect()))
+                Err(ConfigErrors(self.0.into_iter().map(locate).collect()))
             }
         }
     }
@@ -155,6 +179,7 @@ impl Finding {
         let secret = (self.is_secret && start < end).then(|| start - line_start..end - line_start);
         let excerpt = Excerpt::of(&masked(line_text, secret), column, text[start..end].chars().count());
         ConfigError {
+            file: None,
             line,
             column,
             message: without_passwords(&self.message),

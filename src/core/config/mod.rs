@@ -1,14 +1,15 @@
 //! The checked config, from which the rest of the program is built. Every value is in range and has its own type, so no
 //! caller checks it again.
 //!
-//! The text is read in two steps. `raw` gives the shape of the file, with the place of each value. `validate` turns it
-//! into these types, or into errors that name line, column and remedy. All defaults are in `validate`.
+//! `files` merges the main file with its drop-ins, and `raw` gives the shape of the result, with the place of each value.
+//! `validate` turns it into these types, or into errors that name line, column and remedy. All defaults are in `validate`.
 
 mod advice;
 pub mod case;
 pub mod diff;
 mod digest;
 mod error;
+mod files;
 mod managed;
 mod pattern;
 mod raw;
@@ -30,6 +31,7 @@ use crate::types::tag::Tags;
 
 pub use self::validate::{CASE_SECTIONS, DEFAULT_ADMIN_SOCKET, MAX_FLAP_HOLD, SECTIONS, Spoken, parse_duration};
 pub use error::{ConfigError, ConfigErrors};
+pub use files::ConfigFile;
 pub use managed::{Action, Command, Content, MAX_ACTIONS, MAX_FILES, ManagedFile};
 pub use pattern::{Pattern, matches};
 pub use reference::{Reference, ReferenceError, Registry, SignatureScheme, Signers};
@@ -88,9 +90,19 @@ impl Config {
     ///
     /// Every mistake in the text, or every syntax error if it is not valid TOML.
     pub fn parse(text: &str) -> Result<Self, ConfigErrors> {
+        Self::read(&[ConfigFile { name: String::new(), text: text.to_owned() }], None)
+    }
+
+    /// Like [`Self::parse`], for a main file that is followed by its drop-ins. `node.name` defaults to `host_name` up to
+    /// its first dot.
+    pub fn from_files(files: &[ConfigFile], host_name: &str) -> Result<Self, ConfigErrors> {
+        Self::read(files, Some(host_name))
+    }
+
+    fn read(files: &[ConfigFile], host_name: Option<&str>) -> Result<Self, ConfigErrors> {
         let mut findings = error::Findings::default();
-        let config = validate::config(text, &mut findings);
-        findings.finish(text, config)
+        let config = validate::config(files, host_name, &mut findings);
+        findings.finish_files(files, config)
     }
 
     /// The rules for components from the registry of `reference`: those of the section with the longest prefix. If that

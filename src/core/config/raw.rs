@@ -10,6 +10,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::advice::{self, all_meant, did_you_mean, literal, meant};
 use super::error::{Findings, Reported, all};
+use super::files::shifted;
 use super::validate::SECTIONS;
 use crate::permissions::policy::quoted;
 
@@ -27,6 +28,15 @@ pub(super) struct Table<'t> {
 
 /// Reads `text` as TOML.
 pub(super) fn document<'t>(text: &'t str, findings: &mut Findings) -> Result<Spanned<DeTable<'t>>, Reported> {
+    document_at(text, 0, findings)
+}
+
+/// Reads one of several files, whose errors are reported from `offset` on. The places in the result start at 0.
+pub(super) fn document_at<'t>(
+    text: &'t str,
+    offset: usize,
+    findings: &mut Findings,
+) -> Result<Spanned<DeTable<'t>>, Reported> {
     let (table, errors) = DeTable::parse_recoverable(text);
     // One mistake often causes others on its line, so only the first is reported.
     let mut last_line = None;
@@ -38,7 +48,7 @@ pub(super) fn document<'t>(text: &'t str, findings: &mut Findings) -> Result<Spa
             continue;
         }
         let (message, help) = syntax(error.message(), text.lines().nth(line).unwrap_or_default());
-        outcome = Err(findings.report(place, message, help));
+        outcome = Err(findings.report(shifted(place, offset), message, help));
     }
     outcome
 }

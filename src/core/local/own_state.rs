@@ -64,6 +64,7 @@ impl Local {
             handlers: Vec::new(),
             failing: Vec::new(),
             values: None,
+            keys: Some(known.settings.keys.fingerprints()).filter(|keys| !keys.primary.is_of_no_key()),
             holding: Self::holding_tags(known),
             sees_down: self.sees_down_tags(),
             release: Release::OWN,

@@ -14,8 +14,9 @@ use crate::dispatcher::agreement::Difference;
 use crate::dispatcher::ledger::Delivery;
 use crate::dispatcher::stored_delivery::StoredDelivery;
 use crate::dispatcher::versions::Takeover;
-use crate::protocol::envelope::{ClusterKey, Refusal};
+use crate::protocol::envelope::Refusal;
 use crate::protocol::identity::Place;
+use crate::protocol::keys::Keyring;
 use crate::protocol::node_state::{AppState, MAX_NODE_STATE};
 use crate::protocol::receipt::Receipt;
 use crate::protocol::reports::Notified;
@@ -46,8 +47,8 @@ pub struct Settings {
     pub name: NodeName,
     /// The cluster's name.
     pub cluster: ClusterName,
-    /// The cluster's key.
-    pub key: ClusterKey,
+    /// The cluster's keys.
+    pub keys: Keyring,
     /// Higher than at any start before, and on the disk before the first datagram is sent.
     pub boot: u64,
     /// The address that other nodes dial.

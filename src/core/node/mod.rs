@@ -20,6 +20,7 @@
 
 pub(crate) mod boundary;
 pub(crate) mod effect;
+mod keys;
 mod orders;
 mod reconfigure;
 mod restart;
@@ -46,6 +47,7 @@ use crate::types::time::{Instant, Now, TimerQueue};
 use crate::values::Values;
 
 pub use self::boundary::{Input, Invocation, Notice, Output, OwnedAddresses, Settings, SettingsError};
+pub use self::keys::KeyImpact;
 pub use self::reconfigure::Reconfiguration;
 pub use crate::dispatcher::ManualError;
 pub use crate::local::{BeatError, ForgetError, Held, HoldError, Maintained, Maintenance, NoSuchApp};

@@ -6,6 +6,7 @@ use super::Node;
 use crate::cluster::view::{Member, MemberApp};
 use crate::local::Local;
 use crate::protocol::envelope::VERSION;
+use crate::protocol::keys::Fingerprints;
 use crate::protocol::node_state::{AppState, ShortDigest};
 use crate::protocol::receipt::MAX_AGE;
 use crate::types::name::{AppName, NodeName};
@@ -34,6 +35,7 @@ impl Node {
             evidence: self.known.evidence(self.known.seen, name).filter(|_| member.state != MemberState::Left),
             agreed: self.election.agreed_on(&self.known, name, member),
             tags: self.known.node_states.get(name).map(|record| record.tags.clone()).unwrap_or_default(),
+            keys: self.key_status(name),
             apps: member.apps.keys().map(|app| self.app_status(name, member, app)).collect(),
         });
         let holds = self.known.view.all_apps().flat_map(|app| {
@@ -76,6 +78,11 @@ impl Node {
     /// The members that count for the majority although this node has not seen them since it started.
     pub(super) fn unseen(&self) -> BTreeSet<&NodeName> {
         self.peers.unseen().iter().map(|(name, _)| name).chain(self.election.unseen_voters(&self.known)).collect()
+    }
+
+    fn key_status(&self, member: &NodeName) -> Vec<String> {
+        let keys = self.known.node_states.get(member).and_then(|record| record.keys);
+        keys.into_iter().flat_map(Fingerprints::iter).map(|key| key.to_string()).collect()
     }
 
     /// The state of an application of `member`.

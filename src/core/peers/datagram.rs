@@ -14,7 +14,8 @@ use crate::cluster::known::Known;
 use crate::membership::ablation::Safeguard;
 use crate::node::boundary::{Notice, Output};
 use crate::node::effect::Effect;
-use crate::protocol::envelope::{MAX_DATAGRAM, Refusal};
+use crate::protocol::envelope::{Cluster, MAX_DATAGRAM, Refusal};
+use crate::protocol::keys::Keyring;
 use crate::protocol::message::Message;
 use crate::protocol::replay::{Boot, Opened};
 use crate::protocol::route::{Connection, Route};
@@ -30,6 +31,16 @@ impl Peers {
         for (to, data) in known.membership.take_sends() {
             self.send(to.address, &Message::Gossip(data));
         }
+    }
+
+    /// Seals and opens with `keys` from the next message on, over UDP and on connections that are already open.
+    pub(crate) fn replace_keys(&mut self, known: &mut Known, keys: Keyring) {
+        if !known.settings.keys.fingerprints().iter().all(|old| keys.fingerprints().accepts(old)) {
+            self.contacts.forget_strangers();
+        }
+        self.keys = Cluster::new(known.settings.cluster.clone(), keys.clone());
+        self.sealer.rekey(&self.keys);
+        known.settings.keys = keys;
     }
 
     fn count(&mut self, what: &'static str) -> u64 {

@@ -123,7 +123,7 @@ impl Peers {
     }
 
     pub(crate) fn new(now: Instant, settings: &Settings, rng: StdRng) -> Self {
-        let keys = Cluster::new(settings.cluster.clone(), settings.key.clone());
+        let keys = Cluster::new(settings.cluster.clone(), settings.keys.clone());
         Self {
             sealer: Sealer::new(&keys, &settings.name, settings.boot),
             keys,

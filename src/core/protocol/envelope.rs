@@ -2,7 +2,7 @@
 //! or write it.
 //!
 //! ```text
-//! version 1 | cluster 4 | key id 4 | boot 8 | counter 8 | name length 1 | name | ciphertext | tag 16
+//! version 1 | cluster 4 | fingerprint 4 | boot 8 | counter 8 | name length 1 | name | ciphertext | tag 16
 //! ```
 //!
 //! Integers are big-endian. The header before the ciphertext is authenticated with it. Each boot of each node has its
@@ -12,14 +12,19 @@
 //! made durable before the first datagram. A sliding window refuses replays (RFC 4303, section 3.4.3), and a lower boot
 //! than the known one is refused. Wall clocks are not compared.
 //!
+//! The fingerprint says from which of the cluster's keys the boot's key is derived. A boot has one counter and one window
+//! for all of them, so a change of keys, even back to an earlier one, neither repeats a nonce nor admits a replay.
+//!
 //! This module proves who wrote a datagram. For unknown senders it does not prove that the datagram is new; that takes
 //! a challenge, see [`crate::protocol::replay`].
 
 use std::ops::RangeInclusive;
 
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
-use ring::{digest, hkdf};
+use ring::digest;
 
+pub use crate::protocol::keys::ClusterKey;
+use crate::protocol::keys::{Fingerprint, Keyring};
 use crate::types::name::{ClusterName, MAX_LEN, NodeName};
 
 /// The first byte of every datagram, and of every frame after its length: the newest version of the protocol that the
@@ -39,65 +44,6 @@ const TAG: usize = 16;
 /// The number of bytes that the envelope adds to a payload sent by `name`.
 pub fn overhead(name: &NodeName) -> usize {
     FIXED + name.as_str().len() + TAG
-}
-
-/// The cluster's shared secret.
-#[derive(Clone)]
-pub struct ClusterKey([u8; 32]);
-
-impl ClusterKey {
-    /// A key of 32 random bytes.
-    pub const fn new(bytes: [u8; 32]) -> Self {
-        Self(bytes)
-    }
-
-    /// The key of a cluster that has none. It is public: it keeps the format the same, but protects nothing. Only for
-    /// loopback.
-    pub fn none() -> Self {
-        let digest = digest::digest(&digest::SHA256, b"picored: no key");
-        Self(digest.as_ref().try_into().expect("SHA-256 has 32 bytes"))
-    }
-
-    fn derive(&self, parts: &[&[u8]]) -> hkdf::Prk {
-        let salt = hkdf::Salt::new(hkdf::HKDF_SHA256, b"picored envelope 1");
-        let mut out = [0; 32];
-        salt.extract(&self.0)
-            .expand(parts, hkdf::HKDF_SHA256)
-            .and_then(|okm| okm.fill(&mut out))
-            .expect("one block of HKDF is within its limit");
-        hkdf::Prk::new_less_safe(hkdf::HKDF_SHA256, &out)
-    }
-
-    fn id(&self) -> [u8; 4] {
-        let mut id = [0; 4];
-        self.derive(&[b"key id"])
-            .expand(&[b""], Four)
-            .and_then(|okm| okm.fill(&mut id))
-            .expect("four bytes are within HKDF's limit");
-        id
-    }
-
-    fn boot_key(&self, cluster: &ClusterName, name: &NodeName, boot: u64) -> LessSafeKey {
-        let (cluster, name) = (cluster.as_str().as_bytes(), name.as_str().as_bytes());
-        // The lengths make (ab, c) and (a, bc) different.
-        let lengths = [cluster.len() as u8, name.len() as u8];
-        let prk = self.derive(&[b"boot", &lengths, cluster, name, &boot.to_be_bytes()]);
-        let okm = prk.expand(&[b""], &CHACHA20_POLY1305).expect("a key is within HKDF's limit");
-        LessSafeKey::new(UnboundKey::from(okm))
-    }
-}
-
-impl std::fmt::Debug for ClusterKey {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("ClusterKey(..)")
-    }
-}
-
-struct Four;
-impl hkdf::KeyType for Four {
-    fn len(&self) -> usize {
-        4
-    }
 }
 
 /// Why a datagram was refused. Each reason is counted under its word.
@@ -161,32 +107,30 @@ impl Refusal {
 #[derive(Debug)]
 pub struct Cluster {
     name: ClusterName,
-    key: ClusterKey,
+    keys: Keyring,
     tag: [u8; 4],
-    key_id: [u8; 4],
 }
 
 impl Cluster {
-    /// The cluster `name` with its `key`.
-    pub fn new(name: ClusterName, key: ClusterKey) -> Self {
+    /// The cluster `name` with its `keys`.
+    pub fn new(name: ClusterName, keys: impl Into<Keyring>) -> Self {
         let hash = digest::digest(&digest::SHA256, name.as_str().as_bytes());
         let tag = hash.as_ref()[..4].try_into().expect("SHA-256 has more than 4 bytes");
-        let key_id = key.id();
-        Self { name, key, tag, key_id }
+        Self { name, keys: keys.into(), tag }
     }
 
-    /// The key with which `name` seals since `boot`.
+    /// The key with which `name` seals since `boot`, if it has the same primary key.
     pub fn boot_key(&self, name: &NodeName, boot: u64) -> BootKey {
-        BootKey(self.key.boot_key(&self.name, name, boot))
+        BootKey::derive(self.keys.primary(), &self.name, name, boot)
     }
 
     /// Reads the header of a datagram, which is not encrypted. Nothing in it is proven yet.
-    pub fn read<'a>(&self, datagram: &'a [u8]) -> Result<Envelope<'a>, Refusal> {
+    pub fn read<'a>(&'a self, datagram: &'a [u8]) -> Result<Envelope<'a>, Refusal> {
         self.read_within(datagram, MAX_DATAGRAM)
     }
 
     /// The same for a datagram or frame of at most `at_most` bytes.
-    pub fn read_within<'a>(&self, datagram: &'a [u8], at_most: usize) -> Result<Envelope<'a>, Refusal> {
+    pub fn read_within<'a>(&'a self, datagram: &'a [u8], at_most: usize) -> Result<Envelope<'a>, Refusal> {
         if datagram.first().is_some_and(|version| !UNDERSTOOD.contains(version)) {
             return Err(Refusal::Version);
         }
@@ -202,15 +146,15 @@ impl Cluster {
         if header[1..5] != self.tag {
             return Err(Refusal::Cluster);
         }
-        if header[5..9] != self.key_id {
-            return Err(Refusal::Key);
-        }
+        let key = self.keys.find(Fingerprint(header[5..9].try_into().expect("four bytes"))).ok_or(Refusal::Key)?;
         let sender = std::str::from_utf8(&header[FIXED..]).ok().and_then(|name| NodeName::new(name).ok());
         Ok(Envelope {
             version: header[0],
             sender: sender.ok_or(Refusal::Name)?,
             boot: u64::from_be_bytes(header[9..17].try_into().expect("eight bytes")),
             counter: u64::from_be_bytes(header[17..25].try_into().expect("eight bytes")),
+            cluster: &self.name,
+            key,
             header,
             sealed,
         })
@@ -228,16 +172,38 @@ pub struct Envelope<'a> {
     pub boot: u64,
     /// The sender's counter.
     pub counter: u64,
+    cluster: &'a ClusterName,
+    key: &'a ClusterKey,
     header: &'a [u8],
     sealed: &'a [u8],
 }
 
 impl Envelope<'_> {
+    /// Derives the key with which the header claims to be sealed.
+    pub fn boot_key(&self) -> BootKey {
+        BootKey::derive(self.key, self.cluster, &self.sender, self.boot)
+    }
+
+    /// Whether the header names the cluster key from which `key` is derived.
+    pub fn has_source_of(&self, key: &BootKey) -> bool {
+        key.source == self.key.fingerprint()
+    }
+
+    /// Opens the envelope with `cached`, the key of the sender's previous one in this boot. If the sender has changed to
+    /// another cluster key, and the seal is valid, `cached` is replaced.
+    pub fn open_cached(&self, cached: &mut BootKey) -> Result<Vec<u8>, Refusal> {
+        if self.has_source_of(cached) {
+            return self.open(cached);
+        }
+        let key = self.boot_key();
+        self.open(&key).inspect(|_| *cached = key)
+    }
+
     /// Checks the seal with the sender's key and returns the payload.
     pub fn open(&self, key: &BootKey) -> Result<Vec<u8>, Refusal> {
         let mut buffer = self.sealed.to_vec();
         let plain = key
-            .0
+            .cipher
             .open_in_place(nonce(self.counter), Aad::from(self.header), &mut buffer)
             .map_err(|_| Refusal::Forged)?
             .len();
@@ -247,7 +213,22 @@ impl Envelope<'_> {
 }
 
 /// One boot's key.
-pub struct BootKey(LessSafeKey);
+pub struct BootKey {
+    cipher: LessSafeKey,
+    /// The cluster key from which it is derived.
+    source: Fingerprint,
+}
+
+impl BootKey {
+    fn derive(key: &ClusterKey, cluster: &ClusterName, name: &NodeName, boot: u64) -> Self {
+        let (cluster, name) = (cluster.as_str().as_bytes(), name.as_str().as_bytes());
+        // The lengths make (ab, c) and (a, bc) different.
+        let lengths = [cluster.len() as u8, name.len() as u8];
+        let prk = key.derive(&[b"boot", &lengths, cluster, name, &boot.to_be_bytes()]);
+        let okm = prk.expand(&[b""], &CHACHA20_POLY1305).expect("a key is within HKDF's limit");
+        Self { cipher: LessSafeKey::new(UnboundKey::from(okm)), source: key.fingerprint() }
+    }
+}
 
 impl std::fmt::Debug for BootKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -275,12 +256,21 @@ impl Sealer {
         let mut header = Vec::with_capacity(FIXED + name.as_str().len());
         header.push(VERSION);
         header.extend(cluster.tag);
-        header.extend(cluster.key_id);
+        header.extend(cluster.keys.primary().fingerprint().0);
         header.extend(boot.to_be_bytes());
         header.extend([0; 8]);
         header.push(name.as_str().len() as u8);
         header.extend(name.as_str().as_bytes());
         Self { header, key: cluster.boot_key(name, boot), counter: 0 }
+    }
+
+    /// Seals with the primary key of `cluster` from now on. The counter goes on, because that key may have been used
+    /// before in this boot.
+    pub fn rekey(&mut self, cluster: &Cluster) {
+        let name = std::str::from_utf8(&self.header[FIXED..]).ok().and_then(|name| NodeName::new(name).ok());
+        let boot = u64::from_be_bytes(self.header[9..17].try_into().expect("eight bytes"));
+        self.key = cluster.boot_key(&name.expect("the header was written from a name"), boot);
+        self.header[5..9].copy_from_slice(&self.key.source.0);
     }
 
     /// Claims to speak this version.
@@ -297,7 +287,7 @@ impl Sealer {
         out[17..25].copy_from_slice(&self.counter.to_be_bytes());
         out.extend(payload);
         let (header, text) = out.split_at_mut(self.header.len());
-        let tag = self.key.0.seal_in_place_separate_tag(nonce(self.counter), Aad::from(header), text);
+        let tag = self.key.cipher.seal_in_place_separate_tag(nonce(self.counter), Aad::from(header), text);
         out.extend(tag.expect("a datagram is far below the cipher's limit").as_ref());
         out
     }
@@ -390,6 +380,18 @@ mod tests {
         let envelope = ours.read(&datagram).unwrap();
         assert_eq!(envelope.open(&ours.boot_key(&name("web1"), 8)).unwrap_err(), Refusal::Forged);
         assert_eq!(envelope.open(&ours.boot_key(&name("web2"), 7)).unwrap_err(), Refusal::Forged);
+    }
+
+    #[test]
+    fn returning_to_an_earlier_key_repeats_no_nonce() {
+        let (first, second) = (cluster("example", 1), cluster("example", 2));
+        let mut sealer = Sealer::new(&first, &name("web1"), 7);
+        for (counter, cluster) in (1..).zip([&first, &second, &first]) {
+            sealer.rekey(cluster);
+            let datagram = sealer.seal(b"x");
+            let envelope = cluster.read(&datagram).unwrap();
+            assert_eq!((envelope.counter, envelope.open(&envelope.boot_key())), (counter, Ok(b"x".to_vec())));
+        }
     }
 
     #[test]

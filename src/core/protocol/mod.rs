@@ -3,6 +3,7 @@
 pub mod broadcast;
 pub mod envelope;
 pub mod identity;
+pub mod keys;
 pub mod message;
 pub mod node_state;
 pub mod reasons;

@@ -13,6 +13,7 @@ use ring::digest;
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::identity::Identity;
+use crate::protocol::keys::Fingerprints;
 use crate::protocol::reasons::Reasons;
 use crate::protocol::values::Summary;
 use crate::protocol::wire::{self, Later};
@@ -23,7 +24,7 @@ use crate::types::tag::Tags;
 /// The maximum length of a broadcast in bytes, so that it fits into one datagram with foca's header.
 pub const MAX_BROADCAST: usize = 820;
 /// The maximum length of a whole record in bytes, so that it fits into one frame with everything around it.
-pub const MAX_NODE_STATE: usize = (15 << 10) + VALUES_BYTES + 1 + Reasons::MAX_SIZE;
+pub const MAX_NODE_STATE: usize = (15 << 10) + VALUES_BYTES + KEYS_BYTES + 1 + Reasons::MAX_SIZE;
 /// The maximum number of failing scopes and handlers that a record names.
 pub const MAX_FAILING: usize = 8;
 /// The maximum number of applications and members that an operator can hold on one node.
@@ -34,6 +35,8 @@ pub const MAX_SEES_DOWN: usize = 4;
 const HANDLER_BYTES: usize = 13;
 /// The maximum size of the summary of values in a record, with the empty list of tags before it.
 const VALUES_BYTES: usize = 20;
+/// The maximum size of the fingerprints of the cluster's keys in a record.
+const KEYS_BYTES: usize = 10;
 /// A process uses at most this many generations above its boot; the boot of the next process is higher.
 pub const RENEWALS: u64 = 1024;
 /// The maximum number of records that a node keeps; a cluster has a few hundred nodes.
@@ -128,6 +131,7 @@ const CONDITION: usize = crate::types::name::MAX_LEN
     + (4 * MAX_SEES_DOWN + 1)
     + (1 + Reasons::MAX_SIZE)
     + VALUES_BYTES
+    + KEYS_BYTES
     + 30;
 
 const _: () = assert!(
@@ -284,6 +288,8 @@ pub struct NodeState {
     pub tags: Tags,
     /// Which cluster-wide values the owner has. `None` if its release has no values.
     pub values: Option<Summary>,
+    /// The owner's cluster keys. `None` if it has no key, or a release that cannot rotate keys.
+    pub keys: Option<Fingerprints>,
     /// Whether the owner drains in order to stop, so that its applications are in maintenance for that reason.
     pub is_stopping: bool,
     /// Why the owner's checks fail, both of its own applications and of those that it observes.
@@ -309,6 +315,7 @@ impl NodeState {
             release: Release::OWN,
             tags: Tags::new(),
             values: None,
+            keys: None,
             is_stopping: false,
             reasons: Reasons::default(),
             later: Later::default(),

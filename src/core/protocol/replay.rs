@@ -110,7 +110,7 @@ impl Contacts {
                 if !contact.window.is_new(counter) {
                     return Err(Refusal::Replay);
                 }
-                let payload = envelope.open(&contact.key)?;
+                let payload = envelope.open_cached(&mut contact.key)?;
                 if contact.window.is_newest(counter)
                     && !self.outdated.is_empty()
                     && let Some(question) = self.outdated.get_mut(&(name.clone(), boot))
@@ -131,11 +131,11 @@ impl Contacts {
             if !stranger.window.is_new(counter) {
                 return Err(Refusal::Replay);
             }
-            let payload = envelope.open(&stranger.key)?;
+            let payload = envelope.open_cached(&mut stranger.key)?;
             stranger.window.mark(counter);
             return Ok(Opened::Stranger(id, payload));
         }
-        let key = cluster.boot_key(&id.0, boot);
+        let key = envelope.boot_key();
         let payload = envelope.open(&key)?;
         if !self.has_room(now, &id) {
             return Err(Refusal::Crowded);
@@ -210,6 +210,12 @@ impl Contacts {
         Some(kept)
     }
 
+    /// Forgets all strangers, because their kept datagrams may be sealed with a key that is no longer accepted. A live
+    /// one is challenged again.
+    pub fn forget_strangers(&mut self) {
+        self.strangers.clear();
+    }
+
     /// Makes room for new contacts if there are many: those that are no members any more are forgotten.
     pub fn forget_others(&mut self, is_member: impl Fn(&NodeName) -> bool) {
         if self.known.len() > MAX_CONTACTS / 2 {
@@ -257,10 +263,10 @@ impl Contacts {
     pub fn open_outdated(&self, cluster: &Cluster, sealed: &[u8], at_most: usize) -> Option<(Boot, Vec<u8>)> {
         let envelope = cluster.read_within(sealed, at_most).ok()?;
         let contact = self.known.get(&envelope.sender).filter(|contact| envelope.boot <= contact.boot)?;
-        let payload = if envelope.boot == contact.boot {
+        let payload = if envelope.boot == contact.boot && envelope.has_source_of(&contact.key) {
             envelope.open(&contact.key)
         } else {
-            envelope.open(&cluster.boot_key(&envelope.sender, envelope.boot))
+            envelope.open(&envelope.boot_key())
         };
         Some(((envelope.sender.clone(), envelope.boot), payload.ok()?))
     }
@@ -303,6 +309,7 @@ impl Contacts {
 mod tests {
     use super::*;
     use crate::protocol::envelope::{ClusterKey, MAX_DATAGRAM, Sealer};
+    use crate::protocol::keys::Keyring;
     use crate::types::name::ClusterName;
     use rand::SeedableRng;
     use rand::rngs::StdRng;
@@ -364,6 +371,34 @@ mod tests {
         assert_eq!(scene.open(&datagram), Ok(Opened::Confirmed(name(), b"x".to_vec())));
         assert_eq!(scene.open(&datagram), Err(Refusal::Replay));
         assert_eq!(scene.contacts.known(&name()), Some((5, from().dialable())));
+    }
+
+    #[test]
+    fn one_window_covers_both_keys_and_a_removed_key_is_refused() {
+        let mut scene = scene();
+        let mut sealer = scene.meet(5);
+        let (old, new) = (ClusterKey::new([1; 32]), ClusterKey::new([2; 32]));
+        let with = |keys: Keyring| Cluster::new(ClusterName::new("c").unwrap(), keys);
+        let [seen, delayed, too_late] = [(); 3].map(|()| sealer.seal(b"old"));
+        scene.open(&seen).unwrap();
+        sealer.rekey(&with(new.clone().into()));
+        let fresh = sealer.seal(b"new");
+        assert_eq!(scene.open(&fresh), Err(Refusal::Key));
+
+        scene.cluster = with(Keyring::pair(old, new.clone()).unwrap());
+        assert_eq!(scene.open(&fresh), Ok(Opened::Confirmed(name(), b"new".to_vec())));
+        assert_eq!(scene.open(&delayed), Ok(Opened::Confirmed(name(), b"old".to_vec())));
+        for replayed in [&seen, &fresh, &delayed] {
+            assert_eq!(scene.open(replayed), Err(Refusal::Replay));
+            assert!(scene.contacts.open_outdated(&scene.cluster, replayed, MAX_DATAGRAM).is_some());
+        }
+
+        // The contact's cached key is the old one at this point.
+        scene.cluster = with(new.into());
+        assert_eq!(scene.open(&too_late), Err(Refusal::Key));
+        assert!(scene.contacts.open_outdated(&scene.cluster, &seen, MAX_DATAGRAM).is_none());
+        assert_eq!(scene.open(&fresh), Err(Refusal::Replay));
+        assert!(scene.open(&sealer.seal(b"new")).is_ok());
     }
 
     #[test]

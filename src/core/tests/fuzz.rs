@@ -107,7 +107,7 @@ fn settings(text: &str, port: u16) -> Settings {
     Settings {
         name: name(text),
         cluster: ClusterName::new("fuzzed").unwrap(),
-        key: ClusterKey::new([7; 32]),
+        keys: ClusterKey::new([7; 32]).into(),
         boot: 1,
         advertise: address(port),
         seeds: vec![Seed::Address(address(1))],
@@ -273,6 +273,7 @@ impl Fuzz {
             release: Release::OWN,
             tags: [("zone".parse().unwrap(), "fra".parse().unwrap())].into(),
             values: Some(picored_core::protocol::values::Summary { digest: sequence, counter: boot }),
+            keys: Some(picored_core::protocol::keys::Keyring::from(ClusterKey::new([7; 32])).fingerprints()),
             is_stopping: false,
             reasons: Default::default(),
             later: Later::new(&vec![1; self.rng.random_range(0..3)]),

@@ -13,6 +13,7 @@ use picored_core::config::diff::{Kind, Plan, Subject, diff};
 use picored_core::config::{Config, Handler, Source};
 use picored_core::node::{Input, Reconfiguration};
 use picored_core::permissions::lock::needs_pin;
+use picored_core::protocol::keys::Keyring;
 use picored_core::types::name::{AppName, HandlerName};
 use tokio::task::JoinHandle;
 
@@ -25,7 +26,7 @@ use crate::checks::Prober;
 use crate::diagnostics::config_lint;
 use crate::handler::{self, Host, Managed, Secrets};
 use crate::net::tls::Tls;
-use crate::storage::state_dir::Components;
+use crate::storage::state_dir::{Components, cluster_keys};
 use crate::telemetry::notices;
 
 /// How many requests may wait for the next reload.
@@ -61,6 +62,7 @@ pub(super) struct Prepared {
     prober: Prober,
     tls: Arc<Tls>,
     secrets: Arc<Secrets>,
+    keys: Keyring,
     /// Versions of the handlers that are new or have changed, or why there is none yet.
     found: BTreeMap<HandlerName, Result<Found, String>>,
     /// Warnings about what cannot work in it.
@@ -121,6 +123,10 @@ impl Driver {
     pub(super) fn take_in(&mut self, prepared: Result<Prepared, Refusal>) {
         let Some(Attempt { requests, .. }) = self.reload.current.take() else { return };
         let (tries, orders): (Vec<_>, Vec<_>) = requests.into_iter().partition(|request| request.dry_run);
+        let prepared = prepared.and_then(|mut prepared| {
+            prepared.warnings.extend(self.plan_keys(&prepared.keys, &mut prepared.plan)?);
+            Ok(prepared)
+        });
         let tried = match &prepared {
             Ok(prepared) => {
                 Ok(Reloaded { applied: false, plan: prepared.plan.clone(), warnings: prepared.warnings.clone() })
@@ -152,7 +158,7 @@ impl Driver {
 
     fn apply(
         &mut self,
-        Prepared { plan, config, prober, tls, secrets, found, warnings }: Prepared,
+        Prepared { plan, config, prober, tls, secrets, keys, found, warnings }: Prepared,
     ) -> Result<Reloaded, Refusal> {
         let conflict = |reason: String| Refusal::new(StatusCode::CONFLICT, format!("nothing was changed: {reason}"));
         if plan.needs_restart() {
@@ -180,6 +186,7 @@ impl Driver {
             governor: config.governor,
         };
         self.node.reconfigure(self.clock.now(), new).map_err(|error| conflict(error.to_string()))?;
+        self.apply_keys(keys);
         // A running handler keeps its config. Its next run uses the new one.
         self.prober = prober;
         self.handlers.host().replace_secrets(secrets);
@@ -241,10 +248,11 @@ async fn prepare(
         let tls = Arc::new(Tls::for_handlers(&config.handlers).map_err(|errors| lines(&errors))?);
         let prober = Prober::new(&config.apps, tls.clone()).map_err(|errors| lines(&errors))?;
         let secrets = Secrets::read(&config.secrets, &config.handlers).map_err(|errors| lines(&errors))?;
-        Ok((config, plan, replaced, (prober, tls, secrets), old, standing))
+        let keys = cluster_keys(config.cluster.key_file.as_deref()).map_err(|error| error.to_string())?;
+        Ok((config, plan, replaced, (prober, tls, secrets, keys), old, standing))
     });
     let read = read.await.map_err(|fault| internal(&fault.to_string()))?.map_err(unusable)?;
-    let (config, plan, replaced, (prober, tls, secrets), old, standing) = read;
+    let (config, plan, replaced, (prober, tls, secrets, keys), old, standing) = read;
     tls.take_over(&host.tls()).await;
     let (mut found, mut warnings) = (BTreeMap::new(), Vec::new());
     if !plan.needs_restart() {
@@ -268,7 +276,7 @@ async fn prepare(
             found.insert(name, version);
         }
     }
-    Ok(Prepared { plan, config, prober, tls, secrets, found, warnings })
+    Ok(Prepared { plan, config, prober, tls, secrets, keys, found, warnings })
 }
 
 fn lines(errors: &[impl ToString]) -> String {

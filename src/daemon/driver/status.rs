@@ -24,7 +24,8 @@ impl Driver {
         let secrets = self.handlers.host().unreadable_secrets().into_iter().map(|error| {
             problem("secret", error.to_string(), "Handlers use its last value, but picored would not start again.")
         });
-        self.machine_problems = disk.into_iter().chain(secrets).collect();
+        let key = self.key_problem().map(|(text, remedy)| problem("key", text, remedy));
+        self.machine_problems = disk.into_iter().chain(secrets).chain(key).collect();
         status.problems.extend(self.machine_problems.iter().cloned());
         status
     }

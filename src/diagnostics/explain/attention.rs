@@ -22,6 +22,7 @@ pub(crate) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Fin
     found.extend(status.problems.iter().map(|ProblemStatus { since, text, remedy, .. }| {
         (format!("since {}: {text}", moment(since, now)), remedy.clone())
     }));
+    found.extend(super::key_rotation::progress(status));
     found.extend(dns_warnings(status));
     found.extend(last_majority(status));
     found.extend(not_returned(status));

@@ -2,6 +2,7 @@
 //! which node wrote the record. Used for the first part of `picored status`, for `picored why` and for the status page.
 
 pub(crate) mod attention;
+mod key_rotation;
 pub(crate) mod standing;
 pub(crate) mod verdict;
 pub(crate) mod when;

@@ -41,7 +41,7 @@ impl Simulation {
         Settings {
             name: name.clone(),
             cluster: self.template.cluster.clone(),
-            key: self.template.key.clone(),
+            keys: self.template.key.clone().into(),
             boot: (durable_generation + 1).max(self.now_on(machine).wall.0),
             advertise: *address,
             seeds: self.template.seeds(),

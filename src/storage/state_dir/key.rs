@@ -1,7 +1,8 @@
-//! Key files: 32 bytes as one line of standard base64, made by `picored keygen` or by the state directory.
+//! Key files: 32 bytes as one line of standard base64, made by `picored keygen` or by the state directory. The cluster's
+//! file has two such lines while its key is rotated.
 //!
-//! Keys never appear in logs or error messages. The daemon reads them at startup, and `picored check` verifies that it
-//! can.
+//! Keys never appear in logs or error messages. The daemon reads them at startup and on each reload, and
+//! `picored check` verifies that it can.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -10,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use picored_core::protocol::keys::{ClusterKey, Keyring};
 use ring::rand::{SecureRandom, SystemRandom};
 
 use super::{FILE_LIMIT, damage, make_folder, replace};
@@ -43,9 +45,10 @@ pub enum KeyError {
         /// Its permission bits.
         mode: u32,
     },
-    /// It is not 32 bytes as one line of base64.
+    /// A line is not 32 bytes in base64, or there are too many.
     #[error(
-        "the key file {} holds no key ({reason}): it must be one line, 32 bytes in base64; `picored keygen` makes one",
+        "the key file {} holds no key that can be used ({reason}): it must be one line, 32 bytes in base64, or two \
+         while the key is rotated; `picored keygen` makes one",
         .path.display()
     )]
     Content {
@@ -84,8 +87,29 @@ pub fn create_key_file(path: &Path, key: &[u8; 32]) -> io::Result<()> {
         .inspect_err(|_| drop(fs::remove_file(path)))
 }
 
-/// Reads a key file. A world-readable or world-writable file is rejected; group read access is allowed.
+/// Reads the cluster's key file: the key to send with, and during a rotation a second one to accept. Without a file, the
+/// cluster has the public key for loopback.
+pub fn cluster_keys(path: Option<&Path>) -> Result<Keyring, KeyError> {
+    let Some(path) = path else { return Ok(ClusterKey::none().into()) };
+    let content = |reason: String| KeyError::Content { path: path.to_owned(), reason };
+    match read_keys(path)?[..] {
+        [only] => Ok(ClusterKey::new(only).into()),
+        [first, second] => Keyring::pair(ClusterKey::new(first), ClusterKey::new(second))
+            .ok_or_else(|| content("it has the same key twice".into())),
+        ref keys => Err(content(format!("it has {} keys", keys.len()))),
+    }
+}
+
+/// Reads a file with exactly one key.
 pub fn read_key(path: &Path) -> Result<[u8; 32], KeyError> {
+    match read_keys(path)?[..] {
+        [only] => Ok(only),
+        _ => Err(KeyError::Content { path: path.to_owned(), reason: "it has more than one line".into() }),
+    }
+}
+
+/// Reads a key from each line. A world-readable or world-writable file is rejected; group read access is allowed.
+fn read_keys(path: &Path) -> Result<Vec<[u8; 32]>, KeyError> {
     let read = |error| KeyError::Read { path: path.to_owned(), error };
     let content = |reason: String| KeyError::Content { path: path.to_owned(), reason };
     // Check before opening, because opening a FIFO would block until it has a writer.
@@ -99,15 +123,15 @@ pub fn read_key(path: &Path) -> Result<[u8; 32], KeyError> {
     }
     let mut bytes = Vec::new();
     File::open(path).and_then(|file| file.take(FILE_LIMIT).read_to_end(&mut bytes)).map_err(read)?;
-    let text = bytes.trim_ascii();
-    if text.is_empty() {
+    if bytes.trim_ascii().is_empty() {
         return Err(content("it is empty".into()));
     }
-    if text.contains(&b'\n') {
-        return Err(content("it has more than one line".into()));
-    }
-    let decoded = STANDARD.decode(text).map_err(|_| content("it is not base64".into()))?;
-    <[u8; 32]>::try_from(decoded).map_err(|decoded| content(format!("it has {} bytes", decoded.len())))
+    let lines = bytes.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).zip(1..);
+    let decode = |(line, number): (&[u8], usize)| {
+        let decoded = STANDARD.decode(line).map_err(|_| content(format!("line {number} is not base64")))?;
+        <[u8; 32]>::try_from(decoded).map_err(|decoded| content(format!("line {number} has {} bytes", decoded.len())))
+    };
+    lines.filter(|(line, _)| !line.is_empty()).map(decode).collect()
 }
 
 /// Returns the node's own key from the state directory `dir`, or a new key if that one is unusable. Files authenticated
@@ -181,7 +205,9 @@ mod tests {
         for (text, reason) in [
             (String::new(), "empty"),
             (" \n\n".into(), "empty"),
-            (format!("{good}\n{good}\n"), "more than one line"),
+            (format!("{good}\n{good}\n"), "the same key twice"),
+            (format!("{good}\n{good}\n{good}\n"), "3 keys"),
+            (format!("{good}\n\n{good}{good}\n"), "line 3 is not base64"),
             ("correct horse battery staple".into(), "not base64"),
             (good.trim_end_matches('=').into(), "not base64"),
             (STANDARD.encode([7; 31]), "31 bytes"),
@@ -189,7 +215,7 @@ mod tests {
         ] {
             fs::write(&path, &text).unwrap();
             fs::set_permissions(&path, PermissionsExt::from_mode(0o600)).unwrap();
-            let error = read_key(&path).unwrap_err().to_string();
+            let error = cluster_keys(Some(&path)).unwrap_err().to_string();
             assert!(error.contains(reason) && error.contains(&path.display().to_string()), "{error}");
             assert!(text.trim().is_empty() || !error.contains(text.trim()), "{error}");
         }
@@ -204,6 +230,17 @@ mod tests {
             fs::set_permissions(&path, PermissionsExt::from_mode(0o640)).unwrap();
             assert_eq!(read_key(&path).unwrap(), [7; 32]);
         }
+    }
+
+    #[test]
+    fn first_of_two_lines_is_the_primary_key() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("key");
+        create_key_file(&path, &new_key()).unwrap();
+        fs::write(&path, format!("{}\r\n{}", encode_key(&[7; 32]), encode_key(&[8; 32]))).unwrap();
+        let found: Vec<_> = cluster_keys(Some(&path)).unwrap().fingerprints().iter().collect();
+        assert_eq!(found, [7, 8].map(|byte| ClusterKey::new([byte; 32]).fingerprint()));
+        assert!(read_key(&path).is_err(), "the node's own key is never rotated");
     }
 
     #[test]

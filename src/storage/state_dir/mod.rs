@@ -37,7 +37,7 @@ pub use self::orders::Terms;
 use self::writer::Writer;
 pub use components::Components;
 pub use generation::GENERATIONS_AHEAD;
-pub use key::{KeyError, create_key_file, encode_key, new_key, read_key};
+pub use key::{KeyError, cluster_keys, create_key_file, encode_key, new_key, read_key};
 
 /// The maximum size of one of these files, in bytes.
 const FILE_LIMIT: u64 = 4096;

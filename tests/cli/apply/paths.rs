@@ -119,3 +119,33 @@ fn root_trusts_only_a_config_and_locks_that_nobody_else_can_change() {
     }
     assert!(host.listing().is_empty());
 }
+
+#[test]
+fn drop_ins_are_read_and_must_be_as_trusted_as_the_config() {
+    let host = Host::new("");
+    host.mkdir("picored.d");
+    host.write("picored.d/a.toml", &host.expand(&included("a")));
+    host.write("picored.d/b.toml.dpkg-old", &host.expand(&included("b")));
+    host.chmod("picored.d/b.toml.dpkg-old", 0o666);
+    assert_eq!(host.ok(&put("a", "x")), true);
+    host.fails(&put("b", "x"), Denied, &["the config has no [file.b]"]);
+    if !is_root() {
+        return;
+    }
+    for (path, open, closed) in
+        [("picored.d/a.toml", 0o664, 0o644), ("picored.d", 0o775, 0o755), ("picored.d", 0o1777, 0o755)]
+    {
+        host.chmod(path, open);
+        host.fails(&put("a", "y"), Denied, &["cannot trust the config", &format!("$D/{path}")]);
+        host.chmod(path, closed);
+        chown(host.path(path), Some(NOBODY), None).unwrap();
+        host.fails(&put("a", "y"), Denied, &[&format!("$D/{path} belongs to user id 65534")]);
+        chown(host.path(path), Some(0), None).unwrap();
+    }
+    host.write("elsewhere", "");
+    std::os::unix::fs::symlink(host.path("elsewhere"), host.path("picored.d/link.toml")).unwrap();
+    host.chmod("elsewhere", 0o666);
+    host.fails(&put("a", "y"), Denied, &["`chmod go-w $D/elsewhere`"]);
+    host.chmod("elsewhere", 0o644);
+    assert_eq!(host.ok(&put("a", "y")), true);
+}

@@ -29,12 +29,14 @@ pub use self::value::{Spoken, parse_duration};
 use self::value::{is_resolvable, not_dialable, parse_path, socket_address};
 use super::advice::{UrlParts, did_you_mean, respell};
 use super::error::{Findings, Reported, all};
-use super::raw::{Table, Text, document};
+use super::files::{ConfigFile, merged};
+use super::raw::{Table, Text};
 use super::{
     Cluster, Config, Drain, GovernorRules, MAX_APPS, MAX_EXPECT, MAX_HANDLERS, MAX_SEEDS, MAX_TEXT_LEN, Node, Profile,
     Seed, TcpCheck, TwoNode, Web,
 };
 use crate::permissions::policy::{host_name_problem, port_slip, quoted};
+use crate::types::name::NodeName;
 
 /// The maximum of `flap_hold`, also after it has doubled.
 pub const MAX_FLAP_HOLD: Duration = Duration::from_secs(600);
@@ -71,20 +73,26 @@ pub const SECTIONS: [(&str, &[&str]); 14] = [
     ("secrets", &secret::SOURCE_KEYS),
 ];
 
-/// Reads and checks the whole text.
-pub(super) fn config(text: &str, findings: &mut Findings) -> Result<Config, Reported> {
-    if text.len() > MAX_TEXT_LEN {
-        let message = format!("the config has {} bytes, the limit is {MAX_TEXT_LEN}", text.len());
+/// Reads and checks all files of a config. Without a host name, `node.name` is required.
+pub(super) fn config(
+    files: &[ConfigFile],
+    host_name: Option<&str>,
+    findings: &mut Findings,
+) -> Result<Config, Reported> {
+    let size: usize = files.iter().map(|file| file.text.len()).sum();
+    if size > MAX_TEXT_LEN {
+        let message = format!("the config has {size} bytes, the limit is {MAX_TEXT_LEN}");
         return Err(findings.report(0..0, message, "is this the right file?"));
     }
-    let document = document(text, findings)?;
+    let document = merged(files, findings)?;
     let sections: Vec<&str> = SECTIONS.iter().map(|(name, _)| *name).filter(|name| !name.contains('.')).collect();
     let root = Table::root("the config", &document, &sections, findings);
 
-    let node_table = section(&root, "node", "[node]", &NODE_KEYS, "name = \"web1\"", findings);
+    let node_table = section(&root, "node", "[node]", &NODE_KEYS, "advertise = \"203.0.113.5:7946\"", findings);
     let cluster_table = section(&root, "cluster", "[cluster]", &CLUSTER_KEYS, "name = \"example\"", findings);
     let mut tags = TagReader::default();
-    let node = node_table.as_ref().map_err(|reported| *reported).and_then(|table| node(table, &mut tags, findings));
+    let node =
+        node_table.as_ref().map_err(|reported| *reported).and_then(|table| node(table, host_name, &mut tags, findings));
     let port = node.as_ref().map_or(DEFAULT_PORT, |node| usual_port(node.advertise.unwrap_or(node.bind)));
     let cluster = cluster_table.as_ref().map_err(|reported| *reported).and_then(|table| cluster(table, port, findings));
     // If a key is unknown, a default may be in use where the operator meant to set a value.
@@ -194,8 +202,26 @@ fn section<'t>(
 const NODE_KEYS: [&str; 9] =
     ["name", "bind", "advertise", "state_dir", "admin_socket", "drain_timeout", "drain_wait", "drain_on_term", "tags"];
 
-fn node(table: &Table<'_>, tags: &mut TagReader, findings: &mut Findings) -> Result<Node, Reported> {
-    let name = value::name(table, "name", "\"web1\"", findings);
+/// `node.name`, or else the host name up to its first dot.
+fn node_name(table: &Table<'_>, host_name: Option<&str>, findings: &mut Findings) -> Result<NodeName, Reported> {
+    let Some(host_name) = host_name.filter(|_| table.get("name").is_none()) else {
+        return value::name(table, "name", "\"web1\"", findings);
+    };
+    let short = host_name.split('.').next().unwrap_or_default();
+    // Every machine whose name was never set is `localhost`.
+    NodeName::new(short).ok().filter(|_| short != "localhost").ok_or_else(|| {
+        let message = format!("[node] has no `name`, and the host name \"{}\" cannot serve as one", quoted(host_name));
+        findings.report(table.place(), message, "add name = \"web1\", with your own value, or set the host name")
+    })
+}
+
+fn node(
+    table: &Table<'_>,
+    host_name: Option<&str>,
+    tags: &mut TagReader,
+    findings: &mut Findings,
+) -> Result<Node, Reported> {
+    let name = node_name(table, host_name, findings);
     let bind = match table.text("bind", findings) {
         Ok(Some(text)) => bind(&text, findings),
         Ok(None) => Ok(SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), DEFAULT_PORT)),

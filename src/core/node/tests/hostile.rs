@@ -90,6 +90,7 @@ fn any_record(rng: &mut StdRng) -> Report {
         release: Release::OWN,
         tags: Default::default(),
         values: maybe(rng, |rng| Summary { digest: any_number(rng), counter: any_number(rng) }),
+        keys: None,
         is_stopping: false,
         reasons: Default::default(),
         later: Later::default(),

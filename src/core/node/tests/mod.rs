@@ -10,6 +10,7 @@ mod govern;
 mod hold;
 mod hostile;
 mod incidents;
+mod keys;
 mod name_conflict;
 pub(crate) mod net;
 mod observe;
@@ -413,7 +414,7 @@ fn foreign_datagrams_are_refused_and_reported_once() {
     let mut net = Net::settled(7, 2);
     let from: SocketAddr = "127.0.0.9:9".parse().unwrap();
     let mut other_key = net.settings(5);
-    other_key.key = ClusterKey::new([8; 32]);
+    other_key.keys = ClusterKey::new([8; 32]).into();
     let mut other_cluster = net.settings(6);
     other_cluster.cluster = ClusterName::new("other").unwrap();
     for (slot, settings) in [(2, other_key), (3, other_cluster)] {

@@ -117,7 +117,7 @@ fn a_seed_that_does_not_answer_is_named_with_the_protocols() {
 #[test]
 fn another_cluster_name_and_another_key_are_told_apart() {
     let other_name = |settings| Settings { cluster: ClusterName::new("other").unwrap(), ..settings };
-    let other_key = |settings| Settings { key: ClusterKey::new([8; 32]), ..settings };
+    let other_key = |settings| Settings { keys: ClusterKey::new([8; 32]).into(), ..settings };
     let cases: [(&dyn Fn(Settings) -> Settings, _); 2] =
         [(&other_name, "has another cluster.name"), (&other_key, "has another cluster key")];
     for (change, expected) in cases {

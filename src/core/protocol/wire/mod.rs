@@ -12,6 +12,7 @@
 //! version.
 
 mod broadcast;
+mod keys;
 mod message;
 mod node_state;
 mod values;

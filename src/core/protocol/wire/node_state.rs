@@ -11,6 +11,7 @@
 use std::net::IpAddr;
 
 use super::{Later, Wire, bytes, fields, kinds, read_sized, short_hash, size, write_sized};
+use crate::protocol::keys::Fingerprints;
 use crate::protocol::node_state::{AppReport, AppState, HandlerTag, NodeState, Release, ShortDigest, Version};
 use crate::protocol::reasons::Reasons;
 use crate::protocol::values::Summary;
@@ -38,6 +39,7 @@ pub struct Report {
     /// The node's tags, if it has no applications.
     tags: Tags,
     values: Option<Summary>,
+    keys: Option<Fingerprints>,
     later: Later,
 }
 
@@ -64,7 +66,7 @@ struct Description {
 
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
-    optional is_stopping, reasons, tags, values; later
+    optional is_stopping, reasons, tags, values, keys; later
 });
 fields!(growing Description { name, port, publish, observers; optional tags, node_tags; later });
 fields!(fixed HandlerTag { name, config, component });
@@ -163,6 +165,7 @@ impl From<&NodeState> for Report {
             is_stopping: record.is_stopping,
             reasons: record.reasons.clone(),
             values: record.values,
+            keys: record.keys,
             tags: if record.apps.is_empty() { record.tags.clone() } else { Tags::new() },
             later,
         }
@@ -221,6 +224,7 @@ impl Report {
             is_stopping: self.is_stopping,
             reasons: self.reasons,
             values: self.values,
+            keys: self.keys,
             tags,
             later,
         })

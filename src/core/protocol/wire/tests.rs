@@ -3,6 +3,7 @@
 use super::*;
 use crate::config::{MAX_APPS, MAX_HANDLERS};
 use crate::protocol::identity::Identity;
+use crate::protocol::keys::{ClusterKey, Fingerprints, Keyring};
 use crate::protocol::message::{Digest, DigestLine, Entry, Message, Part, Rest, Standing};
 use crate::protocol::node_state::tests::record;
 use crate::protocol::node_state::{
@@ -243,6 +244,7 @@ fn the_largest_config_fits() {
     let longest = "x".repeat(crate::types::name::MAX_LEN);
     let mut largest = NodeState { sequence: 1 << 28, leaving: Some(1 << 48), boot: 1 << 48, ..large(MAX_APPS) };
     largest.node = NodeName::new(&longest).unwrap();
+    largest.keys = Some(two_keys());
     let tag = ShortDigest::new(&[1; 32]);
     largest.handlers = vec![largest.handlers[0]; MAX_HANDLERS];
     (largest.failing, largest.holding, largest.sees_down) =
@@ -269,6 +271,21 @@ fn optional_fields_follow_the_released_bytes() {
     // The first byte is the length.
     assert!(bytes[1..].starts_with(&released[1..]) && bytes.len() > released.len());
     assert_eq!(Report::read(&mut &bytes[..]).unwrap().complete(None), Some(said));
+}
+
+fn two_keys() -> Fingerprints {
+    Keyring::pair(ClusterKey::new([1; 32]), ClusterKey::new([2; 32])).unwrap().fingerprints()
+}
+
+#[test]
+fn fingerprints_follow_the_released_bytes() {
+    let plain = record("web1", 1, 7, AppState::Up);
+    for keys in [two_keys(), Fingerprints { secondary: None, ..two_keys() }] {
+        let said = NodeState { keys: Some(keys), ..plain.clone() };
+        let (released, bytes) = (bytes(&Report::from(&plain)), bytes(&Report::from(&said)));
+        assert!(bytes[1..].starts_with(&released[1..]));
+        assert_eq!(Report::read(&mut &bytes[..]).unwrap().complete(None), Some(said));
+    }
 }
 
 #[test]

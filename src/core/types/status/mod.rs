@@ -220,8 +220,8 @@ pub struct WitnessStatus {
 pub struct ProblemStatus {
     /// `seed` (a seed does not answer), `udp` or `tcp` (members cannot reach this node at its `advertise` address that
     /// way), `strangers` (only nodes of another cluster speak to this one), `no-handler` (all nodes with handlers are
-    /// down), `one-handler` (a handler is on one node alone), `disk` (the state cannot be saved) or `secret` (its file
-    /// cannot be read); expect others.
+    /// down), `one-handler` (a handler is on one node alone), `disk` (the state cannot be saved), `secret` (its file
+    /// cannot be read) or `key` (the cluster's key file has changed, and is not applied); expect others.
     pub kind: String,
     /// Since when this node reports it: RFC 3339, UTC.
     pub since: String,
@@ -365,6 +365,9 @@ pub struct MemberStatus {
     /// Its tags.
     #[serde(default, skip_serializing_if = "Tags::is_empty")]
     pub tags: Tags,
+    /// The fingerprints of its cluster keys; it sends with the first. Empty if it reports none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keys: Vec<String>,
     /// Its applications, by name.
     pub apps: Vec<AppStatus>,
     /// Why it is suspected or down; none while it is alive or has left.

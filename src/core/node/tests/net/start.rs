@@ -63,7 +63,7 @@ impl Net {
         Settings {
             name: node_name(slot),
             cluster: ClusterName::new("test").unwrap(),
-            key: ClusterKey::new([7; 32]),
+            keys: ClusterKey::new([7; 32]).into(),
             boot: EPOCH_MS + self.ms(),
             advertise: address(slot),
             seeds: vec![Seed::Address(address(0)), Seed::Address(address(1))],

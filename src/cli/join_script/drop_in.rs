@@ -1,0 +1,124 @@
+//! The drop-in with a new server's own values: its name, its gossip address and the addresses that it publishes.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+
+use anyhow::{bail, ensure};
+use picored_core::config::{App, Check, Config, ConfigFile, Seed};
+
+use super::Args;
+
+/// The address at which other servers reach the server with `config`.
+pub(super) fn gossip_address(config: &Config) -> SocketAddr {
+    config.node.advertise.unwrap_or(config.node.bind)
+}
+
+/// Whether a drop-in has a value that two servers cannot share.
+pub(super) fn is_per_server(file: &ConfigFile) -> bool {
+    file.keys().iter().any(|key| is_own(key))
+}
+
+fn is_own(key: &[String]) -> bool {
+    let key: Vec<_> = key.iter().map(String::as_str).collect();
+    matches!(key[..], ["node", "name" | "bind" | "advertise"] | ["app", _, "publish"])
+}
+
+/// A warning if this server's own drop-in has settings that the new server will lack.
+pub(super) fn left_behind(file: &ConfigFile) -> Option<String> {
+    let is_replaced =
+        |key: &Vec<String>| is_own(key) || key[..] == ["cluster", "seeds"] || key[2.min(key.len())..] == ["name"];
+    let lost: Vec<_> = file.keys().into_iter().filter(|key| !is_replaced(key)).map(|key| key.join(".")).collect();
+    (!lost.is_empty()).then(|| {
+        format!(
+            "{} is not copied, because it has this server's own name or addresses. It also sets {}",
+            file.name,
+            lost.join(", ")
+        )
+    })
+}
+
+/// A path in `directory` that no copied file has.
+pub(super) fn free_path(directory: &Path, copied: &[PathBuf]) -> PathBuf {
+    let numbered = (2..).map(|number: u32| format!("local-{number}.toml"));
+    let mut paths = ["local.toml".to_owned()].into_iter().chain(numbered).map(|name| directory.join(name));
+    paths.find(|path| !copied.contains(path)).expect("there are more names than files")
+}
+
+/// The drop-in that turns the `shared` files into the new server's config. `here` is this server's config.
+pub(super) fn text(args: &Args, here: &Config, shared: &[ConfigFile]) -> anyhow::Result<String> {
+    let keys: Vec<_> = shared.iter().flat_map(ConfigFile::keys).collect();
+    let is_shared = |key: &[&str]| keys.iter().any(|shared| shared[..] == *key);
+    let (own, name) = (gossip_address(here), &here.node.name);
+    ensure!(args.address != own.ip(), "{} is this server's own address: give that of the new server", args.address);
+    ensure!(args.name.as_ref() != Some(name), "{name} is this server's own name: give the new server another one");
+    if args.name.is_none() && is_shared(&["node", "name"]) {
+        bail!("{} sets node.name, so the new server needs a name of its own: add --name NAME", shared[0].name);
+    }
+
+    let mut lines = vec!["[node]".to_owned()];
+    lines.extend(args.name.iter().map(|name| format!("name = \"{name}\"")));
+    let listen = match (here.node.bind.ip(), args.address) {
+        (bound, new) if !bound.is_unspecified() => new,
+        (IpAddr::V4(_), IpAddr::V4(_)) => Ipv4Addr::UNSPECIFIED.into(),
+        _ => Ipv6Addr::UNSPECIFIED.into(),
+    };
+    lines.push(format!("bind = \"{}\"", SocketAddr::new(listen, here.node.bind.port())));
+    lines.push(format!("advertise = \"{}\"", SocketAddr::new(args.address, own.port())));
+    // The first server of a cluster has no seeds.
+    if here.cluster.seeds.is_empty() || !is_shared(&["cluster", "seeds"]) {
+        let others = here.cluster.seeds.iter().filter(|seed| **seed != Seed::Address(own)).map(|seed| match seed {
+            Seed::Address(address) => address.to_string(),
+            Seed::Name(name, port) => format!("{name}:{port}"),
+        });
+        lines.push(format!("\n[cluster]\nseeds = {}", list([own.to_string()].into_iter().chain(others))));
+    }
+
+    let apps: Vec<_> = here.apps.iter().filter(|app| is_shared(&["app", app.name.as_str(), "name"])).collect();
+    for name in args.publish.iter().filter_map(|(app, _)| app.as_ref()) {
+        ensure!(apps.iter().any(|app| app.name == *name), "--publish: the shared config has no application {name}");
+    }
+    for app in apps {
+        lines.push(format!("\n[[app]]\nname = \"{}\"\npublish = {}", app.name, list(publish(args, app, own.ip())?)));
+    }
+    Ok(lines.join("\n") + "\n")
+}
+
+/// The addresses that the new server publishes for `app`. Its gossip address may be private, so that is the default only
+/// if this server publishes its own.
+fn publish(args: &Args, app: &App, own: IpAddr) -> anyhow::Result<Vec<IpAddr>> {
+    let given =
+        |name| args.publish.iter().filter(|(app, _)| app.as_ref() == name).map(|(_, ip)| *ip).collect::<Vec<_>>();
+    match [given(Some(&app.name)), given(None)].into_iter().find(|addresses| !addresses.is_empty()) {
+        Some(addresses) => Ok(addresses),
+        None if app.publish == [own] => Ok(vec![args.address]),
+        None => bail!(
+            "this server publishes {} for {1}: name the new server's addresses with --publish {1}=ADDRESS",
+            list(&app.publish),
+            app.name
+        ),
+    }
+}
+
+/// A TOML list of addresses or host names, which need no escapes.
+fn list(items: impl IntoIterator<Item = impl std::fmt::Display>) -> String {
+    format!("[{}]", items.into_iter().map(|item| format!("\"{item}\"")).collect::<Vec<_>>().join(", "))
+}
+
+/// Warnings about settings of the new server, `there`, that still have an address of this one.
+pub(super) fn stale_addresses(here: &Config, there: &Config) -> Vec<String> {
+    let own: Vec<_> = here.apps.iter().flat_map(|app| app.publish.clone()).chain([gossip_address(here).ip()]).collect();
+    let checks = there.apps.iter().filter_map(|app| {
+        let host = match &app.check {
+            Check::Http(check) => check.url.host_str()?.trim_matches(['[', ']']),
+            Check::Tcp(check) => &check.host,
+            Check::Exec(_) | Check::Ttl(_) => return None,
+        };
+        Some((format!("the check of {}", app.name), host.parse::<IpAddr>().ok()?))
+    });
+    let metrics = there.metrics.map(|address| ("metrics.listen".to_owned(), address.ip()));
+    let web = there.web.as_ref().map(|web| ("web.listen".to_owned(), web.listen.ip()));
+    let stale = checks.chain(metrics).chain(web).filter(|(_, address)| own.contains(address) && !address.is_loopback());
+    stale
+        .map(|(what, address)| format!("{what} has this server's address {address}: override it in the new drop-in"))
+        .collect()
+}

@@ -1,0 +1,96 @@
+//! `picored join-script`: its output is run by a real shell, with an `ssh` that stays on this machine.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::{Command, Output};
+
+use crate::check::Site;
+use crate::{command, complaint};
+
+/// Runs commands for the first server as they are. For the new one, `$NEW` takes the place of the root directory.
+const SSH: &str = r#"#!/bin/sh
+[ "$1" != -n ] || shift
+[ "$1" != root@127.0.0.1 ] || exec sh -c "$2"
+exec sh -c "$(printf %s "$2" | sed "s|-C /|-C $NEW|; s|$SITE|$NEW$SITE|g")"
+"#;
+
+fn join_script(config: &str, arguments: &[&str]) -> (String, String) {
+    let output =
+        command(&["join-script", "--config", config]).args(arguments).env_remove("SUDO_USER").output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap())
+}
+
+fn run(script: &str, site: &Site, new: &Path) -> Output {
+    fs::write(site.at("ssh"), SSH).unwrap();
+    fs::set_permissions(site.at("ssh"), Permissions::from_mode(0o755)).unwrap();
+    let programs = Path::new(env!("CARGO_BIN_EXE_picored")).parent().unwrap();
+    let path = format!("{}:{}:/usr/bin:/bin", site.dir.path().display(), programs.display());
+    Command::new("sh")
+        .args(["-c", script])
+        .env("PATH", path)
+        .env("NEW", new)
+        .env("SITE", site.dir.path())
+        .output()
+        .unwrap()
+}
+
+#[test]
+fn script_sets_up_a_server_and_shows_no_secret() {
+    let (site, new) = (Site::new(), tempfile::tempdir().unwrap());
+    let token = site.at("it's a $token");
+    picored::storage::state_dir::create_key_file(&token, &[9; 32]).unwrap();
+    let config = site.config(&format!("{}# hunter2\n", site.good()));
+    fs::create_dir(site.at("picored.d")).unwrap();
+    fs::write(site.at("picored.d/local.toml"), format!("[secrets]\napi = {{ file = {token:?} }}")).unwrap();
+    fs::write(site.at("picored.d/own.toml"), "[node]\nname = \"first\"\ntags = { zone = \"fra\" }").unwrap();
+
+    let (script, warnings) = join_script(&config, &["127.0.0.4", "--name", "web4"]);
+    assert!(warnings.contains("own.toml is not copied") && warnings.ends_with("sets node.tags.zone\n"), "{warnings}");
+    for secret in [fs::read_to_string(&token).unwrap(), fs::read_to_string(site.at("key")).unwrap(), "hunter2".into()] {
+        assert!(!script.contains(secret.trim()), "{script}");
+    }
+    let output = run(&script, &site, new.path());
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && said.starts_with("ok: node web4 of cluster example"), "{script}\n{output:?}");
+    let there = |name: &str| new.path().join(site.at(name).strip_prefix("/").unwrap());
+    for name in ["picored.toml", "picored.d/local.toml", "key", "it's a $token", "ok.wasm"] {
+        assert_eq!(fs::read(there(name)).unwrap(), fs::read(site.at(name)).unwrap(), "{name}");
+    }
+    assert_eq!(fs::metadata(there("key")).unwrap().permissions().mode() & 0o777, 0o600);
+    assert!(!there("picored.d/own.toml").exists());
+    assert_eq!(
+        fs::read_to_string(there("picored.d/local-2.toml")).unwrap(),
+        "[node]\nname = \"web4\"\nbind = \"127.0.0.4:7946\"\nadvertise = \"127.0.0.4:7946\"\n\n\
+         [[app]]\nname = \"www\"\npublish = [\"127.0.0.4\"]\n"
+    );
+
+    fs::write(there("key"), "another").unwrap();
+    assert!(!run(&script, &site, new.path()).status.success());
+    assert_eq!(fs::read_to_string(there("key")).unwrap(), "another", "nothing is overwritten");
+}
+
+#[test]
+fn values_that_cannot_be_derived_are_asked_for() {
+    let site = Site::new();
+    let text = site.good().replace("[\"127.0.0.1\"]", "[\"192.0.2.1\"]").replace("127.0.0.1:8080", "192.0.2.1");
+    let config = site.config(&text.replace("\"127.0.0.2:7946\", \"127.0.0.3:7946\"", ""));
+    for (arguments, reason) in [
+        (&["127.0.0.4"][..], "add --name"),
+        (&["127.0.0.1", "--name", "web4"], "own address"),
+        (&["127.0.0.4", "--name", "web1"], "own name"),
+        (&["127.0.0.4", "--name", "web4"], "--publish www=ADDRESS"),
+        (&["127.0.0.4", "--name", "web4", "--publish", "mail=192.0.2.4"], "no application mail"),
+        (&["224.0.0.1", "--name", "web4", "--publish", "192.0.2.4"], "would have errors"),
+    ] {
+        let said = complaint(1, &[&["join-script", "--config", &config], arguments].concat());
+        assert!(said.contains(reason), "{arguments:?}: {said}");
+    }
+    let (script, warnings) = join_script(&config, &["127.0.0.4", "--name", "web4", "--publish", "www=192.0.2.4"]);
+    assert!(
+        script.contains("seeds = [\"127.0.0.1:7946\"]") && script.contains("publish = [\"192.0.2.4\"]"),
+        "{script}"
+    );
+    assert!(warnings.contains("the check of www has this server's address 192.0.2.1"), "{warnings}");
+}
