@@ -122,7 +122,7 @@ impl Merger<'_> {
                 continue;
             };
             if let (DeValue::Table(earlier), DeValue::Table(mut app)) =
-                (earlier[unmerged.remove(same)].get_mut(), app.into_inner())
+                (earlier.as_mut()[unmerged.remove(same)].get_mut(), app.into_inner())
             {
                 app.remove("name");
                 self.tables(earlier, app, &format!("app.{name}."));
