@@ -118,7 +118,7 @@ fn a_node_with_another_key_cannot_join() {
     let before = history(&simulation).len();
     let stranger = simulation.add();
     let mut settings = simulation.settings(stranger);
-    settings.key = ClusterKey::new([8; 32]);
+    settings.keys = ClusterKey::new([8; 32]).into();
     simulation.start_as(stranger, settings);
     simulation.run(secs(60));
     assert!(!simulation.node(stranger).unwrap().is_joined());
