@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use picored_core::config::{Config, DEFAULT_ADMIN_SOCKET, Handler};
 use picored_core::node::{Node, Settings};
-use picored_core::protocol::envelope::ClusterKey;
 use ring::rand::{SecureRandom, SystemRandom};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -83,10 +82,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
     });
     let mut secrets = read_secrets(&config, &config.handlers)?;
     let Config { node, cluster, apps, governor, metrics: metrics_address, web, .. } = &config;
-    let key = match &cluster.key_file {
-        Some(path) => ClusterKey::new(state_dir::read_key(path)?),
-        None => ClusterKey::none(),
-    };
+    let keys = state_dir::cluster_keys(cluster.key_file.as_deref())?;
     let state = StateDir::open(&node.state_dir)?;
     let boot = state.next_generation(wall().0);
     let orders = state.orders();
@@ -156,7 +152,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
     let settings = Settings {
         name: node.name.clone(),
         cluster: cluster.name.clone(),
-        key,
+        keys,
         boot,
         advertise,
         seeds: cluster.seeds.clone(),

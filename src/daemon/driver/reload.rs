@@ -15,6 +15,7 @@ use picored_core::config::diff::{Kind, Plan, Subject, diff};
 use picored_core::config::{Config, Handler, Source};
 use picored_core::node::{Input, Reconfiguration};
 use picored_core::permissions::lock::needs_pin;
+use picored_core::protocol::keys::Keyring;
 use picored_core::types::name::{AppName, HandlerName};
 use picored_core::types::rollout::Store;
 use tokio::task::JoinHandle;
@@ -29,7 +30,7 @@ use crate::checks::Prober;
 use crate::diagnostics::config_lint;
 use crate::handler::{self, Host, Managed, Secrets};
 use crate::net::tls::Tls;
-use crate::storage::state_dir::{Components, SignedFiles};
+use crate::storage::state_dir::{Components, SignedFiles, cluster_keys};
 use crate::telemetry::notices;
 
 /// How many requests may wait for the next reload.
@@ -68,6 +69,7 @@ pub(super) struct Prepared {
     prober: Prober,
     tls: Arc<Tls>,
     secrets: Arc<Secrets>,
+    keys: Keyring,
     /// Versions of the handlers that are new or have changed, or why there is none yet.
     found: BTreeMap<HandlerName, Result<Found, String>>,
     /// Warnings about what cannot work in it.
@@ -139,6 +141,10 @@ impl Driver {
             return self.begin_reload();
         }
         let (tries, orders): (Vec<_>, Vec<_>) = requests.into_iter().partition(|request| request.dry_run);
+        let prepared = prepared.and_then(|mut prepared| {
+            prepared.warnings.extend(self.plan_keys(&prepared.keys, &mut prepared.plan)?);
+            Ok(prepared)
+        });
         let tried = match &prepared {
             Ok(prepared) => {
                 Ok(Reloaded { applied: false, plan: prepared.plan.clone(), warnings: prepared.warnings.clone() })
@@ -171,7 +177,7 @@ impl Driver {
 
     fn apply(
         &mut self,
-        Prepared { plan, config, audit, prober, tls, secrets, found, warnings }: Prepared,
+        Prepared { plan, config, audit, prober, tls, secrets, keys, found, warnings }: Prepared,
     ) -> Result<Reloaded, Refusal> {
         let conflict = |reason: String| Refusal::new(StatusCode::CONFLICT, format!("nothing was changed: {reason}"));
         if plan.needs_restart() {
@@ -198,6 +204,7 @@ impl Driver {
         let running = with_sections(&config, &audit.sections);
         let new = reconfiguration(&config, running.handlers.clone());
         self.node.reconfigure(self.clock.now(), new).map_err(|error| conflict(error.to_string()))?;
+        self.apply_keys(keys);
         self.node.set_value_signers(self.clock.now(), &config);
         // A running handler keeps its config. Its next run uses the new one.
         self.prober = prober;
@@ -292,10 +299,11 @@ async fn prepare(
         let tls = Arc::new(Tls::for_handlers(&all).map_err(|errors| lines(&errors))?);
         let prober = Prober::new(&config.apps, tls.clone()).map_err(|errors| lines(&errors))?;
         let secrets = Secrets::read(&config.secrets, &all).map_err(|errors| lines(&errors))?;
-        Ok(((file, config, audit), plan, replaced, (prober, tls, secrets), old, standing))
+        let keys = cluster_keys(config.cluster.key_file.as_deref()).map_err(|error| error.to_string())?;
+        Ok(((file, config, audit), plan, replaced, (prober, tls, secrets, keys), old, standing))
     });
     let read = read.await.map_err(|fault| internal(&fault.to_string()))?.map_err(unusable)?;
-    let ((file, config, mut audit), plan, replaced, (prober, tls, secrets), old, standing) = read;
+    let ((file, config, mut audit), plan, replaced, (prober, tls, secrets, keys), old, standing) = read;
     tls.take_over(&host.tls()).await;
     let (mut found, mut warnings) = (BTreeMap::new(), Vec::new());
     if !plan.needs_restart() {
@@ -324,7 +332,7 @@ async fn prepare(
             found.insert(name, version);
         }
     }
-    Ok(Prepared { plan, config: file, audit, prober, tls, secrets, found, warnings })
+    Ok(Prepared { plan, config: file, audit, prober, tls, secrets, keys, found, warnings })
 }
 
 fn lines(errors: &[impl ToString]) -> String {

@@ -8,7 +8,7 @@ use picored_core::config::Handler;
 use picored_core::dispatcher::versions::Takeover;
 use picored_core::node::Input;
 use picored_core::types::name::HandlerName;
-use picored_core::types::status::PinStatus;
+use picored_core::types::status::{LockStatus, PinStatus};
 
 use super::super::deployment::Slot;
 use super::super::rollout::Sections;
@@ -71,6 +71,8 @@ impl Handlers {
     pub(super) fn signed_status(&self, name: &HandlerName) -> Option<Input> {
         let provenance = self.sections.get(name)?.provenance.clone();
         let pinned = provenance.map(|Provenance { reference, signer }| Box::new(PinStatus { reference, signer }));
-        Some(Input::HandlerLock { handler: name.clone(), pinned, held: None })
+        let semver = self.current(name).map(|loaded| loaded.description().version.clone());
+        let lock = Box::new(LockStatus { semver: semver.filter(|it| !it.is_empty()), ..LockStatus::default() });
+        Some(Input::HandlerLock { handler: name.clone(), pinned, held: None, lock })
     }
 }
