@@ -30,7 +30,7 @@ pub(crate) fn summary(RolloutStatus { handler, phase, reason, nodes, .. }: &Roll
 /// The servers that do not follow the order in force for `handler`, and will not without an operator.
 pub(super) fn outsiders<'a>(status: &'a Status, handler: &'a str) -> impl Iterator<Item = &'a NodeProgress> {
     let in_force =
-        |it: &&RolloutStatus| it.handler == handler && matches!(it.phase, Phase::Probation | Phase::Confirmed);
+        move |it: &&RolloutStatus| it.handler == handler && matches!(it.phase, Phase::Probation | Phase::Confirmed);
     let nodes = status.rollouts.iter().filter(in_force).flat_map(|rollout| &rollout.nodes);
     nodes.filter(|node| matches!(node.step, Step::Refused | Step::Unable))
 }

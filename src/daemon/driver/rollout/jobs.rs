@@ -73,7 +73,7 @@ impl Context {
             return Err(invalid(OrderError::TooLarge(length).to_string()));
         }
         let (mut body, mut bytes) = (File::open(upload.path()).map_err(disk)?, vec![0; length]);
-        body.read_exact(&mut bytes).map_err(|_| Refusal::bad_request("the body is shorter than `order-bytes`"))?;
+        body.read_exact(&mut bytes).map_err(|_| invalid("the body is shorter than `order-bytes`".into()))?;
         let order = SignedOrder::from_bytes(&bytes).and_then(|signed| signed.verify(&self.config));
         let order = order.map_err(|error| invalid(error.to_string()))?;
         if order.handler != args.handler {
