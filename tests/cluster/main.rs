@@ -10,6 +10,7 @@ mod cache;
 mod certificates;
 mod components;
 mod connections;
+mod drop_ins;
 mod durable;
 mod failure;
 mod fence;
@@ -19,10 +20,13 @@ mod handlers;
 mod health;
 mod hostile;
 mod join;
+mod keys;
+mod laptop;
 mod lock;
 mod node;
 mod observe;
 mod operator;
+mod operator_key;
 #[path = "../ports/mod.rs"]
 mod ports;
 mod reach;
@@ -34,6 +38,7 @@ mod released;
 mod releases;
 mod reload;
 mod restart;
+mod rollouts;
 #[path = "../script_engine/mod.rs"]
 mod script_engine;
 mod scripts;
@@ -47,6 +52,9 @@ mod status;
 mod support;
 mod swaps;
 mod sync;
+#[allow(dead_code, reason = "the tests of `init` use the rest")]
+#[path = "../cli/terminal.rs"]
+mod terminal;
 mod three_nodes;
 mod upgrade;
 mod values;

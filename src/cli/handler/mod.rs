@@ -3,6 +3,7 @@
 mod add;
 mod approve;
 mod build;
+mod cluster;
 mod component;
 mod dev;
 mod host;
@@ -23,6 +24,7 @@ mod verify;
 
 use std::process::ExitCode;
 
+pub(super) use self::component::Folder;
 pub(super) use self::host::with_host;
 pub(super) use self::lint::doubts;
 
@@ -42,8 +44,8 @@ pub(super) struct Args {
 #[derive(Debug, Subcommand)]
 enum Verb {
     List(list::Args),
-    Add(add::Args),
-    Upgrade(upgrade::Args),
+    Add(Box<add::Args>),
+    Upgrade(Box<upgrade::Args>),
     Approve(approve::Args),
     Rollback(rollback::Args),
     Remove(remove::Args),

@@ -8,6 +8,7 @@ use std::time::Duration;
 use hyper::StatusCode;
 use picored_core::node::{BeatError, Held, HoldError, Input, Maintenance, ManualError, Notice, ValueError};
 use picored_core::permissions::lock::Consent;
+use picored_core::protocol::values::ValueSignature;
 use picored_core::types::event::{DeliveryId, RunEnd};
 use picored_core::types::name::{AppName, HandlerName, HoldName, NodeName, ValueKey};
 use picored_core::types::tag::Text;
@@ -24,6 +25,7 @@ impl Driver {
         match call {
             AnyCall::Node(call) => self.node_command(call),
             AnyCall::Handler(call) => self.handler_command(call),
+            AnyCall::Rollout(call) => self.rollout_command(call),
             AnyCall::Value(call) => self.value_command(call),
         }
     }
@@ -67,8 +69,12 @@ impl Driver {
 
     fn value_command(&mut self, call: ValueCall) {
         match call {
-            ValueCall::SetValue(Call { args, reply, .. }) => self.write_value(&args.key, Some(args.value), reply),
-            ValueCall::UnsetValue(Call { args, reply, .. }) => self.write_value(&args.key, None, reply),
+            ValueCall::SetValue(Call { args, reply, .. }) => {
+                self.write_value(&args.key, Some(args.value), args.signature.as_ref(), reply)
+            }
+            ValueCall::UnsetValue(Call { args, reply, .. }) => {
+                self.write_value(&args.key, None, args.signature.as_ref(), reply)
+            }
             ValueCall::PollResults(Call { args, reply, .. }) => {
                 let unknown = || Refusal::new(StatusCode::NOT_FOUND, format!("{} is not set", args.key));
                 let _ = reply.send(self.node.value_results(self.clock.now(), &args.key).ok_or_else(unknown));
@@ -76,8 +82,14 @@ impl Driver {
         }
     }
 
-    fn write_value(&mut self, key: &ValueKey, text: Option<Text>, reply: Reply<ValueStatus>) {
-        let done = self.node.write_value(self.clock.now(), key, text);
+    fn write_value(
+        &mut self,
+        key: &ValueKey,
+        text: Option<Text>,
+        signature: Option<&ValueSignature>,
+        reply: Reply<ValueStatus>,
+    ) {
+        let done = self.node.write_signed_value(self.clock.now(), key, text, signature);
         let refused = |error: ValueError| Refusal::new(StatusCode::CONFLICT, error.to_string());
         self.reply_when_persisted(done.map_err(refused), reply);
     }
@@ -208,7 +220,7 @@ impl Driver {
 
     /// Replies once the node's state is persisted, so that a confirmed command survives a restart. Does not block the
     /// loop.
-    fn reply_when_persisted<T: Send + 'static>(&mut self, result: Result<T, Refusal>, reply: Reply<T>) {
+    pub(super) fn reply_when_persisted<T: Send + 'static>(&mut self, result: Result<T, Refusal>, reply: Reply<T>) {
         self.do_outputs();
         let written = self.state.written();
         tokio::spawn(async move {

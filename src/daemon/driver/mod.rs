@@ -9,7 +9,9 @@ mod deliveries;
 mod deployment;
 mod failures;
 mod handlers;
+mod keys;
 mod reload;
+mod rollout;
 mod runs;
 mod status;
 mod versions;
@@ -25,6 +27,7 @@ use std::time::Duration;
 use picored_core::config::{Config, Handler};
 use picored_core::dispatcher::versions::Takeover;
 use picored_core::node::{Input, Node, Notice, Output};
+use picored_core::protocol::keys::Fingerprints;
 use picored_core::protocol::restart::RestartNote;
 use picored_core::types::event::DeliveryId;
 use picored_core::types::name::HandlerName;
@@ -37,6 +40,8 @@ pub use self::deliveries::letters;
 use self::deliveries::{Kept, Word};
 use self::handlers::Handlers;
 use self::reload::{Reload, Request};
+use self::rollout::Rollouts;
+pub use self::rollout::{Audit, Sections};
 use self::versions::Found;
 use crate::admin::{AnyCall, HandlerChange, HandlerRun, Refusal, Reply};
 use crate::checks::Prober;
@@ -96,8 +101,8 @@ pub fn wall() -> Wall {
 enum Report {
     /// With an input for the node.
     Node(Input),
-    /// With a first version of a handler, or why there is none.
-    Loaded { config: Box<Handler>, found: Result<Found, String> },
+    /// With a first version of a handler, or why there is none. `order` is the sequence number of a signed section.
+    Loaded { config: Box<Handler>, order: Option<u64>, found: Result<Found, String> },
     /// With another version of a handler, if there is any. `reply` waits for the result.
     Prepared {
         handler: HandlerName,
@@ -123,6 +128,8 @@ pub struct Parts {
     pub journal: Option<Journal>,
     /// What the node was made from.
     pub config: Config,
+    /// The signed sections that override the config's.
+    pub sections: Sections,
     /// The path of the config, which a reload reads again.
     pub config_path: PathBuf,
     /// Checks the applications.
@@ -155,6 +162,7 @@ pub struct Driver {
     reload: Reload,
     signals: Signals,
     handlers: Handlers,
+    rollouts: Rollouts,
     status: StatusReaders,
     metrics: Metrics,
     check_history: Option<CheckHistory>,
@@ -171,6 +179,8 @@ pub struct Driver {
     asked: HashMap<DeliveryId, Reply<HandlerRun>>,
     /// The problems with the disk and with secrets when the status was last read.
     machine_problems: Vec<ProblemStatus>,
+    /// The keys that the cluster's key file had when it was last read.
+    keys_on_disk: Fingerprints,
     /// One dry run at a time.
     dry_runs: Arc<Semaphore>,
     reports: (mpsc::Sender<Report>, mpsc::Receiver<Report>),
@@ -187,6 +197,7 @@ impl Driver {
             state,
             journal,
             config,
+            sections,
             config_path,
             prober,
             signals,
@@ -198,8 +209,9 @@ impl Driver {
             service,
         } = parts;
         let reports = mpsc::channel(REPORTS);
-        let handlers = Handlers::new(host, &state, config.handlers.clone(), metrics.clone(), reports.0.clone());
+        let handlers = Handlers::new(host, &state, (&config.handlers, sections), metrics.clone(), reports.0.clone());
         Self {
+            keys_on_disk: node.keys(),
             node,
             clock,
             socket,
@@ -208,6 +220,7 @@ impl Driver {
             kept: Kept::new(journal),
             prober,
             handlers,
+            rollouts: Rollouts::default(),
             reload: Reload::new(config_path, config),
             signals,
             status,
@@ -236,6 +249,9 @@ impl Driver {
         let mut told_to_stop = 0;
         loop {
             self.do_outputs();
+            while self.start_next_job() {
+                self.do_outputs();
+            }
             if let Some(ended) = self.ended.take() {
                 return ended;
             }
@@ -262,6 +278,7 @@ impl Driver {
                         self.tell_people(&word, time);
                     }
                 }
+                ended = self.rollouts.next() => self.on_rollout_task(*ended),
                 Some(command) = self.commands.recv() => self.command(command),
                 Some(asked) = self.status.recv() => drop(asked.send(self.status())),
                 () = sleep => {
@@ -397,6 +414,7 @@ impl Driver {
                     let written = self.state.written();
                     self.start(async move { Input::ValuesPersisted { digest, is_saved: written.await } });
                 }
+                Output::Rollout(task) => self.start_task(*task),
                 Output::Keep(letter) => self.kept.keep(&letter),
                 Output::Settled(id) => self.kept.settle(&id),
                 Output::Notice(notice) => self.say(Word::Notice(notice), now.wall),
