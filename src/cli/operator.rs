@@ -1,12 +1,13 @@
 //! What the verbs share that sign with the operator's key: the flags, the key, and the connection to one server.
 
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
 use picored_core::config::Config;
 
 use super::client::Daemon;
+use super::handler::unless_interrupted;
 use super::signing_key::SigningKey;
 use super::ssh::Tunnel;
 use crate::admin::Command;
@@ -71,7 +72,8 @@ impl SigningArgs {
 impl Server {
     /// Runs `question` with the socket's path.
     pub(super) fn ask<T>(&self, question: impl AsyncFnOnce(&Path) -> Result<T, ClientError>) -> anyhow::Result<T> {
-        super::runtime()?.block_on(question(&self.socket)).map_err(|error| match (error, &self.tunnel) {
+        let answer = unless_interrupted(async { Ok(question(&self.socket).await) })?;
+        answer.map_err(|error| match (error, &self.tunnel) {
             (ClientError::Refused { status: 403, text, .. }, Some((host, _))) => {
                 anyhow::anyhow!("{host} refused: {text}. Add --sudo, or log in as root")
             }
@@ -86,6 +88,14 @@ impl Server {
     pub(super) fn send<C: Command<Body = ()>>(&self, command: &C) -> anyhow::Result<C::Response> {
         self.ask(async |socket| client::send(socket, command).await)
     }
+}
+
+/// Waits between two questions. Signals have handlers by then, so a plain sleep would ignore Ctrl-C.
+pub(super) fn pause(time: Duration) -> anyhow::Result<()> {
+    unless_interrupted(async {
+        tokio::time::sleep(time).await;
+        Ok(())
+    })
 }
 
 /// Where the private key is unless the operator says otherwise.

@@ -14,7 +14,7 @@ use picored_core::types::value_status::{NodeResult, ResultState, ValueResults, V
 
 use super::client::Daemon;
 use super::maintenance::duration;
-use super::operator::{Server, SigningArgs, now_ms};
+use super::operator::{Server, SigningArgs, now_ms, pause};
 use crate::admin::{PollResults, SetValue, UnsetValue, client};
 
 /// How often `--wait` asks the daemon for the results.
@@ -164,7 +164,7 @@ fn report(server: &Server, daemon: &Daemon, write: &ValueStatus, wait: &Wait) ->
         if !wait.wait || is_over || started.elapsed() >= wait.timeout {
             break results;
         }
-        std::thread::sleep(POLL_INTERVAL);
+        pause(POLL_INTERVAL)?;
     };
     if !wait.wait {
         super::warn(&warnings(write, &results));

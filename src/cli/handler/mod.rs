@@ -22,7 +22,7 @@ mod verify;
 
 use std::process::ExitCode;
 
-pub(super) use self::component::Folder;
+pub(super) use self::component::{Folder, unless_interrupted};
 pub(super) use self::lint::doubts;
 pub(super) use inspect::with_host;
 

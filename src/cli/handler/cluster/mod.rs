@@ -10,7 +10,7 @@ mod draft;
 mod progress;
 mod review;
 
-use std::io::{self, BufRead, IsTerminal};
+use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ use self::artifact::Artifact;
 use self::base::Base;
 pub(super) use self::draft::SectionArgs;
 use self::review::Review;
-use super::component::parse;
+use super::component::{parse, unless_interrupted};
 use crate::admin::{ReadBase, client};
 use crate::cli::client::Daemon;
 use crate::cli::maintenance::duration;
@@ -231,7 +231,9 @@ impl Session<'_> {
 
 fn confirm() -> anyhow::Result<bool> {
     crate::cli::note("Sign this and roll it out? [y/N] ");
-    let mut answer = String::new();
-    io::stdin().lock().read_line(&mut answer)?;
+    // Read on another thread, so that Ctrl-C ends the command.
+    let (typed, answer) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || typed.send(io::stdin().lines().next()));
+    let answer = unless_interrupted(async { Ok(answer.await?.transpose()?.unwrap_or_default()) })?;
     Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
 }

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::review::Review;
 use crate::admin::client;
-use crate::cli::operator::Server;
+use crate::cli::operator::{Server, pause};
 use crate::operator::{Goal, Order};
 use crate::telemetry::log::printable;
 
@@ -39,11 +39,9 @@ pub(super) fn follow(
         if waited.is_some_and(|waited| !is_undecided || waited >= FIRST_RUN_WAIT) || started.elapsed() >= timeout {
             return Ok(status);
         }
-        std::thread::sleep(POLL_INTERVAL);
-        let newest = newest(server, &status.handler).context(
-            "the server accepted the order, but cannot be asked any more: `picored status` on another server shows \
-             how the rollout ends",
-        )?;
+        let newest = pause(POLL_INTERVAL).and_then(|()| newest(server, &status.handler));
+        let newest =
+            newest.context("the rollout continues without this command (see `picored status` on any server)")?;
         status = newest.filter(|newest| newest.order == status.order).with_context(|| {
             format!("another order for {} has replaced this one: see `picored status`", status.handler)
         })?;
