@@ -24,7 +24,7 @@ mod verify;
 
 use std::process::ExitCode;
 
-pub(super) use self::component::Folder;
+pub(super) use self::component::{Folder, unless_interrupted};
 pub(super) use self::host::with_host;
 pub(super) use self::lint::doubts;
 
