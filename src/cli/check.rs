@@ -22,10 +22,10 @@ use crate::telemetry::log::add_line;
 
 /// Read a config as the daemon would, and say all that is wrong with it
 ///
-/// Lists the drop-ins. Looks at the files that the config names as well (keys, CA certificates, handlers from files, the state directory). So
-/// run it as the user that the daemon runs as, or as root: then it becomes the owner of the state directory. Compiles
-/// each handler and tries it without a network, to warn about what it would refuse. Asks the URL of each HTTP check once,
-/// and warns if it only redirects. Looks up the names in `seeds`. Changes nothing. Where a daemon runs,
+/// Lists the drop-ins, and looks at the files that the config names (keys, CA certificates, handlers from files, the state
+/// directory). So run it as the user that the daemon runs as, or as root: then it becomes the owner of the state directory.
+/// Compiles each handler and tries it without a network, to warn about what it would refuse. Asks the URL of each HTTP
+/// check once, and warns if it only redirects. Looks up the names in `seeds`. Changes nothing. Where a daemon runs,
 /// `picored reload --dry-run` makes the same checks with the daemon's own rights and credentials.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored check\n  picored check --config picored.toml")]

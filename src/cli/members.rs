@@ -23,8 +23,8 @@ use crate::telemetry::log::printable;
 /// an application follow it in brackets.
 ///
 /// With --json: an array of objects with `name`, `address`, `state`, `generation`, `release`, `protocol`, `keys`, `tags`,
-/// `apps` (each with `name`, `state`, `publish`, `port`, `tags`, `unreached_by`, `observed_down` and, if known, `since`, when it
-/// came up or went down), and `evidence` if a server is suspected or down.
+/// `apps` (each with `name`, `state`, `publish`, `port`, `tags`, `unreached_by`, `observed_down` and, if known, `since`,
+/// when it came up or went down), and `evidence` if a server is suspected or down.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  picored members\n  picored members --verbose\n  picored members --tag zone=fra\n  picored members --json | jq -r '.[] | select(.state == \

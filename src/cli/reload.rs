@@ -9,11 +9,10 @@ use crate::admin::{Reload, Reloaded};
 
 /// Apply a changed config to the running daemon
 ///
-/// The daemon reads its config, the drop-in files and the cluster's key file again. It applies all changes or none: a file
-/// with an error changes nothing, and neither does a setting that needs a restart, or a cluster key that would cut this
-/// server off. If a handler's file holds another component, the old one keeps
-/// running until you approve the new one; `picored handler list` shows how. SIGHUP does the same, with the answer in the
-/// log.
+/// The daemon reads its config, the drop-ins and the cluster's key file again. It applies all changes or none: a file with
+/// an error changes nothing, and neither does a setting that needs a restart, or a cluster key that would cut this server
+/// off. If a handler's file holds another component, the old one keeps running until you approve the new one;
+/// `picored handler list` shows how. SIGHUP does the same, with the answer in the log.
 ///
 /// Warnings about settings that cannot work go to standard error. Exit code 0: applied, or with --dry-run applicable; 1:
 /// refused. With --json: one object with `applied`, `restart`, `changes` and `warnings`.

@@ -60,14 +60,18 @@ async fn rotating_the_key_of_five_nodes_never_changes_dns() {
     all_have(&nodes, &[OLD]).await;
 
     let rotate = async {
-        // The new key alone is refused, and stays a problem until the file is right.
-        write(0, &[NEW]);
+        // A wrong file is a problem even before a reload, which refuses it.
+        for (keys, problem) in
+            [(&[NEW, NEW][..], "the same key twice"), (&[NEW], "a restart would cut this server off")]
+        {
+            write(0, keys);
+            let (_, shown, _) = nodes[0].told(&["status"]).await;
+            assert!(shown.contains(problem), "{shown}");
+        }
         for flags in [&["--dry-run"][..], &[]] {
             let (code, _, complaint) = nodes[0].reload(flags).await;
             assert!(code == Some(1) && complaint.contains("cut this server off from n2, n3, n4 and n5"), "{complaint}");
         }
-        let (_, shown, _) = nodes[0].told(&["status"]).await;
-        assert!(shown.contains("a restart would cut this server off"), "{shown}");
 
         for keys in [&[OLD, NEW][..], &[NEW, OLD], &[NEW]] {
             for (index, node) in nodes.iter().enumerate() {

@@ -53,10 +53,11 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let main = std::path::absolute(&args.config)?;
     let sources = Sources::read(&main)?;
     let here = sources.config()?;
-    let (mut paths, mut shared, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut paths, mut shared) = (Vec::new(), Vec::new());
     for (path, file) in sources.paths.into_iter().zip(sources.files) {
         if path != main && drop_in::is_per_server(&file) {
-            warnings.extend(drop_in::left_behind(&file));
+            // At once, because it may explain an error below.
+            super::warn(drop_in::left_behind(&file).as_slice());
         } else {
             paths.push(path);
             shared.push(file);
@@ -67,7 +68,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     shared.push(ConfigFile { name: own_path.display().to_string(), text: own_text.clone() });
     let there = Config::from_files(&shared, "new-server")
         .map_err(|errors| anyhow::anyhow!("the new server's config would have errors\n{errors}"))?;
-    warnings.extend(drop_in::stale_addresses(&here, &there));
+    let mut warnings = drop_in::stale_addresses(&here, &there);
     paths.extend(files::named_by(&there, &mut warnings));
     let service = Service::find(&main).context("cannot find this program's own file")?;
     paths.extend(service.iter().flat_map(|service| service.files.clone()));

@@ -1,5 +1,5 @@
 //! The cluster's keys in a reload: compares the key file with the keys in use, and refuses a change that would cut this
-//! node off. The status reports a key file that was read but not applied, because a restart applies it unchecked.
+//! node off. The status reports a key file that has changed, because a restart applies it unchecked.
 
 use hyper::StatusCode;
 use picored_core::config::diff::Plan;
@@ -10,6 +10,7 @@ use picored_core::types::text::list;
 
 use super::Driver;
 use crate::admin::Refusal;
+use crate::storage::state_dir::cluster_keys;
 
 /// How many servers a message names.
 const MAX_NAMES: usize = 5;
@@ -22,9 +23,8 @@ impl Driver {
     ///
     /// # Errors
     /// If the change would cut this node off from a live member.
-    pub(super) fn plan_keys(&mut self, keys: &Keyring, plan: &mut Plan) -> Result<Option<String>, Refusal> {
+    pub(super) fn plan_keys(&self, keys: &Keyring, plan: &mut Plan) -> Result<Option<String>, Refusal> {
         let new = keys.fingerprints();
-        self.keys_on_disk = new;
         if new == self.node.keys() {
             return Ok(None);
         }
@@ -60,13 +60,15 @@ impl Driver {
         }
     }
 
-    /// The text and remedy for a key file that the last reload did not apply.
+    /// The text and remedy if the key file does not hold the keys in use.
     pub(super) fn key_problem(&self) -> Option<(String, &'static str)> {
-        if self.keys_on_disk == self.node.keys() {
-            return None;
-        }
-        let difference = self.key_difference(self.keys_on_disk);
-        let cut_off = self.node.key_impact(self.keys_on_disk).cut_off;
+        let on_disk = match cluster_keys(self.reload.config().cluster.key_file.as_deref()) {
+            Ok(keys) => Some(keys.fingerprints()).filter(|keys| *keys != self.node.keys())?,
+            Err(error) => {
+                return Some((error.to_string(), "The keys in use still work, but picored would not start again."));
+            }
+        };
+        let (difference, cut_off) = (self.key_difference(on_disk), self.node.key_impact(on_disk).cut_off);
         Some(if cut_off.is_empty() {
             (difference, "Run `picored reload` to apply the file.")
         } else {

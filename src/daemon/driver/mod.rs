@@ -25,7 +25,6 @@ use std::time::Duration;
 use picored_core::config::{Config, Handler};
 use picored_core::dispatcher::versions::Takeover;
 use picored_core::node::{Input, Node, Notice, Output};
-use picored_core::protocol::keys::Fingerprints;
 use picored_core::protocol::restart::RestartNote;
 use picored_core::types::event::DeliveryId;
 use picored_core::types::name::HandlerName;
@@ -170,10 +169,8 @@ pub struct Driver {
     checks: HashMap<u64, AbortHandle>,
     /// Callers that wait for the end of a delivery.
     asked: HashMap<DeliveryId, Reply<HandlerRun>>,
-    /// The problems with the disk and with secrets when the status was last read.
+    /// The problems with the disk, secrets and the key file when the status was last read.
     machine_problems: Vec<ProblemStatus>,
-    /// The keys that the cluster's key file had when it was last read.
-    keys_on_disk: Fingerprints,
     /// One dry run at a time.
     dry_runs: Arc<Semaphore>,
     reports: (mpsc::Sender<Report>, mpsc::Receiver<Report>),
@@ -203,7 +200,6 @@ impl Driver {
         let reports = mpsc::channel(REPORTS);
         let handlers = Handlers::new(host, &state, config.handlers.clone(), metrics.clone(), reports.0.clone());
         Self {
-            keys_on_disk: node.keys(),
             node,
             clock,
             socket,

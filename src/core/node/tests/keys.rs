@@ -1,9 +1,12 @@
 //! Key rotation: the three steps disturb nothing, a wrong step is foreseen, and a removed key stops working.
 
-use super::net::{Net, names, node_name, seeds, wanted};
+use super::net::{Net, address, names, node_name, seeds, wanted};
 use crate::node::KeyImpact;
+use crate::protocol::envelope::{Cluster, Sealer};
 use crate::protocol::keys::{ClusterKey, Keyring};
+use crate::protocol::message::Message;
 use crate::types::event::EventKind;
+use crate::types::name::ClusterName;
 
 /// The key with which [`Net`] starts its nodes.
 const OLD: u8 = 7;
@@ -37,8 +40,8 @@ fn step(net: &mut Net, slots: std::ops::Range<usize>, keys: &[u8], pause_ms: u64
     net.run_until("all know the keys", 60_000, |net| slots.clone().all(|slot| knows(net, slot)));
 }
 
-fn refused(net: &Net, slot: usize, reason: &str) -> u64 {
-    net.node(slot).status().datagrams.get(reason).copied().unwrap_or(0)
+fn count(net: &Net, slot: usize, fate: &str) -> u64 {
+    net.node(slot).status().datagrams.get(fate).copied().unwrap_or(0)
 }
 
 #[test]
@@ -55,7 +58,7 @@ fn rotation_and_the_way_back_change_nothing() {
         assert_eq!(net.events(EventKind::MemberDown), []);
         assert!(net.runs().iter().all(|(.., run)| wanted(run) == names(0..5)));
         for reason in ["key", "forged", "replay", "stale"] {
-            assert!((0..5).all(|slot| refused(&net, slot, reason) == 0), "{reason}");
+            assert!((0..5).all(|slot| count(&net, slot, reason) == 0), "{reason}");
         }
     }
 }
@@ -109,7 +112,7 @@ fn removed_key_stops_working_at_once_and_its_node_returns_with_the_new_one() {
     let (.., delayed) = net.recorded.take().unwrap().into_iter().rfind(|it| (it.0, it.1) == (from, to)).unwrap();
     step(&mut net, 0..2, STEPS[2], 0);
     net.inject(0, from, delayed);
-    assert_eq!(refused(&net, 0, "key"), 1);
+    assert_eq!(count(&net, 0, "key"), 1);
 
     net.cut.clear();
     net.run(60_000);
@@ -117,4 +120,27 @@ fn removed_key_stops_working_at_once_and_its_node_returns_with_the_new_one() {
     assert_eq!(impact(&net, 2, &[NEW]).cut_off, [], "the repair is not refused");
     replace(&mut net, 2, &[NEW]);
     net.run_until("web3 is back", 60_000, |net| net.all_see_up(3) && net.record == names(0..3));
+}
+
+#[test]
+fn message_kept_for_a_stranger_is_dropped_with_its_key() {
+    let cluster = |keys: &[u8]| Cluster::new(ClusterName::new("test").unwrap(), keyring(keys));
+    for (keys, expected) in [(&[NEW, OLD][..], 1), (&[NEW], 0)] {
+        let mut net = Net::new(1);
+        net.start(0);
+        replace(&mut net, 0, &[OLD, NEW]);
+        let (mut sealer, from) = (Sealer::new(&cluster(&[OLD]), &node_name(8), 1), address(8));
+        net.recorded = Some(Vec::new());
+        net.inject(0, from, sealer.seal(&Message::Unreached { address: from }.encode()));
+        let (.., challenge) = net.recorded.take().unwrap().into_iter().find(|(_, to, _)| *to == from).unwrap();
+        let old = cluster(&[OLD]);
+        let envelope = old.read(&challenge).unwrap();
+        let challenge = Message::decode(&envelope.open(&envelope.boot_key()).unwrap());
+        let Some(Message::Challenge { nonce }) = challenge else { panic!("{challenge:?}") };
+
+        replace(&mut net, 0, keys);
+        sealer.rekey(&cluster(&[NEW]));
+        net.inject(0, from, sealer.seal(&Message::Response { nonce }.encode()));
+        assert_eq!(count(&net, 0, "accepted"), expected, "{keys:?}");
+    }
 }

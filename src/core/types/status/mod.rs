@@ -221,7 +221,7 @@ pub struct ProblemStatus {
     /// `seed` (a seed does not answer), `udp` or `tcp` (members cannot reach this node at its `advertise` address that
     /// way), `strangers` (only nodes of another cluster speak to this one), `no-handler` (all nodes with handlers are
     /// down), `one-handler` (a handler is on one node alone), `disk` (the state cannot be saved), `secret` (its file
-    /// cannot be read) or `key` (the cluster's key file has changed, and is not applied); expect others.
+    /// cannot be read) or `key` (the cluster's key file does not hold the keys in use); expect others.
     pub kind: String,
     /// Since when this node reports it: RFC 3339, UTC.
     pub since: String,
