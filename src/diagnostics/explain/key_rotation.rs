@@ -32,8 +32,8 @@ pub(super) fn progress(status: &Status) -> Option<(String, String)> {
                 .to_owned()
         }
         [[_, second]] => format!(
-            "The next step is safe. If {second} is the new key, swap the two lines of the key file on each server; if it is \
-             the old one, remove its line. Then run `picored reload` there."
+            "The next step is safe. If {second} is the new key, swap the two lines of the key file on each server; \
+             if it is the old one, remove its line. Then run `picored reload` there."
         ),
         _ => "The next step is not safe yet. First give all servers the same key file, and run `picored reload` there."
             .to_owned(),
