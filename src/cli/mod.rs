@@ -21,10 +21,13 @@ mod maintenance;
 mod man;
 mod members;
 mod notify;
+mod operator;
 mod redeliver;
 mod reload;
 mod run;
+mod signing_key;
 mod sim;
+mod ssh;
 mod status;
 mod values;
 mod why;
@@ -101,6 +104,8 @@ enum Verb {
     CompileComponent,
     #[command(hide = true)]
     Apply(apply::Args),
+    #[command(hide = true)]
+    AdminBridge(ssh::BridgeArgs),
 }
 
 /// The command line: every verb with its flags and their help.
@@ -161,6 +166,7 @@ fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
         Verb::Man(man::Args {}) => man::run(command()),
         Verb::CompileComponent => Ok(crate::handler::load::compile::child_main()),
         Verb::Apply(args) => apply::run(&args),
+        Verb::AdminBridge(args) => ssh::bridge(&args),
     }
 }
 
@@ -185,6 +191,11 @@ fn print(text: &str) -> anyhow::Result<()> {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error.into()),
         _ => Ok(()),
     }
+}
+
+/// Writes to standard error, if anything still reads it.
+fn note(text: &str) {
+    let _ = io::stderr().write_all(text.as_bytes());
 }
 
 /// Writes warnings to standard error, if anything still reads it.

@@ -9,13 +9,15 @@ use picored_core::types::status::HeldStatus;
 use serde::{Deserialize, Serialize};
 use url::form_urlencoded;
 
+use super::recordings::{LastFailure, Record};
 use super::{AnyCall, Call, Command, Query, encode_flag, encode_optional, parse_name, parse_value};
 use crate::admin::routes::Route;
 use crate::admin::{Refusal, Upload};
+pub use crate::registry::Provenance;
 
 command_list! {
     /// A received command for a handler or a delivery.
-    HandlerCall in AnyCall::Handler { Run, TestNotice, Upgrade, Approve, Rollback, Redeliver }
+    HandlerCall in AnyCall::Handler { Run, Record, LastFailure, TestNotice, Upgrade, Approve, Rollback, Redeliver }
 }
 
 /// Runs a handler once.
@@ -106,6 +108,9 @@ pub struct HandlerRun {
     /// The files and actions that a dry run would have written and run, in order. Empty for a real run.
     #[serde(default)]
     pub calls: Vec<RecordedCall>,
+    /// The run as a case file, in the response to [`Record`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub case: Option<String>,
 }
 
 /// Replaces a handler's component with the one in the request body.
@@ -115,6 +120,8 @@ pub struct Upgrade {
     pub handler: HandlerName,
     /// The component's origin.
     pub provenance: Provenance,
+    /// If the component is an older version, only say so in the response.
+    pub no_downgrade: bool,
 }
 
 impl Command for Upgrade {
@@ -125,37 +132,31 @@ impl Command for Upgrade {
     fn encode(&self, query: &mut Query) -> Vec<String> {
         encode_optional(query, "reference", self.provenance.reference.as_ref());
         encode_optional(query, "signer", self.provenance.signer.as_ref());
+        encode_flag(query, "no-downgrade", self.no_downgrade);
         vec![self.handler.to_string()]
     }
 
     fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
         const MAX_BYTES: usize = 1024;
         let handler = parse_name("handler", &names[0])?;
-        let mut provenance = Provenance::default();
+        let (mut provenance, mut no_downgrade) = (Provenance::default(), false);
         for (key, value) in form_urlencoded::parse(query.as_bytes()) {
             let field = match &*key {
                 "reference" => &mut provenance.reference,
                 "signer" => &mut provenance.signer,
-                _ => return Err(Refusal::bad_request("valid parameters: `reference`, `signer`")),
+                "no-downgrade" => {
+                    no_downgrade = true;
+                    continue;
+                }
+                _ => return Err(Refusal::bad_request("valid parameters: `reference`, `signer`, `no-downgrade`")),
             };
             if value.is_empty() || value.len() > MAX_BYTES || value.chars().any(char::is_control) {
                 return Err(Refusal::bad_request(format!("`{key}` must be one line of 1 to {MAX_BYTES} bytes")));
             }
             *field = Some(value.into_owned());
         }
-        Ok(Self { handler, provenance })
+        Ok(Self { handler, provenance, no_downgrade })
     }
-}
-
-/// A component's origin as the client states it. The daemon does not verify it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Provenance {
-    /// The reference that it was fetched by, such as `oci://HOST/REPOSITORY:TAG@sha256:DIGEST` or `file:PATH`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reference: Option<String>,
-    /// The signer whose signature the client verified.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub signer: Option<String>,
 }
 
 /// The response to [`Upgrade`], [`Approve`] and [`Rollback`].

@@ -3,24 +3,30 @@
 mod add;
 mod approve;
 mod build;
+mod cluster;
 mod component;
+mod dev;
+mod host;
 mod inspect;
 mod language;
 mod lint;
 mod list;
 mod new;
+mod publish;
 mod remove;
 mod rollback;
 mod run;
 mod section;
+mod sync;
 mod test;
 mod upgrade;
 mod verify;
 
 use std::process::ExitCode;
 
+pub(super) use self::component::Folder;
+pub(super) use self::host::with_host;
 pub(super) use self::lint::doubts;
-pub(super) use inspect::with_host;
 
 use clap::Subcommand;
 use picored_core::types::status::{GainStatus, HeldStatus};
@@ -38,17 +44,20 @@ pub(super) struct Args {
 #[derive(Debug, Subcommand)]
 enum Verb {
     List(list::Args),
-    Add(add::Args),
-    Upgrade(upgrade::Args),
+    Add(Box<add::Args>),
+    Upgrade(Box<upgrade::Args>),
     Approve(approve::Args),
     Rollback(rollback::Args),
     Remove(remove::Args),
+    Sync(sync::Args),
     Inspect(inspect::Args),
     Verify(verify::Args),
     Run(run::Args),
     New(new::Args),
     Build(build::Args),
     Test(test::Args),
+    Dev(dev::Args),
+    Publish(publish::Args),
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
@@ -59,12 +68,15 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         Verb::Approve(args) => approve::run(args),
         Verb::Rollback(args) => rollback::run(args),
         Verb::Remove(args) => remove::run(args),
+        Verb::Sync(args) => sync::run(args),
         Verb::Inspect(args) => inspect::run(args),
         Verb::Verify(args) => verify::run(args),
         Verb::Run(args) => run::run(args),
         Verb::New(args) => new::run(args),
         Verb::Build(args) => build::run(args),
         Verb::Test(args) => test::run(args),
+        Verb::Dev(args) => dev::run(args),
+        Verb::Publish(args) => publish::run(args),
     }
 }
 

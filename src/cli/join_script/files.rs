@@ -22,6 +22,7 @@ pub(super) fn named_by(config: &Config, warnings: &mut Vec<String>) -> BTreeSet<
         secrets,
         registries,
         node: _,
+        operator,
         files: _,
         actions: _,
         governor: _,
@@ -54,6 +55,7 @@ pub(super) fn named_by(config: &Config, warnings: &mut Vec<String>) -> BTreeSet<
             Source::Builtin(_) => {}
         }
     }
+    paths.extend(operator.http.iter().filter_map(|grant| grant.ca_file.as_ref()));
     for registry in registries {
         paths.extend(registry.ca_file.iter().chain(registry.require.iter().flat_map(|signers| &signers.keys)));
     }

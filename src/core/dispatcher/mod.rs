@@ -22,6 +22,7 @@ mod records;
 pub mod rendezvous;
 mod replace;
 mod reports;
+mod rollouts;
 mod runner;
 mod single_scope;
 mod snapshot;
@@ -41,7 +42,7 @@ use crate::cluster::known::Known;
 use crate::dispatcher::agreement::Difference;
 use crate::dispatcher::ledger::{Ledger, Pending, ScopeKey};
 use crate::dispatcher::versions::Versions;
-use crate::node::effect::Outbox;
+use crate::node::effect::{Outbox, RolloutNews};
 use crate::protocol::identity::Place;
 use crate::protocol::receipt::Receipt;
 use crate::protocol::reports::Notified;
@@ -49,7 +50,7 @@ use crate::protocol::values::Store;
 use crate::publisher::governor::Governor;
 use crate::types::event::{DeliveryId, Event};
 use crate::types::name::{HandlerName, NodeName};
-use crate::types::status::{HeldStatus, LastRun, LastUpgrade, MissingAsk, PinStatus};
+use crate::types::status::{HeldStatus, LastRun, LastUpgrade, LockStatus, MissingAsk, PinStatus};
 use crate::types::time::{Instant, Wall};
 
 pub use self::compat::is_dns_handler;
@@ -100,6 +101,8 @@ struct HandlerBook {
     upgrade: Option<LastUpgrade>,
     pinned: Option<Box<PinStatus>>,
     held: Option<Box<HeldStatus>>,
+    lock: LockStatus,
+    rejection: upgrade::Rejection,
     watch: changes::Watch,
     runs: single_scope::Runs,
 }
@@ -130,6 +133,7 @@ pub(crate) struct Dispatcher {
     pub(crate) incidents: incidents::Incidents,
     /// Whether a node of an earlier release, which follows no leader, is a member too.
     is_mixed: bool,
+    rollouts: RolloutNews,
     rng: StdRng,
     pub(crate) out: Outbox,
 }
@@ -151,6 +155,7 @@ impl Dispatcher {
             reports: reports::Reports::new(),
             incidents: incidents::Incidents::new(notified),
             is_mixed: false,
+            rollouts: RolloutNews::default(),
             rng,
             out: Outbox::default(),
         }

@@ -24,7 +24,7 @@ use crate::types::tag::Tags;
 /// The maximum length of a broadcast in bytes, so that it fits into one datagram with foca's header.
 pub const MAX_BROADCAST: usize = 820;
 /// The maximum length of a whole record in bytes, so that it fits into one frame with everything around it.
-pub const MAX_NODE_STATE: usize = (15 << 10) + VALUES_BYTES + KEYS_BYTES + 1 + Reasons::MAX_SIZE;
+pub const MAX_NODE_STATE: usize = (15 << 10) + VALUES_BYTES + KEYS_BYTES + ROLLOUTS_BYTES + 1 + Reasons::MAX_SIZE;
 /// The maximum number of failing scopes and handlers that a record names.
 pub const MAX_FAILING: usize = 8;
 /// The maximum number of applications and members that an operator can hold on one node.
@@ -37,6 +37,8 @@ const HANDLER_BYTES: usize = 13;
 const VALUES_BYTES: usize = 20;
 /// The maximum size of the fingerprints of the cluster's keys in a record.
 const KEYS_BYTES: usize = 10;
+/// The maximum size of the digest of a node's report about rollouts.
+const ROLLOUTS_BYTES: usize = 11;
 /// A process uses at most this many generations above its boot; the boot of the next process is higher.
 pub const RENEWALS: u64 = 1024;
 /// The maximum number of records that a node keeps; a cluster has a few hundred nodes.
@@ -132,6 +134,7 @@ const CONDITION: usize = crate::types::name::MAX_LEN
     + (1 + Reasons::MAX_SIZE)
     + VALUES_BYTES
     + KEYS_BYTES
+    + ROLLOUTS_BYTES
     + 30;
 
 const _: () = assert!(
@@ -175,6 +178,11 @@ impl ShortDigest {
     pub fn of_scope(handler: &HandlerName, scope: &str) -> Self {
         // Names have no zero byte, so different parts never give the same text.
         Self::of_bytes([handler.as_str(), scope].join("\0").as_bytes())
+    }
+
+    /// The digest of a component of the handler with this name.
+    pub(crate) fn of_version(handler: Self, component: Self) -> Self {
+        Self::of_bytes(&[&handler.0[..], b"\0\0\0", &component.0].concat())
     }
 
     /// The digest of the DNS records that the handler with this name maintains for `app`.
@@ -290,6 +298,8 @@ pub struct NodeState {
     pub values: Option<Summary>,
     /// The owner's cluster keys. `None` if it has no key, or a release that cannot rotate keys.
     pub keys: Option<Fingerprints>,
+    /// The digest of the owner's report about rollouts. `None` if it takes no part in them.
+    pub rollouts: Option<u64>,
     /// Whether the owner drains in order to stop, so that its applications are in maintenance for that reason.
     pub is_stopping: bool,
     /// Why the owner's checks fail, both of its own applications and of those that it observes.
@@ -316,6 +326,7 @@ impl NodeState {
             tags: Tags::new(),
             values: None,
             keys: None,
+            rollouts: None,
             is_stopping: false,
             reasons: Reasons::default(),
             later: Later::default(),

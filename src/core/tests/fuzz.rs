@@ -274,6 +274,7 @@ impl Fuzz {
             tags: [("zone".parse().unwrap(), "fra".parse().unwrap())].into(),
             values: Some(picored_core::protocol::values::Summary { digest: sequence, counter: boot }),
             keys: Some(picored_core::protocol::keys::Keyring::from(ClusterKey::new([7; 32])).fingerprints()),
+            rollouts: Some(sequence),
             is_stopping: false,
             reasons: Default::default(),
             later: Later::new(&vec![1; self.rng.random_range(0..3)]),

@@ -3,6 +3,7 @@
 
 pub(crate) mod attention;
 mod key_rotation;
+pub(crate) mod rollouts;
 pub(crate) mod standing;
 pub(crate) mod verdict;
 pub(crate) mod when;

@@ -91,6 +91,7 @@ fn any_record(rng: &mut StdRng) -> Report {
         tags: Default::default(),
         values: maybe(rng, |rng| Summary { digest: any_number(rng), counter: any_number(rng) }),
         keys: None,
+        rollouts: maybe(rng, any_number),
         is_stopping: false,
         reasons: Default::default(),
         later: Later::default(),

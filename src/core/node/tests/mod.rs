@@ -21,9 +21,11 @@ mod receipts;
 mod recheck;
 mod rejoin;
 mod reload;
+mod rollouts;
 mod runner;
 #[cfg(test)]
 pub(crate) mod seeds;
+mod signed_values;
 mod single_scope;
 mod stand_in;
 mod stream;

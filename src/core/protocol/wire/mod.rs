@@ -15,6 +15,7 @@ mod broadcast;
 mod keys;
 mod message;
 mod node_state;
+mod rollout;
 mod values;
 mod vote;
 

@@ -40,6 +40,7 @@ pub struct Report {
     tags: Tags,
     values: Option<Summary>,
     keys: Option<Fingerprints>,
+    rollouts: Option<u64>,
     later: Later,
 }
 
@@ -66,7 +67,7 @@ struct Description {
 
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
-    optional is_stopping, reasons, tags, values, keys; later
+    optional is_stopping, reasons, tags, values, keys, rollouts; later
 });
 fields!(growing Description { name, port, publish, observers; optional tags, node_tags; later });
 fields!(fixed HandlerTag { name, config, component });
@@ -166,6 +167,7 @@ impl From<&NodeState> for Report {
             reasons: record.reasons.clone(),
             values: record.values,
             keys: record.keys,
+            rollouts: record.rollouts,
             tags: if record.apps.is_empty() { record.tags.clone() } else { Tags::new() },
             later,
         }
@@ -225,6 +227,7 @@ impl Report {
             reasons: self.reasons,
             values: self.values,
             keys: self.keys,
+            rollouts: self.rollouts,
             tags,
             later,
         })
