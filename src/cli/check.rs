@@ -8,7 +8,7 @@ use std::process::{Command, ExitCode};
 use std::sync::Arc;
 
 use anyhow::bail;
-use picored_core::config::{App, Config, Spoken};
+use picored_core::config::{App, Config, Handler, Spoken};
 use picored_core::types::redact::without_passwords;
 
 use crate::checks::Prober;
@@ -47,6 +47,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         bail!("the config {} is well formed but cannot be used\n{problems}", args.config.display());
     }
     super::warn(&super::handler::doubts(&config));
+    super::warn(&unusable_delegations(&config)?);
     super::print(&(summary(&config) + &drop_ins(&sources)))?;
     Ok(ExitCode::SUCCESS)
 }
@@ -123,6 +124,16 @@ fn surroundings(config: &Config) -> Vec<String> {
         }
     }
     problems
+}
+
+/// Warnings about the secrets and certificates of `[[operator.http]]`. The daemon reads them only for a signed section, so
+/// they would first fail in a rollout.
+fn unusable_delegations(config: &Config) -> anyhow::Result<Vec<String>> {
+    let any = Handler::parse_section("[[handler]]\nname = \"operator.http\"\nsource = \"builtin:any\"")?;
+    let widest = [Handler { http: config.operator.http.clone(), ..any }];
+    let secrets = Secrets::read(&config.secrets, &widest).err().into_iter().flatten().map(|error| error.to_string());
+    let errors = secrets.chain(Tls::for_handlers(&widest).err().into_iter().flatten());
+    Ok(errors.map(|error| format!("a rollout that uses [[operator.http]] would fail: {error}")).collect())
 }
 
 fn summary(config: &Config) -> String {

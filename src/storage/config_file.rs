@@ -1,5 +1,5 @@
-//! Reads a config with its drop-in files, or a case file, for CLI commands and for a reload. The core merges and validates
-//! the texts. Relative paths in them are resolved against the current directory, whichever file has them.
+//! Reads a config with its drop-in files, for CLI commands and for a reload. The core merges and validates the texts.
+//! Relative paths in them are resolved against the current directory, whichever file has them.
 //!
 //! The drop-ins of `NAME.toml` are the files `NAME.d/*.toml`. A drop-in or a directory that exists but cannot be read is
 //! an error: a partial config could be valid, and mean something else.
@@ -10,7 +10,6 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
-use picored_core::config::case::Cases;
 use picored_core::config::{Config, ConfigErrors, ConfigFile, MAX_TEXT_LEN};
 
 /// The default for `--config`, and where `picored init` writes the config.
@@ -27,12 +26,6 @@ pub(crate) fn usual() -> anyhow::Result<Option<Config>> {
 /// Returns the validated config, or all of its errors.
 pub(crate) fn read(path: &Path) -> anyhow::Result<Config> {
     Sources::read(path)?.config()
-}
-
-/// Returns the validated cases, or all of their errors.
-pub(crate) fn read_cases(path: &Path) -> anyhow::Result<Cases> {
-    let text = read_text("case file", path)?;
-    Cases::parse(&text).map_err(|errors| anyhow::anyhow!("the case file {} cannot be used\n{errors}", path.display()))
 }
 
 /// The texts of one config.

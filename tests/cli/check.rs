@@ -331,3 +331,21 @@ fn configs_that_cannot_be_read_are_named() {
     fs::write(&binary, b"\xff\xfe").unwrap();
     assert!(complaint(1, &["check", "--config", binary.to_str().unwrap()]).contains("binary.toml is not UTF-8"));
 }
+
+#[test]
+fn check_warns_of_a_delegation_that_cannot_be_used() {
+    let site = Site::new();
+    let operator = format!(
+        "[secrets]\napi = {{ file = {:?} }}\n[operator]\nkeys = [\"RWQAAQIDBAUGBwgJCgsMDQ4PEBESExQVFhcYGRobHB0eHyAhIiMkJSYn\"]\n\
+         [[operator.http]]\nallow = \"https://dns.example\"\nauth = {{ scheme = \"bearer\", secret = \"api\" }}\nca_file = {:?}\n",
+        site.at("absent.key"),
+        site.at("absent.pem")
+    );
+    let said = warnings(&site.config(&(site.good() + &operator)));
+    for file in ["absent.key", "absent.pem"] {
+        assert!(
+            said.lines().any(|line| line.contains("[[operator.http]] would fail") && line.contains(file)),
+            "{said}"
+        );
+    }
+}
