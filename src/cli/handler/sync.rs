@@ -125,7 +125,7 @@ fn sync(args: &Args, config: &Config, handler: &Handler, status: Option<&Handler
 /// Installs the component that `handler` names, and returns its digest; `None` if it runs already.
 fn install(args: &Args, config: &Config, handler: &Handler, status: &HandlerStatus) -> anyhow::Result<Option<String>> {
     let (Handler { name, source, .. }, daemon) = (handler, &args.daemon);
-    if handler.watch || is_current(source, status) {
+    if handler.watch || status.signed.is_some() || is_current(source, status) {
         return Ok(None);
     }
     let (component, bytes, provenance) = if let Source::Builtin(builtin) = source {

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::bail;
-use picored_core::config::Handler;
+use picored_core::config::case::Cases;
+use picored_core::config::{Handler, Source};
 use serde::Serialize;
 
 use super::component::{Component, parse, rules};
@@ -68,8 +69,7 @@ struct Tried {
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let mut files =
-        args.files.iter().map(|path| Ok((path, case_file::read(path)?))).collect::<anyhow::Result<Vec<_>>>()?;
+    let mut files = read(&args.files)?;
     if let Some(only) = &args.only {
         for (_, cases) in &mut files {
             cases.cases.retain(|case| case.name.contains(only));
@@ -83,18 +83,39 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     }
     let config = rules(args.config.as_deref(), Some(&args.component))?;
     let component = Component::get(parse(&args.component)?, config.as_ref(), None)?;
-    let (source, timeout) = (component.source().clone(), component.source().default_timeout());
-    let handler = Handler { source, timeout, ..nothing_granted() };
+    let report = try_cases(component.source(), &files, args.fields)?;
+    if args.json {
+        crate::cli::print_json(&report)?;
+    } else {
+        crate::cli::print(&report.text())?;
+    }
+    Ok(if report.failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Runs the cases of `files`, and prints the report on standard error. A failed case is an error.
+pub(super) fn must_pass(source: &Source, files: &[PathBuf]) -> anyhow::Result<()> {
+    let report = try_cases(source, &read(files)?, false)?;
+    crate::cli::note(&report.text());
+    anyhow::ensure!(report.failed == 0, "a case has failed");
+    Ok(())
+}
+
+fn read(files: &[PathBuf]) -> anyhow::Result<Vec<(&PathBuf, Cases)>> {
+    files.iter().map(|path| Ok((path, case_file::read(path)?))).collect()
+}
+
+fn try_cases(source: &Source, files: &[(&PathBuf, Cases)], with_fields: bool) -> anyhow::Result<Report> {
+    let handler = Handler { source: source.clone(), timeout: source.default_timeout(), ..nothing_granted() };
     let cases = with_host(async |host| {
         let loaded = host.load(&handler).await?;
         let mut tried = Vec::new();
-        for (path, cases) in &files {
+        for (path, cases) in files {
             for case in &cases.cases {
                 tracing::info!(target: "picored::cli::handler::test", "case: {}", case.name);
                 let Verdict { differences, notes } = loaded.judge(case).await;
                 tried.push(Tried { file: path.display().to_string(), name: case.name.clone(), differences, notes });
             }
-            if args.fields {
+            if with_fields {
                 let (file, name) = (path.display().to_string(), "the fields of the answers".to_owned());
                 tried.push(Tried { file, name, differences: loaded.test_fields(cases).await, notes: Vec::new() });
             }
@@ -102,13 +123,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         Ok(tried)
     })?;
     let passed = cases.iter().filter(|tried| tried.differences.is_empty()).count();
-    let report = Report { passed, failed: cases.len() - passed, cases };
-    if args.json {
-        crate::cli::print_json(&report)?;
-    } else {
-        crate::cli::print(&report.text())?;
-    }
-    Ok(if report.failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(Report { passed, failed: cases.len() - passed, cases })
 }
 
 impl Report {

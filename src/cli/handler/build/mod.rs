@@ -56,6 +56,17 @@ pub(super) fn output(path: &Path) -> anyhow::Result<PathBuf> {
     })
 }
 
+/// Builds the project at `path` and returns its component. A file is returned as it is.
+pub(super) fn fresh(path: &Path) -> anyhow::Result<PathBuf> {
+    if path.is_file() {
+        return Ok(path.to_owned());
+    }
+    match Target::find(path)? {
+        Target::Script(script) => Ok(script),
+        Target::Project(project) => project.build().map(|()| project.component()),
+    }
+}
+
 /// What the argument of `build` names.
 enum Target {
     Script(PathBuf),
