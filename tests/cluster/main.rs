@@ -10,6 +10,7 @@ mod cache;
 mod certificates;
 mod components;
 mod connections;
+mod drop_ins;
 mod durable;
 mod failure;
 mod fence;
@@ -19,20 +20,28 @@ mod handlers;
 mod health;
 mod hostile;
 mod join;
+mod keys;
+mod laptop;
 mod lock;
 mod node;
 mod observe;
 mod operator;
+mod operator_key;
 #[path = "../ports/mod.rs"]
 mod ports;
 mod reach;
 mod record;
+mod recording;
 mod refusal;
 mod registry;
 mod released;
 mod releases;
 mod reload;
 mod restart;
+mod rollouts;
+#[path = "../script_engine/mod.rs"]
+mod script_engine;
+mod scripts;
 mod secrets;
 #[path = "../shelf/mod.rs"]
 mod shelf;
@@ -42,6 +51,10 @@ mod status;
 #[path = "../handlers/support.rs"]
 mod support;
 mod swaps;
+mod sync;
+#[allow(dead_code, reason = "the tests of `init` use the rest")]
+#[path = "../cli/terminal.rs"]
+mod terminal;
 mod three_nodes;
 mod upgrade;
 mod values;

@@ -17,12 +17,17 @@ mod http;
 mod load;
 mod local;
 #[allow(dead_code, reason = "only tests/external starts Debian's server")]
+mod parallel;
 mod powerdns;
 #[allow(dead_code, reason = "only tests/external has the component in Python")]
 mod powerdns_suite;
 mod proxied;
 #[path = "../proxy/mod.rs"]
 mod proxy;
+mod script;
+#[path = "../script_engine/mod.rs"]
+mod script_engine;
+mod script_hostile;
 mod secrets;
 mod server;
 mod state;

@@ -3,6 +3,7 @@
 pub mod broadcast;
 pub mod envelope;
 pub mod identity;
+pub mod keys;
 pub mod message;
 pub mod node_state;
 pub mod reasons;
@@ -10,6 +11,7 @@ pub mod receipt;
 pub mod replay;
 pub mod reports;
 pub mod restart;
+pub mod rollout;
 pub mod route;
 pub mod values;
 pub mod vote;

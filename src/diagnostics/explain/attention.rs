@@ -9,6 +9,7 @@ use picored_core::types::status::{
 use picored_core::types::text::list;
 use picored_core::types::time::Wall;
 
+use super::rollouts;
 use super::when::{day_to_come, moment};
 use crate::admin::Deliveries;
 
@@ -22,6 +23,7 @@ pub(crate) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Fin
     found.extend(status.problems.iter().map(|ProblemStatus { since, text, remedy, .. }| {
         (format!("since {}: {text}", moment(since, now)), remedy.clone())
     }));
+    found.extend(super::key_rotation::progress(status));
     found.extend(dns_warnings(status));
     found.extend(last_majority(status));
     found.extend(not_returned(status));
@@ -34,6 +36,7 @@ pub(crate) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Fin
     }));
     found.extend(status.certificates.iter().map(|it| certificate(it, &status.node, now)));
     found.extend(status.handlers.iter().flat_map(|handler| of_handler(handler, status)));
+    found.extend(rollouts::findings(status));
     found.extend(status.absent_handlers.iter().map(|handler| absent(handler, &status.node)));
     found.extend(failures(status, deliveries, false, now));
     let has_left = |name: &str| status.members.iter().any(|member| member.name == name && member.state == "left");
@@ -86,7 +89,11 @@ fn not_returned(status @ Status { node, state, unseen, .. }: &Status) -> Option<
 
 /// Reports a node whose handler differs from the majority's. During an upgrade, the first servers appear to have a
 /// different config.
-fn mismatch(handler: &str, MismatchStatus { node, differs }: &MismatchStatus, status: &Status) -> Finding {
+fn mismatch(handler: &str, MismatchStatus { node, differs, has_failed }: &MismatchStatus, status: &Status) -> Finding {
+    if *has_failed {
+        let text = format!("{node} does not run {handler}: its component has failed on another server");
+        return (text, format!("Run `picored handler rollback {handler}` on {node}, or install a version that works."));
+    }
     let release = |member: &MemberStatus| member.release.clone().filter(|_| member.state == "alive");
     let own = status.members.iter().find(|member| member.name == *node).and_then(release);
     let releases: BTreeSet<_> = status.members.iter().filter_map(release).collect();
@@ -174,13 +181,27 @@ fn of_handler(handler: &HandlerStatus, status: &Status) -> Vec<Finding> {
         let remedy = "This takes seconds, on an overloaded machine minutes.".to_owned();
         found.push((format!("{name} cannot run yet on {node}: its component is still being compiled"), remedy));
     }
+    if handler.lock.differs_from_config && held.is_none() {
+        found.push(differs_from_config(handler, node));
+    }
     if !missing.is_empty() {
         let text = format!("{name} asks for {} that it is not granted", super::plural(missing.len(), "right"));
         found.push((text, "`picored handler list` shows the lines that grant them.".into()));
     }
-    found.extend(mismatches.iter().map(|it| mismatch(name, it, status)));
+    let is_explained = |it: &MismatchStatus| rollouts::outsiders(status, name).any(|outsider| outsider.node == it.node);
+    found.extend(mismatches.iter().filter(|it| !is_explained(it)).map(|it| mismatch(name, it, status)));
     found.extend(stand_ins(name, failing.iter().filter(|it| !has_stand_in(status, name, it.scope.as_deref()))));
     found
+}
+
+fn differs_from_config(HandlerStatus { name, source, pinned, lock, .. }: &HandlerStatus, node: &str) -> Finding {
+    let origin = pinned.as_ref().and_then(|pinned| pinned.reference.as_deref()).unwrap_or("an earlier component");
+    let text = format!("{name} runs {origin} on {node}, but the config names {source}");
+    let remedy = match lock.rolled_back {
+        Some(_) => "A newer component was rolled back. Change `source` to a version that works.",
+        None => "`picored handler sync` installs what the config names. To keep what runs, change `source`.",
+    };
+    (text, remedy.into())
 }
 
 /// Reports, by application, the nodes where a handler fails, so that other nodes run it instead.
@@ -257,7 +278,8 @@ mod tests {
         for (member, release) in status.members.iter_mut().zip(["0.2.0", "0.1.0", "0.1.0", "0.1.0"]) {
             member.release = Some(release.into());
         }
-        let differs = |differs: &str| MismatchStatus { node: "web1".into(), differs: differs.into() };
+        let differs =
+            |differs: &str| MismatchStatus { node: "web1".into(), differs: differs.into(), has_failed: false };
         let (text, remedy) = mismatch("dns", &differs("config"), &status);
         assert_eq!(text, "web1 does not run dns yet, as the servers have picored 0.1.0 and 0.2.0");
         assert_eq!(remedy, "Go on with the upgrade, until all have the same.");
@@ -331,7 +353,7 @@ mod tests {
             name: "dns".into(),
             state: "there is no such file".into(),
             missing: vec![missing],
-            mismatches: vec![MismatchStatus { node: "web2".into(), differs: "config".into() }],
+            mismatches: vec![MismatchStatus { node: "web2".into(), differs: "config".into(), has_failed: false }],
             failing: ["web3", "web4"].map(|node| FailingStatus { node: node.into(), scope: Some("www".into()) }).into(),
             ..HandlerStatus::default()
         };
