@@ -81,7 +81,7 @@ fn grant(parent: &str, grant: &Grant) -> String {
         }
     };
     let details: String = details.into_iter().map(|(key, value)| format!(", {key} = {}", string(value))).collect();
-    let is_plaintext = origin.scheme == Scheme::Http && scheme.discloses();
+    let is_plaintext = origin.scheme == Scheme::Http && scheme.discloses() && !origin.host.is_loopback();
     let plaintext = if is_plaintext { ", allow_plaintext = true" } else { "" };
     text + &format!("auth = {{ scheme = {}{details}, secret = {}{plaintext} }}\n", string(scheme), string(secret))
 }

@@ -3,6 +3,8 @@
 //! A component gets the requests, values and tags that it needs, as narrowly as it describes them. It never gets a
 //! secret, a file or an action by asking: the operator has to name those.
 
+use std::fs::File;
+use std::io::Read;
 use std::path::PathBuf;
 
 use anyhow::{Context, anyhow, bail, ensure};
@@ -84,8 +86,7 @@ impl SectionArgs {
     pub(super) fn read_section(&self, name: &HandlerName) -> anyhow::Result<Option<Handler>> {
         let Some(path) = &self.section else { return Ok(None) };
         let (shown, mut text) = (path.display(), String::new());
-        let limited = std::fs::File::open(path).map(|file| std::io::Read::take(file, MAX_TEXT_LEN as u64 + 1));
-        let read = limited.and_then(|mut file| std::io::Read::read_to_string(&mut file, &mut text));
+        let read = File::open(path).and_then(|file| file.take(MAX_TEXT_LEN as u64 + 1).read_to_string(&mut text));
         read.with_context(|| format!("cannot read the section {shown}"))?;
         ensure!(text.len() <= MAX_TEXT_LEN, "{shown} is larger than {} KiB: is it the right file?", MAX_TEXT_LEN >> 10);
         let handler =
@@ -123,8 +124,8 @@ impl SectionArgs {
         grant_wants(&mut handler, wants)?;
         attach_secrets(&mut handler.http, &self.secret, delegated, true)?;
         if wants.iter().any(|want| want.kind == "secret" && !want.is_optional()) && self.secret.is_empty() {
-            let fitting = delegated.http.iter().filter(|it| handler.http.iter().any(|grant| it.delegates(grant)));
-            if let Some(auth) = fitting.filter_map(|it| it.auth.as_ref()).next() {
+            let mut fitting = delegated.http.iter().filter(|it| handler.http.iter().any(|grant| it.delegates(grant)));
+            if let Some(auth) = fitting.find_map(|it| it.auth.as_ref()) {
                 bail!("the component needs a secret, and the server delegates one: add --secret {}", auth.secret);
             }
         }
@@ -154,7 +155,7 @@ impl SectionArgs {
         if self.rights == Some(Rights::Current) {
             return Ok(handler);
         }
-        let mut wider = Handler { http: handler.http.clone(), ..handler.clone() };
+        let mut wider = handler.clone();
         grant_wants(&mut wider, &artifact.description.wants)?;
         let secrets: Vec<_> = handler.http.iter().flat_map(Grant::secrets).cloned().collect();
         attach_secrets(&mut wider.http[handler.http.len()..], &secrets, delegated, false)?;

@@ -44,7 +44,7 @@ impl Review {
         let mut rows = vec![("cluster", order.cluster.clone()), ("handler", order.handler.to_string())];
         rows.push(("change to", describe(&order.goal)));
         if let Some(Artifact { description: it, .. }) = artifact {
-            rows.push(("says it is", foreign(&format!("{}: {}", it.name, it.summary))));
+            rows.push(("says it is", foreign(format!("{}: {}", it.name, it.summary).trim_end_matches([':', ' ']))));
         }
         if let Some(target) = target.filter(|target| target.digest.is_some()) {
             rows.push(("author", author(target, artifact)));

@@ -12,8 +12,7 @@ use super::super::{MAX_SECRETS, SecretSource};
 use super::at_most;
 use super::value::{self, parse_name};
 use crate::permissions::policy::{
-    Auth, AuthScheme, Host, HostPattern, Login, Origin, PLACEHOLDER, PathPrefix, Scheme, forbidden_request_header,
-    quoted,
+    Auth, AuthScheme, HostPattern, Login, Origin, PLACEHOLDER, PathPrefix, Scheme, forbidden_request_header, quoted,
 };
 use crate::types::name::SecretName;
 
@@ -158,7 +157,7 @@ pub(super) fn auth(
         let message = format!("this `auth` would give the secret to every host below {name}");
         return Err(findings.report(table.place(), message, "grant the hosts one by one, by their whole names"));
     }
-    if origin.scheme == Scheme::Http && scheme.discloses() && !is_loopback(&origin.host) && !allow_plaintext {
+    if origin.scheme == Scheme::Http && scheme.discloses() && !origin.host.is_loopback() && !allow_plaintext {
         let message = format!("the secret would go to {origin} unencrypted, so others on the network could read it");
         let help =
             "use https://. If a VPN or the like protects the connection, add allow_plaintext = true inside this `auth`";
@@ -284,14 +283,5 @@ fn placeholders(
             None => "add auth = { scheme = \"path\", secret = \"NAME\" }",
         };
         Err(findings.report(place, message, help))
-    }
-}
-
-/// Whether requests to `host` stay on this machine.
-fn is_loopback(host: &HostPattern) -> bool {
-    match host {
-        HostPattern::Exact(Host::Address(address)) => address.is_loopback(),
-        HostPattern::Exact(Host::Name(name)) => name == "localhost" || name.ends_with(".localhost"),
-        HostPattern::Below(_) => false,
     }
 }

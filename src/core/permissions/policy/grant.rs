@@ -152,6 +152,17 @@ pub enum HostPattern {
     Below(String),
 }
 
+impl HostPattern {
+    /// Whether requests to these hosts stay on this machine.
+    pub fn is_loopback(&self) -> bool {
+        match self {
+            Self::Exact(Host::Address(address)) => address.is_loopback(),
+            Self::Exact(Host::Name(name)) => name == "localhost" || name.ends_with(".localhost"),
+            Self::Below(_) => false,
+        }
+    }
+}
+
 impl fmt::Display for HostPattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
