@@ -110,7 +110,7 @@ impl Dispatcher {
                     run_ms: took.as_secs_f64() * 1000.0,
                 });
             }
-            let run = RunResult { handler: id.handler.clone(), kind: delivery.event.kind, end: end.clone(), took };
+            let run = RunResult { id: id.clone(), outcome, kind: delivery.event.kind, end: end.clone(), took };
             self.out.push(Effect::Ran(run));
             self.end(delivery, outcome, Some(end.clone()), took);
             if let Some(version) = version {

@@ -1,4 +1,4 @@
-//! The dispatcher's part in rollouts: the event for a trial, and what it is told about their state.
+//! The dispatcher's part in rollouts: the event for a trial, and what follows from a switch or a rollback.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::node::effect::RolloutNews;
-use crate::types::event::{Event, EventKind};
+use crate::types::event::{DeliveryId, Event, EventKind};
 use crate::types::name::HandlerName;
 use crate::types::snapshot::Snapshot;
 use crate::types::time::Now;
@@ -21,6 +21,14 @@ impl Dispatcher {
     /// Whether the nodes are changing the version of `handler`, so that a difference between them is no fault.
     pub(super) fn is_switching(&self, handler: &HandlerName) -> bool {
         self.rollouts.switching.contains(handler)
+    }
+
+    /// Queues a dead letter of a failed version again, unless the `reconcile` after the rollback does its work.
+    pub(crate) fn make_up_for(&mut self, known: &Known, facts: &Facts<'_>, now: Now, id: &DeliveryId) {
+        if known.settings.handlers.iter().any(|handler| handler.name == id.handler && !known.follows_state(handler)) {
+            // If this node no longer runs the scope, the letter stays for the operator.
+            let _ = self.redeliver(known, facts, now, id);
+        }
     }
 
     /// What a dry run of a new version gets: a `reconcile` if it takes one, otherwise an event about this node.

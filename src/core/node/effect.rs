@@ -13,7 +13,7 @@ use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::{Receipt, Scope};
 use crate::protocol::route::Route;
 use crate::protocol::vote::Out;
-use crate::types::event::{EventKind, RunEnd};
+use crate::types::event::{DeliveryId, EventKind, Outcome, RunEnd};
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::time::{Instant, Wall};
 
@@ -23,7 +23,8 @@ pub(crate) type GivenUp = BTreeMap<ShortDigest, BTreeSet<ShortDigest>>;
 /// How a handler's run on this node has ended.
 #[derive(Debug)]
 pub(crate) struct RunResult {
-    pub(crate) handler: HandlerName,
+    pub(crate) id: DeliveryId,
+    pub(crate) outcome: Outcome,
     pub(crate) kind: EventKind,
     pub(crate) end: RunEnd,
     pub(crate) took: Duration,
@@ -120,6 +121,8 @@ pub(crate) enum Effect {
     /// A run counts for or against a version on probation.
     Ran(RunResult),
     Rollouts(RolloutNews),
+    /// A version that has been rolled back gave this delivery up.
+    Redeliver(DeliveryId),
 
     /// This node leaves now.
     Leave,

@@ -170,6 +170,7 @@ impl Node {
                 self.dispatcher.on_rollouts(news);
                 self.known.dirty = Dirty::All;
             }
+            Effect::Redeliver(id) => self.dispatcher(now, |it, known, facts| it.make_up_for(known, facts, now, &id)),
             Effect::Leave => {
                 self.election.retire();
                 let introduced = self.peers.introduced_to().map(|(name, address)| (name.clone(), address)).collect();

@@ -51,6 +51,7 @@ impl Rollouts {
             self.start_next_job(known, facts, now.at, &key);
         }
         if std::mem::take(&mut self.is_unsaved) {
+            self.saving += 1;
             self.start(Task::Persist(self.store()));
         }
         self.write_report();
@@ -58,6 +59,7 @@ impl Rollouts {
         let is_staging = self.rollouts.values().any(|rollout| rollout.record.phase == Phase::Staging);
         self.due = next_transfer.into_iter().chain(is_staging.then(|| now.at + STAGING_INTERVAL)).min();
         self.inform_dispatcher(known, now.at);
+        self.repeat_given_up();
     }
 
     /// The phase that follows staging and the reason for it, if it is decided.
@@ -125,6 +127,7 @@ impl Rollouts {
         if (job, &end) == (Job::Apply, &JobEnd::Done) {
             self.applied.insert(handler.clone(), version);
             self.damaged.remove(handler);
+            self.unsaved_switches.insert(handler.clone());
             self.is_unsaved = true;
         }
         let is_awaited = |rollout: &&mut Rollout| match job {

@@ -24,6 +24,7 @@ use crate::node::boundary::Output;
 use crate::node::effect::{Outbox, RolloutNews};
 use crate::protocol::rollout::{Item, MAX_ROLLOUTS, Record, Report};
 use crate::types::digest::Digest;
+use crate::types::event::DeliveryId;
 use crate::types::name::{HandlerName, NodeName};
 use crate::types::rollout::{Store, Task, TaskEnd, Terms, Trust, Version};
 use crate::types::status::{Phase, Step};
@@ -114,14 +115,22 @@ pub(crate) struct Rollouts {
     digest: Option<u64>,
     /// This node's report and those of the active members, by digest.
     reports: BTreeMap<u64, Report>,
+    /// The digest of the last report that has arrived from each of them. It counts until the next one is fetched.
+    heard: BTreeMap<NodeName, u64>,
     transfers: BTreeMap<Item, Transfer>,
     /// The handlers whose last run failed on this node.
     failing: BTreeSet<HandlerName>,
+    /// The deliveries that versions on probation have given up, each with its order.
+    given_up: Vec<(Digest, DeliveryId)>,
     /// What the dispatcher was told last.
     news: RolloutNews,
     /// When [`Self::advance`] has to be called, even if no member changes.
     due: Option<Instant>,
     is_unsaved: bool,
+    /// The number of stores that are being written.
+    saving: usize,
+    /// The handlers whose switch a crash would undo.
+    unsaved_switches: BTreeSet<HandlerName>,
     rng: StdRng,
     pub(crate) out: Outbox,
 }
@@ -137,11 +146,15 @@ impl Rollouts {
             checks: BTreeMap::new(),
             digest: None,
             reports: BTreeMap::new(),
+            heard: BTreeMap::new(),
             transfers: BTreeMap::new(),
             failing: BTreeSet::new(),
+            given_up: Vec::new(),
             news: RolloutNews::default(),
             due: None,
             is_unsaved: false,
+            saving: 0,
+            unsaved_switches: BTreeSet::new(),
             rng,
             out: Outbox::default(),
         }
@@ -197,6 +210,10 @@ impl Rollouts {
     pub(crate) fn on_task_end(&mut self, known: &Known, now: Instant, end: TaskEnd) {
         match end {
             TaskEnd::Read(read, part) => return self.on_read(known, read, part),
+            TaskEnd::Persisted => {
+                self.saving = self.saving.saturating_sub(1);
+                self.unsaved_switches.retain(|_| self.saving > 0 || self.is_unsaved);
+            }
             TaskEnd::Verified(order, terms) => self.on_verified(order, terms),
             TaskEnd::Job(handler, version, job, end) => self.on_job_end(now, &handler, version, job, end),
             TaskEnd::Written(file, written) => self.on_written(known, now, file, written),

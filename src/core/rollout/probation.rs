@@ -6,12 +6,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::replicate::participants;
 use super::{Rollout, Rollouts};
 use crate::cluster::known::Known;
-use crate::node::effect::RunResult;
+use crate::node::effect::{Effect, RunResult};
 use crate::protocol::rollout::MAX_REASON;
-use crate::types::event::{EventKind, RunEnd, StopReason};
+use crate::types::event::{EventKind, Outcome, RunEnd, StopReason};
 use crate::types::rollout::Probation;
 use crate::types::status::{Phase, Step};
 use crate::types::text::shorten;
@@ -23,6 +22,8 @@ const MAX_FAILURES: u8 = 3;
 const PROVEN_AFTER_RUNS: u8 = 10;
 /// On a quiet cluster, any successful run confirms it after this time.
 const PROVEN_AFTER: Duration = Duration::from_secs(24 * 3600);
+/// The maximum number of deliveries that are repeated after rollbacks.
+const MAX_GIVEN_UP: usize = 64;
 
 /// This node's runs of a version on probation.
 #[derive(Debug, Default)]
@@ -60,14 +61,25 @@ const fn weight(end: &RunEnd) -> Option<u8> {
 }
 
 impl Rollouts {
-    pub(crate) fn record_run(&mut self, now: Instant, RunResult { handler, kind, end, took }: RunResult) {
+    pub(crate) fn record_run(&mut self, now: Instant, RunResult { id, outcome, kind, end, took }: RunResult) {
         let Some(weight) = weight(&end).filter(|_| self.is_enabled) else { return };
+        let handler = id.handler.clone();
         if weight == 0 {
             self.failing.remove(&handler);
         } else {
             self.failing.insert(handler.clone());
         }
         let rollout = self.rollouts.get_mut(&(handler, true));
+        let is_suspect = |it: &Rollout| match it.record.phase {
+            Phase::Probation => it.step == Step::Done,
+            phase => phase == Phase::RolledBack && it.step != Step::Done,
+        };
+        if let Some(rollout) = rollout.as_deref().filter(|it| is_suspect(it))
+            && matches!(outcome, Outcome::Dead | Outcome::Permanent)
+            && self.given_up.len() < MAX_GIVEN_UP
+        {
+            self.given_up.push((rollout.record.order, id));
+        }
         let rollout = rollout.filter(|it| it.record.phase == Phase::Probation && it.step == Step::Done);
         let Some(Rollout { runs, terms, since, .. }) = rollout else { return };
         if runs.since.is_some_and(|since| now.before(took) < since) {
@@ -88,10 +100,24 @@ impl Rollouts {
         self.due = Some(now);
     }
 
+    /// Has the deliveries repeated that a failed version gave up, once all nodes have gone back.
+    pub(super) fn repeat_given_up(&mut self) {
+        self.given_up.retain(|(order, id)| {
+            let rollout = self.rollouts.get(&(id.handler.clone(), true)).filter(|it| it.record.order == *order);
+            match rollout.map(|rollout| rollout.record.phase) {
+                Some(Phase::RolledBack) if !self.news.switching.contains(&id.handler) => {
+                    self.out.push(Effect::Redeliver(id.clone()));
+                    false
+                }
+                phase => matches!(phase, Some(Phase::Probation | Phase::RolledBack)),
+            }
+        });
+    }
+
     /// The phase that follows probation and the reason for it, if it is decided.
     pub(super) fn judge_probation(&self, known: &Known, rollout: &Rollout) -> Option<(Phase, String)> {
-        let others = participants(known).filter_map(|(node, digest)| {
-            let line = self.reports.get(&digest)?.line(&rollout.record.order)?;
+        let others = self.heard.keys().filter_map(|node| {
+            let line = self.report_of(node)?.line(&rollout.record.order)?;
             Some((line.failures, node, &line.reason))
         });
         let own = (rollout.runs.failures(), &known.settings.name, &rollout.runs.last_failure);

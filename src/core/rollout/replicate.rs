@@ -58,6 +58,10 @@ pub(super) fn participants(known: &Known) -> impl Iterator<Item = (&NodeName, u6
 }
 
 impl Rollouts {
+    pub(super) fn report_of(&self, member: &NodeName) -> Option<&Report> {
+        self.reports.get(self.heard.get(member)?)
+    }
+
     /// Whether `record` would replace or add to the orders that this node has for `handler`.
     fn is_news(&self, handler: &HandlerName, record: &Record) -> bool {
         let held = |is_committed| self.rollouts.get(&(handler.clone(), is_committed)).map(|it| &it.record);
@@ -111,7 +115,12 @@ impl Rollouts {
 
     /// Adopts the news in the members' reports. Orders that this node has not seen are fetched and verified first.
     pub(super) fn merge_reports(&mut self, known: &Known, now: Instant) {
-        let digests: BTreeSet<_> = participants(known).map(|(_, digest)| digest).collect();
+        let heard = participants(known).filter_map(|(member, digest)| {
+            let digest = if self.reports.contains_key(&digest) { digest } else { *self.heard.get(member)? };
+            Some((member.clone(), digest))
+        });
+        self.heard = heard.collect();
+        let digests: BTreeSet<_> = self.heard.values().copied().collect();
         self.reports.retain(|digest, _| digests.contains(digest) || Some(*digest) == self.digest);
         let lines = digests.iter().filter_map(|digest| self.reports.get(digest)).flat_map(|report| &report.lines);
         let news = lines.filter(|line| self.is_news(&line.handler, &line.record));
@@ -164,7 +173,7 @@ impl Rollouts {
             Line {
                 handler: rollout.terms.handler.clone(),
                 record: rollout.record.clone(),
-                step: rollout.step,
+                step: self.own_step(rollout),
                 reason: refusal.or(runs.map(|runs| &runs.last_failure)).cloned().unwrap_or_default(),
                 failures: runs.map_or(0, |runs| runs.failures()),
                 has_succeeded: runs.is_some_and(|runs| runs.has_succeeded),

@@ -16,7 +16,7 @@ impl Rollouts {
     ) -> impl Iterator<Item = (&'a NodeName, Step, &'a str)> {
         known.view.members().iter().map(move |(name, member)| {
             let (step, reason) = if *name == known.settings.name {
-                (rollout.step, rollout.refusal.as_ref().map_or("", |(_, reason)| reason.as_str()))
+                (self.own_step(rollout), rollout.refusal.as_ref().map_or("", |(_, reason)| reason.as_str()))
             } else if member.state.is_active() {
                 self.reported_step(known, name, rollout)
             } else {
@@ -26,12 +26,20 @@ impl Rollouts {
         })
     }
 
+    /// This node is done only when its switch is on the disk.
+    pub(super) fn own_step(&self, rollout: &Rollout) -> Step {
+        match rollout.step {
+            Step::Done if self.unsaved_switches.contains(&rollout.terms.handler) => Step::Ready,
+            step => step,
+        }
+    }
+
     fn reported_step(&self, known: &Known, member: &NodeName, rollout: &Rollout) -> (Step, &str) {
         let report = match known.node_states.get(member).map(|state| (state.rollouts, state.values)) {
             // Values and rollouts came with the same release.
             Some((None, None)) => return (Step::Unable, "its release of picored has no rollouts"),
             Some((None, _)) => return (Step::Unable, "its config names no operator key"),
-            state => state.and_then(|(digest, _)| self.reports.get(&digest?)),
+            _ => self.report_of(member),
         };
         let Some(report) = report else { return (Step::Waiting, "") };
         if let Some((_, reason)) = report.rejected.iter().find(|(order, _)| *order == rollout.record.order) {

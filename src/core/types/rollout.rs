@@ -123,7 +123,7 @@ pub enum WriteError {
 /// Something that the shell has to do for a rollout.
 #[derive(Clone, Debug)]
 pub enum Task {
-    /// Keep exactly this for the next start.
+    /// Keep exactly this for the next start, and answer with [`TaskEnd::Persisted`].
     Persist(Store),
     /// Verify the stored order with this digest, and answer with [`TaskEnd::Verified`].
     Verify(Digest),
@@ -147,6 +147,8 @@ pub enum Task {
 /// How a [`Task`] has ended.
 #[derive(Clone, Debug)]
 pub enum TaskEnd {
+    /// The disk has taken or refused a store.
+    Persisted,
     /// An order's terms, or why it is not valid here.
     Verified(Digest, Result<Terms, String>),
     /// The end of a job.

@@ -94,13 +94,16 @@ impl SignedFiles {
         self.complete(&file)?.then_some(file).ok_or_else(|| io::Error::other("the disk returns other bytes"))
     }
 
-    /// Removes all files but these, which may be incomplete. What cannot be removed now is removed later.
-    pub fn retain(&self, files: &BTreeSet<Digest>) {
-        for path in fs::read_dir(&self.folder).into_iter().flatten().flatten().map(|entry| entry.path()) {
-            let digest = path.file_stem().and_then(|stem| stem.to_str()?.parse().ok());
-            if digest.is_none_or(|digest| !files.contains(&digest)) {
-                let _ = fs::remove_file(path);
-            }
+    /// All files, complete or not.
+    pub fn list(&self) -> BTreeSet<Digest> {
+        let entries = fs::read_dir(&self.folder).into_iter().flatten().flatten();
+        entries.filter_map(|entry| entry.path().file_stem()?.to_str()?.parse().ok()).collect()
+    }
+
+    /// Removes a file, complete or not. If that fails, it stays in the list.
+    pub fn remove(&self, file: &Digest) {
+        for path in [self.path(file), self.path(file).with_extension(PARTIAL)] {
+            let _ = fs::remove_file(path);
         }
     }
 
@@ -140,8 +143,8 @@ mod tests {
 
         let (other, fetched) = (files.add(b"other").unwrap(), Digest::of(b"fetched"));
         files.write_part(&fetched, 0, b"fetch").unwrap();
-        files.retain(&[other, fetched].into());
-        files.write_part(&fetched, 5, b"ed").unwrap();
-        assert!(files.complete(&fetched).unwrap() && files.path(&other).exists() && !files.path(&file).exists());
+        assert_eq!(files.list(), [file, other, fetched].into());
+        [file, fetched].iter().for_each(|file| files.remove(file));
+        assert_eq!(files.list(), [other].into());
     }
 }

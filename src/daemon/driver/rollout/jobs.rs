@@ -33,7 +33,7 @@ pub(super) struct Context {
 }
 
 /// A version that can take over at once.
-pub(super) enum Staged {
+pub(in crate::daemon::driver) enum Staged {
     /// The config's own section, if it has one. A rollback goes ahead even if its component cannot be loaded.
     Config(Option<(Handler, Result<Found, String>)>),
     Removed,

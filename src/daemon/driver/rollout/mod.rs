@@ -7,7 +7,7 @@
 mod jobs;
 mod sections;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use hyper::StatusCode;
@@ -27,8 +27,8 @@ use crate::admin::{Call, ReadBase, Refusal, Reply, RolloutBase, RolloutCall, Sub
 use crate::handler::Loaded;
 use crate::storage::state_dir::SignedFiles;
 
-/// How many parts of files may be read at a time. Members repeat the requests that get no answer.
-const MAX_READS: usize = 16;
+/// While this many reads and writes are under way, requests for files get no answer. Members repeat them.
+const MAX_IO: usize = 16;
 /// How many orders of operators may wait for their turn.
 const MAX_SUBMITTED: usize = 8;
 
@@ -47,6 +47,8 @@ pub(super) enum Ended {
     Task(TaskEnd),
     Accepted(Result<(Digest, Terms), Refusal>, Reply<RolloutStatus>),
     Prepared(HandlerName, Version, Result<(Staged, Credentials), JobEnd>),
+    /// The files that were not needed when the job started.
+    Listed(BTreeSet<Digest>),
     Nothing,
 }
 
@@ -56,7 +58,8 @@ pub(super) struct Rollouts {
     job: JoinSet<Box<Ended>>,
     /// Whether that job started under an earlier config, so that its result does not count.
     is_job_stale: bool,
-    transfers: JoinSet<Box<Ended>>,
+    /// Reads and writes.
+    io: JoinSet<Box<Ended>>,
     switches: VecDeque<(HandlerName, Version)>,
     staged: BTreeMap<Version, Box<Staged>>,
     /// Grows with every change that a reload which is being prepared would miss.
@@ -67,7 +70,7 @@ impl Rollouts {
     /// Waits for the end of a task. Without one it never resolves. Dropping it loses nothing.
     pub(super) async fn next(&mut self) -> Box<Ended> {
         let ended = tokio::select! {
-            Some(ended) = self.transfers.join_next() => ended,
+            Some(ended) = self.io.join_next() => ended,
             Some(ended) = self.job.join_next() => match std::mem::take(&mut self.is_job_stale) {
                 true => ended.map(|ended| discard(*ended)),
                 false => ended,
@@ -148,14 +151,14 @@ impl Driver {
             Task::Job(name, version, Job::Prepare) => self.rollouts.queue.push_back(Queued::Prepare(name, version)),
             Task::Job(name, version, Job::Try) => self.rollouts.queue.push_back(Queued::Try(name, version)),
             Task::Job(name, version, Job::Apply) => self.rollouts.switches.push_back((name, version)),
-            Task::Read(_) if self.rollouts.transfers.len() >= MAX_READS => {}
+            Task::Read(_) if self.rollouts.io.len() >= MAX_IO => {}
             Task::Read(read) => {
                 let part = move || TaskEnd::Read(read, files.read(&read.file, read.offset, read.length).ok());
-                self.rollouts.transfers.spawn_blocking(move || Box::new(Ended::Task(part())));
+                self.rollouts.io.spawn_blocking(move || Box::new(Ended::Task(part())));
             }
             Task::Write { file, offset, bytes, is_last } => {
                 let context = self.context();
-                self.rollouts.transfers.spawn_blocking(move || {
+                self.rollouts.io.spawn_blocking(move || {
                     let written = files.write_part(&file, offset, &bytes);
                     let written = match written.and_then(|()| if is_last { files.complete(&file) } else { Ok(true) }) {
                         Ok(true) => Ok(()),
@@ -173,6 +176,11 @@ impl Driver {
 
     fn persist_orders(&mut self, store: &Store) {
         self.state.persist_orders(store);
+        let written = self.state.written();
+        self.rollouts.io.spawn(async {
+            written.await;
+            Box::new(Ended::Task(TaskEnd::Persisted))
+        });
         self.rollouts.generation += 1;
         self.rollouts.tidy_later();
     }
@@ -232,16 +240,17 @@ impl Driver {
         let open = orders.iter().map(|(_, record)| record).filter(|record| record.phase != Phase::Refused);
         let wanted: Vec<_> = open.map(|record| record.version()).collect();
         self.rollouts.staged.retain(|version, _| wanted.contains(version));
-        let mut needed = self.node.order_files();
-        needed.extend(self.handlers.sections().signed().filter_map(|signed| Some(signed.component.as_ref()?.0)));
-        let (files, written) = (SignedFiles::new(self.state.path()), self.state.written());
+        let (needed, files, written) = (self.needed_files(), SignedFiles::new(self.state.path()), self.state.written());
         self.rollouts.job.spawn(async move {
-            if written.await {
-                let _ = tokio::task::spawn_blocking(move || files.retain(&needed)).await;
-            }
-            crate::sys::memory::release();
-            Box::new(Ended::Nothing)
+            let is_written = written.await;
+            let listed = tokio::task::spawn_blocking(move || files.list()).await.ok().filter(|_| is_written);
+            Box::new(Ended::Listed(&listed.unwrap_or_default() - &needed))
         });
+    }
+
+    fn needed_files(&self) -> BTreeSet<Digest> {
+        let running = self.handlers.sections().signed().filter_map(|signed| Some(signed.component.as_ref()?.0));
+        self.node.order_files().into_iter().chain(running).collect()
     }
 
     pub(super) fn on_rollout_task(&mut self, ended: Ended) {
@@ -257,6 +266,15 @@ impl Driver {
                 self.end_task(TaskEnd::Job(name, version, Job::Prepare, end));
                 self.rollouts.tidy_later();
             }
+            Ended::Listed(unneeded) => {
+                // Transfers may have added files since the job started.
+                let (unneeded, files) = (&unneeded - &self.needed_files(), SignedFiles::new(self.state.path()));
+                self.rollouts.job.spawn_blocking(move || {
+                    unneeded.iter().for_each(|file| files.remove(file));
+                    Box::new(Ended::Nothing)
+                });
+            }
+            Ended::Nothing if self.rollouts.queue.is_empty() => crate::sys::memory::release(),
             Ended::Nothing => {}
         }
     }

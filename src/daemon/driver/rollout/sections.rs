@@ -79,7 +79,11 @@ impl Sections {
 
 impl Signed {
     /// Compiles and links the component, unless its checks have failed.
-    pub(in crate::daemon) async fn load(&self, host: &Host, before: Option<Arc<Loaded>>) -> Result<Found, String> {
+    pub(in crate::daemon::driver) async fn load(
+        &self,
+        host: &Host,
+        before: Option<Arc<Loaded>>,
+    ) -> Result<Found, String> {
         const LOST: &str = "the copy of its signed component is damaged or missing, and is fetched again";
         let source = match &self.component {
             Some(_) if self.provenance.is_none() => return Err(LOST.into()),

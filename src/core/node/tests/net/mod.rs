@@ -217,6 +217,7 @@ impl Net {
         self.slots[slot].node = None;
         self.slots[slot].life += 1;
         self.end_connections(slot);
+        self.lose_unwritten_orders(slot);
     }
 
     pub(super) fn set_app(&mut self, slot: usize, good: bool) {

@@ -13,6 +13,7 @@ use crate::node::{Input, Settings, SubmitError};
 use crate::types::digest::Digest;
 use crate::types::name::HandlerName;
 use crate::types::rollout::{Job, JobEnd, Probation, Store, Task, TaskEnd, Terms, Trust, Version, WriteError};
+use crate::types::time::Instant;
 
 /// Several blocks, and no multiple of a chunk.
 const COMPONENT_BYTES: usize = 300_001;
@@ -23,8 +24,8 @@ pub(crate) struct Shell {
     signed: BTreeMap<Digest, (Terms, [u8; 2])>,
     pub(crate) files: BTreeMap<(usize, Digest), Vec<u8>>,
     partial: BTreeMap<(usize, Digest), Vec<u8>>,
-    /// The last two stores of each disk. A crash may lose the newer one.
-    stores: BTreeMap<usize, [Store; 2]>,
+    /// The stores of each disk, each with the time from which it survives a crash.
+    stores: BTreeMap<usize, Vec<(Instant, Store)>>,
     /// The nodes whose config names no operator key, those that name another one, and those that delegate too little.
     pub(crate) keyless: BTreeSet<usize>,
     pub(crate) other_key: BTreeSet<usize>,
@@ -44,14 +45,18 @@ pub(crate) fn component(mark: u8) -> Vec<u8> {
 impl Net {
     /// Starts a node that takes part in rollouts, or restarts it.
     pub(crate) fn start_with_orders(&mut self, slot: usize, change: impl FnOnce(&mut Settings)) {
-        let lag = usize::from(self.rng.random_bool(0.5));
-        let store = self.shell.stores.get(&slot).map(|stores| stores[lag].clone()).unwrap_or_default();
+        let store = self.shell.stores.get(&slot).and_then(|it| it.last()).map(|(_, it)| it.clone()).unwrap_or_default();
         let mark = store.applied.values().next().map_or(1, |version| self.mark(*version));
         self.components.insert(slot, mark);
         self.start_with(slot, change);
         let (now, trust) = (self.now(), Trust { is_enabled: !self.shell.keyless.contains(&slot), ..Trust::default() });
         self.slots[slot].node.as_mut().unwrap().restore_orders(now, store, trust);
         self.drain(slot);
+    }
+
+    /// Drops the stores that the disk of a killed node does not have yet.
+    pub(super) fn lose_unwritten_orders(&mut self, slot: usize) {
+        self.shell.stores.entry(slot).or_default().retain(|(written, _)| *written <= self.now);
     }
 
     /// Signs an order for the component with the first mark, which falls back to the second.
@@ -84,9 +89,9 @@ impl Net {
     pub(super) fn on_rollout_task(&mut self, slot: usize, task: Task) {
         let (end, ms) = match task {
             Task::Persist(store) => {
-                let stores = self.shell.stores.entry(slot).or_default();
-                stores[1] = std::mem::replace(&mut stores[0], store);
-                return;
+                let ms = self.rng.random_range(1..200);
+                self.shell.stores.entry(slot).or_default().push((self.now + Duration::from_millis(ms), store));
+                (TaskEnd::Persisted, ms)
             }
             Task::Verify(order) => {
                 assert!(self.shell.files.contains_key(&(slot, order)));
