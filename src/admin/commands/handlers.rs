@@ -9,6 +9,7 @@ use picored_core::types::status::HeldStatus;
 use serde::{Deserialize, Serialize};
 use url::form_urlencoded;
 
+use super::recordings::{LastFailure, Record};
 use super::{AnyCall, Call, Command, Query, encode_flag, encode_optional, parse_name, parse_value};
 use crate::admin::routes::Route;
 use crate::admin::{Refusal, Upload};
@@ -16,7 +17,7 @@ pub use crate::registry::Provenance;
 
 command_list! {
     /// A received command for a handler or a delivery.
-    HandlerCall in AnyCall::Handler { Run, TestNotice, Upgrade, Approve, Rollback, Redeliver }
+    HandlerCall in AnyCall::Handler { Run, Record, LastFailure, TestNotice, Upgrade, Approve, Rollback, Redeliver }
 }
 
 /// Runs a handler once.
@@ -107,6 +108,9 @@ pub struct HandlerRun {
     /// The files and actions that a dry run would have written and run, in order. Empty for a real run.
     #[serde(default)]
     pub calls: Vec<RecordedCall>,
+    /// The run as a case file, in the response to [`Record`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub case: Option<String>,
 }
 
 /// Replaces a handler's component with the one in the request body.

@@ -1,16 +1,15 @@
 //! The HTTP side of dry runs and test cases: records requests, and replies to those that are not sent.
 //!
-//! In a dry run a write gets 204 without a body, so that the guest continues. A run sends one request at a time, so
-//! every call here refers to the last recorded request.
+//! In a dry run a write gets 204 without a body, so that the guest continues. Requests may end in any order, so
+//! each call names its request by the index that `record_request` returned.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::Full;
-use hyper::{Method, StatusCode};
 use picored_core::config::case::Case;
-use picored_core::permissions::policy::{MAX_URL_LEN, Target};
+use picored_core::permissions::policy::MAX_URL_LEN;
 use picored_core::types::dry_run::RecordedRequest;
 
 use super::case::{self, Sent};
@@ -49,59 +48,63 @@ impl Stub {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records a request before it is validated.
-    pub(super) fn record_request(&self, request: &Request, secrets: &Secrets) {
+    /// Records a request before it is validated, and returns the index by which the other methods refer to it.
+    pub(super) fn record_request(&self, request: &Request, secrets: &Secrets) -> usize {
         match &mut *self.transcript() {
-            Transcript::Off => {}
-            Transcript::DryRun(requests) => requests.push(redacted(request, secrets)),
-            Transcript::Case(_, sent) => sent.push(Sent { request: request.clone(), error: None }),
+            Transcript::Off => 0,
+            Transcript::DryRun(requests) => {
+                requests.push(redacted(request, secrets));
+                requests.len() - 1
+            }
+            Transcript::Case(_, sent) => {
+                sent.push(Sent { request: request.clone(), exchange: None, error: None });
+                sent.len() - 1
+            }
         }
     }
 
     /// Records that the request really leaves the daemon.
-    pub(super) fn record_sent(&self) {
-        if let Transcript::DryRun(requests) = &mut *self.transcript()
-            && let Some(last) = requests.last_mut()
-        {
-            last.sent = true;
+    pub(super) fn record_sent(&self, index: usize) {
+        if let Transcript::DryRun(requests) = &mut *self.transcript() {
+            requests[index].sent = true;
         }
     }
 
     /// The reply to a granted request that is not sent, and how long it would take.
-    pub(super) fn reply(&self, method: &Method, target: &Target) -> (Duration, StubReply) {
-        if let Transcript::Case(case, sent) = &*self.transcript() {
-            return case::reply(case.http.get(sent.len() - 1), method, target);
+    pub(super) fn reply(&self, index: usize) -> (Duration, StubReply) {
+        match &mut *self.transcript() {
+            Transcript::Case(case, sent) => case::reply(case, sent, index),
+            _ => (Duration::ZERO, Ok(case::no_content())),
         }
-        let mut done = hyper::Response::default();
-        *done.status_mut() = StatusCode::NO_CONTENT;
-        (Duration::ZERO, Ok(done))
     }
 
-    /// Records what the guest receives.
-    pub(super) fn record_result(&self, result: &Result<Response, EgressError>, secrets: &Secrets) {
+    /// Records what the guest receives. A test case also logs it.
+    pub(super) fn record_result(&self, index: usize, result: &Result<Response, EgressError>, secrets: &Secrets) {
+        let answer = || match result {
+            Ok(response) => response.status.as_u16().to_string(),
+            Err(error) => secrets.scrub(&error.to_string()).into_owned(),
+        };
         match &mut *self.transcript() {
             Transcript::Off => {}
-            Transcript::DryRun(requests) => {
-                if let Some(last) = requests.last_mut() {
-                    last.answer = match result {
-                        Ok(response) => response.status.as_u16().to_string(),
-                        Err(error) => secrets.scrub(&error.to_string()).into_owned(),
-                    };
-                }
-            }
+            Transcript::DryRun(requests) => requests[index].answer = answer(),
             Transcript::Case(_, sent) => {
-                if let Some(last) = sent.last_mut() {
-                    last.error = result.as_ref().err().map(|error| error.kind);
-                }
+                sent[index].error = result.as_ref().err().map(|error| error.kind);
+                let RecordedRequest { method, url, body, .. } = redacted(&sent[index].request, secrets);
+                let sends = Some(body).filter(|body| !body.is_empty());
+                tracing::info!(target: "picored::guest", sends, "{method} {url} -> {}", answer());
             }
         }
     }
 
+    /// Ends the transcript. Requests that the guest has abandoned may still end afterwards.
     pub(super) fn report(&self, report: &mut Report) {
-        match &mut *self.transcript() {
+        match std::mem::replace(&mut *self.transcript(), Transcript::Off) {
             Transcript::Off => {}
-            Transcript::DryRun(requests) => report.requests.append(requests),
-            Transcript::Case(case, sent) => report.call_differences.extend(case::differences(&case.http, sent)),
+            Transcript::DryRun(requests) => report.requests = requests,
+            Transcript::Case(case, sent) if case.recorded_failure.is_some() => {
+                case::replayed(&case.http, &sent, &mut report.replayed);
+            }
+            Transcript::Case(case, sent) => report.call_differences.extend(case::differences(&case.http, &sent)),
         }
     }
 }
@@ -120,6 +123,6 @@ fn redacted(request: &Request, secrets: &Secrets) -> RecordedRequest {
         body: shown(&request.body, MAX_BODY_BYTES),
         body_bytes: request.body.len(),
         sent: false,
-        answer: String::new(),
+        answer: "cancelled".to_owned(),
     }
 }
