@@ -91,7 +91,10 @@ impl Signed {
             None => self.handler.source.clone(),
         };
         let place = source.to_string();
-        let loaded = host.load_after(&Handler { source, ..self.handler.clone() }, before).await;
+        // A script's errors name the operator's file.
+        let file = self.provenance.as_ref().and_then(|it| it.reference.as_ref()?.strip_prefix("file:"));
+        let origin = file.map_or_else(|| self.handler.source.clone(), |file| Source::File(file.into()));
+        let loaded = host.load_copy(&Handler { source, ..self.handler.clone() }, &origin, before).await;
         let loaded = loaded.map_err(|error| error.to_string().replace(&place, "the component"))?;
         if self.component.as_ref().is_some_and(|(digest, _)| *digest != loaded.digest()) {
             return Err(LOST.into());
