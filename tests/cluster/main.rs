@@ -31,6 +31,7 @@ mod operator_key;
 mod ports;
 mod reach;
 mod record;
+mod recording;
 mod refusal;
 mod registry;
 mod released;
@@ -38,6 +39,9 @@ mod releases;
 mod reload;
 mod restart;
 mod rollouts;
+#[path = "../script_engine/mod.rs"]
+mod script_engine;
+mod scripts;
 mod secrets;
 #[path = "../shelf/mod.rs"]
 mod shelf;

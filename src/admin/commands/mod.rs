@@ -39,6 +39,7 @@ macro_rules! command_list {
 
 pub(super) mod handlers;
 pub(super) mod node;
+pub(super) mod recordings;
 pub(super) mod rollouts;
 pub(super) mod values;
 

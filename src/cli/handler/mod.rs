@@ -5,6 +5,8 @@ mod approve;
 mod build;
 mod cluster;
 mod component;
+mod dev;
+mod host;
 mod inspect;
 mod language;
 mod lint;
@@ -23,8 +25,8 @@ mod verify;
 use std::process::ExitCode;
 
 pub(super) use self::component::{Folder, unless_interrupted};
+pub(super) use self::host::with_host;
 pub(super) use self::lint::doubts;
-pub(super) use inspect::with_host;
 
 use clap::Subcommand;
 use picored_core::types::status::{GainStatus, HeldStatus};
@@ -54,6 +56,7 @@ enum Verb {
     New(new::Args),
     Build(build::Args),
     Test(test::Args),
+    Dev(dev::Args),
     Publish(publish::Args),
 }
 
@@ -72,6 +75,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         Verb::New(args) => new::run(args),
         Verb::Build(args) => build::run(args),
         Verb::Test(args) => test::run(args),
+        Verb::Dev(args) => dev::run(args),
         Verb::Publish(args) => publish::run(args),
     }
 }
