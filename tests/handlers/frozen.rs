@@ -56,6 +56,7 @@ async fn handlers_of_every_version_and_language_go_on_working() {
         }
     }
     tried.sort();
-    let expected = "0.1.0/c 0.1.0/javascript 0.1.0/rust 0.1.0/wasi-http 0.1.1/c 0.1.1/javascript 0.1.1/rust";
+    let expected = "0.1.0/c 0.1.0/javascript 0.1.0/rust 0.1.0/wasi-http 0.1.1/c 0.1.1/javascript 0.1.1/rust \
+                    0.1.2/c 0.1.2/setjmp 0.1.2/throw 0.1.2/zig";
     assert_eq!(tried.join(" "), expected);
 }

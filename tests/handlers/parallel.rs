@@ -154,9 +154,8 @@ async fn only_a_component_for_an_older_contract_gets_the_plain_denial() {
 /// The run may take 100 s.
 async fn simulate(name: &str, config: &str, delays: &[u32], expected: &str) -> String {
     let mut text = format!(
-        "[config]\nurl = 'https://a.example/'\nmethod = 'POST'\nbody = 'x'\ntimes = '{}'\n{config}\n\
-         [[case]]\nname = 'delays'\ngrants = ['POST https://a.example/']\nexpect = {{ {expected} }}\n",
-        delays.len()
+        "[config]\nurl = 'https://a.example/'\nmethod = 'POST'\nbody = 'x'\n{config}\n\
+         [[case]]\nname = 'delays'\ngrants = ['POST https://a.example/']\nexpect = {{ {expected} }}\n"
     );
     for (status, delay) in (200..).zip(delays) {
         text += &format!("[[case.http]]\nrequest = 'POST https://a.example/'\nstatus = {status}\ndelay = '{delay}s'\n");
@@ -170,11 +169,25 @@ async fn simulate(name: &str, config: &str, delays: &[u32], expected: &str) -> S
 #[tokio::test]
 async fn the_delays_of_a_case_overlap() {
     let order = "done = 'unchanged', text = '1: status 201*| 2: status 202*| 4: status 204*| 3: *| 0: status 200*'";
-    assert_eq!(simulate("fetch", "parallel = '5'", &[4, 1, 2, 3, 1], order).await, "");
+    assert_eq!(simulate("fetch", "times = '5'\nparallel = '5'", &[4, 1, 2, 3, 1], order).await, "");
     let timer = "done = 'unchanged', text = 'none | 0: *'";
     assert_eq!(simulate("fetch", "parallel = '2'\npatience = '2000'", &[3], timer).await, "");
     for name in FIXTURES {
-        assert_eq!(simulate(name, "parallel = '12'", &[14; 12], "done = 'unchanged'").await, "", "{name}");
-        assert_eq!(simulate(name, "parallel = '29'", &[14; 29], "stopped = 'timeout'").await, "", "{name}");
+        assert_eq!(
+            simulate(name, "times = '12'\nparallel = '12'", &[14; 12], "done = 'unchanged'").await,
+            "",
+            "{name}"
+        );
+        assert_eq!(
+            simulate(name, "times = '29'\nparallel = '29'", &[14; 29], "stopped = 'timeout'").await,
+            "",
+            "{name}"
+        );
     }
+}
+
+#[tokio::test]
+async fn the_rust_sdk_matches_responses_to_their_requests() {
+    let expected = "done = 'unchanged', text = '200 201 202 204 none 205 203'";
+    assert_eq!(simulate("fetch-sdk", "times = '3'", &[3, 1, 2, 5, 1, 4], expected).await, "");
 }

@@ -2,10 +2,23 @@
 //
 // Standard output and error go to the log, line by line. There is no input, environment or file.
 
+#include <cstdarg>
+#include <cstdio>
 #include <cstring>
 #include <wasi/api.h>
 
 #include "abi.hpp"
+
+/// The C++ library calls this where it would throw. Its own version writes no newline, so the reason would be lost.
+void std::__libcpp_verbose_abort(const char *format, ...) noexcept {
+    char reason[256];
+    std::va_list arguments;
+    va_start(arguments, format);
+    std::vsnprintf(reason, sizeof reason, format, arguments);
+    va_end(arguments);
+    picored::log(picored::Level::error, reason);
+    std::abort();
+}
 
 // The C library imports each system call under this name, and a definition replaces the import.
 #define SYSTEM_CALL(name) __imported_wasi_snapshot_preview1_##name
