@@ -6,8 +6,11 @@
 mod apply;
 mod cases;
 mod check;
+mod dev;
+mod drop_ins;
 mod handler;
 mod init;
+mod join_script;
 mod keygen;
 mod node;
 mod project;

@@ -9,7 +9,8 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use picored_core::config::{Config, Registry, SignatureScheme, Signers, Source};
+use picored_core::config::{Config, Reference, Registry, SignatureScheme, Signers, Source};
+use picored_core::types::digest::Digest;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::admin::Provenance;
@@ -33,8 +34,14 @@ pub(super) fn parse(text: &str) -> anyhow::Result<Source> {
         Some(("builtin", name)) => Source::Builtin(name.to_owned()),
         Some(("file", path)) => Source::File(path.into()),
         Some(("oci", _)) => Source::Oci(text.parse()?),
+        _ if lacks_scheme(text) => bail!("there is no file {text}: for a component in a registry, write oci://{text}"),
         _ => Source::File(text.into()),
     })
+}
+
+/// Whether `text` is no file, but a reference without its `oci://`.
+fn lacks_scheme(text: &str) -> bool {
+    !Path::new(text).exists() && format!("oci://{text}").parse::<Reference>().is_ok()
 }
 
 /// The config whose `[[registry]]` rules apply to `component`: the one on the command line, else the usual one if the
@@ -103,6 +110,11 @@ impl Component {
         &self.named
     }
 
+    /// The SHA-256 of its bytes.
+    pub(super) fn digest(&self) -> anyhow::Result<Digest> {
+        Ok(crate::handler::digest(&self.source)?)
+    }
+
     /// Its bytes.
     pub(super) fn read(&self) -> anyhow::Result<Vec<u8>> {
         let Source::File(path) = &self.source else {
@@ -142,7 +154,7 @@ fn read(path: &Path, limit: u64) -> anyhow::Result<Vec<u8>> {
 }
 
 /// Runs `work` until it ends or a signal stops it, so that temporary folders are removed in both cases.
-pub(super) fn unless_interrupted<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+pub(in crate::cli) fn unless_interrupted<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
     crate::cli::runtime()?.block_on(async {
         let (mut end, mut hangup) = (signal(SignalKind::terminate())?, signal(SignalKind::hangup())?);
         tokio::select! {
@@ -155,10 +167,10 @@ pub(super) fn unless_interrupted<T>(work: impl Future<Output = anyhow::Result<T>
 }
 
 /// A temporary folder that only this user can open; removed when dropped.
-pub(super) struct Folder(PathBuf);
+pub(in crate::cli) struct Folder(PathBuf);
 
 impl Folder {
-    pub(super) fn new() -> anyhow::Result<Self> {
+    pub(in crate::cli) fn new() -> anyhow::Result<Self> {
         let id: String = state_dir::new_key()[..8].iter().map(|byte| format!("{byte:02x}")).collect();
         let path = std::env::temp_dir().join(format!("picored-{id}"));
         let made = DirBuilder::new().mode(0o700).create(&path);
@@ -168,7 +180,7 @@ impl Folder {
         Ok(Self(path))
     }
 
-    pub(super) fn path(&self) -> &Path {
+    pub(in crate::cli) fn path(&self) -> &Path {
         &self.0
     }
 

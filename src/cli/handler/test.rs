@@ -4,13 +4,14 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::bail;
-use picored_core::config::Handler;
+use picored_core::config::case::Cases;
+use picored_core::config::{Handler, Source};
 use serde::Serialize;
 
 use super::component::{Component, parse, rules};
 use super::inspect::nothing_granted;
 use super::with_host;
-use crate::handler::Difference;
+use crate::handler::{Difference, Verdict};
 use crate::storage::case_file;
 use crate::telemetry::log::{self, printable};
 
@@ -24,7 +25,7 @@ use crate::telemetry::log::{self, printable};
 /// With --fields, each field in the servers' answers is also renamed, one at a time. Some case must fail then, unless the
 /// file lists the field as `unread`. This shows that your cases cover every field that the handler reads.
 ///
-/// With --json: an object with `passed`, `failed` and `cases`, each with `file`, `name` and `differences`: a
+/// With --json: an object with `passed`, `failed` and `cases`, each with `file`, `name`, `notes` and `differences`: a
 /// list of objects with `place`, `expected` and `found`, empty if the case passed.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored handler test handler.wasm cases.toml\n  picored handler test \
@@ -44,7 +45,7 @@ pub(super) struct Args {
     /// Also check that the cases notice a renamed field in an answer
     #[arg(long, conflicts_with = "only")]
     fields: bool,
-    /// Also print the handler's log; with debug, its standard output and error too
+    /// Also print the handler's log and requests; with debug, its standard output and error too
     #[arg(long, value_name = "LEVEL", value_enum, conflicts_with = "json")]
     log_level: Option<log::MinLevel>,
     /// Print JSON, for programs
@@ -64,11 +65,11 @@ struct Tried {
     file: String,
     name: String,
     differences: Vec<Difference>,
+    notes: Vec<String>,
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let mut files =
-        args.files.iter().map(|path| Ok((path, case_file::read(path)?))).collect::<anyhow::Result<Vec<_>>>()?;
+    let mut files = read(&args.files)?;
     if let Some(only) = &args.only {
         for (_, cases) in &mut files {
             cases.cases.retain(|case| case.name.contains(only));
@@ -82,26 +83,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     }
     let config = rules(args.config.as_deref(), Some(&args.component))?;
     let component = Component::get(parse(&args.component)?, config.as_ref(), None)?;
-    let (source, timeout) = (component.source().clone(), component.source().default_timeout());
-    let handler = Handler { source, timeout, ..nothing_granted() };
-    let cases = with_host(async |host| {
-        let loaded = host.load(&handler).await?;
-        let mut tried = Vec::new();
-        for (path, cases) in &files {
-            for case in &cases.cases {
-                tracing::info!(target: "picored::cli::handler::test", case = case.name, "begins");
-                let differences = loaded.test(case).await;
-                tried.push(Tried { file: path.display().to_string(), name: case.name.clone(), differences });
-            }
-            if args.fields {
-                let (file, name) = (path.display().to_string(), "the fields of the answers".to_owned());
-                tried.push(Tried { file, name, differences: loaded.test_fields(cases).await });
-            }
-        }
-        Ok(tried)
-    })?;
-    let passed = cases.iter().filter(|tried| tried.differences.is_empty()).count();
-    let report = Report { passed, failed: cases.len() - passed, cases };
+    let report = try_cases(component.source(), &files, args.fields)?;
     if args.json {
         crate::cli::print_json(&report)?;
     } else {
@@ -110,11 +92,50 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     Ok(if report.failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
+/// Runs the cases of `files`, and prints the report on standard error. A failed case is an error.
+pub(super) fn must_pass(source: &Source, files: &[PathBuf]) -> anyhow::Result<()> {
+    let report = try_cases(source, &read(files)?, false)?;
+    crate::cli::note(&report.text());
+    anyhow::ensure!(report.failed == 0, "a case has failed");
+    Ok(())
+}
+
+fn read(files: &[PathBuf]) -> anyhow::Result<Vec<(&PathBuf, Cases)>> {
+    files.iter().map(|path| Ok((path, case_file::read(path)?))).collect()
+}
+
+fn try_cases(source: &Source, files: &[(&PathBuf, Cases)], with_fields: bool) -> anyhow::Result<Report> {
+    let handler = Handler { source: source.clone(), timeout: source.default_timeout(), ..nothing_granted() };
+    let cases = with_host(async |host| {
+        let loaded = host.load(&handler).await?;
+        let mut tried = Vec::new();
+        for (path, cases) in files {
+            for case in &cases.cases {
+                tracing::info!(target: "picored::cli::handler::test", "case: {}", case.name);
+                let Verdict { differences, notes } = loaded.judge(case).await;
+                tried.push(Tried { file: path.display().to_string(), name: case.name.clone(), differences, notes });
+            }
+            if with_fields {
+                let (file, name) = (path.display().to_string(), "the fields of the answers".to_owned());
+                tried.push(Tried { file, name, differences: loaded.test_fields(cases).await, notes: Vec::new() });
+            }
+        }
+        Ok(tried)
+    })?;
+    let passed = cases.iter().filter(|tried| tried.differences.is_empty()).count();
+    Ok(Report { passed, failed: cases.len() - passed, cases })
+}
+
 impl Report {
     fn text(&self) -> String {
         let mut text = String::new();
-        for Tried { file, name, differences } in self.cases.iter().filter(|tried| !tried.differences.is_empty()) {
-            text += &format!("failed: {} ({})\n", printable(name), printable(file));
+        for Tried { file, name, differences, notes } in &self.cases {
+            if differences.is_empty() && notes.is_empty() {
+                continue;
+            }
+            let verdict = if differences.is_empty() { "passed" } else { "failed" };
+            text += &format!("{verdict}: {} ({})\n", printable(name), printable(file));
+            text.extend(notes.iter().map(|note| format!("  note: {}\n", printable(note))));
             for Difference { place, expected, found } in differences {
                 let [place, expected, found] = [place, expected, found].map(|part| printable(part));
                 text += &format!("  {place}\n    expected  {expected}\n    found     {found}\n");

@@ -75,6 +75,11 @@ impl Reference {
         is_repository && is_tag && (self.digest.is_none() || self.digest == fetched.digest)
     }
 
+    /// Whether the registry is on this machine.
+    pub fn is_on_loopback(&self) -> bool {
+        is_loopback(&self.registry)
+    }
+
     /// The same reference, pinned to the manifest with this digest.
     pub fn pinned(&self, digest: Digest) -> Self {
         Self { digest: Some(digest), ..self.clone() }
@@ -176,8 +181,8 @@ fn is_path_part(part: &str) -> bool {
             .all(|between| matches!(between, "." | "_" | "__") || between.bytes().all(|byte| byte == b'-'))
 }
 
-/// `[[registry]]`: the rules for a registry and for the components that come from it. Only the command line uses them,
-/// because the daemon never connects to a registry.
+/// `[[registry]]`: the rules for a registry and for the components that come from it. The daemon never connects to a
+/// registry: it only uses `require`, for the components of signed sections.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Registry {
     /// The start of the references that it applies to. Empty: all. If several sections fit, the longest prefix counts.

@@ -14,8 +14,9 @@ use crate::dispatcher::agreement::Difference;
 use crate::dispatcher::ledger::Delivery;
 use crate::dispatcher::stored_delivery::StoredDelivery;
 use crate::dispatcher::versions::Takeover;
-use crate::protocol::envelope::{ClusterKey, Refusal};
+use crate::protocol::envelope::Refusal;
 use crate::protocol::identity::Place;
+use crate::protocol::keys::Keyring;
 use crate::protocol::node_state::{AppState, MAX_NODE_STATE};
 use crate::protocol::receipt::Receipt;
 use crate::protocol::reports::Notified;
@@ -26,9 +27,11 @@ use crate::publisher::governor::Gate;
 use crate::types::digest::Digest;
 use crate::types::event::{DeliveryId, Event, Outcome, RunEnd};
 use crate::types::name::{AppName, ClusterName, HandlerName, HoldName, NodeName, ValueKey};
+use crate::types::rollout::{Task, TaskEnd};
 use crate::types::snapshot::Snapshot;
 use crate::types::status::{
-    Evidence, HeldStatus, LeaderStatus, MissingAsk, NameClaimStatus, PinStatus, ProblemStatus, RenewedStatus,
+    Evidence, HeldStatus, LeaderStatus, LockStatus, MissingAsk, NameClaimStatus, Phase, PinStatus, ProblemStatus,
+    RenewedStatus,
 };
 use crate::types::tag::{Tags, Text};
 use crate::types::time::Wall;
@@ -46,8 +49,8 @@ pub struct Settings {
     pub name: NodeName,
     /// The cluster's name.
     pub cluster: ClusterName,
-    /// The cluster's key.
-    pub key: ClusterKey,
+    /// The cluster's keys.
+    pub keys: Keyring,
     /// Higher than at any start before, and on the disk before the first datagram is sent.
     pub boot: u64,
     /// The address that other nodes dial.
@@ -205,6 +208,8 @@ pub enum Input {
         pinned: Option<Box<PinStatus>>,
         /// The component that waits for an operator's approval.
         held: Option<Box<HeldStatus>>,
+        /// The rest.
+        lock: Box<LockStatus>,
     },
     /// A version of a handler takes over: every run that starts from now on uses it.
     HandlerReady {
@@ -234,6 +239,8 @@ pub enum Input {
         /// Whether they are on the disk.
         is_saved: bool,
     },
+    /// The task of an [`Output::Rollout`] has ended.
+    Rollout(Box<TaskEnd>),
     /// Leave the cluster. [`Output::Left`] follows when all members know, or after three seconds at the latest.
     Leave,
 }
@@ -341,6 +348,8 @@ pub enum Output {
         /// The values.
         store: Box<Store>,
     },
+    /// Do a task for a rollout.
+    Rollout(Box<Task>),
     /// Keep this delivery for the next start, in place of what was kept of it before. It must be on the disk before the
     /// [`Notice::Ended`] that follows is shown to anybody. No run waits for this.
     Keep(Arc<StoredDelivery>),
@@ -434,6 +443,17 @@ pub enum Notice {
         /// The version that failed.
         failed: Digest,
         /// How its last run ended.
+        reason: String,
+    },
+    /// A signed order has arrived, or has reached another phase.
+    Rollout {
+        /// The handler.
+        handler: HandlerName,
+        /// The order's sequence number.
+        sequence: u64,
+        /// The phase.
+        phase: Phase,
+        /// Why it was refused or rolled back.
         reason: String,
     },
     /// A component waits for an operator's approval.

@@ -12,8 +12,10 @@
 //! version.
 
 mod broadcast;
+mod keys;
 mod message;
 mod node_state;
+mod rollout;
 mod values;
 mod vote;
 

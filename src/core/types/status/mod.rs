@@ -4,6 +4,7 @@
 
 mod dns;
 mod handler;
+mod rollout;
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -13,8 +14,10 @@ use serde::{Deserialize, Serialize};
 
 pub use self::dns::{DnsFailure, DnsStatus};
 pub use self::handler::{
-    FailingStatus, GainStatus, HandlerStatus, HeldStatus, LastRun, LastUpgrade, MismatchStatus, MissingAsk, PinStatus,
+    FailingStatus, GainStatus, HandlerStatus, HeldStatus, LastRun, LastUpgrade, LockStatus, MismatchStatus, MissingAsk,
+    PinStatus, RolledBackStatus,
 };
+pub use self::rollout::{NodeProgress, Phase, RolloutStatus, SignedStatus, Step};
 use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
 use crate::types::tag::Tags;
 use crate::types::value_status::ValueStatus;
@@ -79,6 +82,9 @@ pub struct Status {
     pub foreign: Vec<ForeignStatus>,
     /// The handlers, in the order of the config.
     pub handlers: Vec<HandlerStatus>,
+    /// The newest signed order for each handler that has one.
+    #[serde(default)]
+    pub rollouts: Vec<RolloutStatus>,
     /// Datagrams and frames by fate: `sent`, `accepted`, and a name for each reason of refusal.
     pub datagrams: std::collections::BTreeMap<String, u64>,
     /// Deliveries that run or wait, by handler and scope; `/v1/deliveries` has them.
@@ -220,8 +226,8 @@ pub struct WitnessStatus {
 pub struct ProblemStatus {
     /// `seed` (a seed does not answer), `udp` or `tcp` (members cannot reach this node at its `advertise` address that
     /// way), `strangers` (only nodes of another cluster speak to this one), `no-handler` (all nodes with handlers are
-    /// down), `one-handler` (a handler is on one node alone), `disk` (the state cannot be saved) or `secret` (its file
-    /// cannot be read); expect others.
+    /// down), `one-handler` (a handler is on one node alone), `disk` (the state cannot be saved), `secret` (its file
+    /// cannot be read) or `key` (the cluster's key file does not hold the keys in use); expect others.
     pub kind: String,
     /// Since when this node reports it: RFC 3339, UTC.
     pub since: String,
@@ -365,6 +371,9 @@ pub struct MemberStatus {
     /// Its tags.
     #[serde(default, skip_serializing_if = "Tags::is_empty")]
     pub tags: Tags,
+    /// The fingerprints of its cluster keys; it sends with the first. Empty if it reports none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keys: Vec<String>,
     /// Its applications, by name.
     pub apps: Vec<AppStatus>,
     /// Why it is suspected or down; none while it is alive or has left.
