@@ -16,8 +16,8 @@ mod hostile;
 mod http;
 mod load;
 mod local;
-#[allow(dead_code, reason = "only tests/external starts Debian's server")]
 mod parallel;
+#[allow(dead_code, reason = "only tests/external starts Debian's server")]
 mod powerdns;
 #[allow(dead_code, reason = "only tests/external has the component in Python")]
 mod powerdns_suite;
