@@ -122,6 +122,7 @@ pub(crate) fn status() -> Status {
         handlers: vec![HandlerStatus {
             name: "dns".into(),
             notifier: false,
+            signed: None,
             succeeded: Default::default(),
             source: "builtin:dns-powerdns".into(),
             state: "ready".into(),

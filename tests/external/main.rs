@@ -38,6 +38,9 @@ mod powerdns;
 #[path = "../handlers/powerdns_suite.rs"]
 mod powerdns_suite;
 #[allow(dead_code)]
+#[path = "../script_engine/mod.rs"]
+mod script_engine;
+#[allow(dead_code)]
 #[path = "../handlers/server.rs"]
 mod server;
 #[allow(dead_code)]
