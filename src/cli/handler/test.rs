@@ -107,7 +107,7 @@ fn read(files: &[PathBuf]) -> anyhow::Result<Vec<(&PathBuf, Cases)>> {
 fn try_cases(source: &Source, files: &[(&PathBuf, Cases)], with_fields: bool) -> anyhow::Result<Report> {
     let handler = Handler { source: source.clone(), timeout: source.default_timeout(), ..nothing_granted() };
     let cases = with_host(async |host| {
-        let loaded = host.load_copy(&handler, &parse(&args.component)?, None).await?;
+        let loaded = host.load(&handler).await?;
         let mut tried = Vec::new();
         for (path, cases) in files {
             for case in &cases.cases {
