@@ -14,16 +14,20 @@ mod forget;
 mod handler;
 mod hold;
 mod init;
+mod join_script;
 mod keygen;
 mod leave;
 mod maintenance;
 mod man;
 mod members;
 mod notify;
+mod operator;
 mod redeliver;
 mod reload;
 mod run;
+mod signing_key;
 mod sim;
+mod ssh;
 mod status;
 mod values;
 mod why;
@@ -71,6 +75,7 @@ enum Verb {
     #[command(about = "Watch a cluster of three servers fail and recover, on this machine only")]
     Demo(crate::demo::DemoArgs),
     Init(Box<init::Args>),
+    JoinScript(join_script::Args),
     Check(check::Args),
     Keygen(keygen::Args),
     Members(members::Args),
@@ -99,6 +104,8 @@ enum Verb {
     CompileComponent,
     #[command(hide = true)]
     Apply(apply::Args),
+    #[command(hide = true)]
+    AdminBridge(ssh::BridgeArgs),
 }
 
 /// The command line: every verb with its flags and their help.
@@ -154,10 +161,12 @@ fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
         Verb::Handler(args) => handler::run(&args),
         Verb::Sim(args) => sim::run(&args),
         Verb::Init(args) => init::run(*args),
+        Verb::JoinScript(args) => join_script::run(&args),
         Verb::Completions(args) => completions::run(&args, &mut command()),
         Verb::Man(man::Args {}) => man::run(command()),
         Verb::CompileComponent => Ok(crate::handler::load::compile::child_main()),
         Verb::Apply(args) => apply::run(&args),
+        Verb::AdminBridge(args) => ssh::bridge(&args),
     }
 }
 
@@ -182,6 +191,11 @@ fn print(text: &str) -> anyhow::Result<()> {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error.into()),
         _ => Ok(()),
     }
+}
+
+/// Writes to standard error, if anything still reads it.
+fn note(text: &str) {
+    let _ = io::stderr().write_all(text.as_bytes());
 }
 
 /// Writes warnings to standard error, if anything still reads it.

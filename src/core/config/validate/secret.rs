@@ -12,8 +12,7 @@ use super::super::{MAX_SECRETS, SecretSource};
 use super::at_most;
 use super::value::{self, parse_name};
 use crate::permissions::policy::{
-    Auth, AuthScheme, Host, HostPattern, Login, Origin, PLACEHOLDER, PathPrefix, Scheme, forbidden_request_header,
-    quoted,
+    Auth, AuthScheme, HostPattern, Login, Origin, PLACEHOLDER, PathPrefix, Scheme, forbidden_request_header, quoted,
 };
 use crate::types::name::SecretName;
 
@@ -38,18 +37,26 @@ const MAX_SOURCE_LEN: usize = 255;
 /// The secrets of `[secrets]`, and their names, which are known even if a source is wrong.
 pub(super) struct Secrets<'t> {
     pub(super) sources: Result<BTreeMap<SecretName, SecretSource>, Reported>,
-    known: Vec<&'t str>,
+    /// `None` allows every name.
+    known: Option<Vec<&'t str>>,
+}
+
+impl Secrets<'_> {
+    /// For a section outside of a config, whose secrets cannot be looked up.
+    pub(super) const fn any() -> Self {
+        Self { sources: Ok(BTreeMap::new()), known: None }
+    }
 }
 
 /// Reads all secrets.
 pub(super) fn secrets<'t>(root: &Table<'t>, findings: &mut Findings) -> Secrets<'t> {
     let table = match root.table("secrets", "[secrets]", None, findings) {
         Ok(Some(table)) => table,
-        Ok(None) => return Secrets { sources: Ok(BTreeMap::new()), known: Vec::new() },
-        Err(reported) => return Secrets { sources: Err(reported), known: Vec::new() },
+        Ok(None) => return Secrets { sources: Ok(BTreeMap::new()), known: Some(Vec::new()) },
+        Err(reported) => return Secrets { sources: Err(reported), known: Some(Vec::new()) },
     };
     let keys: Vec<Text<'t>> = table.entries().map(|(key, _)| key).collect();
-    let known = keys.iter().map(|key| *key.get_ref()).collect();
+    let known = Some(keys.iter().map(|key| *key.get_ref()).collect());
     let limit = at_most(MAX_SECRETS, "secrets", keys.iter().map(Text::span), findings);
     let sources = limit.and_then(|()| all(keys.iter().map(|key| source(&table, key, findings))));
     Secrets { sources: sources.map(|sources| sources.into_iter().collect()), known }
@@ -150,7 +157,7 @@ pub(super) fn auth(
         let message = format!("this `auth` would give the secret to every host below {name}");
         return Err(findings.report(table.place(), message, "grant the hosts one by one, by their whole names"));
     }
-    if origin.scheme == Scheme::Http && scheme.discloses() && !is_loopback(&origin.host) && !allow_plaintext {
+    if origin.scheme == Scheme::Http && scheme.discloses() && !origin.host.is_loopback() && !allow_plaintext {
         let message = format!("the secret would go to {origin} unencrypted, so others on the network could read it");
         let help =
             "use https://. If a VPN or the like protects the connection, add allow_plaintext = true inside this `auth`";
@@ -162,14 +169,14 @@ pub(super) fn auth(
 fn secret(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings) -> Result<SecretName, Reported> {
     let text = table.required("secret", "\"NAME\"", findings)?;
     let name = parse_name("secret", &text, findings)?;
-    if !secrets.known.contains(text.get_ref()) {
-        let help = if secrets.known.is_empty() {
+    if let Some(known) = secrets.known.as_ref().filter(|known| !known.contains(text.get_ref())) {
+        let help = if known.is_empty() {
             format!(
                 "add its source to [secrets]: {} = {{ file = \"/etc/picored/{name}\" }}",
                 advice::key(text.get_ref())
             )
         } else {
-            did_you_mean(text.get_ref(), &secrets.known)
+            did_you_mean(text.get_ref(), known)
         };
         return Err(findings.report(text.span(), format!("there is no secret `{name}`"), help));
     }
@@ -276,14 +283,5 @@ fn placeholders(
             None => "add auth = { scheme = \"path\", secret = \"NAME\" }",
         };
         Err(findings.report(place, message, help))
-    }
-}
-
-/// Whether requests to `host` stay on this machine.
-fn is_loopback(host: &HostPattern) -> bool {
-    match host {
-        HostPattern::Exact(Host::Address(address)) => address.is_loopback(),
-        HostPattern::Exact(Host::Name(name)) => name == "localhost" || name.ends_with(".localhost"),
-        HostPattern::Below(_) => false,
     }
 }

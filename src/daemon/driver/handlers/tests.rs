@@ -35,7 +35,7 @@ fn handlers(dir: &Path) -> (Handlers, mpsc::Receiver<Report>) {
     .unwrap();
     let state = StateDir::open(&dir.join("state")).unwrap();
     let (reports, ended) = mpsc::channel(8);
-    (Handlers::new(host, &state, config.handlers, Metrics::default(), reports), ended)
+    (Handlers::new(host, &state, (&config.handlers, Sections::default()), Metrics::default(), reports), ended)
 }
 
 /// Which handler, and how.
@@ -52,7 +52,7 @@ fn tell(
 fn upgrade(dir: &Path, handler: &'static str, number: u8) -> Change {
     let path = dir.join(format!("sent-{number}"));
     fs::write(&path, [COMPONENT, &[0, 3, 1, b'n', number]].concat()).unwrap();
-    (handler, Order::Upgrade(Upload::of(path), Provenance::default()))
+    (handler, Order::Upgrade(Upload::of(path), Provenance::default(), Consent::SameRights))
 }
 
 #[tokio::test]
