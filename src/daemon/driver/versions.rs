@@ -95,7 +95,7 @@ async fn of_earlier_source(
         Some((place, provenance, file))
     });
     let (place, provenance, source) = found.await.ok()??;
-    let loaded = host.load_after(&at(config, &place), before).await.ok()?;
+    let loaded = host.load_copy(&at(config, &place), &config.source, before).await.ok()?;
     Some(Found { pin: Some(pin(&loaded, provenance)), loaded, source, consent: Consent::None })
 }
 
