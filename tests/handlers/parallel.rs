@@ -105,14 +105,21 @@ async fn parallel_requests_share_the_limits_of_the_run() {
 #[tokio::test]
 async fn start_blocks_while_unfinished_requests_hold_too_many_bytes() {
     let server = Server::start("").await;
+    let origin = server.origin();
+    let http = HttpLimits { request_body_bytes: 10_000, request_header_bytes: 1024, ..HttpLimits::default() };
+    let config = [("url", &*origin), ("method", "POST"), ("padding", "10000"), ("times", "20"), ("parallel", "0")];
+    done(run_fixture("fetch", &config, grants(&origin), Limits { http, ..Limits::default() }).await);
+    // The guest never waits, so only `start` can have kept it from returning.
+    assert!(server.seen().len() >= 16, "{}", server.seen().len());
+}
+
+#[tokio::test]
+async fn a_run_with_queued_requests_ends_as_a_timeout() {
+    let server = Server::start("").await;
     let url = format!("{}/silent", server.origin());
-    let starting = async |times, timeout| {
-        let config = [("url", &*url), ("method", "POST"), ("padding", "1000000"), ("times", times), ("parallel", "0")];
-        let handler = Handler { timeout, ..configured("fetch", &config, grants(&server.origin())) };
-        run(&host(Limits::default()).load(&handler).await.unwrap()).await
-    };
-    assert_eq!(done(starting("4", Duration::from_secs(60)).await), "");
-    let end = starting("100", Duration::from_millis(500)).await;
+    let config = [("url", &*url), ("times", "8"), ("parallel", "9")];
+    let handler = Handler { timeout: Duration::from_secs(2), ..configured("fetch", &config, grants(&server.origin())) };
+    let end = run(&host(Limits::default()).load(&handler).await.unwrap()).await;
     assert!(matches!(end, RunEnd::Stopped(StopReason::Timeout, _)), "{end:?}");
 }
 
