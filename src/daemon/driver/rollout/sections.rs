@@ -79,7 +79,11 @@ impl Sections {
 
 impl Signed {
     /// Compiles and links the component, unless its checks have failed.
-    pub(in crate::daemon) async fn load(&self, host: &Host, before: Option<Arc<Loaded>>) -> Result<Found, String> {
+    pub(in crate::daemon::driver) async fn load(
+        &self,
+        host: &Host,
+        before: Option<Arc<Loaded>>,
+    ) -> Result<Found, String> {
         const LOST: &str = "the copy of its signed component is damaged or missing, and is fetched again";
         let source = match &self.component {
             Some(_) if self.provenance.is_none() => return Err(LOST.into()),
@@ -87,7 +91,10 @@ impl Signed {
             None => self.handler.source.clone(),
         };
         let place = source.to_string();
-        let loaded = host.load_after(&Handler { source, ..self.handler.clone() }, before).await;
+        // A script's errors name the operator's file.
+        let file = self.provenance.as_ref().and_then(|it| it.reference.as_ref()?.strip_prefix("file:"));
+        let origin = file.map_or_else(|| self.handler.source.clone(), |file| Source::File(file.into()));
+        let loaded = host.load_copy(&Handler { source, ..self.handler.clone() }, &origin, before).await;
         let loaded = loaded.map_err(|error| error.to_string().replace(&place, "the component"))?;
         if self.component.as_ref().is_some_and(|(digest, _)| *digest != loaded.digest()) {
             return Err(LOST.into());
