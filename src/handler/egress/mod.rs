@@ -74,13 +74,20 @@ impl Egress {
         &self.fence
     }
 
-    /// Fails if the run may no longer act. Call it right before sending.
+    /// Fails if the run may no longer act.
     pub(crate) fn check_fence(&self) -> Result<(), EgressError> {
         // Only live runs send writes, so the others need no fence.
         if !matches!(self.mode, Mode::Live) {
             return Ok(());
         }
         self.fence.check().map_err(|reason| Kind::Denied.because(format!("fenced: {reason}")))
+    }
+
+    /// Checks the fence right before sending; never returns once the run's time is over. A request that was queued or
+    /// connecting until then is an ordinary timeout, and must not mark the run as fenced.
+    pub(crate) async fn pass_fence(&self) -> Result<(), EgressError> {
+        self.clock.halt_if_expired().await;
+        self.check_fence()
     }
 
     /// Records why a call had no grant. The first reason of a run is reported to the operator.
@@ -131,7 +138,7 @@ impl Egress {
         port: u16,
         limit: Duration,
     ) -> Result<TcpStream, EgressError> {
-        self.check_fence()?;
+        self.pass_fence().await?;
         dial::connect(addresses, port, limit).await.map_err(|reasons| Kind::Connect.because(reasons))
     }
 }

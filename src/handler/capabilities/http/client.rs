@@ -141,8 +141,6 @@ impl Client {
 
     /// Sends `request`. Never call it on the guest's stack.
     pub(super) async fn send(&self, slot: Slot, request: Request) -> Ended {
-        // At the deadline, the requests in flight free their slots. The next ones would turn the timeout into a fenced run.
-        self.egress.clock().halt_if_expired().await;
         self.egress.mode().record_attempt();
         let index = self.stub.record_request(&request, self.egress.secrets());
         let traced = self.tracer.begin(&request);
@@ -320,7 +318,7 @@ impl Client {
             .handshake(TokioIo::new(stream))
             .await
             .map_err(|error| Kind::Protocol.because(error.to_string()))?;
-        self.egress.check_fence()?;
+        self.egress.pass_fence().await?;
         let exchange = async {
             let response = sender.send_request(message).await.map_err(|error| self.protocol_error(&error))?;
             self.read_body(response.map(|body| body.map_err(|error| self.protocol_error(&error)))).await
