@@ -91,7 +91,7 @@ async fn start_provider() -> String {
 
 async fn setup(site: &Site, website: &Website) -> Setup {
     let (api, [key, password, token, hook, _]) = (start_provider().await, SECRETS);
-    fs::write(site.path("key"), key).unwrap();
+    fs::write(site.path("secret"), key).unwrap();
     fs::write(site.path("hook.js"), script(false)).unwrap();
     let section = format!(
         r#"values = ["release"]
@@ -112,7 +112,7 @@ async fn setup(site: &Site, website: &Website) -> Setup {
         [action.deploy]
         command = ["/bin/true"]
         arguments = ["{{word}}"]"#,
-        site.path("key"),
+        site.path("secret"),
         site.path("backends"),
     );
     let app = "port = 8080\ninterval = \"100ms\"\nrise = 1\ntags = { weight = 5 }";
