@@ -424,7 +424,7 @@ fn operator_key_delegates_the_written_grants_and_goes_to_the_other_servers() {
     const KEY: &str = "RWQAAQIDBAUGBwgJCgsMDQ4PEBESExQVFhcYGRobHB0eHyAhIiMkJSYn";
     let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let answers = [("operator's public key", "operator.pub"), ("last line of the `.pub` file", KEY)];
-    let ended = talk(first.path(), &[&ALL_BUT_CHAT[..], &["--chat=none"]].concat(), &answers);
+    let ended = talk(first.path(), &[&ALL_BUT_CHAT[..], &["--chat=none", "--dns=none"]].concat(), &answers);
     assert_eq!(ended.code, Some(0), "{}", ended.shown);
     let id = written(first.path()).operator.cluster_id.unwrap();
     assert!(ended.result.contains(KEY) && ended.result.contains(&format!("--cluster-id {id} ")), "{}", ended.result);
