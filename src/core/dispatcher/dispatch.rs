@@ -10,7 +10,6 @@ use crate::cluster::known::Known;
 use crate::config::{Handler, RunOn};
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
 use crate::node::boundary::{Invocation, Notice, Output};
-use crate::node::effect::{Effect, RunResult};
 use crate::types::digest::Digest;
 use crate::types::event::{DeliveryId, EventKind, Outcome, RunEnd};
 use crate::types::status::LastRun;
@@ -110,8 +109,7 @@ impl Dispatcher {
                     run_ms: took.as_secs_f64() * 1000.0,
                 });
             }
-            let run = RunResult { id: id.clone(), outcome, kind: delivery.event.kind, end: end.clone(), took };
-            self.out.push(Effect::Ran(run));
+            self.report_to_rollouts(known, &delivery, outcome, &end, took);
             self.end(delivery, outcome, Some(end.clone()), took);
             if let Some(version) = version {
                 self.judge_version(known, facts, now, &id.handler, version, &end);

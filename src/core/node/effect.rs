@@ -26,6 +26,8 @@ pub(crate) struct RunResult {
     pub(crate) id: DeliveryId,
     pub(crate) outcome: Outcome,
     pub(crate) kind: EventKind,
+    /// Whether a failure is followed by another node's `reconcile`, instead of a retry with the same event.
+    pub(crate) is_only_try: bool,
     pub(crate) end: RunEnd,
     pub(crate) took: Duration,
 }

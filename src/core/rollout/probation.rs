@@ -3,7 +3,7 @@
 //! Failures are added up across nodes, because a node whose run fails hands its scope to the next one. A success proves
 //! little if the run had nothing to do, so probation outlasts the `reconcile` that follows every switch.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{Rollout, Rollouts};
@@ -35,13 +35,18 @@ pub(super) struct Runs {
     /// The failures since the last success with the same kind of event.
     failures: BTreeMap<EventKind, u8>,
     pub(super) last_failure: String,
-    pub(super) has_succeeded: bool,
+    /// The kinds of events that it has handled.
+    handled: BTreeSet<EventKind>,
     proven: u8,
 }
 
 impl Runs {
     pub(super) fn start(&mut self, now: Instant, was_failing: bool) {
         *self = Self { since: Some(now), is_excused: was_failing, ..Self::default() };
+    }
+
+    pub(super) fn has_succeeded(&self) -> bool {
+        !self.handled.is_empty()
     }
 
     pub(super) fn failures(&self) -> u8 {
@@ -61,7 +66,8 @@ const fn weight(end: &RunEnd) -> Option<u8> {
 }
 
 impl Rollouts {
-    pub(crate) fn record_run(&mut self, now: Instant, RunResult { id, outcome, kind, end, took }: RunResult) {
+    pub(crate) fn record_run(&mut self, now: Instant, run: RunResult) {
+        let RunResult { id, outcome, kind, is_only_try, end, took } = run;
         let Some(weight) = weight(&end).filter(|_| self.is_enabled) else { return };
         let handler = id.handler.clone();
         if weight == 0 {
@@ -84,15 +90,18 @@ impl Rollouts {
         let Some(Rollout { runs, terms, since, .. }) = rollout else { return };
         if runs.since.is_some_and(|since| now.before(took) < since) {
             // A run of the version before.
-            runs.is_excused = weight > 0 && !runs.has_succeeded;
+            runs.is_excused = weight > 0 && !runs.has_succeeded();
         } else if let RunEnd::Done { changed, .. } = end {
             runs.failures.remove(&kind);
-            (runs.has_succeeded, runs.is_excused) = (true, false);
+            runs.handled.insert(kind);
+            runs.is_excused = false;
             runs.proven = match terms.probation == Probation::FirstRun || now.since(*since) >= PROVEN_AFTER {
                 true => PROVEN_AFTER_RUNS,
                 false => runs.proven.saturating_add(u8::from(changed || kind != EventKind::Reconcile)),
             };
         } else if !runs.is_excused {
+            // No more evidence is to come if the version fails only on this kind of event.
+            let weight = if is_only_try && !runs.handled.contains(&kind) { MAX_FAILURES } else { weight };
             let failures = runs.failures.entry(kind).or_default();
             *failures = failures.saturating_add(weight);
             runs.last_failure = shorten(&format!("{kind}: {}: {}", end.word(), end.text()), MAX_REASON);

@@ -176,7 +176,7 @@ impl Rollouts {
                 step: self.own_step(rollout),
                 reason: refusal.or(runs.map(|runs| &runs.last_failure)).cloned().unwrap_or_default(),
                 failures: runs.map_or(0, |runs| runs.failures()),
-                has_succeeded: runs.is_some_and(|runs| runs.has_succeeded),
+                has_succeeded: runs.is_some_and(|runs| runs.has_succeeded()),
             }
         };
         let rejected = self.checks.iter().filter_map(|(order, check)| match &check.state {

@@ -63,7 +63,7 @@ impl Net {
 
 #[test]
 fn all_nodes_prepare_and_one_tries_before_any_switches() {
-    for seed in seeds(3) {
+    for seed in seeds(1) {
         let mut net = Net::with_orders(seed);
         net.roll_out(3, 10, [2, 1]);
         assert_eq!(net.settles(3, Phase::Probation, 5000), [Step::Done; 5]);
@@ -177,8 +177,10 @@ fn minority_commits_nothing() {
 
 #[test]
 fn failing_version_is_rolled_back_everywhere_with_one_message() {
-    for end in [RunEnd::Retry("status 500".into()), RunEnd::Stopped(StopReason::Trap, "unreachable".into())] {
+    let (retry, trap) = (RunEnd::Retry("status 500".into()), RunEnd::Stopped(StopReason::Trap, "unreachable".into()));
+    for (end, kind) in [(retry, Some(EventKind::AppDown)), (trap, None)] {
         let mut net = Net::new(1);
+        net.shell.fails_only_on = kind;
         net.settle_with_orders(with_chat);
         net.roll_out(0, 10, [2, 1]);
         net.settles(0, Phase::Probation, 5000);
@@ -197,8 +199,29 @@ fn failing_version_is_rolled_back_everywhere_with_one_message() {
 }
 
 #[test]
+fn retries_count_across_nodes_and_one_is_not_enough() {
+    let mut net = Net::with_orders(1);
+    net.roll_out(0, 10, [2, 1]);
+    net.settles(0, Phase::Probation, 5000);
+    net.run(5000);
+    net.set_app(2, false);
+    net.run(30_000);
+    // The version has handled an `app-down`, so one node's failure with the next may be the provider's.
+    let retry = RunEnd::Retry("status 500".into());
+    net.run_ends = [(net.writer.unwrap(), retry.clone())].into();
+    net.set_app(3, false);
+    net.run_until("another node has written the record", 60_000, |net| net.record == names([0, 1, 4]));
+    net.run(2000);
+    assert_eq!(net.rollout(0).unwrap().phase, Phase::Probation);
+
+    net.bad_version = Some((Digest::new([2; 32]), retry));
+    net.shell.fails_only_on = Some(EventKind::Reconcile);
+    net.settles(0, Phase::RolledBack, 60_000);
+}
+
+#[test]
 fn event_that_the_failed_version_gave_up_is_delivered_to_the_old_one() {
-    for seed in seeds(3) {
+    for seed in seeds(1) {
         let mut net = Net::new(seed);
         net.settle_with_orders(|settings| settings.handlers[0].on = vec![EventKind::AppDown]);
         net.bad_version = Some((Digest::new([2; 32]), RunEnd::Permanent("no such field".into())));

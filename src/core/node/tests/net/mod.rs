@@ -476,8 +476,9 @@ impl Net {
                 if self.slots[node].life == life {
                     let changed = run.snapshot.apps.contains_key(&www()) && self.record != wanted(&run);
                     let done = RunEnd::Done { changed, text: String::new(), attributes: Vec::new() };
+                    let is_affected = self.shell.fails_only_on.is_none_or(|kind| kind == run.delivery.event.kind);
                     let end = match &self.bad_version {
-                        Some((bad, end)) if version == Some(*bad) => end.clone(),
+                        Some((bad, end)) if version == Some(*bad) && is_affected => end.clone(),
                         _ => self.run_ends.get(&node).cloned().unwrap_or(done),
                     };
                     if matches!(end, RunEnd::Done { .. }) && run.snapshot.apps.contains_key(&www()) {

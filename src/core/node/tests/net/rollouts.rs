@@ -11,6 +11,7 @@ use super::{Arrival, Net};
 use crate::dispatcher::versions::Takeover;
 use crate::node::{Input, Settings, SubmitError};
 use crate::types::digest::Digest;
+use crate::types::event::EventKind;
 use crate::types::name::HandlerName;
 use crate::types::rollout::{Job, JobEnd, Probation, Store, Task, TaskEnd, Terms, Trust, Version, WriteError};
 use crate::types::time::Instant;
@@ -34,6 +35,8 @@ pub(crate) struct Shell {
     pub(crate) hanging: BTreeSet<usize>,
     /// The mark whose dry run fails.
     pub(crate) fails_trial: Option<u8>,
+    /// The only kind of event on which [`Net::bad_version`] fails.
+    pub(crate) fails_only_on: Option<EventKind>,
     /// Each job so far, with its node.
     pub(crate) jobs: Vec<(usize, Job)>,
 }
