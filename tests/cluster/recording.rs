@@ -18,13 +18,19 @@ use crate::site::{Setup, Site, fixture};
 use crate::website::{Answer, Website};
 use crate::{script_engine, warm_cache};
 
-/// In `[secrets]`, in the config under a harmless name, in the config as credentials, and from a login.
-const SECRETS: [&str; 5] =
-    ["k3y/of+the~grant", "pa55", "t0ken-in-the-config", "Xy7hookPath0123456789", "s3ssion-t0ken"];
+/// In `[secrets]`, in the config under a harmless name, in the config as credentials, from a login, and in the script.
+const SECRETS: [&str; 6] = [
+    "k3y/of+the~grant",
+    "pa55",
+    "t0ken-in-the-config",
+    "Xy7hookPath0123456789",
+    "s3ssion-t0ken",
+    "Built1nHook0123456789",
+];
 
 /// It reads all that a run can read. Each `BUG` is replaced with one of [`BUGS`].
 const SCRIPT: &str = r#"
-import { cluster, config, put, run, storage, value } from "picored";
+import { cluster, config, ensureOk, put, run, storage, value } from "picored";
 export default async function (event) {
   if (!config.api || !value("release")) return;
   const seen = JSON.stringify([event, cluster.node(), cluster.members(), cluster.endpoints("www"), cluster.revision(),
@@ -37,6 +43,11 @@ export default async function (event) {
   const binary = new Uint8Array(await (await fetch(`${config.api}/binary?q={a}`)).arrayBuffer());
   const zone = await (await fetch(`${config.api}/zone`, { headers })).json();
   const mode = value("release").text;
+  await fetch(`${config.api}/hooks/Built1nHook0123456789`, { method: "PUT" });
+  await fetch(`${config.api}/records/${zone.records[0].id}`);
+  if (mode === "parallel") await Promise.all(["binary", "hang"].map(async (it) => (await fetch(`${config.api}/${it}`)).BUG4()));
+  if (mode === "header") ensureOk(await fetch(`${config.api}/version`, { headers: { "x-version": BUG5, ...headers } }));
+  if (mode === "random") ensureOk(await fetch(`${config.api}/random`, { method: "PUT", body: BUG6 }));
   const ttl = mode === "crash" ? zone.BUG1.ttl : 30;
   if (mode === "crash") await (await fetch(`${config.api}/more`)).json();
   const body = JSON.stringify({ ttl: mode === "reject" ? BUG2 : ttl, at: Date.now(), note: config.note });
@@ -48,11 +59,15 @@ export default async function (event) {
   return `saw ${sum} and ${binary}`;
 }"#;
 /// The release that triggers a bug, the wrong code, and its fix.
-const BUGS: [(&str, &str, &str); 3] = [
+const BUGS: [(&str, &str, &str); 6] = [
     ("crash", "record", "records[0]"),
     ("reject", "'30'", "30"),
     ("shape", "'server 10.9.9.9:1;'", "'server 192.0.2.1:8080;'"),
+    ("parallel", "json", "text"),
+    ("header", "'1'", "'2'"),
+    ("random", "`${Math.random()}`", "'1'"),
 ];
+const RECORD_ID: &str = "372e67954025e0ba6aaa6d586b9e0b59";
 
 fn script(is_fixed: bool) -> String {
     let replace = |script: String, (index, (_, wrong, right)): (usize, (&str, &str, &str))| {
@@ -69,7 +84,13 @@ async fn provider(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, I
     let (status, body) = match head.uri.path() {
         "/login" => (200, serde_json::json!({ "access_token": SECRETS[4], "echo": echo }).to_string().into()),
         "/binary" => (200, Bytes::from_static(b"\0\xff'")),
-        "/zone" => (200, serde_json::json!({ "records": [{ "ttl": 30 }], "echo": echo }).to_string().into()),
+        "/zone" => {
+            (200, serde_json::json!({ "records": [{ "id": RECORD_ID, "ttl": 30 }], "echo": echo }).to_string().into())
+        }
+        "/hang" => std::future::pending().await,
+        // The SDK cuts this body within one of the tokens.
+        "/version" => (400, format!("old version {}", [SECRETS[2]; 20].join(" ")).into()),
+        "/random" => (400, "no whole number".into()),
         _ if body.contains("\"30\"") => (400, format!("ttl is no number: {echo}").into()),
         _ => (200, Bytes::new()),
     };
@@ -90,7 +111,7 @@ async fn start_provider() -> String {
 }
 
 async fn setup(site: &Site, website: &Website) -> Setup {
-    let (api, [key, password, token, hook, _]) = (start_provider().await, SECRETS);
+    let (api, [key, password, token, hook, ..]) = (start_provider().await, SECRETS);
     fs::write(site.path("secret"), key).unwrap();
     fs::write(site.path("hook.js"), script(false)).unwrap();
     let section = format!(
@@ -141,7 +162,8 @@ async fn export(site: &Site, node: &Node<'_>, flag: &str, name: &str) {
     assert_eq!(code, Some(0), "{said}{error}");
     assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
     let case = fs::read_to_string(path).unwrap();
-    assert!(!SECRETS.iter().any(|secret| case.contains(secret)), "{case}");
+    assert!(!SECRETS.iter().any(|secret| case.contains(&secret[..secret.len().min(6)])), "{case}");
+    assert!(case.contains(&format!("/records/{RECORD_ID}")), "{case}");
 }
 
 /// Whether `script` passes the case `name`, and the output with the case.
@@ -167,9 +189,15 @@ async fn recorded_runs_replay_without_secrets_and_failures_pass_once_fixed() {
     let (passes, output) = replay(&site, &script(false), "good.toml");
     assert!(passes && output.contains(" and 0,255,39"), "{output}");
     let (passes, output) = replay(&site, &script(false).replace(": 30;", ": 60;"), "good.toml");
-    assert!(!passes && output.contains("request 4, body at ttl"), "{output}");
+    assert!(!passes && output.contains("request 6, body at ttl"), "{output}");
 
-    let symptoms = [("TypeError", "/more is not recorded"), ("status 400", "body at ttl"), ("shape", "file backends")];
+    let symptoms = [
+        ("TypeError", "/more is not recorded"),
+        ("status 400", "body at ttl"),
+        ("shape", "file backends"),
+        ("SyntaxError", "/hang has no recorded answer"),
+        ("old version", "header x-version"),
+    ];
     for ((name, ..), (failure, note)) in BUGS.into_iter().zip(symptoms) {
         release(&node, name, failure).await;
         export(&site, &node, "--last-failure", name).await;
@@ -180,10 +208,19 @@ async fn recorded_runs_replay_without_secrets_and_failures_pass_once_fixed() {
                 !passes && output.lines().any(|it| it.starts_with("    found") && it.contains(failure)),
                 "{output}"
             );
+            assert!(output.contains("expected  a run that gets past"), "{output}");
         }
         let (passes, output) = replay(&site, &script(true), name);
         assert!(passes && output.lines().any(|it| it.starts_with("  note") && it.contains(note)), "{output}");
     }
+    // The rejected body differs in each run, so the replay cannot repeat the failure.
+    release(&node, "random", "no whole number").await;
+    export(&site, &node, "--last-failure", "random").await;
+    let (passes, output) = replay(&site, &script(false), "random");
+    assert!(!passes && output.contains("the one that failed"), "{output}");
+    let (passes, output) = replay(&site, &script(true), "random");
+    assert!(passes, "{output}");
+
     let saved = fs::metadata(site.path("n1.state/recordings/hook.toml")).unwrap();
     assert_eq!(saved.permissions().mode() & 0o777, 0o600);
 

@@ -72,7 +72,7 @@ fn configs_are_taken() {
         let (section, keys) = line.split_once(": ").unwrap();
         surface::config_with(section, keys).unwrap_or_else(|error| panic!("{line}\n{error}"));
     }
-    Cases::parse(section("case file")).unwrap();
+    Cases::parse_with_files(section("case file"), &mut |_| Ok(b"{}".to_vec())).unwrap();
 }
 
 #[test]

@@ -11,6 +11,7 @@ use std::time::Duration;
 use super::error::Findings;
 use super::{Action, ConfigErrors, ManagedFile, validate};
 use crate::permissions::policy::{Grant, Method, Target};
+use crate::types::digest::Digest;
 use crate::types::event::{Event, EventKind, RunEnd};
 use crate::types::name::{ActionName, AppName, FileName, NodeName, ValueKey};
 use crate::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot, Value};
@@ -83,6 +84,8 @@ pub struct Case {
     /// How the run failed that this case was recorded from. Its requests, files and actions are then not expected,
     /// but only answered.
     pub recorded_failure: Option<RunEnd>,
+    /// The component that failed in that run, which therefore cannot pass.
+    pub failed_component: Option<Digest>,
     /// The expected end of the run. In the text, `*` matches anything. Only a recorded failure may have none.
     pub end: Option<RunEnd>,
     /// The expected values of some of the outcome's attributes, in order. Other keys are not checked.
@@ -154,6 +157,8 @@ pub struct Exchange {
     pub has_all_headers: bool,
     /// The expected body, if it is checked.
     pub body: Option<String>,
+    /// Whether the recorded run failed before the answer came, so that only its delay is known.
+    pub is_unanswered: bool,
     /// The answer.
     pub answer: Answer,
 }

@@ -1,11 +1,14 @@
-//! Recognizes credentials that are not in `[secrets]` by the name that they go by: a token in a handler's config, or
-//! one that a login returned.
+//! Recognizes credentials that are not in `[secrets]` by their name or their shape: a token in a handler's config,
+//! in a webhook's URL, or in the answer to a login.
 //!
 //! This is a heuristic. It prefers redacting too much, because a value that is replaced everywhere still replays.
 
 use std::ops::Range;
 
-/// A name with one of these endings is that of a credential.
+use super::pattern::timestamp;
+
+/// A name that ends in one of these words is that of a credential. So is one that has it elsewhere, as `token_prod`
+/// does, if its value looks random.
 const CERTAIN: [&str; 11] = [
     "token",
     "secret",
@@ -19,56 +22,121 @@ const CERTAIN: [&str; 11] = [
     "apikey",
     "privatekey",
 ];
+/// Like [`CERTAIN`], unless the value is a URL, as in `proxy_pass`, or one of the [`SCHEMES`].
+const LIKELY: [&str; 3] = ["auth", "pass", "pwd"];
 /// A name with one of these endings is that of a credential if its value looks random.
-const POSSIBLE: [&str; 7] = ["key", "auth", "pass", "pwd", "sig", "signature", "session"];
+const POSSIBLE: [&str; 4] = ["key", "sig", "signature", "session"];
 /// Values that switch a credential on or off.
-const SWITCHES: [&str; 8] = ["true", "false", "yes", "no", "on", "off", "none", "null"];
+const SWITCHES: [&str; 10] = ["true", "false", "yes", "no", "on", "off", "none", "null", "0", "1"];
+/// The words that precede the credential in an `Authorization` header.
+const SCHEMES: [&str; 3] = ["basic", "bearer", "token"];
 /// A value in a text is judged by its start, which keeps the search linear.
 const MAX_JUDGED_BYTES: usize = 256;
 /// A shorter value does not look random.
 const MIN_RANDOM_BYTES: usize = 16;
+/// The same for a value that mixes digits and both cases.
+const MIN_MIXED_BYTES: usize = 10;
+/// The shortest run of letters and digits that may be an id or a part of a token.
+const MIN_ID_BYTES: usize = 8;
 
 /// Whether `value` is a credential, judging by its `name`.
 pub(super) fn is_credential(name: &[u8], value: &[u8]) -> bool {
     // `{secret}` and the variables of templates only stand for a credential.
     let is_placeholder = [&b"{{"[..], b"${", b"{secret}", b"%7Bsecret"].iter().any(|start| value.starts_with(start));
-    if value.is_empty() || is_placeholder || SWITCHES.iter().any(|word| value.eq_ignore_ascii_case(word.as_bytes())) {
+    if value.is_empty() || is_placeholder || is_one_of(value, &SWITCHES) {
         return false;
     }
-    has_ending(name, &CERTAIN) || (has_ending(name, &POSSIBLE) && looks_random(value))
+    let name = letters(name);
+    let is_url = value.starts_with(b"http://") || value.starts_with(b"https://");
+    has_ending(&name, &CERTAIN)
+        || (has_ending(&name, &LIKELY) && !name.ends_with("bypass") && !is_url && !is_one_of(value, &SCHEMES))
+        || (has_ending(&name, &POSSIBLE) && looks_random(value))
+        // A colon marks the URL or the time in `token_url` and `token_expires`.
+        || (CERTAIN.iter().any(|word| name.contains(word)) && looks_random(value) && !value.contains(&b':'))
 }
 
-/// Ignores case and punctuation, so that `X-API-Key`, `api_key` and `apiKey` are one name.
-fn has_ending(name: &[u8], endings: &[&str]) -> bool {
-    let letters = name.iter().rev().filter(|byte| byte.is_ascii_alphabetic()).map(u8::to_ascii_lowercase);
-    endings.iter().any(|ending| letters.clone().take(ending.len()).eq(ending.bytes().rev()))
+/// Whether some values of `name` are credentials.
+pub(super) fn is_suspect(name: &[u8]) -> bool {
+    let name = letters(name);
+    CERTAIN.iter().any(|word| name.contains(word)) || has_ending(&name, &LIKELY) || has_ending(&name, &POSSIBLE)
 }
 
-fn looks_random(value: &[u8]) -> bool {
+/// Drops case and punctuation, so that `X-API-Key`, `api_key` and `apiKey` are one name.
+fn letters(name: &[u8]) -> String {
+    name.iter().filter(|byte| byte.is_ascii_alphabetic()).map(|byte| char::from(byte.to_ascii_lowercase())).collect()
+}
+
+fn has_ending(name: &str, endings: &[&str]) -> bool {
+    endings.iter().any(|ending| name.ends_with(ending))
+}
+
+fn is_one_of(value: &[u8], words: &[&str]) -> bool {
+    words.iter().any(|word| value.eq_ignore_ascii_case(word.as_bytes()))
+}
+
+/// Splits `Bearer TOKEN` into its scheme and its credential.
+pub(super) fn split_scheme(value: &str) -> Option<(&str, &str)> {
+    value.split_once(' ').filter(|(scheme, _)| is_one_of(scheme.as_bytes(), &SCHEMES))
+}
+
+pub(super) fn looks_random(value: &[u8]) -> bool {
     let has = |class: fn(&u8) -> bool| value.iter().any(class);
     let classes = [u8::is_ascii_digit, u8::is_ascii_lowercase, u8::is_ascii_uppercase].map(has);
     value.len() >= MIN_RANDOM_BYTES && !has(u8::is_ascii_whitespace) && classes.iter().filter(|has| **has).count() > 1
 }
 
-/// The parts of a URL's path that look random. The URLs of chat webhooks have their credential there.
-pub(super) fn in_path(url: &str) -> impl Iterator<Item = &str> {
-    let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://")).unwrap_or_default();
-    let segments = rest.split(['?', '#']).next().unwrap_or_default().split('/').skip(1);
-    segments.filter(|segment| !segment.contains(['.', '{']) && looks_random(segment.as_bytes()))
+/// Stricter than [`looks_random`] about words: `ListHostedZones` and `notification-channels-v2` are not opaque.
+pub(super) fn is_opaque(value: &[u8]) -> bool {
+    let count = |class: fn(&u8) -> bool| value.iter().filter(|byte| class(byte)).count();
+    let [digits, lower, upper] = [u8::is_ascii_digit, u8::is_ascii_lowercase, u8::is_ascii_uppercase].map(count);
+    let is_mixed = |id: &[u8]| id.iter().any(u8::is_ascii_digit) && id.iter().any(u8::is_ascii_alphabetic);
+    (looks_random(value) && (ids(value).any(is_mixed) || 3 * upper >= value.len()))
+        || (value.len() >= MIN_MIXED_BYTES && digits + lower + upper == value.len() && digits.min(lower).min(upper) > 0)
 }
 
-/// The places of the credentials in `text`, in order: in JSON, XML, queries, forms, and the passwords of URLs.
+/// The long runs of letters and digits in `text`.
+pub(super) fn ids(text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    text.split(|byte| !byte.is_ascii_alphanumeric()).filter(|run| run.len() >= MIN_ID_BYTES)
+}
+
+/// The path segments and query values of all URLs in `text` that could be tokens. Webhooks have their credential there.
+pub(super) fn in_urls(text: &str) -> impl Iterator<Item = &str> {
+    text.split("://").skip(1).flat_map(|rest| {
+        let url = rest.split(|c: char| c.is_whitespace() || "\"'<>,#\\".contains(c)).next().unwrap_or_default();
+        let (path, query) = url.split_once('?').unwrap_or((url, ""));
+        let values = query.split('&').map(|pair| pair.split_once('=').map_or(pair, |(_, value)| value));
+        // Host names, templates, times and encoded text are no tokens.
+        path.split('/').skip(1).chain(values).filter(|part| {
+            let is_of_base64 =
+                |escape: &str| escape.get(..2).is_some_and(|it| is_one_of(it.as_bytes(), &["2b", "2f", "3d"]));
+            !part.contains(['.', '{']) && timestamp(part).is_none() && part.split('%').skip(1).all(is_of_base64)
+        })
+    })
+}
+
+/// The places of the credentials in `text`, in order: in JSON, XML, YAML, headers, queries and forms, the passwords of
+/// URLs, and JSON Web Tokens.
 pub(super) fn find(text: &[u8]) -> Vec<Range<usize>> {
     let is_name = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-');
     let (mut found, mut at) = (Vec::new(), 0);
     while let Some(start) = text[at..].iter().position(is_name).map(|skipped| at + skipped) {
         at = start + text[start..].iter().take_while(|byte| is_name(byte)).count();
         let (name, rest) = (&text[start..at], &text[at..]);
+        if name.starts_with(b"eyJ") && rest.starts_with(b".") {
+            at += rest.iter().take_while(|byte| is_name(byte) || **byte == b'.').count();
+            found.push(start..at);
+            continue;
+        }
+        let head = &rest[..rest.len().min(MAX_JUDGED_BYTES)];
         let value = if rest.starts_with(b"://") {
             password(rest)
-        } else if has_ending(name, &CERTAIN) || has_ending(name, &POSSIBLE) {
+        } else if is_one_of(name, &SCHEMES)
+            && matches!(rest, [b' ', next, ..] if *next != b'=')
+            && bare(head, 1).is_some()
+        {
+            bare(rest, 1)
+        } else if is_suspect(name) {
             let is_element = text[..start].ends_with(b"<");
-            let head = &rest[..rest.len().min(MAX_JUDGED_BYTES)];
             let is_found = value(head, is_element).is_some_and(|value| is_credential(name, &head[value]));
             if is_found { value(rest, is_element) } else { None }
         } else {
@@ -82,6 +150,14 @@ pub(super) fn find(text: &[u8]) -> Vec<Range<usize>> {
     found
 }
 
+/// The value without quotes at `start`, unless it may be prose, as in `the token: expired`.
+fn bare(rest: &[u8], start: usize) -> Option<Range<usize>> {
+    let place = up_to(rest, start, b"&;,\"'<>\\ \t\r\n");
+    let word = &rest[place.clone()];
+    (looks_random(word) || (word.iter().any(u8::is_ascii_digit) && word.iter().any(u8::is_ascii_alphabetic)))
+        .then_some(place)
+}
+
 /// The password in `://user:password@host`.
 fn password(rest: &[u8]) -> Option<Range<usize>> {
     let authority = up_to(rest, 3, b"/?#\"'<> \t\r\n");
@@ -91,7 +167,8 @@ fn password(rest: &[u8]) -> Option<Range<usize>> {
         .filter(|password| !password.is_empty())
 }
 
-/// The value that follows a name: `=value`, `="value"`, `": "value"`, the same inside a JSON string, or `>value<`.
+/// The value that follows a name: `=value`, `="value"`, `: value`, `": "value"`, the same inside a JSON string, or
+/// `>value<`.
 fn value(rest: &[u8], is_element: bool) -> Option<Range<usize>> {
     let skip = |from: usize, bytes: &[u8]| from + rest[from..].iter().take_while(|byte| bytes.contains(byte)).count();
     let separator = skip(0, b"\\\"' ");
@@ -106,6 +183,7 @@ fn value(rest: &[u8], is_element: bool) -> Option<Range<usize>> {
                     Some(json_string(rest, start + 1))
                 }
                 _ if *sign == b'=' => Some(up_to(rest, separator + 1, b"&;,\"'<>\\ \t\r\n")),
+                _ if separator == 0 => bare(rest, start),
                 _ => None,
             }
         }
@@ -146,6 +224,10 @@ mod tests {
             (r#"{"key": "environment-name", "routing_key": "0123456789abcdef"}"#, vec!["0123456789abcdef"]),
             (r#"{"token": null, "password": "", "next": "/?token=", "secret": 5}"#, vec![]),
             ("token={secret} use_token=true the token: expired", vec![]),
+            ("Authorization: Bearer abc123\nX-Api-Key: k3y\npass: hunter2\n", vec!["abc123", "k3y", "hunter2"]),
+            (r#"Bearer realm="a", Basic authentication, {"jwt":"eyJh.eyJz.c2ln"}"#, vec!["eyJh.eyJz.c2ln"]),
+            ("token_prod=0123456789abcdef&token_url=https://a.example/v2/x&auth=basic", vec!["0123456789abcdef"]),
+            ("proxy_pass=http://a.example&bypass=cache&token_expires=2026-01-31T12:00:00Z", vec![]),
             ("token\":\"cut\\", vec!["cut\\"]),
         ] {
             let found: Vec<&str> = find(text.as_bytes()).into_iter().map(|place| &text[place]).collect();
@@ -156,9 +238,12 @@ mod tests {
     }
 
     #[test]
-    fn only_random_path_segments_count() {
-        let found = |url| in_path(url).collect::<Vec<_>>();
+    fn only_opaque_parts_of_urls_count() {
+        let found = |text| in_urls(text).filter(|part| is_opaque(part.as_bytes())).collect::<Vec<_>>();
         assert_eq!(found("https://chat.example/hooks/T01/aB3dE5gH7jK9mN1pQ?wait=1"), ["aB3dE5gH7jK9mN1pQ"]);
-        assert_eq!(found("https://a.example/api/v1/zones/www2.example.org./notification-channels"), [""; 0]);
+        let list = r#"["http://a/push/aB3dE5gH7j","http://b/?code=0123456789abcdef%3D"]"#;
+        assert_eq!(found(list), ["aB3dE5gH7j", "0123456789abcdef%3D"]);
+        assert_eq!(found("https://a.example/api/v1/zones/www2.example.org./notification-channels-v2"), [""; 0]);
+        assert_eq!(found("http://a/?Action=ChangeResourceRecordSets&q=up%7Binstance%3D1%7D"), [""; 0]);
     }
 }

@@ -55,6 +55,7 @@ pub(crate) struct TracedRequest {
     pub(crate) headers: Vec<(String, String)>,
     pub(crate) body: Option<Bytes>,
     pub(crate) answer: TracedAnswer,
+    /// The time until the answer, or else until the end of the run.
     pub(crate) took: Duration,
 }
 

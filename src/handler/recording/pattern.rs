@@ -6,7 +6,8 @@
 use picored_core::types::time::Wall;
 use serde_json::Value;
 
-use super::redact::MARK;
+use super::credentials::is_suspect;
+use super::redact::{CUT, MARK};
 
 /// A number is taken for a Unix time if it is this close to the time of the run, in seconds.
 const MAX_TIME_DISTANCE: u64 = 86_400;
@@ -37,8 +38,35 @@ pub(super) fn text(text: &str, now: Wall) -> String {
     masked(text, "*", now, |character| character.is_control() && !character.is_ascii_whitespace())
 }
 
+/// The pattern for the redacted text with which a run has ended.
+pub(super) fn outcome(text: &str, now: Wall) -> String {
+    let text = match text.rfind(CUT).and_then(|cut| text[..cut].find(MARK)) {
+        // The marker has another length than the secret, so a replay is cut elsewhere.
+        Some(first) => text[..first + MARK.len()].to_owned(),
+        // A word that was cut may be a part of a secret in any encoding.
+        None => text.split(' ').map(|word| if word.contains(CUT) { MARK } else { word }).collect::<Vec<_>>().join(" "),
+    };
+    without_line_numbers(&self::text(&text, now))
+}
+
+/// The pattern for the redacted value of a header. It keeps what a fix may correct, such as a version or a scheme, but
+/// nothing that may be a credential, a signature or a random number.
+pub(super) fn header(name: &str, value: &str, now: Wall) -> String {
+    const MIN_NONCE_BYTES: usize = 6;
+    let pattern = text(value, now);
+    let is_nonce = |run: &str| run.len() >= MIN_NONCE_BYTES && run.contains(|c: char| c.is_ascii_digit());
+    let is_volatile = name == "content-length"
+        || value.contains("boundary=")
+        || pattern.split(|c: char| !c.is_ascii_alphanumeric()).any(is_nonce);
+    match super::credentials::split_scheme(value) {
+        Some((scheme, _)) => format!("{scheme} *"),
+        None if is_volatile || is_suspect(name.as_bytes()) => "*".to_owned(),
+        None => pattern,
+    }
+}
+
 /// `pattern` with wildcards for line numbers such as `hook.js:3`, because any edit moves them.
-pub(super) fn without_line_numbers(pattern: &str) -> String {
+fn without_line_numbers(pattern: &str) -> String {
     let word = |word: &str| match word.split_once(':') {
         Some((file, rest)) if is_source_file(file) && rest.starts_with(|c: char| c.is_ascii_digit()) => {
             let after = rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == ':');
@@ -78,19 +106,28 @@ fn masked(text: &str, wildcard: &str, now: Wall, is_unwritable: fn(char) -> bool
     pattern
 }
 
-/// Whether `text` starts with `shape`, in which `9` is a digit and `f` a hexadecimal one.
+/// Whether `text` starts with `shape`, in which `9` is a digit, `f` a hexadecimal one, and `a` a letter.
 fn has_shape(text: &str, shape: &str) -> bool {
     let fits = |(byte, shape): (u8, u8)| match shape {
         b'9' => byte.is_ascii_digit(),
         b'f' => byte.is_ascii_hexdigit(),
+        b'a' => byte.is_ascii_alphabetic(),
         _ => byte == shape,
     };
     text.len() >= shape.len() && text.bytes().zip(shape.bytes()).all(fits)
 }
 
-/// The length of the RFC 3339 time at the start of `text`, which may be percent-encoded.
-fn timestamp(text: &str) -> Option<usize> {
-    let shapes = ["9999-99-99T99:99", "9999-99-99 99:99", "9999-99-99T99%3A99"];
+/// The length of the time at the start of `text`: as in RFC 3339, also percent-encoded, or as HTTP, JavaScript and Go
+/// write it.
+pub(super) fn timestamp(text: &str) -> Option<usize> {
+    let shapes = [
+        "9999-99-99T99:99",
+        "9999-99-99 99:99",
+        "9999-99-99T99%3A99",
+        "9999/99/99 99:99",
+        "aaa, 99 aaa 9999 99:99",
+        "aaa aaa 99 9999 99:99",
+    ];
     let start = shapes.into_iter().find(|shape| has_shape(text, shape))?.len();
     Some(start + text[start..].bytes().take_while(|byte| byte.is_ascii_digit() || b":.+-Z%AB".contains(byte)).count())
 }
@@ -122,6 +159,7 @@ mod tests {
             ("id=0f8fad5b-d9cb-469f-a165-70867728950e&t=1769860801.5&token=redacted", "id=*&t=*&token=*"),
             ("serial 2026013101 on 2026-01-31 from 192.0.2.1", "serial 2026013101 on 2026-01-31 from 192.0.2.1"),
             (r#"{"at": 1769860800123, "ttl": 30, "to": ["a redacted"]}"#, r#"{"at":"*","to":["a *"],"ttl":30}"#),
+            ("down at Sat, 31 Jan 2026 12:00:00 GMT", "down at * GMT"),
             ("a\0\0b\n", "a*b\n"),
         ] {
             assert_eq!(body(sent, NOW), expected);
@@ -131,5 +169,26 @@ mod tests {
             "a.js:* at (src/lib.rs:*) 10.0.0.1:80"
         );
         assert_eq!(path_and_query("/?q=up{a}&at=2026-01-31T12%3A00%3A00Z&b", NOW), "/?q=up{*}a{*}&at={*}&b");
+    }
+
+    #[test]
+    fn an_outcome_that_was_cut_matches_wherever_the_replay_is_cut() {
+        assert_eq!(outcome("status 400: no hook redacted in this pa…", NOW), "status 400: no hook *");
+        assert_eq!(outcome("status 400: t=a%2Fb… (hook.js:3)", NOW), "status 400: * (hook.js:*)");
+        assert_eq!(outcome("status 400: no hook redacted here", NOW), "status 400: no hook * here");
+    }
+
+    #[test]
+    fn headers_keep_what_a_fix_may_correct() {
+        for (name, value, expected) in [
+            ("x-api-version", "2022-11-28", "2022-11-28"),
+            ("authorization", "Token redacted", "Token *"),
+            ("authorization", "redacted", "*"),
+            ("x-request-id", "k3j9x0a1", "*"),
+            ("x-access-key", "sesame", "*"),
+            ("content-type", "multipart/form-data; boundary=x", "*"),
+        ] {
+            assert_eq!(header(name, value, NOW), expected);
+        }
     }
 }

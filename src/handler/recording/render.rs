@@ -12,7 +12,7 @@ use picored_core::types::event::{RunEnd, StopReason};
 use picored_core::types::name::{ActionName, FileName};
 use picored_core::types::tag::Tags;
 
-use super::redact::Redactor;
+use super::redact::{MARK, Redactor};
 use super::toml::{self, comment, list, string, table};
 use super::{Recording, TracedAnswer, TracedCall, TracedRequest, pattern};
 use crate::handler::capabilities::local::Call;
@@ -150,17 +150,24 @@ impl Writer<'_> {
                 grants.push((method, target));
             }
         }
-        grants.iter().map(|(method, target)| string(&request_line(method, target, target.path()))).collect()
+        // A handler that has the token built in still sends it, so a grant ends before the segment with the marker.
+        let line = |(method, target): &(Method, Target)| {
+            let path = target.path();
+            let end = path.find(MARK).and_then(|mark| path[..mark].rfind('/')).map_or(path.len(), |slash| slash.max(1));
+            string(&request_line(method, target, &path[..end]))
+        };
+        grants.iter().map(line).collect()
     }
 
     fn outcome(&mut self) {
         let end = &self.recording.end;
-        let text = string(&pattern::without_line_numbers(&self.pattern(end.text())));
+        let text = string(&pattern::outcome(&self.redactor.message(end.text()), self.recording.ended_at));
         self.section(if self.is_failure { "[case.recorded_failure]" } else { "[case.expect]" });
         if self.is_failure {
             self.comment(
                 "The case fails until the handler gets past this. To require a certain end, add [case.expect].",
             );
+            self.set("component", string(&self.recording.component.to_string()));
         }
         match end {
             RunEnd::Retry(_) | RunEnd::Permanent(_) => return self.set(end.word(), text),
@@ -245,9 +252,15 @@ impl Writer<'_> {
         let path = pattern::path_and_query(target.path_and_query(), self.recording.ended_at);
         self.set("request", string(&request_line(&method, &target, &path)));
         self.sent(request, number == self.recording.trace.requests.len());
-        let is_out_of_time = matches!(self.recording.end, RunEnd::Stopped(StopReason::Timeout, _))
-            && matches!(request.answer, TracedAnswer::Error(Kind::Timeout, _));
-        if is_out_of_time || matches!(request.answer, TracedAnswer::Pending) {
+        let is_pending = matches!(request.answer, TracedAnswer::Pending);
+        let has_timed_out = matches!(self.recording.end, RunEnd::Stopped(StopReason::Timeout, _));
+        if is_pending && self.is_failure && !has_timed_out {
+            self.comment("The run failed before the answer came. To supply it, replace `unanswered`.");
+            // It ends after the answers that the handler did get.
+            self.set("delay", string(&Spoken(request.took + MIN_DELAY).to_string()));
+            return self.set("unanswered", "true");
+        }
+        if is_pending || (has_timed_out && matches!(request.answer, TracedAnswer::Error(Kind::Timeout, _))) {
             self.comment("The run ended before the answer came.");
             self.set("delay", string(&Spoken(self.recording.section.timeout).to_string()));
             return self.set("error", string("timeout"));
@@ -298,11 +311,10 @@ impl Writer<'_> {
         };
         if self.is_failure && is_rejected {
             self.set("sends", toml::block(&body));
-            // Other values may be signatures or random numbers, so only their presence is compared.
             let header = |(name, value): &(String, String)| {
                 let name = self.redactor.text(name).to_ascii_lowercase();
-                let is_stable = matches!(name.as_str(), "accept" | "content-type") && !value.contains("boundary=");
-                (name, if is_stable { self.pattern(value) } else { "*".to_owned() })
+                let value = pattern::header(&name, &self.redactor.text(value), self.recording.ended_at);
+                (name, value)
             };
             let headers: BTreeMap<String, String> = request.headers.iter().map(header).collect();
             let pair = |(name, value): (&String, &String)| format!("[{}, {}]", string(name), string(value));

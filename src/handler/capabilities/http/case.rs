@@ -37,14 +37,15 @@ pub(super) fn reply(case: &Case, sent: &mut [Sent], index: usize) -> (Duration, 
         true => exchanges.find(|(at, it)| is_unused(*at) && message("", it, request).is_empty()),
         false => exchanges.find(|(at, _)| *at == index),
     };
-    let Some((at, Exchange { answer, .. })) = found else {
-        let reply = match is_replay && is_write(request) {
-            true => Ok(no_content()),
-            false => Err(Kind::Protocol.because("the case has no such request here")),
-        };
-        return (Duration::ZERO, reply);
+    let assumed = match is_replay && is_write(request) {
+        true => Ok(no_content()),
+        false => Err(Kind::Protocol.because("the case has no such request here")),
     };
+    let Some((at, Exchange { answer, is_unanswered, .. })) = found else { return (Duration::ZERO, assumed) };
     sent[index].exchange = Some(at);
+    if *is_unanswered {
+        return (answer.delay, assumed.map_err(|_| Kind::Protocol.because("the case has no answer to this request")));
+    }
     let reply = answer.reply.as_ref().map_err(|error| kind(*error).because(&answer.reason));
     (answer.delay, reply.and_then(response))
 }
@@ -62,17 +63,22 @@ fn is_write(request: &Request) -> bool {
 
 /// Reports how the requests have used the answers of a recorded failure.
 pub(super) fn replayed(exchanges: &[Exchange], sent: &[Sent], replayed: &mut Replayed) {
-    for (index, exchange) in exchanges.iter().enumerate() {
+    for (index, exchange) in exchanges.iter().enumerate().filter(|(_, it)| !it.is_unanswered) {
         let is_used = sent.iter().any(|sent| sent.exchange == Some(index));
         let is_error = !exchange.answer.reply.as_ref().is_ok_and(|reply| reply.status < 400);
         replayed.got_error |= is_used && is_error;
         replayed.skipped_response |= !is_used && !is_error;
     }
-    for Sent { request, error, .. } in sent.iter().filter(|sent| sent.exchange.is_none()) {
-        let similar = exchanges.iter().find(|exchange| is_same(exchange, request));
-        let difference = similar.and_then(|exchange| message("", exchange, request).into_iter().next());
-        let why =
-            difference.map_or("is not recorded".to_owned(), |it| format!("differs from the recording{}", it.place));
+    for Sent { request, exchange, error } in sent {
+        let why = match exchange {
+            Some(at) if exchanges[*at].is_unanswered => "has no recorded answer".to_owned(),
+            Some(_) => continue,
+            None => {
+                let similar = exchanges.iter().find(|exchange| is_same(exchange, request));
+                let difference = similar.and_then(|exchange| message("", exchange, request).into_iter().next());
+                difference.map_or("is not recorded".to_owned(), |it| format!("differs from the recording{}", it.place))
+            }
+        };
         let fate = match error {
             None => format!("{why}, and gets 204"),
             Some(Kind::Protocol) => format!("{why}, and gets an error"),

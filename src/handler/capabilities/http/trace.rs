@@ -20,14 +20,12 @@ const MAX_HEAD_BYTES: usize = 256 << 10;
 pub(super) struct Tracer(Option<Mutex<Traced>>);
 
 /// A request in the trace whose answer is still to come.
-pub(super) struct Open {
-    index: usize,
-    since: Instant,
-}
+pub(super) struct Open(usize);
 
 #[derive(Default)]
 struct Traced {
-    requests: Vec<TracedRequest>,
+    /// Each with the time at which it began.
+    requests: Vec<(TracedRequest, Instant)>,
     body_bytes: usize,
     head_bytes: usize,
     is_truncated: bool,
@@ -65,12 +63,12 @@ impl Tracer {
             answer: TracedAnswer::Pending,
             took: Duration::ZERO,
         };
-        traced.requests.push(request);
-        Some(Open { index: traced.requests.len() - 1, since: Instant::now() })
+        traced.requests.push((request, Instant::now()));
+        Some(Open(traced.requests.len() - 1))
     }
 
     pub(super) fn end(&self, open: Option<Open>, outcome: &Outcome) {
-        let Some((Open { index, since }, mut traced)) = open.zip(self.traced()) else { return };
+        let Some((Open(index), mut traced)) = open.zip(self.traced()) else { return };
         let answer = match outcome {
             Ok(response) => {
                 let headers = response.headers.iter().map(|(name, value)| header(name.as_str(), value.as_bytes()));
@@ -81,14 +79,18 @@ impl Tracer {
             Err(error) => TracedAnswer::Error(error.kind, error.reason.clone()),
         };
         // A request that the guest has abandoned may end after the report.
-        if let Some(request) = traced.requests.get_mut(index) {
+        if let Some((request, since)) = traced.requests.get_mut(index) {
             (request.answer, request.took) = (answer, since.elapsed());
         }
     }
 
     pub(super) fn report(&self, trace: &mut Trace) {
         if let Some(mut traced) = self.traced() {
-            trace.requests = std::mem::take(&mut traced.requests);
+            let close = |(request, since): (TracedRequest, Instant)| match request.answer {
+                TracedAnswer::Pending => TracedRequest { took: since.elapsed(), ..request },
+                _ => request,
+            };
+            trace.requests = traced.requests.drain(..).map(close).collect();
             trace.is_truncated |= traced.is_truncated;
         }
     }

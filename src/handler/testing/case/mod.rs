@@ -52,6 +52,9 @@ impl Loaded {
         let mut verdict = Verdict { differences, notes: report.replayed.unrecorded.clone() };
         if let (Some(recorded), None) = (&case.recorded_failure, &case.end) {
             match replay::judge(recorded, &end, &report.replayed) {
+                Ok(_) if case.failed_component == Some(self.digest()) => {
+                    verdict.differences.push(replay::unchanged(&end));
+                }
                 Ok(note) => verdict.notes.extend(note),
                 Err(difference) => verdict.differences.push(difference),
             }

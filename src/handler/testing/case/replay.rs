@@ -40,6 +40,12 @@ pub(super) fn judge(recorded: &RunEnd, end: &RunEnd, replayed: &Replayed) -> Res
     }
 }
 
+/// The verdict on the very component that has failed, if the replay missed its failure.
+pub(super) fn unchanged(end: &RunEnd) -> Difference {
+    let expected = "a changed handler; if you have fixed the case instead, remove `component` from it";
+    Difference::new("component", expected, format!("the one that failed, though this replay ends as {}", whole(end)))
+}
+
 #[cfg(test)]
 mod tests {
     use picored_core::types::event::StopReason;

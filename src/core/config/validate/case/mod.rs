@@ -20,6 +20,7 @@ use super::handler::pairs;
 use super::{one_of, unique, value};
 use crate::permissions::policy::{Grant, Method, Target, quoted};
 use crate::permissions::wants;
+use crate::types::digest::Digest;
 use crate::types::event::{Event, EventKind, RunEnd, StopReason};
 use crate::types::name::NodeName;
 use crate::types::time::Wall;
@@ -67,7 +68,7 @@ const CASE_KEYS: [&str; 20] = [
     "recorded_failure",
 ];
 const EVENT_KEYS: [&str; 7] = ["kind", "app", "member", "attributes", "id", "time", "attempt"];
-const HTTP_KEYS: [&str; 11] = [
+const HTTP_KEYS: [&str; 12] = [
     "request",
     "sends",
     "sends_file",
@@ -79,11 +80,12 @@ const HTTP_KEYS: [&str; 11] = [
     "error",
     "reason",
     "delay",
+    "unanswered",
 ];
 /// How a run can end. `stopped` covers all reasons of the host.
 const ENDS: [&str; 5] = ["done", "retry", "retry-after", "permanent", "stopped"];
 const EXPECT_KEYS: [&str; 8] = ["done", "retry", "retry-after", "permanent", "stopped", "text", "attributes", "state"];
-const FAILURE_KEYS: [&str; 5] = ["retry", "retry-after", "permanent", "stopped", "text"];
+const FAILURE_KEYS: [&str; 6] = ["retry", "retry-after", "permanent", "stopped", "text", "component"];
 
 /// In `request`, this stands for any text. A plain `*` is part of names such as `*.example.org`.
 const WILDCARD: &str = "{*}";
@@ -168,6 +170,7 @@ fn case(
     let port = port?;
     let servers = local::servers(table, &names, port, findings)?;
     let (end, attributes, state_after) = expect?;
+    let (recorded_failure, failed_component) = recorded_failure?;
     Ok(Case {
         name: (*name?.get_ref()).to_owned(),
         event,
@@ -188,7 +191,8 @@ fn case(
         http: http?,
         files: files?,
         actions: actions?,
-        recorded_failure: recorded_failure?,
+        recorded_failure,
+        failed_component,
         end,
         attributes,
         state_after,
@@ -284,11 +288,28 @@ fn exchange(
         let message = format!("`error` replaces the answer, so `{key}` cannot be set as well");
         findings.report(table.place_of("error"), message, "leave one of them out");
     }
+    let is_unanswered = table.truth("unanswered", findings)?.unwrap_or(false);
+    if let Some(key) =
+        ["status", "headers", "body", "body_file", "error"].into_iter().find(|key| table.get(key).is_some())
+        && is_unanswered
+    {
+        let message = format!("`{key}` has no effect on a request that is `unanswered`");
+        findings.report(table.place_of("unanswered"), message, "remove `unanswered`");
+    }
     let (method, target) = request?;
     let status = u16::try_from(status?).expect("it is in range");
     let reply = Reply { status, headers: headers?, body: body?.unwrap_or_default() };
     let answer = Answer { delay: delay?, reply: error?.map_or(Ok(reply), Err), reason: reason? };
-    Ok(Exchange { method, target, is_pattern, headers: sends_headers?, has_all_headers, body: sends?, answer })
+    Ok(Exchange {
+        method,
+        target,
+        is_pattern,
+        headers: sends_headers?,
+        has_all_headers,
+        body: sends?,
+        is_unanswered,
+        answer,
+    })
 }
 
 /// Headers as a table, or as a list of pairs, which may have anything that a server has sent.
@@ -333,9 +354,16 @@ fn expected(table: &Table<'_>, findings: &mut Findings) -> Result<Expected, Repo
     Ok((Some(end?), attributes?, state?))
 }
 
-fn recorded_failure(case: &Table<'_>, findings: &mut Findings) -> Result<Option<RunEnd>, Reported> {
+/// How the recorded run ended, and its component.
+fn recorded_failure(case: &Table<'_>, findings: &mut Findings) -> Result<(Option<RunEnd>, Option<Digest>), Reported> {
     let table = case.table("recorded_failure", "[case.recorded_failure]", Some(&FAILURE_KEYS), findings)?;
-    table.map(|table| end(&table, findings)).transpose()
+    let Some(table) = table else { return Ok((None, None)) };
+    let end = end(&table, findings);
+    let component = table.text("component", findings)?.map(|text| {
+        let help = "write 64 hexadecimal digits, or remove it";
+        text.get_ref().parse::<Digest>().map_err(|_| findings.report(text.span(), "`component` is not a SHA-256", help))
+    });
+    Ok((Some(end?), component.transpose()?))
 }
 
 /// Each key has one value, or a list of values.
