@@ -69,6 +69,7 @@ impl Node {
             foreign: self.dispatcher.foreign_status(&self.known),
             handlers: self.dispatcher.handler_status(&self.known),
             rollouts: self.rollouts.status(&self.known, &self.unseen()),
+            rejected_orders: self.rollouts.rejected(),
             datagrams: self.peers.counts().map(|(fate, count)| (fate.to_owned(), count)).collect(),
             deliveries: self.dispatcher.delivery_status(&self.known),
             dead: self.dispatcher.dead_letters().to_vec(),

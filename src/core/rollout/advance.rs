@@ -2,6 +2,7 @@
 //!
 //! An order is committed when every node that is up and takes part is ready, and one of them has tried the new version.
 //! If one of them refuses, the order is refused for all. Nodes that are down, or cannot take part, are not waited for.
+//! Nor is a minority that refuses the order in force too, or one misconfigured node could block a rollback.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -70,7 +71,7 @@ impl Rollouts {
         now: Instant,
         rollout: &Rollout,
     ) -> Option<(Phase, String)> {
-        let progress: Vec<_> = self.progress(known, rollout).collect();
+        let progress = self.votes(known, rollout);
         if let Some((node, _, reason)) = progress.iter().find(|(_, step, _)| *step == Step::Refused) {
             return Some((Phase::Refused, format!("{node}: {reason}")));
         }
@@ -91,19 +92,38 @@ impl Rollouts {
         })
     }
 
+    /// Each member's step with a staged order. A minority that refuses the order in force as well counts as unable.
+    fn votes<'a>(&'a self, known: &'a Known, rollout: &'a Rollout) -> Vec<(&'a NodeName, Step, &'a str)> {
+        let mut votes: Vec<_> = self.progress(known, rollout).collect();
+        let voters = votes.iter().filter(|(_, step, _)| !matches!(step, Step::Offline | Step::Unable)).count();
+        let is_minority = 2 * votes.iter().filter(|(_, step, _)| *step == Step::Refused).count() < voters;
+        if let Some(in_force) = self.rollouts.get(&(rollout.terms.handler.clone(), true)).filter(|_| is_minority) {
+            for ((_, vote, _), (_, step_in_force, _)) in votes.iter_mut().zip(self.progress(known, in_force)) {
+                *vote = match (*vote, step_in_force) {
+                    (Step::Refused, Step::Refused) => Step::Unable,
+                    (Step::Refused, step) if !step.is_final() => Step::Waiting,
+                    (vote, _) => vote,
+                };
+            }
+        }
+        votes
+    }
+
     /// The node that tries a new version: the leader, since it usually runs the handlers, or else the first by name.
-    fn tester<'a>(known: &'a Known, facts: &Facts<'_>) -> Option<&'a NodeName> {
+    /// Nodes that refuse the order are passed over.
+    fn tester<'a>(&self, known: &'a Known, facts: &Facts<'_>, rollout: &Rollout) -> Option<&'a NodeName> {
         let leader = facts.leader.filter(|_| facts.has_quorum)?;
-        let nodes = participants(known).map(|(name, _)| name).chain([&known.settings.name]);
-        nodes.min_by_key(|name| (*name != leader, *name))
+        let others = participants(known).map(|(name, _)| name);
+        let others = others.filter(|name| self.reported_step(known, name, rollout).0 != Step::Refused);
+        others.chain([&known.settings.name]).min_by_key(|name| (*name != leader, *name))
     }
 
     fn start_next_job(&mut self, known: &Known, facts: &Facts<'_>, now: Instant, key: &Key) {
-        let Some(rollout) = self.rollouts.get_mut(key) else { return };
+        let Some(rollout) = self.rollouts.get(key) else { return };
         let ((handler, is_committed), version) = (key, rollout.version());
         let is_applied = self.applied.get(handler) == Some(&version) && !self.damaged.contains(handler);
         let may_retry = rollout.refusal.as_ref().is_some_and(|(at, _)| now.since(*at) >= RETRY_AFTER_REFUSAL);
-        let is_tester = || known.is_ready() && Self::tester(known, facts) == Some(&known.settings.name);
+        let is_tester = || known.is_ready() && self.tester(known, facts, rollout) == Some(&known.settings.name);
         let (step, job) = match rollout.step {
             Step::Refused if !(*is_committed && may_retry) => return,
             _ if rollout.record.phase == Phase::Refused => (Step::Unchanged, None),
@@ -115,6 +135,7 @@ impl Rollouts {
             Step::Ready if !is_committed && is_tester() => (Step::Trying, Some(Job::Try)),
             _ => return,
         };
+        let Some(rollout) = self.rollouts.get_mut(key) else { return };
         rollout.set_step(step);
         rollout.is_applying = job == Some(Job::Apply);
         if let Some(job) = job {

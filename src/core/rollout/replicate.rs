@@ -14,7 +14,7 @@ use crate::protocol::wire;
 use crate::types::digest::Digest;
 use crate::types::name::{HandlerName, NodeName};
 use crate::types::rollout::{Probation, Task, Terms};
-use crate::types::status::{Phase, Step};
+use crate::types::status::{Phase, RejectedOrder, Step};
 use crate::types::text::shorten;
 use crate::types::time::Instant;
 
@@ -25,6 +25,8 @@ const MAX_CHECKS: usize = 2 * MAX_REJECTED;
 #[derive(Debug)]
 pub(super) struct Check {
     handler: HandlerName,
+    /// Whether a member says that the order is in force.
+    is_committed: bool,
     state: State,
 }
 
@@ -128,12 +130,14 @@ impl Rollouts {
         let mut checks = BTreeMap::new();
         for (handler, record) in news.into_iter().rev() {
             let order = record.order;
-            checks.extend(self.checks.remove_entry(&order));
+            // Of an order's records, the one with the latest phase comes first.
+            let is_committed = record.phase.is_committed();
+            checks.extend(self.checks.remove(&order).map(|check| (order, Check { is_committed, ..check })));
             let held = self.rollouts.values().find(|rollout| rollout.record.order == order);
             let terms = match (held, checks.get(&order)) {
                 (Some(Rollout { terms, .. }), _) | (_, Some(Check { state: State::Valid(terms), .. })) => terms.clone(),
                 (None, None) if checks.len() < MAX_CHECKS && self.is_news(&handler, &record) => {
-                    checks.insert(order, Check { handler, state: State::Fetching });
+                    checks.insert(order, Check { handler, is_committed, state: State::Fetching });
                     continue;
                 }
                 _ => continue,
@@ -163,6 +167,17 @@ impl Rollouts {
                 State::Rejected(reason)
             }
         };
+    }
+
+    /// The orders that are in force on other nodes, but fail this node's verification.
+    pub(crate) fn rejected(&self) -> Vec<RejectedOrder> {
+        let rejected = self.checks.iter().filter_map(|(order, check)| match &check.state {
+            State::Rejected(reason) if check.is_committed => {
+                Some(RejectedOrder { handler: check.handler.to_string(), order: *order, reason: reason.clone() })
+            }
+            _ => None,
+        });
+        rejected.collect()
     }
 
     /// Updates this node's report, and announces it if it has changed.

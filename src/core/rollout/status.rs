@@ -34,7 +34,7 @@ impl Rollouts {
         }
     }
 
-    fn reported_step(&self, known: &Known, member: &NodeName, rollout: &Rollout) -> (Step, &str) {
+    pub(super) fn reported_step(&self, known: &Known, member: &NodeName, rollout: &Rollout) -> (Step, &str) {
         let report = match known.node_states.get(member).map(|state| (state.rollouts, state.values)) {
             // Values and rollouts came with the same release.
             Some((None, None)) => return (Step::Unable, "its release of picored has no rollouts"),
@@ -53,10 +53,11 @@ impl Rollouts {
         }
     }
 
-    /// The newest order of each handler. `unseen` are the members that this node knows only by name.
+    /// Each handler's order in force, and then a newer one that is staged or was refused. `unseen` are the members
+    /// that this node knows only by name.
     pub(crate) fn status(&self, known: &Known, unseen: &BTreeSet<&NodeName>) -> Vec<RolloutStatus> {
-        let newest = self.handlers().into_iter().filter_map(|handler| self.newest(handler));
-        newest.map(|rollout| self.status_of(known, unseen, rollout)).collect()
+        let keys = self.handlers().into_iter().flat_map(|handler| [(handler.clone(), true), (handler.clone(), false)]);
+        keys.filter_map(|key| self.rollouts.get(&key)).map(|rollout| self.status_of(known, unseen, rollout)).collect()
     }
 
     fn status_of(&self, known: &Known, unseen: &BTreeSet<&NodeName>, rollout: &Rollout) -> RolloutStatus {

@@ -37,7 +37,9 @@ pub(crate) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Fin
     found.extend(status.certificates.iter().map(|it| certificate(it, &status.node, now)));
     found.extend(status.handlers.iter().flat_map(|handler| of_handler(handler, status)));
     found.extend(rollouts::findings(status));
-    found.extend(status.absent_handlers.iter().map(|handler| absent(handler, &status.node)));
+    let unexplained =
+        status.absent_handlers.iter().filter(|it| !rollouts::explains_absence(status, it.name.as_deref()));
+    found.extend(unexplained.map(|handler| absent(handler, &status.node)));
     found.extend(failures(status, deliveries, false, now));
     let has_left = |name: &str| status.members.iter().any(|member| member.name == name && member.state == "left");
     found.extend(status.operator_holds.iter().filter(|hold| !has_left(&hold.name)).map(
@@ -188,7 +190,8 @@ fn of_handler(handler: &HandlerStatus, status: &Status) -> Vec<Finding> {
         let text = format!("{name} asks for {} that it is not granted", super::plural(missing.len(), "right"));
         found.push((text, "`picored handler list` shows the lines that grant them.".into()));
     }
-    let is_explained = |it: &MismatchStatus| rollouts::outsiders(status, name).any(|outsider| outsider.node == it.node);
+    let is_explained =
+        |it: &MismatchStatus| rollouts::outsiders(status).any(|(handler, node, _)| (handler, node) == (name, &it.node));
     found.extend(mismatches.iter().filter(|it| !is_explained(it)).map(|it| mismatch(name, it, status)));
     found.extend(stand_ins(name, failing.iter().filter(|it| !has_stand_in(status, name, it.scope.as_deref()))));
     found

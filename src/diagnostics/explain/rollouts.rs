@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use picored_core::types::status::{NodeProgress, Phase, RolloutStatus, SignedStatus, Status, Step};
+use picored_core::types::status::{NodeProgress, Phase, RejectedOrder, RolloutStatus, SignedStatus, Status, Step};
 use picored_core::types::text::list;
 
 /// A list of servers names this many.
@@ -27,19 +27,31 @@ pub(crate) fn summary(RolloutStatus { handler, phase, reason, nodes, .. }: &Roll
     format!("{handler}: {phase} ({}){colon}{reason}", steps.collect::<Vec<_>>().join(", "))
 }
 
-/// The servers that do not follow the order in force for `handler`, and will not without an operator.
-pub(super) fn outsiders<'a>(status: &'a Status, handler: &'a str) -> impl Iterator<Item = &'a NodeProgress> {
-    let in_force =
-        move |it: &&RolloutStatus| it.handler == handler && matches!(it.phase, Phase::Probation | Phase::Confirmed);
-    let nodes = status.rollouts.iter().filter(in_force).flat_map(|rollout| &rollout.nodes);
-    nodes.filter(|node| matches!(node.step, Step::Refused | Step::Unable))
+/// The servers that do not follow an order in force, and will not without an operator: handler, server and reason.
+pub(super) fn outsiders(status: &Status) -> impl Iterator<Item = (&String, &String, &String)> {
+    let in_force = status.rollouts.iter().filter(|rollout| rollout.phase.is_committed());
+    let reported = in_force.flat_map(|RolloutStatus { handler, phase, nodes, .. }| {
+        // After a rollback, the config's section may be the right one again.
+        let is_outside = move |step| step == Step::Refused || step == Step::Unable && *phase != Phase::RolledBack;
+        nodes.iter().filter(move |it| is_outside(it.step)).map(move |it| (handler, &it.node, &it.reason))
+    });
+    let own = status.rejected_orders.iter();
+    reported.chain(own.map(|RejectedOrder { handler, reason, .. }| (handler, &status.node, reason)))
+}
+
+/// Whether this server lacks a handler because it does not follow an order. `None` is a handler of unknown name.
+pub(super) fn explains_absence(status: &Status, name: Option<&str>) -> bool {
+    let is_absent = |handler: &str| status.handlers.iter().all(|it| it.name != handler);
+    outsiders(status).any(|(handler, node, _)| {
+        *node == status.node && name.map_or_else(|| is_absent(handler), |name| name == handler.as_str())
+    })
 }
 
 /// One finding, with its remedy, for each handler and each reason for which servers do not follow its order.
 pub(super) fn findings(status: &Status) -> Vec<(String, String)> {
     let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for RolloutStatus { handler, .. } in &status.rollouts {
-        outsiders(status, handler).for_each(|it| groups.entry((handler, &it.reason)).or_default().push(&it.node));
+    for (handler, node, reason) in outsiders(status) {
+        groups.entry((handler, reason)).or_default().push(node);
     }
     let finding = |((handler, reason), nodes): ((&String, &String), Vec<&String>)| {
         let text = format!("the signed order for {handler} does not apply on {}: {reason}", list(&nodes, MAX_NAMES));
@@ -76,5 +88,13 @@ mod tests {
         assert_eq!(findings(&status)[0].0, "the signed order for dns does not apply on web3: no key");
         status.rollouts[0].phase = Phase::Refused;
         assert_eq!(findings(&status), []);
+    }
+
+    #[test]
+    fn server_that_rejects_an_order_says_so_instead_of_missing_the_handler() {
+        let rejected = RejectedOrder { handler: "dns".into(), order: Digest::new([0; 32]), reason: "other key".into() };
+        let status = Status { node: "web5".into(), rejected_orders: vec![rejected], ..Status::default() };
+        assert_eq!(findings(&status)[0].0, "the signed order for dns does not apply on web5: other key");
+        assert_eq!([Some("dns"), None, Some("chat")].map(|name| explains_absence(&status, name)), [true, true, false]);
     }
 }

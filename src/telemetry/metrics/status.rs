@@ -104,7 +104,7 @@ pub(super) fn metrics(status: &Status) -> Vec<Box<dyn Collector>> {
     let phase =
         gauge("picored_rollout_phase", "1 for the phase of a handler's newest signed order", &["handler", "phase"]);
     let steps = gauge("picored_rollout_servers", "Servers by their progress with that order", &["handler", "step"]);
-    for rollout in &status.rollouts {
+    for rollout in status.rollouts.chunk_by(|a, b| a.handler == b.handler).filter_map(<[_]>::last) {
         let name = rollout.handler.as_str();
         phase.with_label_values(&[name, rollout.phase.as_str()]).set(1);
         rollout.nodes.iter().for_each(|node| steps.with_label_values(&[name, node.step.as_str()]).inc());

@@ -39,31 +39,31 @@ pub(super) fn follow(
         if waited.is_some_and(|waited| !is_undecided || waited >= FIRST_RUN_WAIT) || started.elapsed() >= timeout {
             return Ok(status);
         }
-        let newest = pause(POLL_INTERVAL).and_then(|()| newest(server, &status.handler));
-        let newest =
-            newest.context("the rollout continues without this command (see `picored status` on any server)")?;
-        status = newest.filter(|newest| newest.order == status.order).with_context(|| {
+        let all = pause(POLL_INTERVAL).and_then(|()| rollouts(server));
+        let all = all.context("the rollout continues without this command (see `picored status` on any server)")?;
+        status = all.into_iter().find(|it| it.order == status.order).with_context(|| {
             format!("another order for {} has replaced this one: see `picored status`", status.handler)
         })?;
     }
 }
 
-fn newest(server: &Server, handler: &str) -> anyhow::Result<Option<RolloutStatus>> {
+fn rollouts(server: &Server) -> anyhow::Result<Vec<RolloutStatus>> {
     let rollouts = server.ask(async |socket| client::rollouts(socket).await)?;
-    Ok(rollouts.into_iter().find(|status| status.handler == handler))
+    Ok(rollouts)
 }
 
 /// Reports that the cluster has the goal already. It is still a failure if a server does not run it.
 pub(super) fn unchanged(server: &Server, handler: &HandlerName, json: bool) -> anyhow::Result<ExitCode> {
-    // An order that was refused or rolled back is not the one that has this goal.
-    let status = newest(server, handler.as_str())?.filter(|it| matches!(it.phase, Phase::Probation | Phase::Confirmed));
+    let in_force = rollouts(server)?.into_iter().find(|it| it.handler == handler.as_str() && it.phase.is_committed());
     if json {
+        // An order that was rolled back has this goal only as its fallback.
+        let status = in_force.as_ref().filter(|it| it.phase != Phase::RolledBack);
         crate::cli::print_json(&json!({ "handler": handler, "changed": false, "rollout": status }))?;
     } else {
         crate::cli::print(&format!("{handler} is already as requested: nothing was signed\n"))?;
     }
-    match status.and_then(|status| servers(&status, |step| step == Step::Refused)) {
-        Some(names) => bail!("it does not run on {names}: `picored status` there says why"),
+    match in_force.and_then(|status| servers(&status, |step| step == Step::Refused)) {
+        Some(names) => bail!("it does not run on {names}: `picored status` says why"),
         None => Ok(ExitCode::SUCCESS),
     }
 }

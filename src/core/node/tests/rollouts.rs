@@ -140,6 +140,65 @@ fn one_refusal_changes_nothing_anywhere_and_says_why() {
     }
 }
 
+/// Puts order 10 in force while the node in `slot` is off, and starts that node after `misconfigure`.
+fn with_outsider(slot: usize, misconfigure: fn(&mut Net, usize)) -> Net {
+    let (mut net, other) = (Net::with_orders(1), (slot + 1) % 5);
+    net.kill(slot);
+    net.run(30_000);
+    net.roll_out(other, 10, [2, 1]);
+    net.settles(other, Phase::Probation, 20_000);
+    misconfigure(&mut net, slot);
+    net.start_with_orders(slot, |_| {});
+    net.run(60_000);
+    net
+}
+
+#[test]
+fn refused_order_does_not_hide_the_order_in_force() {
+    let mut net = with_outsider(4, |net, slot| _ = net.shell.other_key.insert(slot));
+    net.shell.fails_trial = Some(3);
+    net.roll_out(0, 11, [3, 2]);
+    net.settles(0, Phase::Refused, 5000);
+    net.run(5000);
+    let rollouts = net.node(0).status().rollouts;
+    let shown: Vec<_> = rollouts.iter().map(|it| (it.sequence, it.phase, it.nodes[4].step)).collect();
+    assert_eq!(shown, [(10, Phase::Probation, Step::Refused), (11, Phase::Refused, Step::Refused)]);
+    // The node itself names the order in force, and not the refused one.
+    let rejected = net.node(4).status().rejected_orders;
+    let rejected: Vec<_> = rejected.iter().map(|it| (it.handler.as_str(), it.order, it.reason.as_str())).collect();
+    assert_eq!(rejected, [("dns", rollouts[0].order, "unknown key")]);
+}
+
+#[test]
+fn node_that_refuses_the_order_in_force_cannot_block_the_next() {
+    let causes: [fn(&mut Net, usize); 2] =
+        [|net, slot| _ = net.shell.other_key.insert(slot), |net, slot| _ = net.shell.refusing.insert(slot)];
+    // The first node would be the one to try the new version.
+    for (slot, cause) in [0, 4].into_iter().flat_map(|slot| causes.map(|cause| (slot, cause))) {
+        let mut net = with_outsider(slot, cause);
+        net.roll_out(2, 11, [3, 2]);
+        let steps = net.settles(2, Phase::Probation, 5000);
+        assert_eq!(steps, ALL.map(|it| if it == slot { Step::Refused } else { Step::Done }));
+        assert_eq!(net.marks(), ALL.map(|it| if it == slot { 1 } else { 3 }));
+
+        // A node that follows the order in force still has its say.
+        net.shell.refusing.insert(3);
+        net.roll_out(2, 12, [4, 3]);
+        net.settles(2, Phase::Refused, 5000);
+        assert_eq!(net.rollout(2).unwrap().reason, "web4: not delegated");
+    }
+}
+
+#[test]
+fn majority_that_refuses_the_order_in_force_blocks_the_next() {
+    let mut net = with_outsider(4, |net, slot| _ = net.shell.other_key.insert(slot));
+    net.shell.other_key.extend([5, 6, 7]);
+    (5..8).for_each(|slot| net.start_with_orders(slot, |_| {}));
+    net.run(60_000);
+    net.roll_out(0, 11, [3, 2]);
+    net.settles(0, Phase::Refused, 5000);
+}
+
 #[test]
 fn order_is_refused_if_a_node_never_gets_ready() {
     let mut net = Net::new(1);

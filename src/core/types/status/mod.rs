@@ -17,7 +17,7 @@ pub use self::handler::{
     FailingStatus, GainStatus, HandlerStatus, HeldStatus, LastRun, LastUpgrade, LockStatus, MismatchStatus, MissingAsk,
     PinStatus, RolledBackStatus,
 };
-pub use self::rollout::{NodeProgress, Phase, RolloutStatus, SignedStatus, Step};
+pub use self::rollout::{NodeProgress, Phase, RejectedOrder, RolloutStatus, SignedStatus, Step};
 use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
 use crate::types::tag::Tags;
 use crate::types::value_status::ValueStatus;
@@ -82,9 +82,12 @@ pub struct Status {
     pub foreign: Vec<ForeignStatus>,
     /// The handlers, in the order of the config.
     pub handlers: Vec<HandlerStatus>,
-    /// The newest signed order for each handler that has one.
+    /// For each handler, the signed order in force, and then a newer one that is staged or was refused.
     #[serde(default)]
     pub rollouts: Vec<RolloutStatus>,
+    /// The orders that are in force on other nodes, and that this node cannot verify.
+    #[serde(default)]
+    pub rejected_orders: Vec<RejectedOrder>,
     /// Datagrams and frames by fate: `sent`, `accepted`, and a name for each reason of refusal.
     pub datagrams: std::collections::BTreeMap<String, u64>,
     /// Deliveries that run or wait, by handler and scope; `/v1/deliveries` has them.

@@ -115,7 +115,7 @@ impl fmt::Display for Step {
     }
 }
 
-/// The newest order for one handler.
+/// One verified order for a handler.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RolloutStatus {
     /// The handler's name.
@@ -139,6 +139,17 @@ impl RolloutStatus {
     pub fn is_settled(&self) -> bool {
         self.phase != Phase::Staging && self.nodes.iter().all(|node| node.step.is_final())
     }
+}
+
+/// An order that other nodes report as in force, and that this node cannot verify.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RejectedOrder {
+    /// The handler that they report it for.
+    pub handler: String,
+    /// The SHA-256 of the signed order.
+    pub order: Digest,
+    /// Why this node rejects it.
+    pub reason: String,
 }
 
 /// One node's part in a rollout.
