@@ -44,6 +44,14 @@ func handle(ctx context.Context, event picored.Event) (picored.Outcome, error) {
 		for range count {
 			<-done
 		}
+	case "cancel":
+		cancelled, cancel := context.WithCancel(ctx)
+		for index := range count {
+			go fetch(cancelled, index, []byte(text))
+			time.Sleep(time.Millisecond)
+		}
+		cancel()
+		fetch(ctx, count, []byte(text))
 	case "send":
 		_, err = picored.Send(ctx, picored.Request{Method: "POST", URL: picored.Config("url")})
 	case "local":
@@ -113,6 +121,9 @@ func probeCluster() {
 func fetch(ctx context.Context, index int, body []byte) []byte {
 	url, headers := fmt.Sprint(picored.Config("url"), "/", index), picored.Pairs{{Key: picored.Config("header"), Value: "probe"}}
 	response, err := picored.Fetch(ctx, picored.Request{Method: "POST", URL: url, Headers: headers, Body: body})
+	if errors.Is(err, context.Canceled) {
+		return body
+	}
 	if err != nil {
 		report("http", index, orError(nil, err))
 		return body

@@ -1,6 +1,7 @@
 """The conformance handler in Python. The README of the conformance cases specifies it."""
 
 import asyncio
+import contextlib
 import os
 import time
 from collections.abc import Callable, Iterable
@@ -34,6 +35,11 @@ async def handle(event: Event) -> Outcome:
                 report("http", index, failure.kind, failure)
     elif probe == "parallel":
         await asyncio.gather(*(fetch_async(index, text.encode()) for index in range(count)))
+    elif probe == "cancel":
+        requests = asyncio.gather(*(fetch_async(index, text.encode()) for index in range(count)))
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(requests, 0.1)
+        await fetch_async(count, text.encode())
     elif probe == "send":
         picored.send("POST", picored.required("url"))
     elif probe == "local":

@@ -27,16 +27,18 @@ const pairs = (pairs) => pairs.map((pair) => pair.join("=")).join();
  * Sends one request and reports it. Returns the response's body.
  * @param {number} index
  * @param {string | Uint8Array} body
+ * @param {AbortSignal} [signal]
  */
-async function probe(index, body) {
+async function probe(index, body, signal) {
   try {
     const headers = { [required("header")]: "probe" };
-    const response = await fetch(`${config.url}/${index}`, { method: "POST", headers, body, redirect: "manual" });
+    const url = `${config.url}/${index}`;
+    const response = await fetch(url, { method: "POST", headers, body, redirect: "manual", signal });
     const bytes = await response.bytes();
     report("http", index, response.status, bytes.length, response.headers.get("x-reply"));
     return bytes;
   } catch (/** @type {any} */ error) {
-    report("http", index, error.payload.kind, error.payload.reason);
+    if (!signal?.aborted) report("http", index, error.payload.kind, error.payload.reason);
     return body;
   }
 }
@@ -81,6 +83,12 @@ const PROBES = {
   },
 
   parallel: (text) => Promise.all(Array.from({ length: count() }, (_, index) => probe(index, text))),
+
+  async cancel(text) {
+    const signal = AbortSignal.timeout(100);
+    await Promise.all(Array.from({ length: count() }, (_, index) => probe(index, text, signal)));
+    await probe(count(), text);
+  },
 
   send: () => picored.send("POST", required("url")),
 

@@ -85,6 +85,13 @@ const PROBES: Record<string, (text: string, event: Event) => unknown> = {
     for (let index = 0; index < count(); index++) reportHttp(http.wait(60_000)!);
   },
 
+  cancel(text) {
+    const ids = Array.from({ length: count() }, (_, index) => http.start(request(index, encode(text))));
+    for (const id of ids) http.cancel(id);
+    http.start(request(count(), encode(text)));
+    reportHttp(http.wait(60_000)!);
+  },
+
   send: () => send("POST", required("url")),
 
   local(text) {

@@ -1,5 +1,6 @@
 // Turns whatever a script throws into one of the contract's failures, in one line that names the place.
 
+import * as sdk from "picored";
 import { ensureOk, permanent, retry } from "picored";
 import { require, scriptName, scriptSource } from "picored:engine/native";
 import { origin, position } from "./positions.js";
@@ -45,10 +46,16 @@ export function kindOf(value) {
 export const isFailure = (value) => ["retry", "retry-after", "permanent"].includes(value?.tag);
 
 /**
- * The text of the outcome for a response that the handler has returned. Throws a failure unless its status is 2xx.
- * @param {Response} response
+ * The text of the outcome for the handler's results, if they have any. The first response that is not 2xx throws a failure.
+ * @param {(Response | string | null | undefined)[]} results
  */
-export function describeResponse(response) {
+export function describeResults(results) {
+  const texts = results.map((result) => (result && typeof result === "object" ? describeResponse(result) : result));
+  return texts.filter(Boolean).join("; ").slice(0, MAX_REASON) || undefined;
+}
+
+/** @param {Response} response */
+function describeResponse(response) {
   const { subject, status } = require("picored:engine/fetch.js").exchangeOf(ensureOk(response));
   return `${subject}: status ${status}`;
 }
@@ -68,12 +75,24 @@ export function toFailure(thrown) {
 }
 
 /**
+ * The reason of a failure, for a script that has passed something other than a string: usually what it has caught.
+ * @param {unknown} value
+ */
+export function toReason(value) {
+  if (value instanceof Error || isFailure(value)) return reasonOf(toFailure(value));
+  const text = value === undefined ? "no reason was given" : require("picored:engine/inspect.js").inspect(value);
+  return `${place([new Error()])}: ${text}`.slice(0, MAX_REASON);
+}
+
+/** @type {(failure: Failure) => string} */
+const reasonOf = ({ val }) => (typeof val === "string" ? val : val.reason);
+
+/**
  * Why a script cannot be loaded.
  * @param {any} thrown
  */
 export function loadMessage(thrown) {
-  const { val } = toFailure(thrown);
-  const reason = typeof val === "string" ? val : val.reason;
+  const reason = reasonOf(toFailure(thrown));
   if (misuses.has(thrown) || thrown instanceof SyntaxError || thrown instanceof ReferenceError) return reason;
   const message = isFailure(thrown) ? `${scriptName}: ${reason}` : reason;
   const mayNeedConfig = isFailure(thrown) || /\bconfig\b.*["']picored["']/.test(scriptSource());
@@ -137,7 +156,13 @@ function explain(error) {
   const { name, message, payload, request } = /** @type {any} */ (error);
   if (typeof payload?.kind === "string") return `${request ? `${request}: ` : ""}${payload.kind}: ${payload.reason}`;
   if (/^cannot import '/.test(message)) return `${message}: ${NO_LIBRARIES}`;
-  const isNodeGlobal = name === "ReferenceError" && NODE_GLOBALS.some((it) => message === `${it} is not defined`);
-  const hint = isNodeGlobal ? "; a handler is an ES module with the web's APIs, and has none of Node's" : "";
-  return `${name}: ${message}${hint}`;
+  const missing = name === "ReferenceError" ? /^(\w+) is not defined$/.exec(message)?.[1] : undefined;
+  return `${name}: ${message}${missing ? hintFor(missing) : ""}`;
+}
+
+/** @param {string} name a variable that is not defined */
+function hintFor(name) {
+  if (NODE_GLOBALS.includes(name)) return "; a handler is an ES module with the web's APIs, and has none of Node's";
+  if (name === "picored") return '; add `import * as picored from "picored"`';
+  return name in sdk ? `; for the SDK's, add \`import { ${name} } from "picored"\`` : "";
 }

@@ -1,6 +1,7 @@
 // fetch, Request and Response, on the contract's `http.start`. The host checks each request against the grants, also
 // each one that a redirect leads to.
 
+import { require } from "picored:engine/native";
 import { Body, drain, isStream, peek, take } from "./body.js";
 import { Headers, TOKEN } from "./headers.js";
 import { startRequest } from "./loop.js";
@@ -136,7 +137,7 @@ export class Response extends Body {
   }
 
   get statusText() {
-    return this.#statusText;
+    return received.has(this) ? (require("picored:engine/status.js").PHRASES[this.status] ?? "") : this.#statusText;
   }
 
   get ok() {
@@ -193,8 +194,8 @@ export function exchangeOf(response) {
 function exchange(request, signal) {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
-    const onAbort = () => (abandon(), reject(signal.reason));
-    const abandon = startRequest(request, (outcome) => {
+    const onAbort = () => (cancel(), reject(signal.reason));
+    const cancel = startRequest(request, (outcome) => {
       signal.removeEventListener("abort", onAbort);
       resolve(outcome);
     });

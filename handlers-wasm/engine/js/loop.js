@@ -12,15 +12,15 @@ const MAX_DELAY = 0x7fffffff;
 
 /** @type {typeof import("picored:handler/http").default} */
 const http = hostInterface("picored:handler/http");
-const hostWait = http.wait;
+const { cancel: hostCancel, wait: hostWait } = http;
 
 /** @type {Map<number, Timer>} */
 const timers = new Map();
 let lastTimerId = 0;
 
 /**
- * The callback of each request that the loop has started, until it ends. It is null once the request is abandoned.
- * @type {Map<number, ((outcome: Completion["outcome"]) => void) | null>}
+ * The callback of each request that the loop has started, until it ends or is cancelled.
+ * @type {Map<number, (outcome: Completion["outcome"]) => void>}
  */
 const requests = new Map();
 
@@ -28,7 +28,7 @@ const requests = new Map();
  * The ends of requests that the script has started through the contract, for its own calls of `http.wait`.
  * @type {Completion[]}
  */
-const foreignCompletions = [];
+let foreignCompletions = [];
 
 /** @type {Map<object, unknown>} */
 const unhandledRejections = new Map();
@@ -57,14 +57,14 @@ export function removeTimer(id) {
 }
 
 /**
- * Starts a request, and calls back when it ends. Returns a function that abandons it.
+ * Starts a request, and calls back when it ends. Returns a function that cancels it.
  * @param {Request} request
  * @param {(outcome: Completion["outcome"]) => void} callback
  */
 export function startRequest(request, callback) {
   const id = http.start(request);
   requests.set(id, callback);
-  return () => void (requests.has(id) && requests.set(id, null));
+  return () => void (requests.delete(id) && hostCancel(id));
 }
 
 /**
@@ -80,11 +80,15 @@ function poll(milliseconds) {
   return true;
 }
 
-// A script may mix `fetch` with the contract's `start` and `wait`. Each side must get only its own completions.
+// A script may mix `fetch` with the contract's `start`, `wait` and `cancel`. Each side must see only its own requests.
 http.wait = (milliseconds) => {
   const deadline = performance.now() + milliseconds;
   while (foreignCompletions.length === 0 && poll(milliseconds)) milliseconds = until(deadline);
   return foreignCompletions.shift() ?? null;
+};
+http.cancel = (id) => {
+  if (!requests.has(id)) hostCancel(id);
+  foreignCompletions = foreignCompletions.filter((completion) => completion.id !== id);
 };
 
 /** @param {number} time */
@@ -124,7 +128,7 @@ export function runUntil(promise) {
     runJobs();
     if (end && "reason" in end) throw end.reason;
     if (unhandledRejections.size > 0) throw unhandledRejections.values().next().value;
-    const isSending = requests.values().some(Boolean);
+    const isSending = requests.size > 0;
     if (end && !isSending) return end.value;
     if (!isSending && timers.size === 0) {
       throw require("picored:engine/errors.js").misuse("it awaits a promise that nothing will settle");

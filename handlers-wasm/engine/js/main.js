@@ -65,6 +65,10 @@ function messageOf({ kind, app, member, attributes }) {
   return message ?? [kind, app && `of ${app}`, member && `on ${member}`].filter(Boolean).join(" ");
 }
 
+/** @type {(value: any) => boolean} */
+const isSimpleResult = (value) =>
+  value === undefined || value === null || typeof value === "string" || value[Symbol.toStringTag] === "Response";
+
 /**
  * @param {any} value what the handler returned
  * @returns {Outcome}
@@ -72,11 +76,12 @@ function messageOf({ kind, app, member, attributes }) {
 function toOutcome(value) {
   if (value === undefined || value === null) return toOutcome({});
   if (typeof value === "string") return toOutcome({ text: value });
-  if (value[Symbol.toStringTag] === "Response") return toOutcome(errors().describeResponse(value));
+  const results = Array.isArray(value) ? value : [value];
+  if (results.every(isSimpleResult)) return toOutcome(errors().describeResults(results));
   if (!isRecord(value)) {
-    throw misuse(
-      `the handler returned ${errors().kindOf(value)}: return nothing, a string, a Response or outcome(...)`,
-    );
+    const kind = errors().kindOf(results.find((result) => !isSimpleResult(result)));
+    const found = Array.isArray(value) ? `an array with ${kind}` : kind;
+    throw misuse(`the handler returned ${found}: return nothing, a string, a Response, an array of these, or outcome(...)`);
   }
   if ("tag" in value && errors().isFailure(value)) throw value;
   const { changed = hasChanged(), text = "done", attributes } = fields(value, "the outcome", OUTCOME);

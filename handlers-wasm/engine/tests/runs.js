@@ -34,7 +34,7 @@ const PROBES = {
   never: () => new Promise(() => {}),
   handledLater: () => ((rejected) => Promise.resolve().then(() => rejected.catch(() => "caught")))(Promise.reject(1)),
   returnsFailure: () => permanent("no"),
-  badReason: () => Promise.reject(permanent(untyped(new Error("a")))),
+  badReason: () => Promise.reject({ tag: "permanent", val: 1 }),
   longDelay: () => Promise.reject(retryAfter(Infinity, "later")),
 
   get: () => fetch(`${URL}?token=1#fragment`),
@@ -64,6 +64,25 @@ const PROBES = {
     const [third, fourth] = [fetch(`${URL}/third`), start("fourth")];
     return `${http.wait(0)?.id === first} ${http.wait(5000)?.id === fourth} ${(await third).status}`;
   },
+
+  async cancelsEnded() {
+    const id = http.start({ method: "GET", url: `${URL}/first`, headers: [], body: new Uint8Array() });
+    await fetch(`${URL}/second`);
+    http.cancel(id);
+    return `${http.wait(0)}`;
+  },
+
+  async failover() {
+    const probe = () => fetch(URL, { signal: AbortSignal.timeout(500) }).catch(() => {});
+    await Promise.all([probe(), probe(), probe(), probe()]);
+    return fetch(URL, { method: "POST" });
+  },
+
+  all: () => Promise.all([fetch(`${URL}/1`), sleep(1), "text", fetch(`${URL}/2`)]),
+  statusText: async () => `${(await fetch(URL)).clone().statusText}|${new Response().statusText}`,
+  caught: () => fetch(URL).then(ensureOk).catch((error) => retryAfter(1000, error)),
+  noReason: () => permanent(undefined),
+  noImport: () => eval("endpoints()"),
 
   deep: () => `${recurse(Number(config.depth))}`,
   nativeRecursion: () => JSON.parse("[".repeat(1e6)),

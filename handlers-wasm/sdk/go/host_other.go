@@ -18,6 +18,7 @@ func httpStart(method, url string, headers, count uint32, body *byte, length uin
 }
 
 func httpWait(milliseconds, result uint32)                    { panic(noHost) }
+func httpCancel(id uint32)                                    { panic(noHost) }
 func localFiles(result uint32)                                { panic(noHost) }
 func localActions(result uint32)                              { panic(noHost) }
 func localPut(file, text string, result uint32)               { panic(noHost) }

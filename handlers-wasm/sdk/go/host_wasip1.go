@@ -41,6 +41,9 @@ func httpStart(method, url string, headers, count uint32, body *byte, length uin
 //go:wasmimport picored:handler/http@0.1.2 wait
 func httpWait(milliseconds, result uint32)
 
+//go:wasmimport picored:handler/http@0.1.2 cancel
+func httpCancel(id uint32)
+
 //go:wasmimport picored:handler/local@0.1.2 files
 func localFiles(result uint32)
 

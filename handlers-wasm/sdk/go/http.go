@@ -37,7 +37,7 @@ type Response struct {
 // Fetch sends a request and returns the response, whatever its status. It does not follow redirects. Other goroutines and
 // timers run meanwhile, and so do their requests.
 //
-// The error is an [*Error], or that of ctx. A request that ctx abandons may still reach its server.
+// The error is an [*Error], or that of ctx. When ctx ends, the request is cancelled, but its server may already have it.
 func Fetch(ctx context.Context, request Request) (*Response, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -51,6 +51,7 @@ func Fetch(ctx context.Context, request Request) (*Response, error) {
 	case <-exchange.done:
 		return exchange.response, exchange.err
 	case <-ctx.Done():
+		exchange.cancel()
 		return nil, ctx.Err()
 	}
 }

@@ -1,6 +1,6 @@
 package picored
 
-// This file connects the host's http.start and http.wait to Go's scheduler.
+// This file connects the host's http.start, http.wait and http.cancel to Go's scheduler.
 //
 // A call of the host blocks the only thread. So a single goroutine calls http.wait, only when no other can run, and only
 // until the next timer is due. It learns both from the idle descriptor of adapter.wat.
@@ -20,25 +20,38 @@ var idle = sync.OnceValue(func() *os.File { return os.NewFile(idleDescriptor, "i
 
 // An exchange is a started request. Its response or error is set when done is closed.
 type exchange struct {
+	id       uint32
 	op       string
 	done     chan struct{}
 	response *Response
 	err      error
 }
 
-// pending has the unfinished requests by their numbers. poll runs while it is not empty. arenaLock guards it.
-var pending = map[uint32]*exchange{}
+// arenaLock guards these.
+var (
+	pending   = map[uint32]*exchange{} // The unfinished requests by their numbers.
+	isPolling bool                     // Whether poll runs. It ends when it finds nothing pending.
+)
 
 func start(request Request) *exchange {
 	started := &exchange{op: request.op(), done: make(chan struct{})}
 	defer begin().end()
 	headers, count := lower(request.Headers, 2*stringSize, (*cursor).putPair)
 	body, length := unsafe.SliceData(request.Body), uint32(len(request.Body))
-	pending[httpStart(valid(request.method()), valid(request.URL), headers, count, body, length)] = started
-	if len(pending) == 1 {
+	started.id = httpStart(valid(request.method()), valid(request.URL), headers, count, body, length)
+	pending[started.id] = started
+	if !isPolling {
+		isPolling = true
 		go poll()
 	}
 	return started
+}
+
+// cancel frees the request's place in the host. It does nothing if the request has ended.
+func (e *exchange) cancel() {
+	defer begin().end()
+	delete(pending, e.id)
+	httpCancel(e.id)
 }
 
 func poll() {
@@ -60,10 +73,18 @@ func untilIdle() time.Duration {
 func wait(timeout time.Duration) (more bool) {
 	c := begin()
 	defer c.end()
-	httpWait(milliseconds(timeout), c.address())
-	if !c.bool() {
-		return true
+	if len(pending) > 0 {
+		httpWait(milliseconds(timeout), c.address())
+		if c.bool() {
+			complete(c)
+		}
 	}
+	isPolling = len(pending) > 0
+	return isPolling
+}
+
+// complete reads a completion, and passes it to its request.
+func complete(c *cursor) {
 	id := c.word()
 	ended := pending[id]
 	delete(pending, id)
@@ -73,5 +94,4 @@ func wait(timeout time.Duration) (more bool) {
 		ended.response = &Response{int(c.uint16()), c.pairs(), c.bytes()}
 	}
 	close(ended.done)
-	return len(pending) > 0
 }

@@ -30,8 +30,9 @@ import logging from "wasi:logging/logging";
  *   attributes?: Pairs | Record<string, string> }} Description
  */
 /**
- * What a handler can return: nothing, the outcome's text, a response whose status decides, or an outcome.
- * @typedef {void | string | Response | { changed?: boolean, text?: string,
+ * What a handler can return: nothing, the outcome's text, a response whose status decides, an array of these, or an
+ * outcome.
+ * @typedef {void | string | Response | (void | string | Response)[] | { changed?: boolean, text?: string,
  *   attributes?: Pairs | Record<string, string> }} Result
  */
 /**
@@ -39,23 +40,29 @@ import logging from "wasi:logging/logging";
  * @typedef {(event: Event) => Result | Promise<Result>} Handler
  */
 
+/** @type {(reason: unknown) => string} */
+const toReason = (reason) => (typeof reason === "string" ? reason : require("picored:engine/errors.js").toReason(reason));
+
 /**
- * A failure to throw: the host retries after its backoff.
- * @type {(reason: string) => Failure}
+ * A failure to throw: the host retries after its backoff. A reason is a string, or an error that was caught.
+ * @type {(reason: unknown) => Failure}
  */
-export const retry = (reason) => ({ tag: "retry", val: reason });
+export const retry = (reason) => ({ tag: "retry", val: toReason(reason) });
 
 /**
  * A failure to throw: the host retries no sooner than after this delay.
- * @type {(milliseconds: number, reason: string) => Failure}
+ * @type {(milliseconds: number, reason: unknown) => Failure}
  */
-export const retryAfter = (milliseconds, reason) => ({ tag: "retry-after", val: { milliseconds, reason } });
+export const retryAfter = (milliseconds, reason) => ({
+  tag: "retry-after",
+  val: { milliseconds, reason: toReason(reason) },
+});
 
 /**
  * A failure to throw: the host does not retry.
- * @type {(reason: string) => Failure}
+ * @type {(reason: unknown) => Failure}
  */
-export const permanent = (reason) => ({ tag: "permanent", val: reason });
+export const permanent = (reason) => ({ tag: "permanent", val: toReason(reason) });
 
 /**
  * A permanent failure about the value of a config key.

@@ -13,10 +13,15 @@ _pending: dict[int, asyncio.Future[Ok[http.Response] | Err[http.Error]]] = {}
 
 
 async def exchange(request: http.Request) -> Ok[http.Response] | Err[http.Error]:
-    """Sends a request while other tasks run. A request that is cancelled may still reach its server."""
+    """Sends a request while other tasks run. Cancelling the task cancels it, but its server may already have it."""
     number = http.start(request)
     _pending[number] = asyncio.get_running_loop().create_future()
-    return await _pending[number]
+    try:
+        return await _pending[number]
+    except asyncio.CancelledError:
+        _pending.pop(number, None)
+        http.cancel(number)
+        raise
 
 
 class _Selector:

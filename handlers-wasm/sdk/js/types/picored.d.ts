@@ -85,19 +85,19 @@ export function oneLine(text: string): string;
  */
 /**
  * A failure to throw: the host retries after its backoff.
- * @type {(reason: string) => Failure}
+ * @type {(reason: unknown) => Failure}
  */
-export const retry: (reason: string) => Failure;
+export const retry: (reason: unknown) => Failure;
 /**
  * A failure to throw: the host retries no sooner than after this delay.
- * @type {(milliseconds: number, reason: string) => Failure}
+ * @type {(milliseconds: number, reason: unknown) => Failure}
  */
-export const retryAfter: (milliseconds: number, reason: string) => Failure;
+export const retryAfter: (milliseconds: number, reason: unknown) => Failure;
 /**
  * A failure to throw: the host does not retry.
- * @type {(reason: string) => Failure}
+ * @type {(reason: unknown) => Failure}
  */
-export const permanent: (reason: string) => Failure;
+export const permanent: (reason: unknown) => Failure;
 /**
  * A permanent failure about the value of a config key.
  * @type {(key: string, problem: string) => Failure}
