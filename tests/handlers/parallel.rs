@@ -46,7 +46,7 @@ async fn hold(listener: &TcpListener, count: usize) -> Vec<TcpStream> {
     held
 }
 
-async fn answer(streams: impl IntoIterator<Item = TcpStream>) {
+async fn answer(streams: impl IntoIterator<Item = impl AsyncWriteExt + Unpin>) {
     for mut stream in streams {
         stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nhello").await.unwrap();
     }
@@ -84,6 +84,51 @@ async fn a_fifth_request_waits_and_unfinished_ones_end_with_the_run() {
         let later = std::iter::from_fn(|| listener.accept().ok()).count();
         assert!(later <= 1, "{name}: one slot became free, but {later} more requests were sent");
     }
+}
+
+#[tokio::test]
+async fn cancelled_requests_free_their_places_and_waiting_ones_are_not_sent() {
+    let (listener, origin) = listen().await;
+    let serve = async {
+        let mut held = hold(&listener, 4).await;
+        answer([held.remove(0)]).await;
+        for mut stream in held {
+            let read = until("the connection closes", String::new, stream.read(&mut [0; 1])).await;
+            assert_eq!(read.unwrap_or(0), 0);
+        }
+        // The run goes on until all three are answered. Request 4 may have begun in the place of the answered one.
+        let mut later = Vec::new();
+        while later.len() < 3 {
+            let (mut stream, _) = until("a request comes", String::new, listener.accept()).await.unwrap();
+            let mut line = [0; 7];
+            if stream.read_exact(&mut line).await.is_ok() && &line != b"POST /4" {
+                later.push((line, stream));
+            }
+        }
+        later.sort_by_key(|(line, _)| *line);
+        assert_eq!(later.iter().map(|(line, _)| line).collect::<Vec<_>>(), [b"POST /7", b"POST /8", b"POST /9"]);
+        for (_, stream) in &mut later {
+            answer([stream]).await;
+        }
+        later
+    };
+    let url = format!("{origin}/");
+    let config =
+        [("url", &*url), ("method", "POST"), ("times", "10"), ("parallel", "4"), ("cancel", "99 6 5 4 3 2 1 0 0")];
+    let (end, _open) = tokio::join!(run_fixture("fetch", &config, grants(&origin), Limits::default()), serve);
+    let said = done(end);
+    assert!((7..10).all(|id| said.contains(&format!("| {id}: status 200"))), "{said}");
+}
+
+#[tokio::test]
+async fn cancelled_requests_count_and_refused_ones_can_be_cancelled() {
+    let server = Server::start("").await;
+    let url = format!("{}/silent?", server.origin());
+    let config = [("url", &*url), ("times", "7"), ("parallel", "4"), ("patience", "10"), ("cancel", "0 1 5 3")];
+    let limits = Limits { http: HttpLimits { requests: 2, ..HttpLimits::default() }, ..Limits::default() };
+    let said = done(run_fixture("fetch", &config, grants(&server.origin()), limits).await);
+    let refused = |id| format!("{id}: error limit: more than 2 requests in one run");
+    assert_eq!(said, [refused(2), refused(4), refused(6), "none".to_owned()].join(" | "));
 }
 
 #[tokio::test]
@@ -167,9 +212,13 @@ async fn simulate(name: &str, config: &str, delays: &[u32], expected: &str) -> S
     for (status, delay) in (200..).zip(delays) {
         text += &format!("[[case.http]]\nrequest = 'POST https://a.example/'\nstatus = {status}\ndelay = '{delay}s'\n");
     }
+    differences(name, &text).await
+}
+
+async fn differences(name: &str, text: &str) -> String {
     let handler = Handler { timeout: Duration::from_secs(100), ..handler(fixture(name)) };
     let loaded = host(Limits::default()).load(&handler).await.unwrap();
-    let differences = loaded.test(&Cases::parse(&text).unwrap().cases[0]).await;
+    let differences = loaded.test(&Cases::parse(text).unwrap().cases[0]).await;
     differences.iter().map(|difference| format!("{difference:?}")).collect()
 }
 
@@ -191,6 +240,24 @@ async fn the_delays_of_a_case_overlap() {
             "{name}"
         );
     }
+}
+
+#[tokio::test]
+async fn a_case_frees_cancelled_places_and_does_not_see_requests_that_never_had_one() {
+    let case = "
+        [[case]]
+        name = 'cancel'
+        config = { url = 'https://a.example/', times = '7', parallel = '4', patience = '2000', cancel = '0 1 4 5' }
+        grants = ['GET https://a.example/']
+        http = [
+            { request = 'GET https://a.example/0', delay = '5s' },
+            { request = 'GET https://a.example/1', delay = '9s' },
+            { request = 'GET https://a.example/2', delay = '9s' },
+            { request = 'GET https://a.example/3', delay = '9s' },
+            { request = 'GET https://a.example/6', delay = '1s' },
+        ]
+        expect = { done = 'unchanged', text = 'none | 6: status 200* | none | none' }";
+    assert_eq!(differences("fetch", case).await, "");
 }
 
 #[tokio::test]

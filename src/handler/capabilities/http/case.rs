@@ -25,6 +25,8 @@ pub(super) struct Sent {
     pub(super) exchange: Option<usize>,
     /// The error that it got.
     pub(super) error: Option<Kind>,
+    /// Whether the guest cancelled it before the answer arrived.
+    pub(super) is_cancelled: bool,
 }
 
 /// The case's reply to `sent[index]`, and its delay.
@@ -64,14 +66,14 @@ fn is_write(request: &Request) -> bool {
 /// Reports how the requests have used the answers of a recorded failure.
 pub(super) fn replayed(exchanges: &[Exchange], sent: &[Sent], replayed: &mut Replayed) {
     for (index, exchange) in exchanges.iter().enumerate().filter(|(_, it)| !it.is_unanswered) {
-        let is_used = sent.iter().any(|sent| sent.exchange == Some(index));
+        let is_used = sent.iter().any(|sent| sent.exchange == Some(index) && !sent.is_cancelled);
         let is_error = !exchange.answer.reply.as_ref().is_ok_and(|reply| reply.status < 400);
         replayed.got_error |= is_used && is_error;
         replayed.skipped_response |= !is_used && !is_error;
     }
-    for Sent { request, exchange, error } in sent {
+    for Sent { request, exchange, error, is_cancelled } in sent {
         let why = match exchange {
-            Some(at) if exchanges[*at].is_unanswered => "has no recorded answer".to_owned(),
+            Some(at) if exchanges[*at].is_unanswered && !is_cancelled => "has no recorded answer".to_owned(),
             Some(_) => continue,
             None => {
                 let similar = exchanges.iter().find(|exchange| is_same(exchange, request));
@@ -204,7 +206,12 @@ mod tests {
             .map(|(method, url, body)| {
                 let headers = vec![("X-Key".to_owned(), b"value".to_vec())];
                 let (method, url, body) = ((*method).to_owned(), (*url).to_owned(), (*body).to_owned().into());
-                Sent { request: Request { method, url, headers, body }, exchange: None, error: None }
+                Sent {
+                    request: Request { method, url, headers, body },
+                    exchange: None,
+                    error: None,
+                    is_cancelled: false,
+                }
             })
             .collect();
         super::differences(&case.http, &sent).into_iter().map(|it| [it.place, it.expected, it.found]).collect()

@@ -26,7 +26,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::limits::HttpLimits;
-use super::queue::{Queue, Slot};
+use super::queue::{Queue, Slot, Ticket};
 use super::stub::Stub;
 use super::trace::Tracer;
 use super::write_lock::WriteLocks;
@@ -72,6 +72,8 @@ pub(super) struct Ended {
     pub(super) outcome: Outcome,
     /// The simulated time at which the guest may see the outcome; zero unless a test case has delays.
     pub(super) at: Duration,
+    /// Its index in the stub's transcript.
+    pub(super) index: Option<usize>,
 }
 
 pub(super) struct Client {
@@ -82,7 +84,7 @@ pub(super) struct Client {
     tls: Arc<Tls>,
     pub(super) stub: Stub,
     pub(super) tracer: Tracer,
-    queue: Queue,
+    pub(super) queue: Queue,
     write_locks: WriteLocks,
     /// Bytes of all responses' bodies. Each chunk is counted before it is stored, so parallel responses share the limit.
     received: AtomicUsize,
@@ -118,14 +120,14 @@ impl Client {
         &self.egress
     }
 
-    /// Counts a request before it is validated, and queues it behind the earlier ones.
-    pub(super) fn enqueue(&self) -> Result<impl Future<Output = Slot> + Send + use<>, EgressError> {
-        self.count_error(self.queue.enter(self.egress.clock().simulated()))
+    /// Counts a request before it is validated.
+    pub(super) fn admit(&self) -> Result<Ticket, EgressError> {
+        self.count_error(self.queue.admit(self.egress.clock().simulated()))
     }
 
-    /// The error with which `enqueue` refuses a request.
-    pub(super) fn overflow(&self) -> EgressError {
-        self.queue.overflow()
+    /// Counts a request, and queues it behind the earlier ones.
+    pub(super) fn enqueue(&self) -> Result<impl Future<Output = Slot> + Send + use<>, EgressError> {
+        Ok(self.queue.enter(self.admit()?))
     }
 
     /// Sends `request` in a separate task, because host calls are polled on the guest's small stack, which has no room
@@ -135,7 +137,7 @@ impl Client {
         task.spawn(async move { self.send(slot, request).await });
         match task.join_next().await {
             Some(Ok(ended)) => ended,
-            _ => Ended { outcome: Err(Kind::Protocol.because("a fault in the host")), at: Duration::ZERO },
+            _ => Ended { outcome: Err(Kind::Protocol.because("a fault in the host")), at: Duration::ZERO, index: None },
         }
     }
 
@@ -152,7 +154,7 @@ impl Client {
         let result = self.redacted(&known, result).await;
         self.stub.record_result(index, &result, self.egress.secrets());
         self.tracer.end(traced, &result);
-        Ended { outcome: result, at: self.queue.leave(slot, delay) }
+        Ended { outcome: result, at: self.queue.leave(slot, delay), index: Some(index) }
     }
 
     fn count_error<T>(&self, result: Result<T, EgressError>) -> Result<T, EgressError> {

@@ -1,13 +1,14 @@
 //! Outgoing HTTP: `picored:handler/http` and `wasi:http`, within the grants of `[[handler.http]]`.
 //!
 //! Both interfaces end in `client`. `stub` has the replies and records of dry runs, and `case` those of test cases.
-//! `queue` limits the requests in flight, `started` holds those of `http.start`, and `write_lock` keeps the writes of
-//! different handlers apart. `trace` keeps the requests and answers for a recording.
+//! `queue` limits the requests in flight, `started` and `simulated` hold those of `http.start`, and `write_lock` keeps
+//! the writes of different handlers apart. `trace` keeps the requests and answers for a recording.
 
 mod case;
 mod client;
 pub(crate) mod limits;
 mod queue;
+mod simulated;
 mod started;
 mod stub;
 mod trace;
@@ -83,6 +84,7 @@ fn grants(Authority { section, wants, .. }: &Authority<'_>, mode: &Mode) -> Vec<
 
 impl http::Host for Http {
     async fn fetch(&mut self, request: http::Request) -> wasmtime::Result<Result<http::Response, http::Error>> {
+        self.started.send_simulated().await;
         let slot = match self.client.enqueue() {
             Ok(slot) => slot.await,
             Err(error) => return Ok(for_guest(Err(error))),
@@ -99,6 +101,10 @@ impl http::Host for Http {
     async fn wait(&mut self, milliseconds: u32) -> wasmtime::Result<Option<http::Completion>> {
         let ended = self.started.wait(Duration::from_millis(milliseconds.into())).await?;
         Ok(ended.map(|(id, outcome)| http::Completion { id, outcome: for_guest(outcome) }))
+    }
+
+    fn cancel(&mut self, id: u32) -> wasmtime::Result<()> {
+        self.started.cancel(id)
     }
 }
 

@@ -4,7 +4,7 @@
 //! The queue then computes when each request would have ended, so that the delays of a test case overlap.
 
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -28,6 +28,11 @@ pub(super) struct Queue {
 /// The right to have one request in flight.
 pub(super) struct Slot {
     _permit: OwnedSemaphorePermit,
+    ticket: Ticket,
+}
+
+/// A request that is within the run's limit.
+pub(super) struct Ticket {
     /// The simulated time at which the guest made the request.
     requested_at: Duration,
 }
@@ -39,19 +44,24 @@ impl Queue {
         Self { limit, count: AtomicU32::new(0), slots: Arc::new(Semaphore::new(slots)), free_at: Mutex::default() }
     }
 
-    /// Counts a request and takes its place in the queue now, whenever the returned future is first polled.
-    pub(super) fn enter(&self, now: Duration) -> Result<impl Future<Output = Slot> + Send + use<>, EgressError> {
+    /// Counts a request, and returns the ticket with which it may enter.
+    pub(super) fn admit(&self, now: Duration) -> Result<Ticket, EgressError> {
         let counted = |count| (count < self.limit).then(|| count + 1);
         self.count.try_update(Ordering::Relaxed, Ordering::Relaxed, counted).map_err(|_| self.overflow())?;
+        Ok(Ticket { requested_at: now })
+    }
+
+    /// Takes the request's place in the queue now, whenever the returned future is first polled.
+    pub(super) fn enter(&self, ticket: Ticket) -> impl Future<Output = Slot> + Send + use<> {
         let mut acquire = Box::pin(unconstrained(self.slots.clone().acquire_owned()));
         let polled = acquire.as_mut().poll(&mut Context::from_waker(Waker::noop()));
-        Ok(async move {
+        async move {
             let permit = match polled {
                 Poll::Ready(permit) => permit,
                 Poll::Pending => acquire.await,
             };
-            Slot { _permit: permit.expect("the semaphore is never closed"), requested_at: now }
-        })
+            Slot { _permit: permit.expect("the semaphore is never closed"), ticket }
+        }
     }
 
     /// The error for each request beyond the limit.
@@ -61,10 +71,28 @@ impl Queue {
 
     /// Frees the slot, and returns the simulated time at which its request ends if the reply takes `delay`.
     pub(super) fn leave(&self, slot: Slot, delay: Duration) -> Duration {
+        let mut free_at = self.free_at();
+        free_at[0] = free_at[0].max(slot.ticket.requested_at) + delay;
+        free_at[0]
+    }
+
+    /// The simulated time from which a slot is free.
+    pub(super) fn next_free(&self) -> Duration {
+        self.free_at()[0]
+    }
+
+    /// Frees the slot of the simulated request that would have ended at `end`.
+    pub(super) fn cut_short(&self, end: Duration, now: Duration) {
+        if let Some(free_at) = self.free_at().iter_mut().find(|free_at| **free_at == end) {
+            *free_at = now;
+        }
+    }
+
+    /// The earliest comes first.
+    fn free_at(&self) -> MutexGuard<'_, [Duration; MAX_IN_FLIGHT]> {
         let mut free_at = self.free_at.lock().unwrap_or_else(PoisonError::into_inner);
         free_at.sort_unstable();
-        free_at[0] = free_at[0].max(slot.requested_at) + delay;
-        free_at[0]
+        free_at
     }
 }
 
@@ -81,14 +109,14 @@ mod tests {
     #[tokio::test]
     async fn a_free_slot_goes_to_the_request_that_entered_first() {
         let queue = Queue::new(6, &Mode::Live);
-        let enter = || queue.enter(Duration::ZERO).unwrap();
+        let enter = || queue.enter(queue.admit(Duration::ZERO).unwrap());
         let mut in_flight = vec![enter().await, enter().await, enter().await, enter().await];
         let (mut fifth, mut sixth) = (pin!(enter()), pin!(enter()));
         assert!(poll(sixth.as_mut()).is_pending());
         in_flight.pop();
         assert!(poll(sixth.as_mut()).is_pending());
         assert!(poll(fifth.as_mut()).is_ready());
-        assert!(queue.enter(Duration::ZERO).is_err_and(|error| error.kind == Kind::Limit));
+        assert!(queue.admit(Duration::ZERO).is_err_and(|error| error.kind == Kind::Limit));
     }
 
     #[tokio::test]
@@ -96,7 +124,7 @@ mod tests {
         let queue = Queue::new(100, &Mode::Describe);
         let mut ends = Vec::new();
         for (now, delay) in [(0, 5), (0, 2), (0, 7), (0, 9), (0, 1), (1, 1), (20, 1)] {
-            let slot = queue.enter(Duration::from_secs(now)).unwrap().await;
+            let slot = queue.enter(queue.admit(Duration::from_secs(now)).unwrap()).await;
             ends.push(queue.leave(slot, Duration::from_secs(delay)).as_secs());
         }
         assert_eq!(ends, [5, 2, 7, 9, 3, 4, 21]);

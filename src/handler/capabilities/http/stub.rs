@@ -57,7 +57,7 @@ impl Stub {
                 requests.len() - 1
             }
             Transcript::Case(_, sent) => {
-                sent.push(Sent { request: request.clone(), exchange: None, error: None });
+                sent.push(Sent { request: request.clone(), exchange: None, error: None, is_cancelled: false });
                 sent.len() - 1
             }
         }
@@ -93,6 +93,15 @@ impl Stub {
                 let sends = Some(body).filter(|body| !body.is_empty());
                 tracing::info!(target: "picored::guest", sends, "{method} {url} -> {}", answer());
             }
+        }
+    }
+
+    /// Records that the guest has cancelled a request of a test case before the delay of its reply was over.
+    pub(super) fn record_cancelled(&self, index: usize, secrets: &Secrets) {
+        if let Transcript::Case(_, sent) = &mut *self.transcript() {
+            sent[index].is_cancelled = true;
+            let RecordedRequest { method, url, .. } = redacted(&sent[index].request, secrets);
+            tracing::info!(target: "picored::guest", "{method} {url} is cancelled before that answer arrives");
         }
     }
 
