@@ -122,7 +122,13 @@ declare module "picored:handler/http" {
    * request is in flight, so an event loop needs no other timer. Since 0.1.2.
    */
   export function wait(milliseconds: number): Completion | null;
-  const functions: { fetch: typeof fetch; start: typeof start; wait: typeof wait };
+  /**
+   * Cancels a started request, so that `wait` never returns it. If it is in flight, its place becomes free, but the
+   * server may have received it; if it still waits, it is not sent. It counts towards the run's limits either way.
+   * A number that is unknown, or that `wait` has returned, is ignored. Since 0.1.2.
+   */
+  export function cancel(id: number): void;
+  const functions: { fetch: typeof fetch; start: typeof start; wait: typeof wait; cancel: typeof cancel };
   export default functions;
 }
 declare module "picored:handler/http@0.1.2" {
@@ -336,8 +342,8 @@ declare module "picored:handler/guest" {
      *   and `dns-reason`, if that is not as it should be.
      * - `message`: the same facts in a few sentences for people. Escape it, because it quotes checks and providers.
      *
-     * An incident (see `description`) also has `incident`, which is `server/NAME` or `dns`, and `incident-state`:
-     * `open`, `update`, `resolved` or `test`. Ignore unknown attributes.
+     * An incident (see `description`) also has `incident`, which is `server/NAME`, `dns` or `rollout/HANDLER` (with
+     * the `cause` `rollout`), and `incident-state`: `open`, `update`, `resolved` or `test`. Ignore unknown attributes.
      */
     attributes: [string, string][];
   }
@@ -402,7 +408,7 @@ declare module "picored:handler/guest" {
     /**
      * `usual:KEY` lists the usual numbers for a config key, such as `1,60-86400`; `picored check` warns about others.
      * `incidents` = `true` asks for incidents instead of events: one delivery for each failure and one for its end, with
-     * the attributes as of each try. Those about DNS updates, and tests, have the kind `reconcile`.
+     * the attributes as of each try. Those about DNS updates, rollouts and tests have the kind `reconcile`.
      * The rest is free for the handler; the host ignores unknown keys.
      */
     attributes: [string, string][];

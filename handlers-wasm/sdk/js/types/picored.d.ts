@@ -56,35 +56,8 @@ export function ensureOk(response: Response): Response;
  * @param {string} text
  */
 export function oneLine(text: string): string;
-/** @typedef {[string, string][]} Pairs */
 /**
- * What a handler is called with. `message` describes the event for people; escape it, because it quotes other systems.
- * @typedef {import("picored:handler/guest").Event & { message: string }} Event
- */
-/** @typedef {import("picored:handler/guest").Outcome} Outcome */
-/** @typedef {import("picored:handler/guest").Failure} Failure */
-/** @typedef {import("picored:handler/cluster").Member} Member */
-/** @typedef {import("picored:handler/cluster").Endpoint} Endpoint */
-/**
- * A permission that a handler requests. wit/handler.wit has the formats of `value`.
- * @typedef {{ kind: string, value: string, reason?: string }} Want
- */
-/**
- * What a handler exports as `description`.
- * @typedef {{ name?: string, version?: string, summary?: string, wants?: Want[],
- *   attributes?: Pairs | Record<string, string> }} Description
- */
-/**
- * What a handler can return: nothing, the outcome's text, a response whose status decides, or an outcome.
- * @typedef {void | string | Response | { changed?: boolean, text?: string,
- *   attributes?: Pairs | Record<string, string> }} Result
- */
-/**
- * A handler's default export.
- * @typedef {(event: Event) => Result | Promise<Result>} Handler
- */
-/**
- * A failure to throw: the host retries after its backoff.
+ * A failure to throw: the host retries after its backoff. A reason is a string, or an error that was caught.
  * @type {(reason: unknown) => Failure}
  */
 export const retry: (reason: unknown) => Failure;
@@ -244,9 +217,10 @@ export type Description = {
     attributes?: Pairs | Record<string, string>;
 };
 /**
- * What a handler can return: nothing, the outcome's text, a response whose status decides, or an outcome.
+ * What a handler can return: nothing, the outcome's text, a response whose status decides, an array of these, or an
+ * outcome.
  */
-export type Result = void | string | Response | {
+export type Result = void | string | Response | (void | string | Response)[] | {
     changed?: boolean;
     text?: string;
     attributes?: Pairs | Record<string, string>;
