@@ -95,15 +95,26 @@ static bool fetch(void) {
     return true;
 }
 
-static bool parallel(void) {
+static uint32_t start(unsigned index) {
     const char *headers[][2] = {{header, "probe"}, {0}};
-    for (unsigned i = 0; i < count; i++)
-        picored_start((struct picored_request){"POST", picored_format("%s/%u", url, i), text, .headers = headers});
+    const char *target = picored_format("%s/%u", url, index);
+    return picored_start((struct picored_request){"POST", target, text, .headers = headers});
+}
+
+static bool parallel(void) {
+    for (unsigned i = 0; i < count; i++) start(i);
     for (uint32_t ended = 0, id; ended < count; ended++) {
         while (!picored_wait(1000, &id)) {
         }
         report_http(id, picored_response(id));
     }
+    return true;
+}
+
+static bool cancel(void) {
+    for (unsigned i = 0; i < count; i++) start(i);
+    for (uint32_t id = 0; id < count; id++) picored_cancel(id);
+    report_http(count, picored_response(start(count)));
     return true;
 }
 
@@ -203,8 +214,9 @@ static bool run(const char *probe, const struct picored_event *event) {
         const char *name;
         bool (*run)(void);
     } PROBES[] = {
-        {"cluster", cluster}, {"fetch", fetch},   {"parallel", parallel}, {"send", send},           {"local", local},
-        {"values", values},   {"config", config}, {"keyvalue", keyvalue}, {"system", system_calls},
+        {"cluster", cluster},   {"fetch", fetch},         {"parallel", parallel}, {"cancel", cancel},
+        {"send", send},         {"local", local},         {"values", values},     {"config", config},
+        {"keyvalue", keyvalue}, {"system", system_calls},
     };
     for (size_t i = 0; i < sizeof PROBES / sizeof *PROBES; i++)
         if (strcmp(probe, PROBES[i].name) == 0) return PROBES[i].run();

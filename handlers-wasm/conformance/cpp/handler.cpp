@@ -112,6 +112,10 @@ Outcome picored::handle(const Event &event) {
         for (std::uint32_t index = 0; index < count; index++) http::start(request(index, text));
         while (reports.size() < count)
             if (const auto id = http::wait(1s)) report_call("http", *id, [&] { return summary(http::response(*id)); });
+    } else if (probe == "cancel") {
+        for (std::uint32_t index = 0; index < count; index++) http::start(request(index, text));
+        for (std::uint32_t id = 0; id < count; id++) http::cancel(id);
+        report_call("http", count, [&] { return summary(http::fetch(request(count, text))); });
     } else if (probe == "send") {
         http::send({"POST", config::required("url")});
     } else if (probe == "local") {

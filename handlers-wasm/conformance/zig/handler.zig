@@ -15,7 +15,7 @@ pub const description: picored.Description = .{
     .attributes = &.{.{ "usual:ttl", "1-60" }},
 };
 
-const Probe = enum { event, cluster, fetch, parallel, send, local, values, config, keyvalue, system, retry, @"retry-after", permanent };
+const Probe = enum { event, cluster, fetch, parallel, cancel, send, local, values, config, keyvalue, system, retry, @"retry-after", permanent };
 
 var reports: std.ArrayList(picored.Pair) = .empty;
 
@@ -42,6 +42,11 @@ pub fn handle(event: picored.Event) !picored.Outcome {
             while (reports.items.len < count) {
                 if (http.wait(1000)) |ended| try reportHttp(ended.id, ended.outcome);
             }
+        },
+        .cancel => {
+            for (0..count) |index| _ = http.start(try request(index, text));
+            for (0..count) |id| http.cancel(id);
+            try reportHttp(count, http.fetch(try request(count, text)));
         },
         .send => _ = try http.send(.{ .method = "POST", .url = try config.required("url") }),
         .local => {

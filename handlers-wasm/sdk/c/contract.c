@@ -31,6 +31,9 @@ extern int32_t __wasm_import_picored_handler_http_start(uint8_t *, size_t, uint8
 __attribute__((__import_module__("picored:handler/http@0.1.2"), __import_name__("wait")))
 extern void __wasm_import_picored_handler_http_wait(int32_t, uint8_t *);
 
+__attribute__((__import_module__("picored:handler/http@0.1.2"), __import_name__("cancel")))
+extern void __wasm_import_picored_handler_http_cancel(int32_t);
+
 // Imported Functions from `picored:handler/local@0.1.2`
 
 __attribute__((__import_module__("picored:handler/local@0.1.2"), __import_name__("files")))
@@ -776,6 +779,10 @@ bool picored_handler_http_wait(uint32_t milliseconds, picored_handler_http_compl
   }
   *ret = option.val;
   return option.is_some;
+}
+
+void picored_handler_http_cancel(uint32_t id) {
+  __wasm_import_picored_handler_http_cancel((int32_t) (id));
 }
 
 void picored_handler_local_files(contract_list_string_t *ret) {

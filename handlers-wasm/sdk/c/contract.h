@@ -376,8 +376,8 @@ typedef struct exports_picored_handler_guest_event_t {
   //   and `dns-reason`, if that is not as it should be.
   // - `message`: the same facts in a few sentences for people. Escape it, because it quotes checks and providers.
   // 
-  // An incident (see `description`) also has `incident`, which is `server/NAME` or `dns`, and `incident-state`:
-  // `open`, `update`, `resolved` or `test`. Ignore unknown attributes.
+  // An incident (see `description`) also has `incident`, which is `server/NAME`, `dns` or `rollout/HANDLER` (with
+  // the `cause` `rollout`), and `incident-state`: `open`, `update`, `resolved` or `test`. Ignore unknown attributes.
   contract_list_tuple2_string_string_t   attributes;
 } exports_picored_handler_guest_event_t;
 
@@ -460,7 +460,7 @@ typedef struct exports_picored_handler_guest_description_t {
   exports_picored_handler_guest_list_want_t   wants;
   // `usual:KEY` lists the usual numbers for a config key, such as `1,60-86400`; `picored check` warns about others.
   // `incidents` = `true` asks for incidents instead of events: one delivery for each failure and one for its end, with
-  // the attributes as of each try. Those about DNS updates, and tests, have the kind `reconcile`.
+  // the attributes as of each try. Those about DNS updates, rollouts and tests have the kind `reconcile`.
   // The rest is free for the handler; the host ignores unknown keys.
   contract_list_tuple2_string_string_t   attributes;
 } exports_picored_handler_guest_description_t;
@@ -496,6 +496,10 @@ extern uint32_t picored_handler_http_start(picored_handler_http_request_t *reque
 // Waits until a started request has ended, and returns each one once. Returns none after `milliseconds`, also if no
 // request is in flight, so an event loop needs no other timer. Since 0.1.2.
 extern bool picored_handler_http_wait(uint32_t milliseconds, picored_handler_http_completion_t *ret);
+// Cancels a started request, so that `wait` never returns it. If it is in flight, its place becomes free, but the
+// server may have received it; if it still waits, it is not sent. It counts towards the run's limits either way.
+// A number that is unknown, or that `wait` has returned, is ignored. Since 0.1.2.
+extern void picored_handler_http_cancel(uint32_t id);
 
 // Imported Functions from `picored:handler/local@0.1.2`
 // The sorted names of the files that this handler may write.

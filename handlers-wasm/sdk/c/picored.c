@@ -381,7 +381,7 @@ static struct started {
     struct started *next;
 } *started;
 
-/** Aborts the run if picored_start did not return `id`. */
+/** Aborts the run if picored_start did not return `id`, or if it is cancelled. */
 static struct started *find_started(uint32_t id) {
     for (struct started *it = started; it != NULL; it = it->next)
         if (it->id == id) return it;
@@ -404,6 +404,13 @@ bool picored_wait(uint32_t milliseconds, uint32_t *id) {
     it->outcome = completion.outcome;
     *id = it->id;
     return true;
+}
+
+void picored_cancel(uint32_t id) {
+    picored_handler_http_cancel(id);
+    struct started **link = &started;
+    while (*link != NULL && (*link)->id != id) link = &(*link)->next;
+    if (*link != NULL) *link = (*link)->next;
 }
 
 const picored_handler_http_result_response_error_t *picored_response(uint32_t id) {

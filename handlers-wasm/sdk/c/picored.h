@@ -107,6 +107,8 @@ const char *picored_finish(uint32_t id);
 const picored_handler_http_result_response_error_t *picored_response(uint32_t id);
 /** Waits until one more started request has ended. Returns false after `milliseconds`, which is no failure. */
 bool picored_wait(uint32_t milliseconds, uint32_t *id);
+/** Frees a started request's place. It is not sent if it still waits for one. Waiting for it then aborts the run. */
+void picored_cancel(uint32_t id);
 /** Whether the last failure was the host's error of that kind, such as `too-large` or `check`. */
 bool picored_failed_by(const char *kind);
 

@@ -105,4 +105,10 @@ std::optional<std::uint32_t> wait(std::chrono::milliseconds limit) {
     return completion.id;
 }
 
+void cancel(std::uint32_t id) {
+    picored_handler_http_cancel(id);
+    auto request = started.extract(id);
+    if (request && request.mapped().result) picored_handler_http_result_response_error_free(&*request.mapped().result);
+}
+
 } // namespace picored::http

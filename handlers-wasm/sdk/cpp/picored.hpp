@@ -157,6 +157,8 @@ Response finish(std::uint32_t id);
 Response response(std::uint32_t id);
 /// The number of one more started request that has ended; none after `limit`, also if no request is in flight.
 std::optional<std::uint32_t> wait(std::chrono::milliseconds limit);
+/// Frees a started request's place, and discards its response. It is not sent if it still waits for a place.
+void cancel(std::uint32_t id);
 } // namespace http
 
 /// The files and actions that the operator grants on this node.

@@ -65,6 +65,11 @@ pub fn wait(milliseconds: u32) ?Completion {
     return abi.call(?Completion, .{ .library_name = http, .name = "wait" }, .{milliseconds});
 }
 
+/// Frees a started request's place, and `wait` never returns it. It is not sent if it still waits for a place.
+pub fn cancel(id: u32) void {
+    abi.callFlat(void, .{ .library_name = http, .name = "cancel" }, .{id});
+}
+
 /// The response to `request` if its status is 2xx. Anything else records the matching failure.
 pub fn check(request: Request, outcome: Outcome) picored.Error!Response {
     if (outcome == .ok and outcome.ok.status / 100 == 2) return outcome.ok;

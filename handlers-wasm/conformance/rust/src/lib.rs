@@ -62,6 +62,14 @@ impl Handler for Component {
                     report("http", summary(done.id, &done.outcome));
                 }
             }
+            "cancel" => {
+                let count = config::number("count", 1, 1..=8)?;
+                for index in 0..count {
+                    http::start(&request(index, text.as_bytes())?);
+                }
+                (0..count).for_each(http::cancel);
+                report("http", summary(count, &http::fetch(&request(count, text.as_bytes())?)));
+            }
             "send" => drop(Request::new("POST", &config::required("url")?).send()?),
             "local" => {
                 let failed = |error: local::Error| format!("{} {}", error.kind, error.reason);

@@ -38,6 +38,12 @@ impl Pending {
         self.request.answered(self.outcome())
     }
 
+    /// Frees the request's place among the four. It is not sent if it still waits for one.
+    pub fn cancel(self) {
+        http::cancel(self.id);
+        ended().remove(&self.id);
+    }
+
     fn outcome(&self) -> Result<Response, http::Error> {
         loop {
             if let Some(outcome) = ended().remove(&self.id) {
