@@ -143,7 +143,9 @@ pub(super) fn find(text: &[u8]) -> Vec<Range<usize>> {
             None
         };
         if let Some(value) = value {
-            found.push(at + value.start..at + value.end);
+            // The scheme of `Bearer TOKEN` is no secret.
+            let scheme = str::from_utf8(&rest[value.clone()]).ok().and_then(split_scheme);
+            found.push(at + value.start + scheme.map_or(0, |(scheme, _)| scheme.len() + 1)..at + value.end);
             at += value.end;
         }
     }
@@ -228,6 +230,7 @@ mod tests {
             (r#"Bearer realm="a", Basic authentication, {"jwt":"eyJh.eyJz.c2ln"}"#, vec!["eyJh.eyJz.c2ln"]),
             ("token_prod=0123456789abcdef&token_url=https://a.example/v2/x&auth=basic", vec!["0123456789abcdef"]),
             ("proxy_pass=http://a.example&bypass=cache&token_expires=2026-01-31T12:00:00Z", vec![]),
+            (r#"{"Authorization": "Token abc"}"#, vec!["abc"]),
             ("token\":\"cut\\", vec!["cut\\"]),
         ] {
             let found: Vec<&str> = find(text.as_bytes()).into_iter().map(|place| &text[place]).collect();

@@ -55,7 +55,7 @@ pub(super) fn header(name: &str, value: &str, now: Wall) -> String {
     const MIN_NONCE_BYTES: usize = 6;
     let pattern = text(value, now);
     let is_nonce = |run: &str| run.len() >= MIN_NONCE_BYTES && run.contains(|c: char| c.is_ascii_digit());
-    let is_volatile = name == "content-length"
+    let is_volatile = matches!(name, "content-length" | "user-agent")
         || value.contains("boundary=")
         || pattern.split(|c: char| !c.is_ascii_alphanumeric()).any(is_nonce);
     match super::credentials::split_scheme(value) {

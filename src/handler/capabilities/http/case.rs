@@ -74,8 +74,8 @@ pub(super) fn replayed(exchanges: &[Exchange], sent: &[Sent], replayed: &mut Rep
             Some(at) if exchanges[*at].is_unanswered => "has no recorded answer".to_owned(),
             Some(_) => continue,
             None => {
-                let similar = exchanges.iter().find(|exchange| is_same(exchange, request));
-                let difference = similar.and_then(|exchange| message("", exchange, request).into_iter().next());
+                let mut similar = exchanges.iter().filter(|exchange| is_same(exchange, request));
+                let difference = similar.find_map(|exchange| message("", exchange, request).into_iter().next());
                 difference.map_or("is not recorded".to_owned(), |it| format!("differs from the recording{}", it.place))
             }
         };
