@@ -17,13 +17,14 @@ use crate::types::time::{Instant, Now};
 
 impl Dispatcher {
     /// The scopes whose runs need not wait. A handler that follows the state waits for the leader's decisions. Every
-    /// handler waits for its component: the snapshot would be old when that is compiled.
+    /// handler waits for its component: the snapshot would be old when that is compiled. After a start, it also
+    /// waits for the cluster's signed orders.
     fn may_start(&self, known: &Known, facts: &Facts<'_>) -> impl Fn(&ScopeKey) -> bool + use<> {
         let waiting = known.settings.handlers.iter().filter(|it| match has_single_scope(it) {
             true => !self.may_start_single(known, facts, it),
             false => !facts.may_start || self.is_loading(&it.name) || !facts.is_decided && known.follows_state(it),
         });
-        let waiting: BTreeSet<_> = waiting.map(|it| it.name.clone()).collect();
+        let waiting: BTreeSet<_> = waiting.map(|it| &it.name).chain(&self.rollouts.paused).cloned().collect();
         move |key| !waiting.contains(&key.handler)
     }
 

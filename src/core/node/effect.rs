@@ -37,6 +37,8 @@ pub(crate) struct RunResult {
 pub(crate) struct RolloutNews {
     /// The handlers whose version the nodes are changing.
     pub(crate) switching: BTreeSet<HandlerName>,
+    /// The handlers that must not run yet, because an order may replace or remove what this node has started with.
+    pub(crate) paused: BTreeSet<HandlerName>,
     pub(crate) failed: Vec<FailedRollout>,
 }
 

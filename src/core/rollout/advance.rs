@@ -21,10 +21,12 @@ use crate::types::time::{Instant, Now, Wall};
 
 /// An order is refused if the nodes are not ready after this time.
 const MAX_STAGING_TIME: Duration = Duration::from_secs(15 * 60);
-/// How often staging is checked without any news, because it also depends on the quorum and on the time.
-const STAGING_INTERVAL: Duration = Duration::from_secs(1);
+/// How often staging and catching up are checked without any news, because they also depend on the quorum or the time.
+const WAITING_INTERVAL: Duration = Duration::from_secs(1);
 /// A node that refused a committed order tries again after this time, as its disk or a secret may have been repaired.
 const RETRY_AFTER_REFUSAL: Duration = Duration::from_secs(300);
+/// After joining, runs wait for the members' orders for at most this time.
+const MAX_CATCH_UP_TIME: Duration = Duration::from_secs(60);
 
 impl Rollouts {
     /// Acts on everything that has changed: members, reports, the ends of tasks, and the time.
@@ -37,7 +39,7 @@ impl Rollouts {
             let decided = self.rollouts.values().filter_map(|rollout| {
                 let (phase, reason) = match rollout.record.phase {
                     Phase::Staging => self.judge_staging(known, facts, now.at, rollout),
-                    Phase::Probation => self.judge_probation(known, rollout),
+                    Phase::Probation => self.judge_probation(known, now.at, rollout),
                     _ => None,
                 }?;
                 let (time, reason) =
@@ -58,8 +60,9 @@ impl Rollouts {
         self.write_report();
         let next_transfer = self.run_transfers(known, now.at);
         let is_staging = self.rollouts.values().any(|rollout| rollout.record.phase == Phase::Staging);
-        self.due = next_transfer.into_iter().chain(is_staging.then(|| now.at + STAGING_INTERVAL)).min();
         self.inform_dispatcher(known, now.at);
+        let is_waiting = is_staging || !self.news.paused.is_empty();
+        self.due = next_transfer.into_iter().chain(is_waiting.then(|| now.at + WAITING_INTERVAL)).min();
         self.repeat_given_up();
     }
 
@@ -185,7 +188,22 @@ impl Rollouts {
         open.map(|rollout| rollout.terms.handler.clone()).collect()
     }
 
+    /// The handlers that wait after this node's start: all until it knows the members' orders, and then those whose
+    /// order in force it has yet to apply.
+    fn paused(&self, known: &Known) -> BTreeSet<HandlerName> {
+        if !self.is_enabled || self.has_caught_up {
+            return BTreeSet::new();
+        }
+        let is_behind = |name: &HandlerName| {
+            self.is_catching_up() || self.rollouts.get(&(name.clone(), true)).is_some_and(|it| !it.step.is_final())
+        };
+        known.settings.handlers.iter().map(|handler| handler.name.clone()).filter(is_behind).collect()
+    }
+
     fn inform_dispatcher(&mut self, known: &Known, now: Instant) {
+        self.has_caught_up |= known.joined_at.is_some_and(|joined| now.since(joined) >= MAX_CATCH_UP_TIME);
+        let paused = self.paused(known);
+        self.has_caught_up |= paused.is_empty() && known.is_ready();
         let failed = self.rollouts.values().filter(|rollout| rollout.record.phase == Phase::RolledBack);
         let failed = failed.map(|Rollout { terms, record, .. }| FailedRollout {
             handler: terms.handler.clone(),
@@ -193,7 +211,7 @@ impl Rollouts {
             time: Wall(record.time),
             reason: record.reason.clone(),
         });
-        let news = RolloutNews { switching: self.switching(known, now), failed: failed.collect() };
+        let news = RolloutNews { switching: self.switching(known, now), paused, failed: failed.collect() };
         if news != self.news {
             self.news = news.clone();
             self.out.push(Effect::Rollouts(news));

@@ -103,6 +103,8 @@ fn key(handler: &HandlerName, record: &Record) -> Key {
 #[derive(Debug)]
 pub(crate) struct Rollouts {
     is_enabled: bool,
+    /// Whether this node has followed the members' orders once since its start, or has stopped waiting for that.
+    has_caught_up: bool,
     rollouts: BTreeMap<Key, Rollout>,
     /// Stored orders that no key of the config has signed. They count again if the key returns.
     distrusted: Vec<(Terms, Record)>,
@@ -139,6 +141,7 @@ impl Rollouts {
     pub(crate) fn new(rng: StdRng) -> Self {
         Self {
             is_enabled: false,
+            has_caught_up: false,
             rollouts: BTreeMap::new(),
             distrusted: Vec::new(),
             applied: BTreeMap::new(),

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::{Rollout, Rollouts};
 use crate::cluster::known::Known;
+use crate::config::RunOn;
 use crate::node::effect::{Effect, RunResult};
 use crate::protocol::rollout::MAX_REASON;
 use crate::types::event::{EventKind, Outcome, RunEnd, StopReason};
@@ -123,8 +124,25 @@ impl Rollouts {
         });
     }
 
+    /// Whether the version has succeeded: on one node, or on all that take part if each of them runs the handler.
+    pub(super) fn has_succeeded(&self, known: &Known, rollout: &Rollout) -> bool {
+        let takes_part = |step| !matches!(step, Step::Offline | Step::Unable | Step::Refused);
+        let mut results = self.progress(known, rollout).filter(|(_, step, _)| takes_part(*step)).map(|(node, ..)| {
+            if *node == known.settings.name {
+                return (rollout.runs.has_succeeded(), rollout.runs.failures());
+            }
+            let line = self.report_of(node).and_then(|report| report.line(&rollout.record.order));
+            line.map_or((false, 0), |line| (line.has_succeeded, line.failures))
+        });
+        if known.settings.handlers.iter().any(|it| it.name == rollout.terms.handler && it.run_on == RunOn::Every) {
+            results.all(|(has_succeeded, failures)| has_succeeded && failures == 0)
+        } else {
+            results.any(|(has_succeeded, _)| has_succeeded)
+        }
+    }
+
     /// The phase that follows probation and the reason for it, if it is decided.
-    pub(super) fn judge_probation(&self, known: &Known, rollout: &Rollout) -> Option<(Phase, String)> {
+    pub(super) fn judge_probation(&self, known: &Known, now: Instant, rollout: &Rollout) -> Option<(Phase, String)> {
         let others = self.heard.keys().filter_map(|node| {
             let line = self.report_of(node)?.line(&rollout.record.order)?;
             Some((line.failures, node, &line.reason))
@@ -136,6 +154,8 @@ impl Rollouts {
         if failures >= MAX_FAILURES {
             return Some((Phase::RolledBack, format!("{node}: {reason}")));
         }
-        (rollout.runs.proven >= PROVEN_AFTER_RUNS).then(|| (Phase::Confirmed, String::new()))
+        let is_proven = rollout.runs.proven >= PROVEN_AFTER_RUNS
+            && (self.has_succeeded(known, rollout) || now.since(rollout.since) >= PROVEN_AFTER);
+        is_proven.then(|| (Phase::Confirmed, String::new()))
     }
 }

@@ -72,14 +72,14 @@ impl Rollouts {
             step,
             reason: reason.to_owned(),
         };
-        let mut lines = self.reports.values().filter_map(|report| report.line(&record.order));
         RolloutStatus {
             handler: rollout.terms.handler.to_string(),
             order: record.order,
             sequence: record.sequence,
             phase: record.phase,
             reason: record.reason.clone(),
-            has_succeeded: record.phase == Phase::Confirmed || lines.any(|line| line.has_succeeded),
+            has_succeeded: record.phase == Phase::Confirmed
+                || record.phase == Phase::Probation && self.has_succeeded(known, rollout),
             nodes: nodes.into_iter().map(progress).collect(),
         }
     }

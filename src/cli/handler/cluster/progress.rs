@@ -129,7 +129,8 @@ fn warnings(status: &RolloutStatus, has_target: bool) -> Vec<String> {
     let unable = servers(status, |step| step == Step::Unable);
     let unable = unable.map(|names| format!("{names} cannot take part in rollouts, so nothing changes there"));
     let is_untested = has_target && status.phase == Phase::Probation && !status.has_succeeded;
-    let untested = is_untested.then(|| "no run of this version has succeeded yet: watch `picored status`".to_owned());
+    let untested =
+        is_untested.then(|| "this version has not succeeded yet wherever it runs: watch `picored status`".to_owned());
     [offline, unable, untested].into_iter().flatten().collect()
 }
 

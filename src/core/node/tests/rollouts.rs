@@ -306,6 +306,39 @@ fn failures_do_not_count_if_the_old_version_failed_too() {
 }
 
 #[test]
+fn handler_that_runs_on_every_node_has_to_succeed_on_each() {
+    for fails_on_one in [false, true] {
+        let mut net = Net::new(1);
+        net.shell.is_new_handler = true;
+        net.settle_with_orders(|settings| settings.handlers[0].run_on = RunOn::Every);
+        if fails_on_one {
+            net.run_ends = [(4, RunEnd::Retry("status 500".into()))].into();
+        }
+        net.roll_out(0, 10, [2, 1]);
+        net.run_until("there is a verdict", 60_000, |net| {
+            net.rollout(0).is_some_and(|it| it.has_succeeded || it.phase == Phase::RolledBack)
+        });
+        assert_eq!(net.rollout(0).unwrap().has_succeeded, !fails_on_one);
+        net.settles(0, if fails_on_one { Phase::RolledBack } else { Phase::Confirmed }, 5000);
+    }
+}
+
+#[test]
+fn new_node_waits_for_the_order_in_force_before_it_runs_its_own_section() {
+    let change: fn(&mut Settings) = |settings| settings.handlers[0].run_on = RunOn::Every;
+    let mut net = Net::new(1);
+    net.settle_with_orders(change);
+    net.roll_out(0, 10, [2, 1]);
+    net.settles(0, Phase::Probation, 5000);
+    net.shell.hanging.insert(5);
+    (5..7).for_each(|slot| net.start_with_orders(slot, change));
+    let has_run = |net: &Net, node| net.runs().iter().any(|(_, slot, _)| *slot == node);
+    net.run(50_000);
+    assert_eq!((has_run(&net, 5), has_run(&net, 6)), (false, true));
+    net.run_until("the node that cannot switch stops waiting", 30_000, |net| has_run(net, 5));
+}
+
+#[test]
 fn proven_version_is_confirmed_and_stays() {
     let mut net = Net::new(1);
     net.settle_with_orders(|settings| settings.governor.flap_hold = std::time::Duration::ZERO);

@@ -128,7 +128,8 @@ pub struct RolloutStatus {
     pub phase: Phase,
     /// Why it was refused or rolled back; otherwise empty.
     pub reason: String,
-    /// Whether the order is confirmed, or a run on probation has succeeded on a node that is up.
+    /// Whether the order is confirmed, or a run on probation has succeeded on a node that is up: on each of them, if
+    /// each runs the handler.
     pub has_succeeded: bool,
     /// Every known node, by name.
     pub nodes: Vec<NodeProgress>,

@@ -37,6 +37,8 @@ pub(crate) struct Shell {
     pub(crate) fails_trial: Option<u8>,
     /// The only kind of event on which [`Net::bad_version`] fails.
     pub(crate) fails_only_on: Option<EventKind>,
+    /// Whether the orders add a handler, so that its first success ends probation.
+    pub(crate) is_new_handler: bool,
     /// Each job so far, with its node.
     pub(crate) jobs: Vec<(usize, Job)>,
 }
@@ -64,20 +66,21 @@ impl Net {
 
     /// Signs an order for the component with the first mark, which falls back to the second.
     pub(crate) fn sign(&mut self, sequence: u64, marks: [u8; 2]) -> Digest {
-        let (order, terms) = Self::order(sequence, marks);
+        let (order, terms) = self.order(sequence, marks);
         self.shell.signed.insert(Digest::of(&order), (terms, marks));
         Digest::of(&order)
     }
 
-    fn order(sequence: u64, marks: [u8; 2]) -> (Vec<u8>, Terms) {
+    fn order(&self, sequence: u64, marks: [u8; 2]) -> (Vec<u8>, Terms) {
         let components = marks.map(|mark| Digest::of(&component(mark))).into();
-        let terms = Terms { handler: "dns".parse().unwrap(), sequence, probation: Probation::Full, components };
+        let probation = if self.shell.is_new_handler { Probation::FirstRun } else { Probation::Full };
+        let terms = Terms { handler: "dns".parse().unwrap(), sequence, probation, components };
         (format!("{sequence} {marks:?}").into_bytes(), terms)
     }
 
     /// Gives a node an order and its component. The node believes its own shell, even if nobody has signed the order.
     pub(crate) fn submit(&mut self, slot: usize, sequence: u64, marks: [u8; 2]) -> Result<(), SubmitError> {
-        let ((order, terms), now) = (Self::order(sequence, marks), self.now());
+        let ((order, terms), now) = (self.order(sequence, marks), self.now());
         let digest = Digest::of(&order);
         self.shell.files.extend([order, component(marks[0])].map(|bytes| ((slot, Digest::of(&bytes)), bytes)));
         let submitted = self.slots[slot].node.as_mut().unwrap().submit_order(now, digest, terms);
