@@ -68,7 +68,6 @@ async fn handler_is_changed_on_all_servers_from_a_laptop() {
 
     laptop.changes(&site, &web1, "remove own");
     web2.shows("only told", |status| (status.handlers.len() == 1).then_some(())).await;
-    assert!(refused(&laptop.handler(&web1, "rollback own")).contains("`picored handler add own --cluster`"));
     laptop.changes(&site, &web1, "rollback own --to-config");
     web2.shows_handler("own", "that it is back", |it| it.state == "ready").await;
 }

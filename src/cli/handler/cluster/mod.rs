@@ -44,9 +44,6 @@ pub(super) struct ClusterArgs {
     /// Sign without asking
     #[arg(long, requires = "signed")]
     yes: bool,
-    /// With --yes, also sign the change that was just rolled back
-    #[arg(long, requires = "yes")]
-    retry: bool,
     /// How long to follow the rollout at most
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "10m", requires = "signed")]
     timeout: Duration,
@@ -166,10 +163,6 @@ impl Session<'_> {
         let goal = match (&self.base.previous, &self.base.failed) {
             (Some(previous), _) => previous,
             (None, Some(_)) => &self.base.current,
-            (None, None) if self.base.current == Goal::Removed => bail!(
-                "{name} was removed, and its section is not kept: install it with `picored handler add {name} \
-                 --cluster`, or return to each server's config with --to-config"
-            ),
             (None, None) => bail!(
                 "the cluster keeps no earlier version of {name}: name one with `picored handler upgrade {name} \
                  --cluster`, or return to each server's config with --to-config"
@@ -213,13 +206,6 @@ impl Session<'_> {
         if goal == base.current && !base.has_other_signer {
             return progress::unchanged(server, name, *json);
         }
-        if args.yes && !args.retry && base.has_failed(&goal) {
-            bail!(
-                "this version of {name} failed with these settings, and was rolled back: add --retry to try it again"
-            );
-        }
-        // An order that is only signed again has nothing to go back to.
-        let fallback = fallback.filter(|fallback| *fallback != goal);
         if fallback.as_ref().and_then(Goal::target).is_some() {
             self.require_trusted_base()?;
         }

@@ -69,12 +69,6 @@ impl Review {
         if failed.is_some() && failed == target.and_then(|target| target.digest) {
             warnings.push("this component failed before, and was rolled back".into());
         }
-        if order.goal == Goal::Removed && base.current.target().is_some() {
-            warnings.push("the section is not kept, so `handler rollback` cannot undo this".into());
-        }
-        if order.goal == base.current && base.previous.is_some() {
-            warnings.push("after this, `handler rollback` no longer knows the version before".into());
-        }
         if !base.is_trusted {
             warnings
                 .push("only the server says that the present section is as shown: read the unmarked lines too".into());
@@ -197,7 +191,5 @@ mod tests {
         }
         let review = Review::new(&order(goal("1.9.0", ""), None), &base, None).unwrap();
         assert!(review.text.contains("warning: this is a downgrade, from 2.0.0 to 1.9.0"), "{}", review.text);
-        let review = Review::new(&order(Goal::Removed, None), &base, None).unwrap();
-        assert!(review.text.contains("warning: the section is not kept"), "{}", review.text);
     }
 }
