@@ -38,6 +38,8 @@ REHEARSALS = 20  # CPython has specialised the bytecode after this many runs
 DIGITS = re.compile("[0-9]{1,10}")
 QUERY = re.compile("[?#]")
 BLANKS = re.compile(r"[\s\x00-\x1f\x7f-\x9f]+")
+# The files of the standard library, the bindings and the SDK. A failure names the innermost line outside them.
+LIBRARY = re.compile(r"^(/python/|/world/|<)|/picored(_asyncio|_stdlib)?\.py$")
 ENCODER = JSONEncoder(ensure_ascii=False, separators=(",", ":"))
 
 if sys.platform == "wasi":
@@ -115,9 +117,8 @@ def guest(describe: Callable[[], Description], handle: Handle) -> type[exports.G
             except Failure as failure:
                 raise Err(failure.said()) from None
             except Exception as error:
-                # The innermost line outside the standard library.
                 frames = traceback.extract_tb(error.__traceback__)
-                place = [frame for frame in frames if not frame.filename.startswith(("/python/", "<"))][-1]
+                place = ([frame for frame in frames if not LIBRARY.search(frame.filename)] or frames)[-1]
                 what = one_line(f"{type(error).__name__}: {error}")
                 raise Err(Failure_Retry(f"{what} (line {place.lineno} of {place.filename})")) from None
             finally:
