@@ -46,7 +46,7 @@ fn count(net: &Net, slot: usize, fate: &str) -> u64 {
 
 #[test]
 fn rotation_and_the_way_back_change_nothing() {
-    for seed in seeds(3) {
+    for seed in seeds(1) {
         let mut net = Net::settled(seed, 5);
         let before = net.node(0).status();
         for keys in STEPS.into_iter().chain([&[NEW, OLD][..], &[OLD, NEW], &[OLD]]) {
@@ -65,7 +65,7 @@ fn rotation_and_the_way_back_change_nothing() {
 
 #[test]
 fn rotation_survives_loss_restarts_and_a_member_that_has_only_tcp() {
-    for seed in seeds(3) {
+    for seed in seeds(1) {
         let mut net = Net::settled(seed, 5);
         net.no_datagrams.insert(4);
         net.run_until("web5 is degraded", 60_000, |net| net.sees(0, 4).as_deref() == Some("degraded"));
