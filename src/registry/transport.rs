@@ -116,7 +116,7 @@ fn with_remedy(why: String, target: &Target) -> String {
         (false, _) => why,
         (true, true) => format!(
             "{why}: add a [[registry]] section with prefix = \"{registry}\" and plain_http = true to the config, or use \
-             --plain-http to publish"
+             --plain-http with `publish` and --cluster"
         ),
         (true, false) => format!(
             "{why}: give the registry a certificate, or forward a local port to it with `ssh -L` and set plain_http = true \

@@ -17,8 +17,8 @@ fn handlers_are_listed_with_what_they_are_not_granted() {
     assert_eq!(
         said(&["handler", "list", "--socket", &node.socket]),
         "\
-HANDLER  SOURCE                VERSION                STATE  MISSING  LAST RUN
-dns      builtin:dns-powerdns  0123456789ab unpinned  ready  1        done: published 1 address\\nforged  line
+HANDLER  SOURCE                VERSION                      STATE  MISSING  LAST RUN
+dns      builtin:dns-powerdns  1.2\\n 0123456789ab unpinned  ready  1        done: published 1 address\\nforged  line
 
 dns: runs file:/a\\nb, signed by somebody
 

@@ -138,6 +138,7 @@ fn status_json_has_everything() {
         "receipts",
         "renewed",
         "resident_bytes",
+        "rollouts",
         "state",
         "unseen",
         "version",
