@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::components::marked;
-use crate::handler_command::{refused, runs};
+use crate::handler_command::{handler, refused, runs};
 use crate::laptop::Laptop;
 use crate::node::{Node, has_ended};
 use crate::site::{Site, fixture};
@@ -68,6 +68,8 @@ async fn handler_is_changed_on_all_servers_from_a_laptop() {
 
     laptop.changes(&site, &web1, "remove own");
     web2.shows("only told", |status| (status.handlers.len() == 1).then_some(())).await;
+    let synced = handler(&site.path("web2.toml"), &["sync"]).await;
+    assert_eq!((synced.status.code(), &synced.stdout[..]), (Some(0), &b"unchanged\n"[..]), "{synced:?}");
     laptop.changes(&site, &web1, "rollback own --to-config");
     web2.shows_handler("own", "that it is back", |it| it.state == "ready").await;
 }

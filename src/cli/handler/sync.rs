@@ -78,7 +78,12 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     }
     crate::cli::warn(&reload.warnings);
     let after = compiled_handlers(daemon)?;
-    report.handlers.extend(others.into_iter().map(|handler| sync(args, &config, handler, find(&after, handler))));
+    let rollouts = daemon.ask(async |socket| client::status(&socket).await)?.status.rollouts;
+    let is_removed_by_order = |handler: &Handler| {
+        find(&after, handler).is_none() && rollouts.iter().any(|rollout| rollout.handler == handler.name.as_str())
+    };
+    let others = others.into_iter().filter(|handler| !is_removed_by_order(handler));
+    report.handlers.extend(others.map(|handler| sync(args, &config, handler, find(&after, handler))));
     report.reloaded = reload.plan.changes.iter().any(|change| change.change != Kind::Held);
     report.changed = report.reloaded || report.handlers.iter().any(|synced| synced.changed);
     if daemon.json {

@@ -119,6 +119,7 @@ async fn filled(path: &Path) -> [u8; 32] {
     state.remember(&[(NodeName::new("web1").unwrap(), "192.0.2.1:7946".parse().unwrap())]);
     state.keep_maintenance(&[("www".parse().unwrap(), None)]);
     state.keep_holds(&[("www".parse().unwrap(), None), ("web2".parse().unwrap(), None)]);
+    state.persist_orders(&Default::default());
     state.written().await;
     let (journal, _) = state.journal().unwrap();
     journal.write("a".into(), Some(b"owed".to_vec())).wait().await;
