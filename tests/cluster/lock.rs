@@ -106,16 +106,16 @@ async fn another_source_gains_no_right_by_a_restart() {
         let setup = |source: &str| site.setup("n1", "127.0.0.1:0").handler_from("told", source, "");
         let node = site.start(&setup(&old));
         node.shows_handler("told", "what runs", |shown| shown.state == "ready").await;
+        let before = node.status().await.handlers.remove(0).version;
         stop(node).await;
 
         let is_told = |shown: &HandlerStatus| {
-            ["asks for more than the component before", "wasi:http/outgoing-handler"]
-                .iter()
-                .all(|it| shown.state.contains(it))
+            let mut gains = shown.held.iter().flat_map(|held| &held.gains);
+            shown.version == before && gains.any(|gain| gain.right == "import wasi:http/outgoing-handler")
         };
         for _ in 0..2 {
             let node = site.start(&setup(&file("fetch-wasi")));
-            node.shows_handler("told", "what it would gain", is_told).await;
+            node.shows_handler("told", "the old component, and what the new one would gain", is_told).await;
             stop(node).await;
         }
         let node = site.start(&setup(&file("ok")));
