@@ -138,7 +138,10 @@ async fn a_secret_in_the_path_stands_where_the_grant_has_it() {
     }
     for path in ["/bot", "/{secret}", "/bot{secret}x", "/x/bot{secret}", "/bot{secret}/../{secret}"] {
         let said = scene.ask(&[("url", &url(path))]).await;
-        assert!(said[0].starts_with("error denied: ") && said[1].contains("HttpRequestDenied"), "{path}: {said:?}");
+        assert!(
+            said[0].starts_with("error denied: ") && said[1].contains("InternalError(Some(\"denied: "),
+            "{path}: {said:?}"
+        );
     }
     let said = scene.ask(&[("url", &url("/bot{secret}/{secret}"))]).await;
     assert!(said[0].starts_with("error invalid: ") && said[1].contains("invalid"), "{said:?}");

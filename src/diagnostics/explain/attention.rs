@@ -92,7 +92,12 @@ fn not_returned(status @ Status { node, state, unseen, .. }: &Status) -> Option<
 fn mismatch(handler: &str, MismatchStatus { node, differs, has_failed }: &MismatchStatus, status: &Status) -> Finding {
     if *has_failed {
         let text = format!("{node} does not run {handler}: its component has failed on another server");
-        return (text, format!("Run `picored handler rollback {handler}` on {node}, or install a version that works."));
+        return (
+            text,
+            format!(
+                "Install a version that works on {node}. If it kept one, `picored handler rollback {handler}` does that."
+            ),
+        );
     }
     let release = |member: &MemberStatus| member.release.clone().filter(|_| member.state == "alive");
     let own = status.members.iter().find(|member| member.name == *node).and_then(release);
@@ -195,7 +200,8 @@ fn of_handler(handler: &HandlerStatus, status: &Status) -> Vec<Finding> {
 }
 
 fn differs_from_config(HandlerStatus { name, source, pinned, lock, .. }: &HandlerStatus, node: &str) -> Finding {
-    let origin = pinned.as_ref().and_then(|pinned| pinned.reference.as_deref()).unwrap_or("an earlier component");
+    let origin = pinned.as_ref().and_then(|pinned| pinned.reference.as_deref()).filter(|origin| origin != source);
+    let origin = origin.unwrap_or("an earlier component");
     let text = format!("{name} runs {origin} on {node}, but the config names {source}");
     let remedy = match lock.rolled_back {
         Some(_) => "A newer component was rolled back. Change `source` to a version that works.",

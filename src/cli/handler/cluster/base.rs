@@ -100,6 +100,12 @@ impl Base {
         })
     }
 
+    /// Whether the newest order had this section and component, and was rolled back.
+    pub(super) fn has_failed(&self, goal: &Goal) -> bool {
+        let both = self.failed.as_ref().and_then(Goal::target).zip(goal.target());
+        both.is_some_and(|(failed, new)| (&failed.section, failed.digest) == (&new.section, new.digest))
+    }
+
     /// The sequence number for an order that is signed at `now_ms`.
     pub(super) fn next_sequence(&self, now_ms: u64) -> anyhow::Result<u64> {
         let next = self.sequence.saturating_add(1);
@@ -176,6 +182,7 @@ pub(super) mod tests {
         let own = TestKey::new();
         let signed = own.sign(&order(goal("2", ""), Some(goal("1", ""))));
         let base = base(&own, Some(signed), &serde_json::json!({ "is_rolled_back": true })).unwrap();
+        assert!(base.has_failed(&goal("2", "")) && !base.has_failed(&goal("2", "config = { url = \"fixed\" }")));
         assert_eq!((base.current, base.previous, base.failed), (goal("1", ""), None, Some(goal("2", ""))));
     }
 

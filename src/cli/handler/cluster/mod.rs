@@ -44,6 +44,9 @@ pub(super) struct ClusterArgs {
     /// Sign without asking
     #[arg(long, requires = "signed")]
     yes: bool,
+    /// With --yes, also roll out a version that has just failed and was rolled back
+    #[arg(long, requires = "yes")]
+    retry: bool,
     /// How long to follow the rollout at most
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "10m", requires = "signed")]
     timeout: Duration,
@@ -164,8 +167,9 @@ impl Session<'_> {
             (Some(previous), _) => previous,
             (None, Some(_)) => &self.base.current,
             (None, None) => bail!(
-                "the cluster keeps no earlier version of {name}: name one with `picored handler upgrade {name} \
-                 --cluster`, or return to each server's config with --to-config"
+                "the cluster keeps no earlier version of {name}: name one with `picored handler {} {name} --cluster`, \
+                 or return to each server's config with --to-config",
+                if self.base.current == Goal::Removed { "add" } else { "upgrade" }
             ),
         };
         self.carry_out(goal.clone(), None, None)
@@ -206,6 +210,13 @@ impl Session<'_> {
         if goal == base.current && !base.has_other_signer {
             return progress::unchanged(server, name, *json);
         }
+        if args.yes && !args.retry && base.has_failed(&goal) {
+            bail!(
+                "this version of {name} has failed with this section, and was rolled back: add --retry to try it again"
+            );
+        }
+        // An order that only gets another signature has nothing to go back to.
+        let fallback = fallback.filter(|fallback| *fallback != goal);
         if fallback.as_ref().and_then(Goal::target).is_some() {
             self.require_trusted_base()?;
         }

@@ -69,6 +69,9 @@ impl Review {
         if failed.is_some() && failed == target.and_then(|target| target.digest) {
             warnings.push("this component failed before, and was rolled back".into());
         }
+        if order.goal == Goal::Removed && base.current.target().is_some() {
+            warnings.push("the section is not kept, so `rollback` cannot restore it".into());
+        }
         if !base.is_trusted {
             warnings
                 .push("only the server says that the present section is as shown: read the unmarked lines too".into());
