@@ -136,6 +136,7 @@ fn status_json_has_everything() {
         "problems",
         "quorum",
         "receipts",
+        "rejected_orders",
         "renewed",
         "resident_bytes",
         "rollouts",
