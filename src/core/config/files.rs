@@ -90,7 +90,7 @@ impl Merger<'_> {
             let (first, span) = (existing.span(), value.span());
             match (existing.get_mut(), value.into_inner()) {
                 (DeValue::Table(earlier), DeValue::Table(table)) => {
-                    self.tables(earlier, table, &format!("{path}{name}."))
+                    self.tables(earlier, table, &format!("{path}{name}."));
                 }
                 (DeValue::Array(earlier), DeValue::Array(apps)) if path.is_empty() && name == "app" => {
                     self.apps(earlier, apps);

@@ -214,7 +214,7 @@ impl Node {
                 self.rollouts(now, |it, known, _| it.on_request(known, from, item, offset));
             }
             Message::Chunk(chunk) => {
-                self.rollouts(now, |it, known, _| it.on_chunk(known, now.at, from, &sender, chunk))
+                self.rollouts(now, |it, known, _| it.on_chunk(known, now.at, from, &sender, chunk));
             }
             Message::RunReport(report) => self.dispatcher.store_report(&self.known, now, sender, *report),
             Message::DescribeHandlers(tags) => self.local(now, |it, known| it.describe_handlers(known, from, &tags)),

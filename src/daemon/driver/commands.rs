@@ -49,7 +49,7 @@ impl Driver {
             HandlerCall::Run(Call { args, reply, .. }) => self.run_manually(&args, reply),
             HandlerCall::Record(Call { args, reply, .. }) => self.dry_run(&args.0, true, reply),
             HandlerCall::LastFailure(Call { args, reply, .. }) => {
-                self.handlers.runs.failures.export(args.handler, reply)
+                self.handlers.runs.failures.export(args.handler, reply);
             }
             HandlerCall::Upgrade(Call { args, body, reply }) => {
                 let consent = if args.no_downgrade { Consent::NoDowngrade } else { Consent::SameRights };
@@ -70,10 +70,10 @@ impl Driver {
     fn value_command(&mut self, call: ValueCall) {
         match call {
             ValueCall::SetValue(Call { args, reply, .. }) => {
-                self.write_value(&args.key, Some(args.value), args.signature.as_ref(), reply)
+                self.write_value(&args.key, Some(args.value), args.signature.as_ref(), reply);
             }
             ValueCall::UnsetValue(Call { args, reply, .. }) => {
-                self.write_value(&args.key, None, args.signature.as_ref(), reply)
+                self.write_value(&args.key, None, args.signature.as_ref(), reply);
             }
             ValueCall::PollResults(Call { args, reply, .. }) => {
                 let unknown = || Refusal::new(StatusCode::NOT_FOUND, format!("{} is not set", args.key));

@@ -31,7 +31,8 @@ pub(crate) fn generate() {
     languages.sort();
     let languages: String = languages.into_iter().map(|(_, code)| code + ",\n").collect();
     let code = format!(
-        "const LANGUAGES: &[Language] = &[\n{languages}];\nconst COMMON: Archive = {};\nconst WIT: Archive = {};\n",
+        "#[allow(clippy::needless_update, reason = \"a language may set every field\")]\n\
+         const LANGUAGES: &[Language] = &[\n{languages}];\nconst COMMON: Archive = {};\nconst WIT: Archive = {};\n",
         archive(&common),
         archive(&files(Path::new("wit"), "wit/", &["frozen"])),
     );

@@ -43,6 +43,7 @@ enum Queued {
 }
 
 /// The result of a task.
+#[expect(clippy::large_enum_variant, reason = "it is always boxed")]
 pub(super) enum Ended {
     Task(TaskEnd),
     Accepted(Result<(Digest, Terms), Refusal>, Reply<RolloutStatus>),

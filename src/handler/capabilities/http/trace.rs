@@ -110,7 +110,9 @@ mod tests {
         let (tracer, mut trace) = (Tracer::new(&Mode::Live), Trace::default());
         let (url, body) = ("u".repeat(8000), Bytes::from(vec![0; 1 << 20]));
         let request = Request { method: "PUT".into(), url, headers: Vec::new(), body };
-        (0..100).for_each(|_| drop(tracer.begin(&request)));
+        for _ in 0..100 {
+            tracer.begin(&request);
+        }
         tracer.report(&mut trace);
         let bodies = trace.requests.iter().filter(|request| request.body.is_some()).count();
         assert_eq!((trace.requests.len(), bodies, trace.is_truncated), (32, 2, true));
