@@ -46,7 +46,7 @@ class EventLoop(asyncio.BaseEventLoop):
                 future.set_result(completion.outcome)
 
     def _write_to_self(self) -> None:
-        """Wakes the loop from another thread, of which there is none."""
+        """Does nothing, because there is no other thread that could wake the loop."""
 
 
 def install() -> None:

@@ -30,7 +30,7 @@ impl OperatorAnswers {
             _ => "# Signed sections may use secrets and private addresses only for these requests.\n",
         };
         format!(
-            "\n# Whoever has the private key can change handlers on all servers with --cluster. The same on every server.\n\
+            "\n# The private key can change handlers on all servers with --cluster. The same on every server.\n\
              [operator]\nkeys = [{}]\n{id}{delegated}{}",
             quoted(&self.key),
             self.delegations

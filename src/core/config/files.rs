@@ -61,7 +61,7 @@ pub(super) fn file_at(files: &[ConfigFile], place: usize) -> Option<(usize, &Con
     with_offsets(files).take_while(|(offset, _)| *offset <= place).last()
 }
 
-/// Parses and merges `files`, of which the first is the main one.
+/// Parses and merges `files`. The first is the main config.
 pub(super) fn merged<'t>(files: &'t [ConfigFile], findings: &mut Findings) -> Result<Spanned<DeTable<'t>>, Reported> {
     let documents = with_offsets(files).map(|(offset, file)| Ok((offset, document_at(&file.text, offset, findings)?)));
     let mut documents = all(documents)?.into_iter();

@@ -33,7 +33,7 @@ const BLOCK_BYTES: usize = 64 << 10;
 const MAX_REQUESTS: u8 = 2;
 /// A connection is used for this long, which is well within its lifetime.
 const MAX_CONNECTION_AGE: Duration = Duration::from_secs(2);
-/// The pause after all members were asked in vain. It doubles with each round.
+/// The pause after no member could supply the item. It doubles with each round.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 /// After this many rounds, about 15 seconds, a file counts as unavailable.
