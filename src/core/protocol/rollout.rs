@@ -1,6 +1,6 @@
 //! What nodes tell each other about signed orders, and the chunks in which reports and files travel.
 //!
-//! A node state has only the digest of its node's [`Report`]. Reports, orders and components are all fetched by digest,
+//! A node state has only the digest of its node's report. Reports, orders and components are all fetched by digest,
 //! so no sender has to be trusted for their content. Only the [`Phase`] of an order is taken on trust.
 
 use serde::{Deserialize, Serialize};
