@@ -450,8 +450,11 @@ mod tests {
         assert_eq!(numbers(&locked), [3, 2, 0]);
         locked.go_back(false);
         assert_eq!(numbers(&locked), [2, 0, 0]);
-        locked.go_back(false);
-        assert!(locked.is_empty());
+        locked.go_back(true);
+        let rolled_back = Some(RolledBack { sha256: plain(2).sha256, has_failed: true });
+        assert_eq!(locked, Locked { rolled_back, ..Locked::default() });
+        assert!(locked.offer(plain(2), Consent::SameRights, None));
+        assert_eq!(locked.rolled_back, None, "it was installed again");
     }
 
     #[test]
