@@ -86,12 +86,13 @@ fn any_standing(rng: &mut StdRng) -> Standing {
 }
 
 fn any_record(rng: &mut StdRng) -> Report {
+    let values = maybe(rng, |rng| Summary { digest: any_number(rng), counter: any_number(rng) });
     let record = NodeState {
         release: Release::OWN,
         tags: Default::default(),
-        values: maybe(rng, |rng| Summary { digest: any_number(rng), counter: any_number(rng) }),
+        values,
         keys: None,
-        rollouts: maybe(rng, any_number),
+        rollouts: values.map(|values| values.digest),
         is_stopping: false,
         reasons: Default::default(),
         later: Later::default(),
