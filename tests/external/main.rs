@@ -37,7 +37,6 @@ mod ports;
 mod powerdns;
 #[path = "../handlers/powerdns_suite.rs"]
 mod powerdns_suite;
-#[allow(dead_code)]
 #[path = "../script_engine/mod.rs"]
 mod script_engine;
 #[allow(dead_code)]
