@@ -11,6 +11,7 @@ mod bare;
 mod machine;
 mod measure;
 mod network;
+mod oracle;
 mod program;
 mod provider;
 mod report;
@@ -20,6 +21,7 @@ mod template;
 mod trace;
 
 pub use network::{Conditions, CutId, Network, Packets};
+pub use oracle::{CAUSE_WINDOW, Cause, Removals};
 pub use program::System;
 pub use provider::{MAX_WRITE_DELAY, Mood, RUN_TIMEOUT};
 pub use report::Report;

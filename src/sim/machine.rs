@@ -1,6 +1,5 @@
 //! One machine of a simulation: what runs on it, and what is true about it, whatever the nodes report.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -58,11 +57,7 @@ pub(crate) enum Arrival {
         answer: Answer,
     },
     /// The provider carries out what a run requested, even though that run has ended.
-    Late {
-        asked: Asked,
-        /// When the run started.
-        began: Instant,
-    },
+    Late(Asked),
 }
 
 pub(crate) struct Machine {
@@ -95,15 +90,14 @@ pub(crate) struct Machine {
     pub(crate) app_answers: bool,
     /// Whether its applications are out of reach for all others.
     pub(crate) is_hidden: bool,
-    /// When an observer last found that its applications do not answer.
-    pub(crate) seen_failing: Option<Instant>,
-    /// Until when its removal is no mistake, as it has no datagrams.
-    pub(crate) excused_until: Instant,
     /// Whether its last verdict on its own applications was `down`, even if that was before a restart.
     pub(crate) calls_app_down: bool,
+    /// Whether it was stopped, told to leave or forgotten, and has not been started since.
     pub(crate) leaves: bool,
-    /// The nodes that have met it since it left, if it did. For all others it does not count for a majority.
-    pub(crate) met_by: Option<BTreeSet<usize>>,
+    /// When it was last started after that.
+    pub(crate) returned: Option<Instant>,
+    /// Until when it counts for the size of the cluster, even if it is down.
+    pub(crate) counts_until: Instant,
     /// Since when it has been up, or down.
     pub(crate) since: Instant,
     /// When it last came up.
@@ -135,11 +129,10 @@ impl Machine {
             held: None,
             app_answers: true,
             is_hidden: false,
-            seen_failing: None,
-            excused_until: Instant::default(),
             calls_app_down: false,
             leaves: false,
-            met_by: None,
+            returned: None,
+            counts_until: Instant::default(),
             since: Instant::default(),
             came_up: Instant::default(),
             away: Duration::ZERO,
@@ -156,11 +149,6 @@ impl Machine {
     /// Whether a program runs on it, even if it stands still.
     pub(crate) fn runs(&self) -> bool {
         self.program.is_some()
-    }
-
-    /// Whether a program runs on it, or did until so recently that no node has to know yet.
-    pub(crate) fn ran(&self, now: Instant) -> bool {
-        self.runs() || now.since(self.since) <= UNNOTICED
     }
 
     /// Whether a program runs on it and does not stand still.

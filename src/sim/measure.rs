@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
 
-use picored_core::node::Invocation;
 use picored_core::protocol::node_state::AppState;
 use picored_core::types::event::{Event, EventKind};
 use picored_core::types::name::{AppName, NodeName};
@@ -12,18 +11,10 @@ use picored_core::types::time::Instant;
 
 use crate::machine::Machine;
 use crate::network::{GRACE, Network, UNNOTICED};
-use crate::provider::{Asked, Sets};
+use crate::oracle::Removals;
+use crate::provider::Sets;
 use crate::report::Report;
 use crate::trace::What;
-
-/// A verdict on an application reaches all connected nodes within this time, which is some rounds of gossip.
-const GOSSIP_DELAY: Duration = Duration::from_secs(1);
-
-/// A healthy application is known to be up this long after the start of its node, at the latest.
-const FIRST_CHECK: Duration = Duration::from_secs(5);
-
-/// An observer has had two good checks this long after its last failed one.
-const SEEN_AGAIN: Duration = Duration::from_secs(10);
 
 /// A member that has been away for this long is known to be down wherever there is a majority.
 const KNOWN_DEAD: Duration = Duration::from_secs(60);
@@ -65,20 +56,15 @@ pub(crate) struct Measures {
     app_changes: Vec<Duration>,
     unknown_app_changes: u64,
     /// The members in each application's DNS record at the provider.
-    node_states: Sets,
-    /// Members that a late write has put back, after its run was given up and others had written.
-    put_back: Sets,
+    records: Sets,
     /// Members that were removed by a write that its own run does not know of. The next run may put them back.
     gone_unknown: Sets,
-    /// When a run that was not given up last wrote.
-    written: BTreeMap<AppName, Instant>,
     /// Since when a member that is down has been in the DNS record of an application.
     dead: BTreeMap<(AppName, usize), Instant>,
     dead_published: Duration,
     empty_records: u64,
     dead_restored: u64,
     double_outcomes: u64,
-    wrong_removals: u64,
     runs: u64,
     writes: u64,
 }
@@ -107,39 +93,6 @@ impl Truth<'_> {
             && !is_unheard
             && !machine.was_away(self.now, until_heard)
             && !self.network.excuses(self.now, observer, subject)
-    }
-
-    /// Whether more than half of the machines had a reason to call `subject` down. Then a runner carries out their
-    /// decision, even if it has heard `subject` all the time, or is `subject`.
-    fn was_lost_to_most(&self, subject: usize) -> bool {
-        let lost_to = (0..self.machines.len()).filter(|observer| !self.is_false(*observer, subject));
-        lost_to.count() * 2 > self.machines.len()
-    }
-
-    /// Whether `machine` and more than half of the cluster reach each other, directly or through others. Each direction
-    /// may take its own way, as a way can be open in one direction only. A way that was lost a moment ago still counts,
-    /// as no node can know better.
-    fn has_majority(&self, machine: usize) -> bool {
-        let told = self.spread(machine, |a, b| self.network.reached(self.now, a, b));
-        let heard = self.spread(machine, |a, b| self.network.reached(self.now, b, a));
-        let met: BTreeSet<_> = told.intersection(&heard).copied().collect();
-        let is_met = |machine: &Machine| machine.met_by.as_ref().is_none_or(|by| !by.is_disjoint(&met));
-        met.len() * 2 > self.machines.iter().filter(|machine| !machine.leaves && is_met(machine)).count()
-    }
-
-    /// All running machines that can be reached step by step from `machine`, including itself.
-    fn spread(&self, machine: usize, meets: impl Fn(usize, usize) -> bool) -> BTreeSet<usize> {
-        let runs = |other: &usize| *other != machine && self.machines[*other].ran(self.now);
-        let mut missing: Vec<usize> = (0..self.machines.len()).filter(runs).collect();
-        let mut found = vec![machine];
-        let mut next = 0;
-        while let Some(&at) = found.get(next) {
-            let (met, rest) = missing.into_iter().partition(|other| meets(at, *other));
-            missing = rest;
-            found.extend::<Vec<_>>(met);
-            next += 1;
-        }
-        found.into_iter().collect()
     }
 }
 
@@ -280,63 +233,19 @@ impl Measures {
         }
     }
 
-    /// Takes the start of a handler's run. Returns the mistake, if it is one.
-    pub(crate) fn on_run(&mut self, truth: &Truth<'_>, runner: usize, run: &Invocation) -> Option<What> {
+    pub(crate) fn on_run(&mut self) {
         self.runs += 1;
-        let mut wrong = Vec::new();
-        let has_majority = truth.has_majority(runner);
-        let asked = Asked::new(run);
-        for app in asked.wanted.keys() {
-            let record = self.node_states.get(app);
-            let is_removed = |machine: &Machine| {
-                let is_put_back = self.put_back.get(app).is_some_and(|set| set.contains(&machine.name));
-                let is_there = record.is_some_and(|record| record.contains(&machine.name));
-                is_there && asked.removes(app, &machine.name) && !is_put_back
-            };
-            // Dead or alive: the others may see a node that the minority does not see.
-            let gone = truth.machines.iter().filter(|it| is_removed(it) && !it.leaves);
-            wrong.extend(gone.filter(|_| !has_majority).map(|it| format!("{app} on {}, by a minority", it.name)));
-            let missing = truth.machines.iter().enumerate().filter(|(subject, machine)| {
-                // If nobody could carry out a node's leave, it is removed when it is back, until its first successful
-                // check.
-                let is_new = machine.met_by.is_some() && truth.now.since(machine.since) < FIRST_CHECK;
-                let is_there = machine.is_reached() && !machine.calls_app_down && !is_new;
-                let verdict = self.changes.get(&(*subject, app.clone()));
-                let is_news = verdict.is_some_and(|it| truth.now.since(it.news.since) < GOSSIP_DELAY);
-                let was_failing = machine.seen_failing.is_some_and(|seen| truth.now.since(seen) < SEEN_AGAIN);
-                is_there && !is_news && !was_failing && truth.now >= machine.excused_until && is_removed(machine)
-            });
-            let missing =
-                missing.filter(|(subject, _)| truth.is_false(runner, *subject) && !truth.was_lost_to_most(*subject));
-            wrong.extend(missing.map(|(_, machine)| format!("{app} on {}", machine.name)));
-        }
-        self.wrong_removals += u64::from(!wrong.is_empty());
-        (!wrong.is_empty()).then(|| What::Wrong(format!("removes what is up: {}", wrong.join(", "))))
     }
 
     /// Takes a change of the provider's DNS records to these sets. `is_whole` tells whether everything requested was
-    /// done. If the run was given up before, `late` is when it started. Returns the mistake, if it is one.
-    pub(crate) fn on_written(
-        &mut self,
-        truth: &Truth<'_>,
-        sets: Sets,
-        is_whole: bool,
-        late: Option<Instant>,
-    ) -> Option<What> {
+    /// done, and `is_late` whether the run was given up before. Returns the mistake, if it is one.
+    pub(crate) fn on_written(&mut self, truth: &Truth<'_>, sets: Sets, is_whole: bool, is_late: bool) -> Option<What> {
         let mut mistake = None;
         for (app, members) in sets {
-            let before = self.node_states.get(&app).cloned().unwrap_or_default();
-            let is_outdated = late.is_some_and(|began| self.written.get(&app).is_some_and(|written| *written > began));
-            let put_back = self.put_back.entry(app.clone()).or_default();
-            // A run that ended halfway may have left them there.
-            put_back.retain(|member| members.contains(member) && (is_outdated || !is_whole));
-            put_back.extend(members.difference(&before).filter(|_| is_outdated).cloned());
-            if late.is_none() {
-                self.written.insert(app.clone(), truth.now);
-            }
-            let is_settled = is_whole && late.is_none();
+            let before = self.records.get(&app).cloned().unwrap_or_default();
+            let is_settled = is_whole && !is_late;
             let gone_unknown = self.gone_unknown.entry(app.clone()).or_default();
-            if self.node_states.get(&app) == Some(&members) {
+            if self.records.get(&app) == Some(&members) {
                 if is_settled {
                     gone_unknown.clear();
                 }
@@ -350,7 +259,7 @@ impl Measures {
             let is_dead = |it: &&Machine| !it.is_there() && truth.now.since(it.since) > KNOWN_DEAD;
             let is_known = |name: &NodeName| !before.contains(name) && !gone_unknown.contains(name);
             let is_new = |it: &&Machine| members.contains(&it.name) && is_known(&it.name);
-            if late.is_none()
+            if !is_late
                 && !before.is_empty()
                 && let Some(machine) = truth.machines.iter().filter(is_dead).find(is_new)
             {
@@ -362,7 +271,7 @@ impl Measures {
             } else {
                 gone_unknown.extend(before.difference(&members).cloned());
             }
-            self.node_states.insert(app.clone(), members);
+            self.records.insert(app.clone(), members);
         }
         self.record_dead(truth);
         mistake
@@ -372,7 +281,7 @@ impl Measures {
     pub(crate) fn record_dead(&mut self, truth: &Truth<'_>) {
         let now = truth.now;
         let mut before = std::mem::take(&mut self.dead);
-        for (app, members) in &self.node_states {
+        for (app, members) in &self.records {
             let gone = truth.machines.iter().enumerate().filter(|(_, it)| !it.is_up() && members.contains(&it.name));
             for (machine, _) in gone {
                 let key = (app.clone(), machine);
@@ -389,9 +298,9 @@ impl Measures {
         self.double_outcomes += 1;
     }
 
-    /// The members in the DNS record of an application.
-    pub(crate) fn record(&self, app: &AppName) -> Option<&BTreeSet<NodeName>> {
-        self.node_states.get(app)
+    /// The members in the DNS record of each application.
+    pub(crate) const fn records(&self) -> &Sets {
+        &self.records
     }
 
     /// Whether every crash is known to all that must hear of it.
@@ -409,7 +318,7 @@ impl Measures {
         self.changes.values().all(|change| change.news.waiting.is_empty())
     }
 
-    pub(crate) fn report(&self, seed: u64, truth: &Truth<'_>) -> Report {
+    pub(crate) fn report(&self, seed: u64, truth: &Truth<'_>, removals: Removals) -> Report {
         let sorted = |figures: &[Duration]| {
             let mut sorted = figures.to_vec();
             sorted.sort_unstable();
@@ -433,7 +342,7 @@ impl Measures {
             unhealed: self.unhealed + u64::from(last == Some(None)),
             app_changes: sorted(&self.app_changes),
             unknown_app_changes: self.unknown_app_changes + undelivered,
-            wrong_removals: self.wrong_removals,
+            removals,
             empty_records: self.empty_records,
             dead_restored: self.dead_restored,
             double_outcomes: self.double_outcomes,

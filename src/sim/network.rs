@@ -16,7 +16,7 @@ pub(crate) const TOLERATED_OUTAGE: Duration = Duration::from_secs(3);
 /// After a longer one has ended, its effects are excused for this time. By then everything must have healed.
 pub(crate) const GRACE: Duration = Duration::from_secs(60);
 
-/// How long a silent member still counts for a majority: the shortest suspicion, and half a second for the network.
+/// How long a silent member may go unnoticed: the shortest suspicion, and half a second for the network.
 pub(crate) const UNNOTICED: Duration = Duration::from_secs(4);
 
 /// What the network does to every datagram.
@@ -76,7 +76,8 @@ pub(crate) enum Kind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CutId(u64);
 
-struct Cut {
+#[derive(Clone)]
+pub(crate) struct Cut {
     id: CutId,
     from: Vec<bool>,
     to: Vec<bool>,
@@ -85,7 +86,7 @@ struct Cut {
 }
 
 impl Cut {
-    fn blocks(&self, from: usize, to: usize) -> bool {
+    pub(crate) fn blocks(&self, from: usize, to: usize) -> bool {
         let has = |side: &[bool], machine: usize| side.get(machine).copied().unwrap_or(false);
         has(&self.from, from) && has(&self.to, to)
     }
@@ -166,10 +167,9 @@ impl Network {
         from == to || !self.cuts.iter().any(|cut| cut.blocks(from, to))
     }
 
-    /// Whether datagrams get through, or did until so recently that no node has to know yet.
-    pub(crate) fn reached(&self, now: Instant, from: usize, to: usize) -> bool {
-        let is_known = |cut: &Cut| now.since(cut.began) > UNNOTICED;
-        from == to || !self.cuts.iter().any(|cut| cut.blocks(from, to) && is_known(cut))
+    /// The cuts that have not been mended.
+    pub(crate) fn cuts(&self) -> &[Cut] {
+        &self.cuts
     }
 
     /// Lets nothing through from one side to the other, until it is mended.
@@ -243,7 +243,6 @@ mod tests {
         let mut network = Network::default();
         let cut = network.cut(at(0), [0, 1], [2]);
         assert!(!network.reaches(0, 2) && network.reaches(2, 0) && network.reaches(0, 1));
-        assert!(network.reached(at(2500), 0, 2) && !network.reached(at(4500), 0, 2));
         assert!(!network.excuses(at(2500), 2, 0), "a cluster has to tolerate that");
         assert!(network.excuses(at(3500), 2, 0) && !network.excuses(at(3500), 0, 1));
         network.mend(at(4000), &[cut]);

@@ -43,12 +43,21 @@ pub(crate) type Sets = BTreeMap<AppName, BTreeSet<NodeName>>;
 pub(crate) struct Answer {
     /// How long the run takes.
     pub(crate) takes: Duration,
-    pub(crate) end: RunEnd,
+    /// How the run ends, unless it succeeds.
+    pub(crate) failure: Option<RunEnd>,
     /// How long after the run's start everything is written even though the run has ended. `None` if it is written in
     /// time, or not at all.
     pub(crate) late: Option<Duration>,
     /// The share of removals that is carried out. Additions are written first.
     pub(crate) share: f64,
+}
+
+impl Answer {
+    /// No answer before the run's timeout. The write takes effect this long after the run's start.
+    pub(crate) fn late(after: Duration) -> Self {
+        let failure = Some(RunEnd::Stopped(StopReason::Timeout, "no answer".into()));
+        Self { takes: RUN_TIMEOUT, failure, late: Some(after), share: 0.0 }
+    }
 }
 
 /// The changes that a run requests.
@@ -79,22 +88,20 @@ impl Asked {
 
 /// Decides how the provider treats the next run, with one of `moods` or none.
 pub(crate) fn answer(moods: &[Mood], rng: &mut impl RngExt, prompt: Duration) -> Answer {
-    let done = RunEnd::Done { changed: true, text: String::new(), attributes: Vec::new() };
-    let good = Answer { takes: prompt, end: done, late: None, share: 1.0 };
+    let good = Answer { takes: prompt, failure: None, late: None, share: 1.0 };
     // In half of its answers it has no mood.
     let Some(mood) = moods.choose(rng).filter(|_| rng.random_bool(0.5)) else { return good };
     let some_time = Duration::from_millis(rng.random_range(20..9500));
+    let error = |status: &str, share| Answer {
+        takes: some_time,
+        failure: Some(RunEnd::Retry(status.into())),
+        late: None,
+        share,
+    };
     match mood {
         Mood::Slow => Answer { takes: some_time, ..good },
-        Mood::Failing => Answer { takes: some_time, end: RunEnd::Retry("503".into()), share: 0.0, ..good },
-        Mood::Late => Answer {
-            takes: RUN_TIMEOUT,
-            end: RunEnd::Stopped(StopReason::Timeout, "no answer".into()),
-            late: Some(RUN_TIMEOUT + MAX_WRITE_DELAY.mul_f64(rng.random())),
-            share: 0.0,
-        },
-        Mood::Partial => {
-            Answer { takes: some_time, end: RunEnd::Retry("502".into()), late: None, share: rng.random_range(0.0..1.0) }
-        }
+        Mood::Failing => error("503", 0.0),
+        Mood::Late => Answer::late(RUN_TIMEOUT + MAX_WRITE_DELAY.mul_f64(rng.random())),
+        Mood::Partial => error("502", rng.random_range(0.0..1.0)),
     }
 }

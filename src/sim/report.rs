@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::network::Packets;
+use crate::oracle::Removals;
 
 /// The figures of one simulation.
 #[derive(Clone, Debug, PartialEq)]
@@ -33,11 +34,8 @@ pub struct Report {
     pub app_changes: Vec<Duration>,
     /// How many changes were not known to all when the next one came, or at the end.
     pub unknown_app_changes: u64,
-    /// How often a run of a handler wrongly saw a published set without a healthy node.
-    ///
-    /// An absence is not wrong if the runner reaches more than half of the cluster, and a cut or crash explains it.
-    /// That one must have lasted for more than three seconds, and ended less than a minute ago or not at all.
-    pub wrong_removals: u64,
+    /// How many servers were removed from DNS records, and why.
+    pub removals: Removals,
     /// How often the DNS record of an application became empty.
     pub empty_records: u64,
     /// How often a DNS record got back a machine that had been down for more than a minute.
@@ -58,6 +56,11 @@ impl Report {
     /// How often a node called another one down that was up.
     pub fn false_downs(&self) -> u64 {
         self.false_downs_of.values().sum()
+    }
+
+    /// How many removals had no cause, or came from a node without a majority.
+    pub const fn wrong_removals(&self) -> u64 {
+        self.removals.wrong + self.removals.by_minority
     }
 
     /// How many bytes of UDP payload a node sent per second.

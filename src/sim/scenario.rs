@@ -178,12 +178,8 @@ impl Scenario {
             (FaultKind::Pause(machine), false) => simulation.resume(*machine),
             (FaultKind::Apps(machine), begins) if *machine < simulation.len() => simulation.set_apps(*machine, !begins),
             (FaultKind::Apps(_), _) => {}
-            (FaultKind::Slow(machine, by), true) => {
-                simulation.network.slow.insert(*machine, *by);
-            }
-            (FaultKind::Slow(machine, _), false) => {
-                simulation.network.slow.remove(machine);
-            }
+            (FaultKind::Slow(machine, by), true) => simulation.set_slow(*machine, *by),
+            (FaultKind::Slow(machine, _), false) => simulation.set_slow(*machine, Duration::ZERO),
             (FaultKind::Partition(sizes), true) => {
                 let mut first = 0;
                 let groups: Vec<Vec<usize>> = sizes

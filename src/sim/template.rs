@@ -94,7 +94,7 @@ impl Template {
             watch: false,
             reconcile_every: Duration::from_secs(300),
             timeout: RUN_TIMEOUT,
-            config: BTreeMap::new(),
+            config: BTreeMap::from([("record".into(), "www.example.org".into())]),
             http: Vec::new(),
             tags: Vec::new(),
             values: Vec::new(),
@@ -133,6 +133,11 @@ impl Template {
             handlers: config.handlers.clone(),
             ..Self::website()
         }
+    }
+
+    /// Whether one of two servers may act alone. The witness always answers here.
+    pub(crate) fn trusts_survivor(&self) -> bool {
+        self.two_node == TwoNode::TrustSurvivor || self.witness.is_some()
     }
 
     pub(crate) fn apps_of(&self, machine: usize) -> Vec<App> {

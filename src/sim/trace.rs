@@ -4,11 +4,11 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
 
-use picored_core::node::{Invocation, Notice};
-use picored_core::types::name::AppName;
-use picored_core::types::snapshot::EndpointSet;
+use picored_core::node::Notice;
+use picored_core::types::name::NodeName;
 use picored_core::types::time::Instant;
 
+use crate::provider::Sets;
 use crate::template::node_name;
 
 /// How many lines are kept.
@@ -36,6 +36,8 @@ pub enum What {
     Notice(Box<Notice>),
     /// A run of a handler started. The text has the members in the published set, by application.
     Run(String),
+    /// The provider changed a DNS record. The text has its members, by application.
+    Written(String),
     /// Something was reported or done that is wrong.
     Wrong(String),
 }
@@ -47,6 +49,7 @@ impl fmt::Display for Line {
         match &self.what {
             What::Fault(text) => write!(f, "-- {text}"),
             What::Run(text) => write!(f, "runs a handler: {text}"),
+            What::Written(text) => write!(f, "=> DNS has {text}"),
             What::Wrong(text) => write!(f, "!! {text}"),
             What::Notice(notice) => match &**notice {
                 Notice::Event(event) => f.write_str(&event.id),
@@ -106,11 +109,8 @@ impl Trace {
     }
 }
 
-/// The published set that a run sees, as one line.
-pub(crate) fn wanted(run: &Invocation) -> String {
-    let set = |(app, set): (&AppName, &EndpointSet)| {
-        let members: BTreeSet<_> = set.endpoints.iter().map(|endpoint| endpoint.member.as_str()).collect();
-        format!("{app} on {}", members.into_iter().collect::<Vec<_>>().join(" "))
-    };
-    run.snapshot.apps.iter().map(set).collect::<Vec<_>>().join("; ")
+/// The members of each application, as one line.
+pub(crate) fn listed(sets: &Sets) -> String {
+    let names = |members: &BTreeSet<NodeName>| members.iter().map(NodeName::as_str).collect::<Vec<_>>().join(" ");
+    sets.iter().map(|(app, members)| format!("{app} on {}", names(members))).collect::<Vec<_>>().join("; ")
 }

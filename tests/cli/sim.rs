@@ -29,7 +29,8 @@ fn one_seed_is_one_history_on_the_users_own_config() {
     assert!(number("heal_max_s") > 0.0 && number("heal_max_s") < 60.0, "{first}");
     assert!(number("bytes_per_node_s") > 10.0 && number("packets_dropped") > 100.0, "{first}");
     assert_eq!((number("undetected"), number("unhealed")), (0.0, 0.0));
-    let _ = number("wrong_removals");
+    assert_eq!((number("wrong_removals"), number("excused_removals")), (0.0, number("judged_removals")), "{first}");
+    assert!(first["removal_causes"]["unreachable"].as_u64().unwrap() > 0, "{first}");
 }
 
 #[test]

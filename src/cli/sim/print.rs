@@ -1,9 +1,10 @@
 //! The output of `picored sim`: the figures for people, with the command that repeats them, and for programs.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use picored_core::config::Spoken;
-use picored_sim::{Report, Simulation, System};
+use picored_sim::{Cause, Report, Simulation, System};
 use serde_json::{Value, json};
 
 fn seconds(duration: Option<Duration>) -> Value {
@@ -13,6 +14,8 @@ fn seconds(duration: Option<Duration>) -> Value {
 pub(super) fn as_json(system: System, length: Duration, report: &Report) -> Value {
     // Without handler runs there are no DNS records.
     let ran = report.runs > 0;
+    let count = |cause: Cause| report.removals.causes.get(&cause).copied().unwrap_or_default();
+    let causes: BTreeMap<_, _> = Cause::ALL.into_iter().map(|cause| (cause.as_str(), count(cause))).collect();
     json!({
         "false_downs": report.false_downs(),
         "detect_p50_s": seconds(Report::quantile(&report.detections, 0.5)),
@@ -20,7 +23,10 @@ pub(super) fn as_json(system: System, length: Duration, report: &Report) -> Valu
         "undetected": report.undetected,
         "heal_max_s": seconds(report.heals.last().copied()),
         "unhealed": report.unhealed,
-        "wrong_removals": ran.then_some(report.wrong_removals),
+        "wrong_removals": ran.then_some(report.wrong_removals()),
+        "judged_removals": ran.then_some(report.removals.judged),
+        "excused_removals": ran.then_some(report.removals.excused()),
+        "removal_causes": ran.then_some(causes),
         "empty_records": ran.then_some(report.empty_records),
         "writes": ran.then_some(report.writes),
         "dead_published_max_s": seconds(ran.then_some(report.dead_published)),
@@ -45,10 +51,13 @@ pub(super) fn as_text(system: System, length: Duration, loss: f64, report: &Repo
         format!("joined again      {} live nodes", report.renewals),
     ];
     if report.runs > 0 {
+        let causes = report.removals.causes.iter().map(|(cause, count)| format!(", {count} {}", cause.as_str()));
         let records = [
+            format!("removals          {} in all{}", report.removals.judged, causes.collect::<String>()),
             format!(
                 "wrong removals    {} healthy servers removed from DNS, in {} handler runs",
-                report.wrong_removals, report.runs
+                report.wrong_removals(),
+                report.runs
             ),
             format!(
                 "DNS records       changed {} times; a dead server stayed in one for at most {:.1} s",

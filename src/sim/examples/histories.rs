@@ -139,7 +139,7 @@ fn main() {
         let (report, mut hasher) = (simulation.report(), DefaultHasher::new());
         let trace: Vec<_> = simulation.lines().map(ToString::to_string).collect();
         (&trace, report.packets.bytes).hash(&mut hasher);
-        let (end, wrong) = (simulation.elapsed().as_secs_f64(), report.wrong_removals + report.dead_restored);
+        let (end, wrong) = (simulation.elapsed().as_secs_f64(), report.wrong_removals() + report.dead_restored);
         println!("end {end} {seed} {wrong} {:x}", hasher.finish());
         if first == last {
             println!("{}", trace.join("\n"));

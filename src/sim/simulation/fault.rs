@@ -2,7 +2,6 @@
 //!
 //! Each fault is noted in the trace, and the measures learn what is true from then on.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -14,9 +13,12 @@ use rand::RngExt;
 use super::Simulation;
 use crate::machine::Machine;
 use crate::measure::Truth;
-use crate::network::{CutId, GRACE};
+use crate::network::CutId;
 use crate::program::Program;
 use crate::template::address;
+
+/// A leader may drop a voter that has been stopped for this long.
+const STOPPED_VOTER_STAYS: Duration = Duration::from_secs(3600);
 
 impl Simulation {
     /// Adds a machine and starts a program on it. Returns its number, which is 0 for the first one.
@@ -93,6 +95,9 @@ impl Simulation {
         (state.durable_generation, state.address) = (settings.boot, settings.advertise);
         state.turn(at, true);
         state.life += 1;
+        if state.leaves {
+            state.returned = Some(at);
+        }
         (state.held, state.leaves, state.restart_note) = (None, false, None);
         state.program = Some(Program::start(self.system, now, settings, self.size));
         #[cfg(feature = "controls")]
@@ -103,7 +108,7 @@ impl Simulation {
             }
         }
         self.measures.on_start(at, machine);
-        self.record_dead();
+        self.record_change();
         self.after(machine);
         for handler in handlers {
             let version = Digest::new([1; 32]);
@@ -144,12 +149,14 @@ impl Simulation {
         self.end_streams(machine);
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
         self.measures.on_gone(&truth, machine, crashed);
-        self.record_dead();
+        self.record_change();
     }
 
-    fn record_dead(&mut self) {
+    /// Tells the measures and the oracle that a machine or the network has changed.
+    pub(super) fn record_change(&mut self) {
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
         self.measures.record_dead(&truth);
+        self.oracle.on_change(&truth);
     }
 
     /// Gives a machine an empty disk, so that its program knows nobody. Only the highest generation is kept, as the
@@ -170,7 +177,7 @@ impl Simulation {
             self.rewake(machine);
             let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
             self.measures.on_gone(&truth, machine, false);
-            self.record_dead();
+            self.record_change();
         }
     }
 
@@ -179,7 +186,7 @@ impl Simulation {
         self.fault(Some(machine), "goes on");
         let Some(held) = self.machines[machine].held.take() else { return };
         self.machines[machine].turn(self.now, true);
-        self.record_dead();
+        self.record_change();
         let timers_first = self.rng.random_bool(0.5);
         if timers_first {
             self.call(machine);
@@ -190,11 +197,26 @@ impl Simulation {
         self.rewake(machine);
     }
 
-    /// Tells the node to leave, as an operator would.
+    /// `systemctl stop`: the node takes its addresses out of DNS and ends. It keeps its vote, unless it is one of two.
+    pub fn stop(&mut self, machine: usize) {
+        self.fault(Some(machine), "is stopped");
+        let size = (0..self.len()).filter(|other| self.is_member(*other)).count();
+        self.depart(machine, if size > 2 { STOPPED_VOTER_STAYS } else { Duration::ZERO });
+        self.tell(machine, Input::Leave); // STOP
+    }
+
+    /// `picored leave --now`: the node leaves the cluster for good.
     pub fn leave(&mut self, machine: usize) {
         self.fault(Some(machine), "is told to leave");
-        (self.machines[machine].leaves, self.machines[machine].met_by) = (true, Some(BTreeSet::new()));
+        self.depart(machine, Duration::ZERO);
         self.tell(machine, Input::Leave);
+    }
+
+    /// Records an operator's order to take a machine out, after which it still counts for this time.
+    fn depart(&mut self, machine: usize, counts_for: Duration) {
+        let state = &mut self.machines[machine];
+        (state.leaves, state.counts_until) = (true, state.counts_until.min(self.now + counts_for));
+        self.record_change();
     }
 
     /// Types `picored forget` on a machine, for another one that is gone for good.
@@ -206,7 +228,7 @@ impl Simulation {
         self.fault(Some(machine), format!("is told to forget {name}"));
         let Some(node) = self.machines[machine].program.as_mut().and_then(Program::node_mut) else { return Ok(()) };
         node.forget(now, &name)?;
-        self.machines[gone].leaves = true;
+        self.depart(gone, Duration::ZERO);
         self.after(machine);
         Ok(())
     }
@@ -233,16 +255,13 @@ impl Simulation {
     pub fn set_slow(&mut self, machine: usize, by: Duration) {
         self.fault(Some(machine), format!("its datagrams take {by:?} longer each way"));
         self.network.slow.insert(machine, by);
+        self.record_change();
     }
 
-    /// Lets only TCP through to this machine and from it, or lets datagrams through everywhere again. One question
-    /// then decides about a suspicion, and any further fault may delay the answer. So its removal is no mistake.
+    /// Lets only TCP through to this machine and from it, or lets datagrams through everywhere again.
     pub fn bar_datagrams(&mut self, machine: Option<usize>) {
         self.fault(machine, if machine.is_some() { "gets no datagrams" } else { "all machines get datagrams" });
-        for barred in std::mem::replace(&mut self.network.no_datagrams, machine.into_iter().collect()) {
-            self.machines[barred].excused_until = self.now + GRACE;
-        }
-        machine.into_iter().for_each(|machine| self.machines[machine].excused_until = self.now + Duration::MAX);
+        self.network.no_datagrams = machine.into_iter().collect();
     }
 
     /// Gives a machine another address. A running program keeps the old one until it is restarted.
@@ -271,7 +290,9 @@ impl Simulation {
         let now = self.now;
         let others = |group: &Vec<usize>| groups.iter().filter(|other| *other != group).flatten().copied().collect();
         let sides: Vec<(Vec<usize>, Vec<usize>)> = groups.iter().map(|group| (group.clone(), others(group))).collect();
-        sides.into_iter().map(|(from, to)| self.network.cut(now, from, to)).collect()
+        let cuts = sides.into_iter().map(|(from, to)| self.network.cut(now, from, to)).collect();
+        self.record_change();
+        cuts
     }
 
     /// Cuts one machine off from all others.
@@ -283,7 +304,9 @@ impl Simulation {
     /// Lets nothing through from one machine to another. The way back stays open.
     pub fn cut_one_way(&mut self, from: usize, to: usize) -> CutId {
         self.fault(None, format!("nothing gets from {from} to {to}"));
-        self.network.cut(self.now, [from], [to])
+        let cut = self.network.cut(self.now, [from], [to]);
+        self.record_change();
+        cut
     }
 
     /// Ends cuts.
@@ -292,6 +315,7 @@ impl Simulation {
         self.network.mend(self.now, cuts);
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
         self.measures.on_mended(&truth);
+        self.record_change();
     }
 
     /// Gives a node a datagram that no machine has sent.

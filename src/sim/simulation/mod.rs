@@ -4,32 +4,33 @@
 //! machine concerned is called, so a thousand machines cost only what they do. All randomness comes from one seed.
 
 mod fault;
+mod runs;
 mod stream;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use picored_core::config::TwoNode;
 use picored_core::dispatcher::ledger::ScopeKey;
 use picored_core::dispatcher::versions::Takeover;
 use picored_core::node::{Input, Node, Notice, Output};
 use picored_core::protocol::node_state::AppState;
 use picored_core::types::digest::Digest;
-use picored_core::types::event::{DeliveryId, EventKind, Outcome, RunEnd, StopReason};
+use picored_core::types::event::{DeliveryId, Outcome, RunEnd};
 use picored_core::types::name::{AppName, NodeName};
 use picored_core::types::time::{Instant, Now, TimerQueue};
+use rand::SeedableRng;
 use rand::rngs::StdRng;
-use rand::{RngExt, SeedableRng};
 
 use crate::machine::{Arrival, Machine};
 use crate::measure::{Measures, Truth};
 use crate::network::{Kind, Network};
+use crate::oracle::Oracle;
 use crate::program::{Program, System};
-use crate::provider::{self, Asked, Mood, RUN_TIMEOUT};
+use crate::provider::Mood;
 use crate::report::Report;
 use crate::template::{Template, publisher};
-use crate::trace::{Line, Trace, What, wanted};
+use crate::trace::{Line, Trace, What};
 
 pub(crate) use self::stream::Turn;
 
@@ -39,6 +40,9 @@ pub const EPOCH_MS: u64 = 1_700_000_000_000;
 const GOOD_CHECK: Duration = Duration::from_millis(5);
 /// How long after a datagram has arrived its program reads it, with all others that arrived in the meantime.
 const READ_AFTER: Duration = Duration::from_millis(1);
+
+/// The end of time.
+const FOREVER: Instant = Instant::from_origin(Duration::MAX);
 
 /// A program that wants to be called this often at one moment does not do what is due.
 const MAX_CALLS: usize = 4;
@@ -63,6 +67,7 @@ pub struct Simulation {
     streams: stream::Streams,
     wakes: BTreeSet<(Instant, usize)>,
     measures: Measures,
+    oracle: Oracle,
     trace: Trace,
     /// The nodes that led when the last one was elected.
     leaders: Vec<usize>,
@@ -74,6 +79,8 @@ pub struct Simulation {
     pub without_handlers: BTreeSet<usize>,
     /// The provider's moods. In half of its answers it has one of them. If there are none, it always works.
     pub moods: Vec<Mood>,
+    /// If set, the next run that changes a DNS record gets no answer, and takes effect after this time.
+    pub next_write_takes: Option<Duration>,
     /// The current or last run of each scope on each machine and in each life, and whether it is still in progress.
     runs: BTreeMap<(usize, u32, ScopeKey), (DeliveryId, bool)>,
     /// The deliveries that have ended, by machine and life.
@@ -86,6 +93,9 @@ pub struct Simulation {
     /// The machines that run a later release, from their next start on.
     #[cfg(feature = "controls")]
     pub of_tomorrow: BTreeSet<usize>,
+    /// A bug in all nodes: it replaces each of their effects.
+    #[cfg(feature = "controls")]
+    pub bug: Option<fn(Output) -> Vec<Output>>,
 }
 
 impl Simulation {
@@ -98,6 +108,7 @@ impl Simulation {
             now: Instant::default(),
             network: Network::default(),
             system,
+            oracle: Oracle::new(&template),
             template,
             size,
             machines: Vec::new(),
@@ -113,6 +124,7 @@ impl Simulation {
             run_ends: BTreeMap::new(),
             without_handlers: BTreeSet::new(),
             moods: Vec::new(),
+            next_write_takes: None,
             runs: BTreeMap::new(),
             ended: BTreeSet::new(),
             open: BTreeSet::new(),
@@ -120,6 +132,8 @@ impl Simulation {
             safeguards: Default::default(),
             #[cfg(feature = "controls")]
             of_tomorrow: BTreeSet::new(),
+            #[cfg(feature = "controls")]
+            bug: None,
         }
     }
 
@@ -169,9 +183,9 @@ impl Simulation {
         self.machines[machine].runs() && self.machines[machine].held.is_none()
     }
 
-    /// Whether the node on the machine was told to leave, and has not been started since.
-    pub fn leaves(&self, machine: usize) -> bool {
-        self.machines[machine].leaves
+    /// Whether the machine counts for the size of the cluster: it has had a leader, and has not given up its vote since.
+    pub fn is_member(&self, machine: usize) -> bool {
+        self.now < self.machines[machine].counts_until
     }
 
     /// The latest lines of the trace, oldest first.
@@ -192,7 +206,7 @@ impl Simulation {
 
     /// The members in the DNS record of an application, as the provider has it.
     pub fn record(&self, app: &AppName) -> Option<&BTreeSet<NodeName>> {
-        self.measures.record(app)
+        self.measures.records().get(app)
     }
 
     /// Deliveries that a running program has started, and that have neither ended nor wait for another try.
@@ -206,7 +220,7 @@ impl Simulation {
 
     /// The figures so far.
     pub fn report(&self) -> Report {
-        self.measures.report(self.seed, &self.truth())
+        self.measures.report(self.seed, &self.truth(), self.oracle.removals.clone())
     }
 
     /// How often a node that was up was called down.
@@ -345,7 +359,10 @@ impl Simulation {
             | Arrival::Read { machine, life }
             | Arrival::RunDone { machine, life, .. } => (*machine, *life),
             Arrival::Stream { id, turn } => return self.on_turn(*id, *turn),
-            Arrival::Late { asked, began } => return self.write(None, asked, 1.0, Some(*began)),
+            Arrival::Late(asked) => {
+                self.write(None, asked, 1.0, true);
+                return;
+            }
         };
         if self.machines[machine].life != life {
             return;
@@ -375,37 +392,8 @@ impl Simulation {
             }
             Arrival::Told { input, .. } => self.tell(machine, *input),
             // These were handled above, as they need no program.
-            Arrival::Stream { .. } | Arrival::Late { .. } => {}
-            Arrival::RunDone { began, run, answer, .. } => {
-                let stopped = || RunEnd::Stopped(StopReason::Fenced, "there is no leader".into());
-                let is_fenced = self.node(machine).is_some_and(|node| node.acts_until(self.now).is_none());
-                // A program that stood still until the run's timeout was over sends nothing more.
-                let is_late = self.now > began + RUN_TIMEOUT + Duration::from_secs(1);
-                let forced = if is_fenced || is_late { Some(stopped()) } else { self.run_ends.get(&machine).cloned() };
-                if forced.is_none() && answer.late.is_none() {
-                    self.write(Some(machine), &Asked::new(&run), answer.share, None);
-                }
-                let (id, version) = (run.delivery.id.clone(), Some(Digest::new([1; 32])));
-                self.runs.insert((machine, life, run.delivery.key.clone()), (id.clone(), false));
-                let end = forced.unwrap_or(answer.end);
-                self.tell(machine, Input::RunDone { id, end, took: answer.takes, version });
-            }
-        }
-    }
-
-    /// The provider carries out this share of a run's removals. With a share of 0 it writes nothing at all.
-    fn write(&mut self, machine: Option<usize>, asked: &Asked, share: f64, late: Option<Instant>) {
-        if share == 0.0 {
-            return;
-        }
-        let mut sets = asked.wanted.clone();
-        for (app, set) in &mut sets {
-            let before = self.measures.record(app).cloned().unwrap_or_default();
-            set.extend(before.into_iter().filter(|it| !asked.removes(app, it) || !self.rng.random_bool(share)));
-        }
-        let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
-        if let Some(mistake) = self.measures.on_written(&truth, sets, share == 1.0, late) {
-            self.note(machine, mistake);
+            Arrival::Stream { .. } | Arrival::Late(_) => {}
+            Arrival::RunDone { began, run, answer, .. } => self.end_run(machine, began, &run, answer),
         }
     }
 
@@ -417,7 +405,18 @@ impl Simulation {
 
     fn carry_out(&mut self, machine: usize) {
         self.look_at_leaders(machine);
+        let state = &self.machines[machine];
+        let has_leader = |node: &Node| node.has_quorum(self.now);
+        if state.counts_until != FOREVER && !state.leaves && self.node(machine).is_some_and(has_leader) {
+            self.machines[machine].counts_until = FOREVER;
+            self.record_change();
+        }
         while let Some(output) = self.machines[machine].program.as_mut().and_then(Program::poll_output) {
+            #[cfg(feature = "controls")]
+            if let Some(bug) = self.bug {
+                bug(output).into_iter().for_each(|output| self.effect(machine, output));
+                continue;
+            }
             self.effect(machine, output);
         }
     }
@@ -427,7 +426,7 @@ impl Simulation {
         let leads = |other: usize| self.node(other).is_some_and(|node| node.leads(self.now));
         if !self.leaders.contains(&machine) && leads(machine) {
             let leaders: Vec<_> = self.leaders.iter().copied().filter(|other| leads(*other)).chain([machine]).collect();
-            let may_be_two = self.template.two_node == TwoNode::TrustSurvivor || self.template.witness.is_some();
+            let may_be_two = self.template.trusts_survivor();
             assert!(leaders.len() == 1 || may_be_two, "{leaders:?} lead");
             self.leaders = leaders;
             // Nodes that still act by the word of the leader before this one. If that one ends, it waits for none of
@@ -473,6 +472,7 @@ impl Simulation {
                 }
             }
             Output::Check { number, app } => {
+                self.oracle.on_check(self.now, (machine, machine), &app.name, app_answers);
                 let took = if app_answers { GOOD_CHECK } else { app.timeout };
                 let done = Arrival::CheckDone { machine, life, number, good: app_answers };
                 self.arrivals.push(self.now + took, done);
@@ -484,30 +484,13 @@ impl Simulation {
             Output::Observe { number, app } => {
                 let subject = app.publish.first().and_then(publisher).and_then(|name| self.names.get(&name));
                 let good = subject.is_some_and(|subject| self.machines[*subject].is_reached());
-                if let Some(subject) = subject.map(|it| &mut self.machines[*it]).filter(|it| !it.app_answers) {
-                    subject.seen_failing = Some(self.now);
+                if let Some(subject) = subject {
+                    self.oracle.on_check(self.now, (machine, *subject), &app.name, good);
                 }
                 let took = if good { GOOD_CHECK } else { app.timeout };
                 self.arrivals.push(self.now + took, Arrival::CheckDone { machine, life, number, good });
             }
-            Output::Invoke(run) => {
-                self.note(Some(machine), What::Run(wanted(&run)));
-                let (scope, id) = ((machine, life, run.delivery.key.clone()), run.delivery.id.clone());
-                let before = self.runs.insert(scope, (id.clone(), true));
-                let is_in_order = before.is_none_or(|(before, still_runs)| !still_runs && before.number <= id.number);
-                assert!(is_in_order, "deliveries of a scope run in order, one at a time: {id}");
-                self.open.insert((machine, life, id));
-                let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
-                if let Some(mistake) = self.measures.on_run(&truth, machine, &run) {
-                    self.note(Some(machine), mistake);
-                }
-                let answer = provider::answer(&self.moods, &mut self.rng, self.run_takes);
-                if let Some(after) = answer.late.filter(|_| !self.run_ends.contains_key(&machine)) {
-                    self.arrivals.push(self.now + after, Arrival::Late { asked: Asked::new(&run), began: self.now });
-                }
-                self.arrivals
-                    .push(self.now + answer.takes, Arrival::RunDone { machine, life, began: self.now, run, answer });
-            }
+            Output::Invoke(run) => self.start_run(machine, run),
             Output::Notice(notice) => self.notice(machine, notice),
             Output::Left => {
                 self.fault(Some(machine), "has left");
@@ -544,9 +527,6 @@ impl Simulation {
                 let subject = event.member.as_ref().and_then(|name| self.names.get(name));
                 if let Some(subject) = subject {
                     mistake = self.measures.on_event(&truth, machine, *subject, event);
-                    if event.kind == EventKind::MemberUp {
-                        self.machines[*subject].met_by.iter_mut().for_each(|met| met.extend([machine]));
-                    }
                 }
             }
             Notice::Rejoined { .. } | Notice::Renewed { .. } => self.measures.on_renewal(),

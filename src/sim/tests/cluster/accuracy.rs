@@ -26,7 +26,7 @@ fn nobody_is_called_down(loss: f64) {
         let dropped = report.packets.dropped as f64 / report.packets.offered as f64;
         assert!((dropped - loss).abs() < 0.01, "the network loses what it should: {dropped}");
         assert!(simulation.all_see_each_other());
-        assert_eq!((report.false_downs(), report.renewals, report.wrong_removals), (0, 0, 0), "{report:?}");
+        assert_eq!((report.false_downs(), report.renewals, report.wrong_removals()), (0, 0, 0), "{report:?}");
     }
 }
 
@@ -57,7 +57,7 @@ fn an_outage_of_two_and_a_half_seconds_is_tolerated() {
         simulation.mend(&cuts);
         simulation.run(secs(20));
         let report = simulation.report();
-        assert_eq!((report.false_downs(), report.renewals, report.wrong_removals), (0, 0, 0), "{report:?}");
+        assert_eq!((report.false_downs(), report.renewals, report.wrong_removals()), (0, 0, 0), "{report:?}");
     }
 }
 
@@ -74,7 +74,7 @@ fn a_crash_is_known_to_all_in_time() {
             simulation.run(secs(20));
             let report = simulation.report();
             assert_eq!(report.detected_by_all.len(), 1);
-            assert_eq!((report.false_downs(), report.wrong_removals, report.undetected), (0, 0, 0), "{report:?}");
+            assert_eq!((report.false_downs(), report.wrong_removals(), report.undetected), (0, 0, 0), "{report:?}");
             assert!(report.dead_published <= secs(20), "it leaves the DNS record: {report:?}");
         }
         are_in_time(times, secs(10));
@@ -153,7 +153,7 @@ fn thirty_call_nobody_down(loss: f64) {
         simulation.network.conditions = lossy(loss);
         simulation.run(length(30, 5));
         let report = simulation.report();
-        assert_eq!((report.false_downs(), report.renewals, report.wrong_removals), (0, 0, 0), "{report:?}");
+        assert_eq!((report.false_downs(), report.renewals, report.wrong_removals()), (0, 0, 0), "{report:?}");
     }
 }
 

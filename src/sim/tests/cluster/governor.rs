@@ -14,7 +14,7 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use crate::setting::{are_in_time, nodes, nodes_of_two_releases, secs, seeds, settled, with_observers, without_holds};
-use crate::troubles::{Troubles, nothing_is_wrong, what_was_done};
+use crate::troubles::{Troubles, nothing_is_wrong, publishes, what_was_done};
 
 /// A member that fails repeatedly is kept out for at most ten minutes. The checks and a reconcile come on top.
 const HOLDS: u64 = 600 + 300 + 60;
@@ -29,16 +29,6 @@ const MAX_MISSED: u64 = 30;
 /// A member that is down, or whose node reports its application as down, leaves the DNS record within this many
 /// seconds. That holds even if the node that would write it dies.
 const LEAVES_WITHIN: u64 = 25;
-
-/// A member from before a restart of all nodes has this many seconds to return, if it was not seen since.
-const RETURN_BY: u64 = 240;
-
-/// Whether any node has seen this machine since that node started.
-fn is_known(simulation: &Simulation, machine: usize) -> bool {
-    let name = node_name(machine);
-    let mut nodes = (0..simulation.len()).filter_map(|other| simulation.node(other));
-    nodes.any(|node| node.status().members.iter().any(|member| member.name == name.as_str()))
-}
 
 /// Waits until the DNS record has these members, and keeps them through a regular reconcile.
 #[track_caller]
@@ -190,36 +180,31 @@ fn two_servers_that_die_at_once_leave_the_record_at_once() {
     are_in_time(times, secs(8));
 }
 
-/// The servers that return first write the DNS record, and those that are still missing stay in it.
+/// No server leaves the DNS record until a majority is back. Then those that are still missing leave in the usual time.
 #[test]
-fn a_server_that_returns_late_after_a_power_cut_stays_published() {
+fn after_a_power_cut_only_missing_or_failing_servers_leave_the_record() {
     let www = AppName::new("www").unwrap();
     for seed in seeds(40) {
         let count = 3 + (seed % 5) as usize;
         let mut simulation = nodes(seed, count);
-        simulation.run(secs(35));
         let all: BTreeSet<_> = (0..count).map(node_name).collect();
         (0..count).for_each(|machine| simulation.kill(machine));
         let mut order: Vec<_> = (0..count).collect();
         order.shuffle(simulation.rng());
-        let last = order[count - 1];
-        let is_well = simulation.rng().random();
+        let (first, late) = order.split_at(simulation.rng().random_range(count / 2 + 1..=count));
+        let (last, is_well) = (first[first.len() - 1], simulation.rng().random());
         simulation.set_apps(last, is_well);
-        for machine in order {
-            let pause = simulation.rng().random_range(0..30_000);
+        for (started, machine) in first.iter().enumerate() {
+            let pause = simulation.rng().random_range(0..if started * 2 > count { 1000 } else { 30_000 });
             simulation.run(Duration::from_millis(pause));
-            assert_eq!(simulation.record(&www), Some(&all), "{count} nodes: {}", simulation.trace());
-            simulation.start(machine);
+            assert_eq!(simulation.record(&www), Some(&all), "{count} nodes");
+            simulation.start(*machine);
         }
-        // A server that does not answer needs three checks, which take longer.
-        for _ in 0..50 {
-            simulation.run(Duration::from_millis(100));
-            assert_eq!(simulation.record(&www), Some(&all), "{count} nodes: {}", simulation.trace());
-        }
-        simulation.run(secs(60));
-        let left: BTreeSet<_> = (0..count).filter(|it| is_well || *it != last).map(node_name).collect();
-        assert_eq!(simulation.record(&www), Some(&left), "{count} nodes: {}", simulation.trace());
-        nothing_is_wrong(&simulation);
+        let mut healthy: Vec<_> = first.iter().copied().filter(|machine| is_well || *machine != last).collect();
+        publishes(&mut simulation, &healthy, 30);
+        late.iter().for_each(|machine| simulation.start(*machine));
+        healthy.extend(late);
+        publishes(&mut simulation, &healthy, 30);
     }
 }
 
@@ -395,8 +380,6 @@ fn the_record_is_soon_right_after_any_provider_fault() {
 #[derive(Default)]
 struct Missed {
     seconds: BTreeMap<NodeName, u64>,
-    /// Machines that have left, and have met no leader since.
-    voteless: BTreeSet<usize>,
 }
 
 impl Missed {
@@ -404,11 +387,7 @@ impl Missed {
     fn watch(&mut self, simulation: &mut Simulation, app: &AppName, seconds: u64) {
         for _ in 0..seconds {
             simulation.run(secs(1));
-            self.voteless.retain(|machine| simulation.node(*machine).is_none_or(|node| !node.status().quorum));
-            self.voteless.extend((0..simulation.len()).filter(|machine| simulation.leaves(*machine)));
-            // Only one of them keeps its vote, so none of several can be relied on.
-            let votes = |machine: &usize| self.voteless.len() < 2 || !self.voteless.contains(machine);
-            let live = (0..simulation.len()).filter(|machine| simulation.goes_on(*machine) && votes(machine));
+            let live = (0..simulation.len()).filter(|it| simulation.goes_on(*it) && simulation.is_member(*it));
             let views: Vec<_> = live.map(|machine| simulation.node(machine).unwrap().status().members).collect();
             for name in (0..simulation.len()).map(node_name) {
                 let is_up = |member: &MemberStatus| {
@@ -451,9 +430,6 @@ fn the_record_follows_the_majority_and_is_soon_right() {
         simulation.moods.clear();
         simulation.settle(secs(60)).expect("they meet again");
         simulation.run(secs(30));
-        if (0..count).any(|machine| !is_known(&simulation, machine)) {
-            simulation.run(secs(RETURN_BY));
-        }
         assert_eq!(simulation.record(&www), Some(&left), "{count} nodes: {}", what_was_done(&simulation));
         nothing_is_wrong(&simulation);
     }
@@ -480,6 +456,6 @@ fn the_smaller_part_of_a_large_cluster_removes_nobody() {
         }
         simulation.run(secs(120));
         assert_eq!(simulation.record(&www).map(BTreeSet::len), Some(count));
-        assert_eq!(simulation.report().wrong_removals, 0);
+        assert_eq!(simulation.report().wrong_removals(), 0);
     }
 }

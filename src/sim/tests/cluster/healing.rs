@@ -85,7 +85,7 @@ fn a_node_whose_clock_was_set_back_can_rejoin() {
         simulation.start(machine);
         simulation.settle(secs(30)).expect("it is back");
         simulation.run(secs(20));
-        assert_eq!((simulation.report().false_downs(), simulation.report().wrong_removals), (0, 0));
+        assert_eq!((simulation.report().false_downs(), simulation.report().wrong_removals()), (0, 0));
     }
 }
 
@@ -101,7 +101,7 @@ fn a_node_without_state_and_with_clock_1970_can_rejoin() {
         simulation.start_as(machine, settings);
         simulation.settle(secs(10)).expect("it is back");
         simulation.run(secs(20));
-        assert_eq!((simulation.report().false_downs(), simulation.report().wrong_removals), (0, 0));
+        assert_eq!((simulation.report().false_downs(), simulation.report().wrong_removals()), (0, 0));
     }
 }
 
@@ -116,7 +116,7 @@ fn a_restart_of_all_nodes_leaves_no_false_member() {
         simulation.run(secs(30));
         assert!(simulation.all_see_each_other());
         let report = simulation.report();
-        assert_eq!((report.false_downs(), report.wrong_removals), (0, 0), "{report:?}");
+        assert_eq!((report.false_downs(), report.wrong_removals()), (0, 0), "{report:?}");
     }
 }
 

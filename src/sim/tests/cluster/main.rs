@@ -12,6 +12,8 @@ mod governor;
 mod growth;
 mod healing;
 mod leader;
+mod oracle;
+mod reboots;
 mod releases;
 mod restart;
 mod runners;

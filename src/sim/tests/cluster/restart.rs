@@ -108,10 +108,10 @@ fn a_leader_that_ends_hands_over_within_a_second() {
         let (mut simulation, _) = cluster(seed);
         for _ in 0..3 {
             let leader = simulation.leader().unwrap();
-            if simulation.rng().random() {
-                simulation.leave(leader);
-            } else {
-                simulation.stop_for_restart(leader);
+            match simulation.rng().random_range(0..3) {
+                0 => simulation.leave(leader),
+                1 => simulation.stop(leader),
+                _ => simulation.stop_for_restart(leader),
             }
             let took = simulation.run_until(secs(10), |simulation| simulation.leader().is_some_and(|it| it != leader));
             times.push((took.expect("another node leads"), seed));

@@ -5,7 +5,7 @@ use picored_sim::{Simulation, System};
 use rand::RngExt;
 
 use crate::setting::{secs, seeds, settle, without_holds};
-use crate::troubles::{Troubles, nothing_is_wrong, publishes};
+use crate::troubles::{Troubles, nothing_is_wrong, publishes, regain_votes};
 
 /// The longest pause of a node whose runs have failed, with the time for an election and for the checks.
 const NEXT_TRY: u64 = 60 + 30;
@@ -33,8 +33,7 @@ fn one_server_that_can_write_keeps_the_record_right() {
         troubles.mend(&mut simulation);
         simulation.settle(secs(60)).expect("they meet again");
         publishes(&mut simulation, &Vec::from_iter(0..count), NEXT_TRY);
-        // By then the servers that had left have their votes back.
-        simulation.run(secs(15));
+        regain_votes(&mut simulation);
         let dead = (writer + simulation.rng().random_range(1..count)) % count;
         simulation.kill(dead);
         publishes(&mut simulation, &(0..count).filter(|machine| *machine != dead).collect::<Vec<_>>(), NEXT_TRY);

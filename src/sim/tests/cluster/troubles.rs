@@ -6,20 +6,21 @@ use std::time::Duration;
 use picored_core::types::name::{AppName, NodeName};
 use picored_sim::{Simulation, What, node_name};
 use rand::RngExt;
+use rand::seq::{IteratorRandom, SliceRandom};
 
 use crate::setting::secs;
 
 /// Faults of the machines and the network that have not ended yet.
 #[derive(Default)]
 pub(crate) struct Troubles {
-    /// Killed, or left.
+    /// Killed, stopped, or left.
     killed: BTreeSet<usize>,
     paused: BTreeSet<usize>,
     cuts: Vec<picored_sim::CutId>,
     /// Whether a machine has lost its disk. After a second one, perhaps no node knows whose address an old one was.
     has_lost_disk: bool,
-    /// Whether a machine has ever left.
-    has_left: bool,
+    /// The machines that have left for good, and have not been started since.
+    left: BTreeSet<usize>,
 }
 
 impl Troubles {
@@ -55,7 +56,7 @@ impl Troubles {
         let count = simulation.len();
         let other = (machine + simulation.rng().random_range(1..count)) % count;
         let is_whole = !self.killed.contains(&machine) && !self.paused.contains(&machine);
-        match simulation.rng().random_range(0..16) {
+        match simulation.rng().random_range(0..19) {
             10 => {
                 let loss = simulation.rng().random_range(0.0..0.2);
                 simulation.set_loss(loss);
@@ -70,9 +71,14 @@ impl Troubles {
             12 => simulation.set_clock_back(machine, secs(3600)),
             13 if is_whole => {
                 simulation.leave(machine);
-                self.has_left = true;
+                self.left.insert(machine);
                 self.killed.insert(machine);
             }
+            16 if is_whole => {
+                simulation.stop(machine);
+                self.killed.insert(machine);
+            }
+            17 => self.reboot_several(simulation),
             14 if is_whole => {
                 let away = simulation.rng().random_range(100..2500);
                 if away % 3 == 0 {
@@ -115,13 +121,45 @@ impl Troubles {
         }
     }
 
+    /// Unattended upgrades: two machines or more stop within seconds of each other, and any number of them return.
+    fn reboot_several(&mut self, simulation: &mut Simulation) {
+        let is_whole = |machine: &usize| !self.killed.contains(machine) && !self.paused.contains(machine);
+        let mut machines: Vec<_> = (0..simulation.len()).filter(is_whole).collect();
+        machines.shuffle(simulation.rng());
+        let count = simulation.len();
+        machines.truncate(simulation.rng().random_range(2..=count));
+        // Timers that fire on all machines at once are as common as staggered ones.
+        let max_gap = if simulation.rng().random() { 50 } else { 5000 };
+        let wait = |simulation: &mut Simulation, max: u64| {
+            let gap = simulation.rng().random_range(0..max);
+            simulation.run(Duration::from_millis(gap));
+        };
+        for machine in &machines {
+            simulation.stop(*machine);
+            wait(simulation, max_gap);
+        }
+        wait(simulation, 20_000);
+        machines.shuffle(simulation.rng());
+        let returning = simulation.rng().random_range(0..=machines.len());
+        self.killed.extend(machines.split_off(returning));
+        for machine in machines {
+            simulation.start(machine);
+            wait(simulation, max_gap);
+        }
+    }
+
+    /// Resumes one paused machine, and starts one that is down.
     fn restart(&mut self, simulation: &mut Simulation) {
-        // As `docs/majority.md` demands: on their own, so many stopped servers may elect a second leader.
-        if self.killed.iter().filter(|machine| simulation.leaves(**machine)).count() * 2 >= simulation.len() {
+        // Servers that have left are new servers when they start. Behind a cut, so many may found a cluster of their own.
+        if self.left.len() * 2 >= simulation.len() {
             simulation.mend(&std::mem::take(&mut self.cuts));
         }
         self.paused.pop_first().into_iter().for_each(|machine| simulation.resume(machine));
-        self.killed.pop_first().into_iter().for_each(|machine| simulation.start(machine));
+        if let Some(machine) = self.killed.iter().copied().choose(simulation.rng()) {
+            self.killed.remove(&machine);
+            self.left.remove(&machine);
+            simulation.start(machine);
+        }
     }
 
     /// Ends all faults.
@@ -143,11 +181,10 @@ impl Troubles {
         let count = simulation.len();
         let last = simulation.rng().random_range(0..count);
         let (is_bad, is_dead) = simulation.rng().random();
-        // One of two nodes is no majority. A third one that had left counts only when the leader has met it again.
-        let mut statuses = (0..count).filter_map(|machine| simulation.node(machine)).map(|node| node.status());
-        let are_two = count == 2 || self.has_left && statuses.any(|status| status.quorum && status.known_size <= 2);
+        // One of two is no majority. A server that had left counts only when it has met a leader again.
+        let others = (0..count).filter(|machine| *machine != last && simulation.is_member(*machine)).count();
         match is_bad {
-            true if is_dead && !are_two => simulation.kill(last),
+            true if is_dead && others >= 2 => simulation.kill(last),
             _ => simulation.set_apps(last, !is_bad),
         }
         (0..count).filter(|machine| !is_bad || *machine != last).map(node_name).collect()
@@ -155,13 +192,14 @@ impl Troubles {
 }
 
 pub(crate) fn what_was_done(simulation: &Simulation) -> String {
-    let faults = simulation.lines().filter(|line| matches!(line.what, What::Fault(_) | What::Wrong(_)));
+    let faults =
+        simulation.lines().filter(|line| matches!(line.what, What::Fault(_) | What::Written(_) | What::Wrong(_)));
     faults.map(|line| format!("{line}\n")).collect()
 }
 
 pub(crate) fn nothing_is_wrong(simulation: &Simulation) {
     let report = simulation.report();
-    let wrong = [report.wrong_removals, report.empty_records, report.dead_restored, report.double_outcomes];
+    let wrong = [report.wrong_removals(), report.empty_records, report.dead_restored, report.double_outcomes];
     assert_eq!(wrong, [0; 4], "{}", what_was_done(simulation));
     assert_eq!(simulation.lost_deliveries(), [], "each ends, or waits");
 }
@@ -173,4 +211,13 @@ pub(crate) fn publishes(simulation: &mut Simulation, machines: &[usize], within:
     let took = simulation.run_until(secs(within), |simulation| simulation.record(&www) == Some(&names));
     assert!(took.is_some(), "{:?} instead of {names:?}\n{}", simulation.record(&www), what_was_done(simulation));
     nothing_is_wrong(simulation);
+}
+
+/// Waits until the servers that had left for good have their votes back.
+#[track_caller]
+pub(crate) fn regain_votes(simulation: &mut Simulation) {
+    let are_members = |simulation: &Simulation| (0..simulation.len()).all(|machine| simulation.is_member(machine));
+    simulation.run_until(secs(45), are_members).expect("all have a leader");
+    // The leader commits the change of the voters.
+    simulation.run(secs(2));
 }

@@ -95,7 +95,7 @@ fn duplicate_and_late_datagrams_do_no_harm() {
         simulation.network.conditions = Conditions { duplicate: 0.5, reorder: 0.5, ..Conditions::default() };
         simulation.run(secs(600));
         let report = simulation.report();
-        assert_eq!((report.false_downs(), report.renewals, report.wrong_removals), (0, 0, 0), "{report:?}");
+        assert_eq!((report.false_downs(), report.renewals, report.wrong_removals()), (0, 0, 0), "{report:?}");
         let refused = simulation.node(0).unwrap().status().datagrams["replay"];
         let taken = report.packets.delivered / 5;
         assert!((taken / 4..taken / 2).contains(&refused), "a third are copies: {refused} of {taken}");

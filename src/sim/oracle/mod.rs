@@ -1,0 +1,160 @@
+//! Judges every removal from a DNS record by the promise in `docs/dns.md`.
+//!
+//! There is one rule: a removal is right only if it had a [`Cause`] within the last [`CAUSE_WINDOW`]. That time passes
+//! only while the removed server is in touch with a majority, because otherwise nobody can know that it has recovered.
+//! Causes follow from the faults and from the answers to checks. What a node believes is never a cause.
+//!
+//! A removal is judged once, when a run first asks for it. A retry or a correction of a late write is the same removal.
+
+mod checks;
+mod history;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use picored_core::config::{App, Profile};
+use picored_core::types::name::AppName;
+use picored_core::types::time::Instant;
+
+use self::checks::Checks;
+use self::history::History;
+use crate::measure::Truth;
+use crate::provider::{Asked, Sets};
+use crate::template::Template;
+
+/// How long after the end of its cause a removal is still right. It covers a run in progress and an election. The `wan`
+/// profile has five times as long.
+pub const CAUSE_WINDOW: Duration = Duration::from_secs(20);
+
+/// How long a node may act after it has lost its majority: a lease, and some time for the network.
+const fn max_lease(profile: Profile) -> Duration {
+    Duration::from_secs(if matches!(profile, Profile::Wan) { 31 } else { 4 })
+}
+
+/// A documented reason to remove a server from DNS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Cause {
+    /// It was stopped, told to leave, or forgotten.
+    Order,
+    /// A majority that reached each other could not reach it for more than three seconds.
+    Unreachable,
+    /// The other one of two servers could not reach it for that long, and the config lets that one act alone.
+    SoleSurvivor,
+    /// Its own check failed `fall` times in a row.
+    FailedCheck,
+    /// The checks of at least two observers failed `fall` times in a row.
+    Observers,
+}
+
+impl Cause {
+    /// All causes, in the order in which they are tried.
+    pub const ALL: [Self; 5] = [Self::Order, Self::Unreachable, Self::SoleSurvivor, Self::FailedCheck, Self::Observers];
+
+    /// The name in JSON.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Order => "order",
+            Self::Unreachable => "unreachable",
+            Self::SoleSurvivor => "sole-survivor",
+            Self::FailedCheck => "failed-check",
+            Self::Observers => "observers",
+        }
+    }
+}
+
+/// The oracle's verdicts on the removals of one simulation.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Removals {
+    /// How many were judged. Each of them is excused or wrong.
+    pub judged: u64,
+    /// How many had each cause.
+    pub causes: BTreeMap<Cause, u64>,
+    /// How many had no cause.
+    pub wrong: u64,
+    /// How many runs removed a server although their node had been without a majority for longer than a lease.
+    pub by_minority: u64,
+}
+
+impl Removals {
+    /// How many had a cause.
+    pub fn excused(&self) -> u64 {
+        self.causes.values().sum()
+    }
+}
+
+pub(crate) struct Oracle {
+    profile: Profile,
+    apps: Vec<App>,
+    history: History,
+    /// By application and server, then by the machine that checks.
+    checks: BTreeMap<(AppName, usize), BTreeMap<usize, Checks>>,
+    /// The published sets of the latest runs.
+    wanted: Sets,
+    pub(crate) removals: Removals,
+}
+
+impl Oracle {
+    pub(crate) fn new(template: &Template) -> Self {
+        Self {
+            profile: template.profile,
+            apps: template.apps.clone(),
+            history: History::new(template.trusts_survivor()),
+            checks: BTreeMap::new(),
+            wanted: Sets::new(),
+            removals: Removals::default(),
+        }
+    }
+
+    /// Records that a machine or the network has changed.
+    pub(crate) fn on_change(&mut self, truth: &Truth<'_>) {
+        self.history.record(truth);
+    }
+
+    /// Records the result of a check of `subject` by `checker`, which is the same machine or an observer.
+    pub(crate) fn on_check(&mut self, now: Instant, (checker, subject): (usize, usize), app: &AppName, is_good: bool) {
+        let Some(app) = self.apps.iter().find(|it| it.name == *app) else { return };
+        let checks = self.checks.entry((app.name.clone(), subject)).or_default();
+        checks.entry(checker).or_default().record(now, app, is_good);
+    }
+
+    /// Judges what a run that starts now removes from the `records`. Returns its mistakes.
+    pub(crate) fn on_run(&mut self, truth: &Truth<'_>, runner: usize, asked: &Asked, records: &Sets) -> Vec<String> {
+        let (mut mistakes, mut removes_any) = (Vec::new(), false);
+        for (app, wanted) in &asked.wanted {
+            let before = self.wanted.insert(app.clone(), wanted.clone()).unwrap_or_default();
+            let record = records.get(app).into_iter().flatten();
+            let removed: BTreeSet<_> = record.filter(|member| asked.removes(app, member)).collect();
+            removes_any |= !removed.is_empty();
+            for name in removed.into_iter().filter(|name| before.contains(*name)) {
+                let Some(subject) = truth.machines.iter().position(|machine| machine.name == *name) else { continue };
+                self.removals.judged += 1;
+                if let Some(cause) = self.cause(truth, app, subject) {
+                    *self.removals.causes.entry(cause).or_default() += 1;
+                } else {
+                    self.removals.wrong += 1;
+                    mistakes.push(format!("removes {app} on {name} without a cause"));
+                }
+            }
+        }
+        if removes_any && !self.history.had_majority(runner, truth.now.before(max_lease(self.profile)), truth.now) {
+            self.removals.by_minority += 1;
+            mistakes.push("removes a server without a majority".into());
+        }
+        mistakes
+    }
+
+    fn cause(&self, truth: &Truth<'_>, app: &AppName, subject: usize) -> Option<Cause> {
+        let window = if self.profile == Profile::Wan { CAUSE_WINDOW * 5 } else { CAUSE_WINDOW };
+        let since = self.history.in_touch_since(subject, window, truth.now);
+        let is_recent = |until: Option<Instant>| until.is_some_and(|until| until >= since);
+        let checks = self.checks.get(&(app.clone(), subject)).into_iter().flatten();
+        let (own, observers): (Vec<_>, Vec<_>) =
+            checks.filter(|(_, checks)| is_recent(checks.down_until)).partition(|(checker, _)| **checker == subject);
+        let machine = &truth.machines[subject];
+        (machine.leaves || is_recent(machine.returned))
+            .then_some(Cause::Order)
+            .or_else(|| self.history.was_lost(subject, since, truth.now))
+            .or((!own.is_empty()).then_some(Cause::FailedCheck))
+            .or((observers.len() >= 2).then_some(Cause::Observers))
+    }
+}
