@@ -55,7 +55,8 @@ fn a_new_leader_corrects_the_late_write_of_its_predecessor() {
         simulation.set_apps(failing, false);
         simulation.run_until(secs(20), |simulation| simulation.next_write_takes.is_none()).expect("it is removed");
         simulation.set_apps(failing, true);
-        simulation.run(secs(2));
+        // By then it is healthy again, so the next leader has nothing to write.
+        simulation.run(secs(3));
         simulation.stop_for_restart(leader);
         simulation.run(Duration::from_millis(200));
         simulation.start(leader);
