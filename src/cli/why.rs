@@ -239,15 +239,17 @@ fn of_node(member: &MemberStatus, status: &Status, now: Wall) -> String {
 /// What each DNS record of the application has, as far as the asked node knows.
 fn addresses(status: &Status, app: &str) -> Vec<String> {
     let receipts = receipts(status, app);
-    let of = |receipt: &&ReceiptStatus| {
+    let of = |receipt: &ReceiptStatus, record: &String| {
         let members = status.members.iter().filter(|member| receipt.published.contains(&member.name));
         let own = members.flat_map(|member| &member.apps).filter(|it| it.name == app).flat_map(|it| &it.publish);
-        let foreign = status.foreign.iter().filter(|it| it.app == app && it.record == receipt.record);
+        let foreign = status.foreign.iter().filter(|it| it.app == app && it.record.as_ref() == Some(record));
         let all: Vec<_> = own.chain(foreign.flat_map(|it| &it.addresses)).map(ToString::to_string).collect();
-        let name = receipt.record.as_deref().unwrap_or("the DNS record").trim_end_matches('.');
-        format!("  {name} has {}", all.join(" "))
+        format!("  {} has {}", record.trim_end_matches('.'), all.join(" "))
     };
-    receipts.iter().map(of).collect()
+    // A daemon of 0.2.0 sends only `record`.
+    let each =
+        receipts.iter().flat_map(|it| it.record.iter().chain(it.records.iter().skip(1)).map(|name| of(it, name)));
+    each.collect()
 }
 
 #[cfg(test)]

@@ -127,6 +127,7 @@ fn succeed_on_web2(minute: u64, status: &mut Status) {
         revision: "1".into(),
         published: Vec::new(),
         record: None,
+        records: Vec::new(),
     });
 }
 

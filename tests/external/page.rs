@@ -162,6 +162,7 @@ fn site() -> Status {
         revision: "8b86".into(),
         published: (1..=3).map(|number| format!("web{number}")).collect(),
         record: Some("www.example.org.".into()),
+        records: vec!["www.example.org.".into()],
     };
     Status {
         node: "web1".into(),

@@ -58,6 +58,8 @@ pub const MAX_GRANTS: usize = 32;
 pub const MAX_SECRETS: usize = 64;
 /// The maximum number of keys in a `[handler.config]`.
 pub const MAX_CONFIG_KEYS: usize = 64;
+/// The maximum number of names in a handler's `record`: as many as the report of a run holds.
+pub const MAX_RECORD_NAMES: usize = crate::types::dns_report::MAX_RECORDS;
 /// The maximum length of a value in `[handler.config]`, in bytes.
 pub const MAX_CONFIG_VALUE_LEN: usize = 8 * 1024;
 

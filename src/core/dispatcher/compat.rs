@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use crate::config::Handler;
+use crate::permissions::policy::domain;
 use crate::types::dns_report::{DnsReport, MAX_FOREIGN};
 use crate::types::name::AppName;
 
@@ -26,7 +27,9 @@ pub fn is_dns_handler(handler: &Handler) -> bool {
 /// The report of a run without DNS attributes.
 pub(super) fn report(text: &str, config: &Settings, app: &AppName) -> DnsReport {
     let foreign: Vec<_> = foreign(text).into_iter().collect();
-    let names = record(config, app).map(|name| (name, foreign.len() as u8)).into_iter().collect();
+    // The text does not say which name has them.
+    let counts = std::iter::once(foreign.len() as u8).chain(std::iter::repeat(0));
+    let names = records(config, app).into_iter().zip(counts).collect();
     complete(DnsReport { foreign, names, ..DnsReport::default() }, config)
 }
 
@@ -35,16 +38,22 @@ pub(super) fn complete(report: DnsReport, config: &Settings) -> DnsReport {
     DnsReport { ttl: report.ttl.or_else(|| ttl(config).filter(|_| !report.names.is_empty())), ..report }
 }
 
-/// The configured name of the record of `app`, with its `zone` and without the final dot.
-pub(super) fn record(config: &Settings, app: &AppName) -> Option<String> {
-    let name = config.get("record").filter(|_| config.get("app").is_none_or(|only| only == app.as_str()))?;
+/// The configured names of the records of `app`, each once, with their `zone` and without the final dot.
+pub(super) fn records(config: &Settings, app: &AppName) -> Vec<String> {
     let zone = config.get("zone").map(|zone| zone.trim_end_matches('.'));
-    let is_in = |zone: &str| format!(".{}", name.to_lowercase()).ends_with(&format!(".{}", zone.to_lowercase()));
-    Some(match zone {
-        Some(zone) if name == "@" => zone.to_owned(),
-        Some(zone) if !name.ends_with('.') && !is_in(zone) => format!("{name}.{zone}"),
-        _ => name.trim_end_matches('.').to_owned(),
-    })
+    let mut names: Vec<String> = Vec::new();
+    for name in domain::records(config).filter(|_| config.get("app").is_none_or(|only| only == app.as_str())) {
+        let is_in = |zone: &str| format!(".{}", name.to_lowercase()).ends_with(&format!(".{}", zone.to_lowercase()));
+        let name = match zone {
+            Some(zone) if name == "@" => zone.to_owned(),
+            Some(zone) if !name.ends_with('.') && !is_in(zone) => format!("{name}.{zone}"),
+            _ => name.trim_end_matches('.').to_owned(),
+        };
+        if !names.iter().any(|known| known.eq_ignore_ascii_case(&name)) {
+            names.push(name);
+        }
+    }
+    names
 }
 
 pub(super) fn ttl(config: &Settings) -> Option<Duration> {
@@ -53,8 +62,8 @@ pub(super) fn ttl(config: &Settings) -> Option<Duration> {
 
 /// `name` as the config spells it, if the config has the same name.
 pub(super) fn spelling(name: String, config: Option<&Settings>) -> String {
-    let configured = config.and_then(|config| config.get("record"));
-    configured.filter(|it| it.trim_end_matches('.').eq_ignore_ascii_case(&name)).cloned().unwrap_or(name)
+    let mut configured = config.into_iter().flat_map(domain::records);
+    configured.find(|it| it.trim_end_matches('.').eq_ignore_ascii_case(&name)).map_or(name, str::to_owned)
 }
 
 /// The foreign addresses that `text` names.
@@ -82,8 +91,10 @@ mod tests {
         assert_eq!(report("skipped", &other, &www), DnsReport::default());
         for (name, full) in [("www", "www.a.org"), ("@", "a.org"), ("A.org", "A.org"), ("www.a.org.", "www.a.org")] {
             let config = Settings::from([("record".into(), name.into()), ("zone".into(), "a.org.".into())]);
-            assert_eq!(record(&config, &www).as_deref(), Some(full));
+            assert_eq!(records(&config, &www), [full]);
         }
+        let several = Settings::from([("record".into(), "@ www * WWW.a.org.".into()), ("zone".into(), "a.org".into())]);
+        assert_eq!(records(&several, &www), ["a.org", "www.a.org", "*.a.org"]);
         assert_eq!(spelling("www.example.org".into(), Some(&config)), "WWW.example.org.");
         assert_eq!(spelling("api.example.org".into(), Some(&config)), "api.example.org");
     }

@@ -62,7 +62,7 @@ impl Dispatcher {
         let reported = success.map(|it| &it.dns.names).or_else(|| Some(&runs?.failure(known, scope)?.names));
         match (reported, handler_of(known, scope)) {
             (Some(names), _) => names.iter().map(|(name, _)| name.clone()).collect(),
-            (None, Some(handler)) => compat::record(&handler.config, &scope.1).into_iter().collect(),
+            (None, Some(handler)) => compat::records(&handler.config, &scope.1),
             (None, None) => Vec::new(),
         }
     }
@@ -105,11 +105,11 @@ impl Dispatcher {
         self.records(known).into_iter().filter(is_own).filter_map(|records| records.ttl).max()
     }
 
-    /// The name of the DNS record that `receipt` is about. If the handler has several, this is the first.
-    pub(crate) fn record_name(&self, known: &Known, receipt: &Receipt) -> Option<String> {
+    /// The names of the DNS records that `receipt` is about.
+    pub(crate) fn receipt_records(&self, known: &Known, receipt: &Receipt) -> Vec<String> {
         let scope = receipt.scope();
-        let name = self.record_names(known, &scope).into_iter().next()?;
-        Some(compat::spelling(name, handler_of(known, &scope).map(|handler| &handler.config)))
+        let config = handler_of(known, &scope).map(|handler| &handler.config);
+        self.record_names(known, &scope).into_iter().map(|name| compat::spelling(name, config)).collect()
     }
 
     pub(crate) fn dns_status(&self, known: &Known) -> Vec<DnsStatus> {
@@ -137,7 +137,7 @@ impl Dispatcher {
             let Some(success) = runs.success.as_ref().filter(|it| it.expires > known.seen.at) else { continue };
             let config = handler_of(known, scope).map(|handler| &handler.config);
             all.extend(success.dns.records().map(|(name, foreign)| {
-                let name = name.map(str::to_owned).or_else(|| compat::record(config?, app));
+                let name = name.map(str::to_owned).or_else(|| compat::records(config?, app).into_iter().next());
                 ForeignStatus {
                     app: app.to_string(),
                     record: name.map(|name| compat::spelling(name, config)),

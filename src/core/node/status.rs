@@ -60,7 +60,7 @@ impl Node {
             witness: self.local.witness_status(),
             holds: holds.collect(),
             operator_holds: Local::operator_holds(&self.known),
-            receipts: self.known.receipt_status(|receipt| self.dispatcher.record_name(&self.known, receipt)),
+            receipts: self.known.receipt_status(|receipt| self.dispatcher.receipt_records(&self.known, receipt)),
             dns: self.dispatcher.dns_status(&self.known),
             absent_handlers: self.known.absent_handlers(),
             problems: self.peers.problem_status(),

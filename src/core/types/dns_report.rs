@@ -20,7 +20,7 @@ pub const MAX_FOREIGN: usize = 16;
 /// The maximum number of disabled addresses in a report.
 const MAX_DISABLED: usize = 4;
 /// The maximum number of records in a report.
-const MAX_RECORDS: usize = 8;
+pub(crate) const MAX_RECORDS: usize = 8;
 /// The maximum length of a domain name, and of all names in a report together.
 const MAX_NAME: usize = 253;
 const MAX_NAMES: usize = 400;

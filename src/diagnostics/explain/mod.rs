@@ -294,6 +294,7 @@ pub(crate) mod tests {
             revision: "8b86".into(),
             published: vec!["web1".into(), "web4".into()],
             record: Some("www.example.org.".into()),
+            records: vec!["www.example.org.".into()],
         };
         let (node, state) = ("web1".into(), "joined".into());
         let (app, handler, records) = ("www".into(), Some("dns".into()), vec!["www.example.org".into()]);

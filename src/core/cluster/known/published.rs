@@ -73,9 +73,10 @@ impl Known {
     }
 
     /// The newest receipts, for people.
-    pub(crate) fn receipt_status(&self, record_name: impl Fn(&Receipt) -> Option<String>) -> Vec<ReceiptStatus> {
+    pub(crate) fn receipt_status(&self, records_of: impl Fn(&Receipt) -> Vec<String>) -> Vec<ReceiptStatus> {
         let status = |(receipt, handler): (&Receipt, Option<&Handler>)| {
             let members = self.view.claims(&receipt.app);
+            let records = records_of(receipt);
             ReceiptStatus {
                 handler: handler
                     .map(|handler| &handler.name)
@@ -86,7 +87,8 @@ impl Known {
                 time: Wall(receipt.epoch).rfc3339(),
                 revision: receipt.revision.clone(),
                 published: members.keys().filter(|it| receipt.has_published(it)).map(ToString::to_string).collect(),
-                record: record_name(receipt),
+                record: records.first().cloned(),
+                records,
             }
         };
         self.published_last().map(status).collect()

@@ -12,7 +12,7 @@ use super::super::{
 };
 use super::secret::{Secrets, auth, proxy_login};
 use super::value::{duration, name, parse_name, parse_path, path};
-use super::{at_most, remedy};
+use super::{at_most, record, remedy};
 use crate::permissions::policy::{
     Cidr, Grant, GrantError, Host, HostPattern, Origin, Proxy, Scheme, closed_range, quoted,
 };
@@ -263,7 +263,8 @@ pub(super) fn pairs(
             let message = format!("a key of {} has {} bytes", table.title(), name.len());
             return Err(findings.report(key.span(), message, format!("keys have 1 to {MAX_CONFIG_KEY_LEN} bytes")));
         }
-        let Some(text) = as_scalar(value.get_ref()) else {
+        let text = if name == "record" { record::names(value, findings)? } else { as_scalar(value.get_ref()) };
+        let Some(text) = text else {
             let setting = |text: &str| format!("write {} = {}", advice::key(&quoted(name)), literal(text));
             let help = match all_meant(value.get_ref()).as_deref() {
                 Some([only]) => setting(only),

@@ -11,6 +11,7 @@ mod exec_check;
 mod handler;
 mod managed;
 mod operator;
+mod record;
 mod registry;
 mod remedy;
 mod secret;

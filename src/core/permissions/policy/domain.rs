@@ -9,7 +9,9 @@ use std::collections::BTreeMap;
 use super::host_name_problem;
 
 /// The config keys that name a zone or a record by convention.
-const DNS_KEYS: [&str; 2] = ["zone", "record"];
+const DNS_KEYS: [&str; 2] = ["zone", RECORD];
+/// The only config key that may hold several names.
+const RECORD: &str = "record";
 
 /// `name` in Punycode, or `None` if it is not a valid international name. ASCII text is returned as it is.
 pub fn to_ascii(name: &str) -> Option<Cow<'_, str>> {
@@ -28,10 +30,25 @@ pub fn config_value<'c>(config: &'c BTreeMap<String, String>, key: &str) -> Opti
         return Some(value.into());
     }
     match key.split_once(':')? {
+        ("ascii", RECORD) => convert_each(config.get(RECORD)?, |name| to_ascii(name).map(Cow::into_owned)),
+        ("unicode", RECORD) => convert_each(config.get(RECORD)?, to_unicode),
         ("ascii", key) => to_ascii(config.get(key)?),
         ("unicode", key) => to_unicode(config.get(key)?).map(Cow::Owned),
         _ => None,
     }
+}
+
+/// The names in the setting `record`, as they were written.
+pub fn records(config: &BTreeMap<String, String>) -> impl Iterator<Item = &str> {
+    config.get(RECORD).into_iter().flat_map(|names| names.split_whitespace())
+}
+
+/// A name that cannot be converted stays as it is, so that it does not hold up the others.
+fn convert_each(names: &str, convert: impl Fn(&str) -> Option<String>) -> Option<Cow<'static, str>> {
+    let converted: Vec<_> = names.split_whitespace().map(|name| convert(name).ok_or(name)).collect();
+    converted.iter().any(Result::is_ok).then(|| {
+        converted.iter().map(|name| name.as_deref().unwrap_or_else(|name| name)).collect::<Vec<_>>().join(" ").into()
+    })
 }
 
 /// The value of `{key}` in a URL template. `{zone}` and `{record}` are in Punycode, as DNS APIs expect them.
@@ -82,6 +99,13 @@ mod tests {
             assert_eq!((value("ascii:zone").as_deref(), value("unicode:zone").as_deref()), (ascii, unicode), "{typed}");
             assert_eq!((value("ascii:record"), value("other:zone")), (None, None));
         }
+    }
+
+    #[test]
+    fn each_name_of_a_list_is_converted() {
+        let config = config("record", "@ bücher ü<.example *.büro.example");
+        assert_eq!(config_value(&config, "ascii:record").unwrap(), "@ xn--bcher-kva ü<.example *.xn--bro-hoa.example");
+        assert_eq!(records(&config).count(), 4);
     }
 
     #[test]

@@ -197,8 +197,8 @@ fn remedies_invent_no_value() {
         ("[file.f]", "reload = \"nginx -t\"", "[\"/PATH/TO/nginx\", \"-t\"]; `command -v nginx` prints the full path"),
         (
             "[handler.config]",
-            "record = [\"a.org\", \"b.org\"]",
-            "record = \"a.org\", and add a [[handler]] for each other value",
+            "zone = [\"a.org\", \"b.org\"]",
+            "zone = \"a.org\", and add a [[handler]] for each other value",
         ),
     ];
     for (section, line, remedy) in rows {

@@ -301,9 +301,12 @@ pub struct ReceiptStatus {
     pub revision: String,
     /// The members whose addresses are in it; or may be in it, if it has no name.
     pub published: Vec<String>,
-    /// The name of the DNS record; none if it is not known, or the handler keeps no record.
+    /// The first of `records`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub record: Option<String>,
+    /// The names of the DNS records; none if they are not known, or the handler keeps no record.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub records: Vec<String>,
 }
 
 /// One delivery that runs, waits or was given up.
