@@ -314,7 +314,7 @@ async fn a_handler_that_tries_to_leak_secrets_leaks_none() {
         got(0, &format!("authorization: Bearer {}\r\n", CASES[0].value));
         got(1, &format!("authorization: Basic {}\r\n", STANDARD.encode(format!("web:{}", CASES[1].value))));
         got(2, &format!("x-api-key: {}\r\n", CASES[2].value));
-        got(3, "POST /botpath%3Asecret%2Fwith%3Fmarks%231/a HTTP/1.1\r\n");
+        got(3, "POST /botpath:secret%2Fwith%3Fmarks%231/a HTTP/1.1\r\n");
         got(4, "x-signature: sha256=");
     }
     for case in &CASES {

@@ -28,8 +28,12 @@ struct Scene {
 impl Scene {
     /// `grants` is the text of `[[handler.http]]` sections; the secret is called `key`.
     fn new(grants: String) -> Self {
+        Self::with_secret(KEY, grants)
+    }
+
+    fn with_secret(secret: &str, grants: String) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        write(&folder.path().join("key"), KEY);
+        write(&folder.path().join("key"), secret);
         let config = config(folder.path(), "fetch", &[], &grants);
         Self { host: host_of(Secrets::read(&config.secrets, &config.handlers).unwrap()), folder, grants }
     }
@@ -239,4 +243,81 @@ async fn secrets_are_redacted_from_attributes() {
     let RunEnd::Done { text, attributes, .. } = end else { panic!("{end:?}") };
     assert!(text.starts_with("key ") && !text.contains(KEY), "{text}");
     assert_eq!(attributes, [(text.clone(), text)]);
+}
+
+#[tokio::test]
+async fn a_query_parameter_is_added_and_redacted() {
+    let server = Server::start("").await;
+    let auth = "auth = { scheme = \"query\", parameter = \"api_key\", secret = \"key\" }";
+    let scene = Scene::new(grant(&server.origin(), auth));
+    for said in scene.ask(&[("url", &format!("{}/echo/a?page=2", server.origin()))]).await {
+        assert!(said.contains("/echo/a?api_key=[secret]&page=2"), "{said}");
+    }
+    assert_eq!(head(&server.seen()[0])[0], "GET /echo/a?api_key=k3y%2Fof%2Bthe~door&page=2 HTTP/1.1");
+
+    for said in scene.ask(&[("url", &format!("{}/echo/a?API-key=mine", server.origin()))]).await {
+        assert!(!said.starts_with("status"), "{said}");
+    }
+    assert_eq!(server.seen().len(), DOORS.len());
+}
+
+#[tokio::test]
+async fn a_json_field_is_added_to_a_body_that_stays_json() {
+    let server = Server::start("").await;
+    let auth = "methods = [\"POST\"]\nauth = { scheme = \"json\", field = \"apikey\", secret = \"key\" }";
+    let (scene, url) = (Scene::new(grant(&server.origin(), auth)), server.origin());
+    let headers = "Content-Type: application/x-www-form-urlencoded\nContent_Type: text/plain\nContent-Encoding: br";
+    let post = async |body| scene.ask(&[("url", &url), ("method", "POST"), ("headers", headers), ("body", body)]).await;
+    post(r#"{"a":"&content="}"#).await;
+    for body in [r#"{"apikey":""}"#, "content="] {
+        assert!(post(body).await.iter().all(|said| !said.starts_with("status")), "{body}");
+    }
+    assert_eq!(server.seen().len(), DOORS.len());
+    for request in server.seen() {
+        let body = format!(r#"{{"apikey":"{KEY}","a":"&content="}}"#);
+        assert!(request.ends_with(&format!("\r\n\r\n{body}")), "{request}");
+        let mut content: Vec<_> = head(&request).into_iter().filter(|line| line.starts_with("content")).collect();
+        content.sort_unstable();
+        assert_eq!(content, [&format!("content-length: {}", body.len()), "content-type: application/json"]);
+    }
+}
+
+#[tokio::test]
+async fn ovh_requests_are_signed_and_each_key_is_redacted() {
+    let server = Server::start("").await;
+    let grants = grant(&server.origin(), "methods = [\"PUT\"]\nauth = { scheme = \"ovh\", secret = \"key\" }");
+    let scene = Scene::with_secret("application1:appsecret2:consumer3", grants.clone());
+    let url = format!("{}/echo/appsecret2?a=consumer3", server.origin());
+    let headers = "X-Ovh-Timestamp: 1\nX_Ovh_Consumer: mine";
+    for said in scene.ask(&[("url", &url), ("method", "PUT"), ("headers", headers), ("body", "{}")]).await {
+        assert!(said.contains("/echo/[secret]?a=[secret]"), "{said}");
+    }
+    let request = &server.seen()[0];
+    let sent: Vec<_> = head(request).into_iter().filter(|line| line.contains("ovh")).collect();
+    let time = sent.iter().find_map(|line| line.strip_prefix("x-ovh-timestamp: ")).unwrap();
+    assert_eq!(time.len(), 10, "seconds since 1970");
+    let signed = format!("appsecret2+consumer3+PUT+{url}+{{}}+{time}");
+    let digest = ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, signed.as_bytes());
+    let digest: String = digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+    let signature = format!("x-ovh-signature: $1${digest}");
+    for line in ["x-ovh-application: application1", "x-ovh-consumer: consumer3", &signature] {
+        assert!(sent.contains(&line), "{line}: {sent:?}");
+    }
+    assert_eq!(sent.len(), 4, "{sent:?}");
+
+    scene.rewrite("only-the-application-secret");
+    let config = config(scene.folder.path(), "fetch", &[], &grants);
+    let error = Secrets::read(&config.secrets, &config.handlers).unwrap_err()[0].to_string();
+    assert!(error.ends_with("as APPLICATION_KEY:APPLICATION_SECRET:CONSUMER_KEY"), "{error}");
+}
+
+#[tokio::test]
+async fn a_telegram_token_keeps_its_colon() {
+    let server = Server::start("").await;
+    let auth = "paths = [\"/echo/bot{secret}/sendMessage\"]\nauth = { scheme = \"path\", secret = \"key\" }";
+    let scene = Scene::with_secret("123456:AB-c_d", grant(&server.origin(), auth));
+    for said in scene.ask(&[("url", &format!("{}/echo/bot{{secret}}/sendMessage", server.origin()))]).await {
+        assert!(said.contains("/echo/bot[secret]/sendMessage"), "{said}");
+    }
+    assert_eq!(head(&server.seen()[0])[0], "GET /echo/bot123456:AB-c_d/sendMessage HTTP/1.1");
 }

@@ -73,7 +73,9 @@ fn grant(parent: &str, grant: &Grant) -> String {
     text.extend([list("methods", methods), list("paths", paths), list("allow_private", allow_private)]);
     let Some(Auth { scheme, secret }) = auth else { return text };
     let details = match scheme {
-        AuthScheme::Bearer | AuthScheme::Token | AuthScheme::Path => Vec::new(),
+        AuthScheme::Bearer | AuthScheme::Token | AuthScheme::Path | AuthScheme::Ovh => Vec::new(),
+        AuthScheme::Query { parameter } => vec![("parameter", parameter)],
+        AuthScheme::Json { field } => vec![("field", field)],
         AuthScheme::Basic { user } => vec![("user", user)],
         AuthScheme::Header { header } | AuthScheme::HmacSha256Header { header } => vec![("header", header)],
         AuthScheme::SigV4 { access_key_id, region, service } => {
@@ -134,6 +136,9 @@ mod tests {
                 { allow = "https://*.example.org", methods = ["PUT", "GET"], paths = ["/a", "/bücher.example"] },
                 { allow = "http://10.0.0.1:81", allow_private = ["10.0.0.0/8"], auth = { scheme = "basic", user = "u", secret = "s", allow_plaintext = true } },
                 { allow = "https://a.example", paths = ["/bot{secret}"], auth = { scheme = "path", secret = "s" } },
+                { allow = "https://d.example", auth = { scheme = "query", parameter = "Key", secret = "s" } },
+                { allow = "https://e.example", auth = { scheme = "json", field = "Key", secret = "s" } },
+                { allow = "https://f.example", auth = { scheme = "ovh", secret = "s" } },
                 { allow = "https://b.example", auth = { scheme = "hmac-sha256-header", header = "X-Sig", secret = "s" } },
                 { allow = "https://c.example", auth = { scheme = "sigv4", access_key_id = "A", region = "r", service = "v", secret = "s" } },
             ]

@@ -433,7 +433,7 @@ fn a_secret_in_a_path_stays_in_its_segment() {
         check(&grants, "POST", &target).map(|_| path_with_secret(&target, secret.as_bytes()))
     };
     for path in ["/bot{secret}/send", "/bot%7Bsecret%7D/send", "/bot%7bs%65cret%7d/./send", "/x/../bot{secret}/send"] {
-        assert_eq!(send(path, "12:abc-_.~XYZ").unwrap().unwrap(), "/bot12%3Aabc-_.~XYZ/send", "{path}");
+        assert_eq!(send(path, "12:abc-_.~XYZ").unwrap().unwrap(), "/bot12:abc-_.~XYZ/send", "{path}");
     }
     let hostile = send("/bot{secret}/send?q={secret}", "../a/?b#c%2f").unwrap().unwrap();
     assert_eq!(hostile, "/bot..%2Fa%2F%3Fb%23c%252f/send?q={secret}");

@@ -18,12 +18,24 @@ use crate::types::name::SecretName;
 
 /// The keys of a secret, which has exactly one of them.
 pub(super) const SOURCE_KEYS: [&str; 3] = ["file", "env", "credential"];
-pub(super) const AUTH_KEYS: [&str; 8] =
-    ["scheme", "header", "user", "access_key_id", "region", "service", "secret", "allow_plaintext"];
+pub(super) const AUTH_KEYS: [&str; 10] = [
+    "scheme",
+    "header",
+    "user",
+    "parameter",
+    "field",
+    "access_key_id",
+    "region",
+    "service",
+    "secret",
+    "allow_plaintext",
+];
 /// The keys that only some schemes have, with these schemes.
-const SCHEMES_OF_KEYS: [(&str, &[&str]); 5] = [
+const SCHEMES_OF_KEYS: [(&str, &[&str]); 7] = [
     ("header", &["header", "hmac-sha256-header"]),
     ("user", &["basic"]),
+    ("parameter", &["query"]),
+    ("field", &["json"]),
     ("access_key_id", &["sigv4"]),
     ("region", &["sigv4"]),
     ("service", &["sigv4"]),
@@ -209,6 +221,9 @@ fn scheme(table: &Table<'_>, findings: &mut Findings) -> Result<AuthScheme, Repo
         "token" => Ok(AuthScheme::Token),
         "path" => Ok(AuthScheme::Path),
         "basic" => user(table, findings).map(|user| AuthScheme::Basic { user }),
+        "query" => member_name(table, "parameter", findings).map(|parameter| AuthScheme::Query { parameter }),
+        "json" => member_name(table, "field", findings).map(|field| AuthScheme::Json { field }),
+        "ovh" => Ok(AuthScheme::Ovh),
         "sigv4" => {
             let mut part = |key: &str, example: &str| {
                 let text = table.required(key, &format!("\"{example}\""), findings)?;
@@ -232,6 +247,13 @@ fn scheme(table: &Table<'_>, findings: &mut Findings) -> Result<AuthScheme, Repo
             Ok(if signed { AuthScheme::HmacSha256Header { header } } else { AuthScheme::Header { header } })
         }
     }
+}
+
+/// The name of a query parameter or a JSON field. It needs no escaping in either.
+fn member_name(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<String, Reported> {
+    let text = table.required(key, "\"api_key\"", findings)?;
+    let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    plain(key, &text, fits, "use letters, digits, `-`, `_` and `.`, such as \"api_key\"", findings)
 }
 
 /// The `user` of a pair of user and password.

@@ -42,6 +42,19 @@ pub enum AuthScheme {
     },
     /// The percent-encoded secret replaces [`PLACEHOLDER`] in the path.
     Path,
+    /// The secret is the value of this query parameter, which the component must not send itself.
+    Query {
+        /// The parameter: letters, digits, `-`, `_` and `.`.
+        parameter: String,
+    },
+    /// The secret is the value of this top-level field of the body, which must be a JSON object without it.
+    Json {
+        /// The field: letters, digits, `-`, `_` and `.`.
+        field: String,
+    },
+    /// OVH's signature over the method, URL, body and time of the request. The secret holds the application key, the
+    /// application secret and the consumer key.
+    Ovh,
     /// This header has the value `sha256=` plus the HMAC-SHA256 of the request's body with the secret, in lower-case
     /// hexadecimal.
     HmacSha256Header {
@@ -62,7 +75,8 @@ pub enum AuthScheme {
 
 impl AuthScheme {
     /// The schemes as the config writes them.
-    pub const NAMES: [&'static str; 7] = ["bearer", "token", "basic", "header", "path", "hmac-sha256-header", "sigv4"];
+    pub const NAMES: [&'static str; 10] =
+        ["bearer", "token", "basic", "header", "path", "query", "json", "ovh", "hmac-sha256-header", "sigv4"];
 
     /// The scheme as the config writes it.
     pub const fn as_str(&self) -> &'static str {
@@ -72,6 +86,9 @@ impl AuthScheme {
             Self::Basic { .. } => "basic",
             Self::Header { .. } => "header",
             Self::Path => "path",
+            Self::Query { .. } => "query",
+            Self::Json { .. } => "json",
+            Self::Ovh => "ovh",
             Self::HmacSha256Header { .. } => "hmac-sha256-header",
             Self::SigV4 { .. } => "sigv4",
         }
@@ -82,11 +99,12 @@ impl AuthScheme {
         match self {
             Self::Bearer | Self::Token | Self::Basic { .. } | Self::SigV4 { .. } => Some("authorization"),
             Self::Header { header } | Self::HmacSha256Header { header } => Some(header),
-            Self::Path => None,
+            Self::Ovh => Some("x-ovh-signature"),
+            Self::Path | Self::Query { .. } | Self::Json { .. } => None,
         }
     }
 
-    /// Whether a reader of the request learns the secret, or could compute it.
+    /// Whether a reader of the request learns the secret or a part of it, or could compute it.
     pub const fn discloses(&self) -> bool {
         !matches!(self, Self::HmacSha256Header { .. } | Self::SigV4 { .. })
     }
@@ -105,8 +123,9 @@ pub fn same_header(a: &str, b: &str) -> bool {
     a.bytes().map(plain).eq(b.bytes().map(plain))
 }
 
-/// The path and query of `target` with the placeholder replaced by `secret`. All characters but unreserved ones are
-/// percent-encoded, so that the secret stays inside its segment. Placeholders in the query stay.
+/// The path and query of `target` with the placeholder replaced by `secret`. All characters but unreserved ones and
+/// `:`, which Telegram's tokens have, are percent-encoded, so that the secret stays inside its segment. Placeholders in
+/// the query stay.
 ///
 /// # Errors
 /// `Invalid` if the path does not have the placeholder exactly once.
@@ -120,7 +139,9 @@ pub fn path_with_secret(target: &Target, secret: &[u8]) -> Result<String, Refusa
     let mut encoded = String::with_capacity(3 * secret.len());
     for byte in secret {
         match byte {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => encoded.push(char::from(*byte)),
+            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' | b':' => {
+                encoded.push(char::from(*byte))
+            }
             byte => encoded.push_str(&format!("%{byte:02X}")),
         }
     }

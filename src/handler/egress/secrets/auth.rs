@@ -1,7 +1,7 @@
 //! Injects a secret into a request that a grant with `auth` allowed, after the rest of the request is final.
 //!
-//! Any value that the guest set in the same place is replaced. Only the HTTP client calls this module; guests have no
-//! call that signs data for them.
+//! A header that the guest set in the same place is replaced; a query parameter or JSON field is refused. Only the HTTP
+//! client calls this module; guests have no call that signs data for them.
 
 use std::sync::Arc;
 
@@ -10,15 +10,17 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::Request;
-use hyper::header::{ACCEPT_ENCODING, HeaderMap, HeaderName, HeaderValue, PROXY_AUTHORIZATION, RANGE};
+use hyper::header::{
+    ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, PROXY_AUTHORIZATION, RANGE,
+};
 use picored_core::permissions::policy::{Auth, AuthScheme, Login, Target, path_with_secret, same_header};
 use picored_core::types::name::SecretName;
 use ring::hmac;
 use zeroize::Zeroizing;
 
-use crate::handler::egress::secrets::Secrets;
 use crate::handler::egress::secrets::sigv4::{self, Scope};
 use crate::handler::egress::secrets::value::Value;
+use crate::handler::egress::secrets::{Secrets, insert, ovh};
 use crate::handler::egress::{EgressError, Kind};
 use crate::telemetry::log::now;
 
@@ -36,11 +38,26 @@ pub(crate) fn attach(
         request_plain_response(message.headers_mut());
     }
     match &auth.scheme {
-        AuthScheme::Path => {
-            let path = Zeroizing::new(path_with_secret(target, secret)?);
-            *message.uri_mut() =
-                path.parse().map_err(|_| Kind::Invalid.because("no path with this secret can be sent"))?;
-            Ok(())
+        AuthScheme::Path => set_uri(message, &Zeroizing::new(path_with_secret(target, secret)?)),
+        AuthScheme::Query { parameter } => set_uri(message, &insert::in_query(target, parameter, secret)?),
+        AuthScheme::Json { field } => {
+            *message.body_mut() = Full::new(Bytes::from_owner(insert::in_json(body, field, secret)?));
+            // Read as a form or in another encoding, the secret could become part of a value that the guest chose.
+            let headers = message.headers_mut();
+            remove(headers, CONTENT_ENCODING.as_str());
+            replace(headers, CONTENT_TYPE.as_str(), b"application/json")
+        }
+        AuthScheme::Ovh => {
+            let keys = ovh::Keys::parse(secret);
+            let keys = keys.ok_or_else(|| Kind::Invalid.because(format!("the secret is not {}", ovh::FORM)))?;
+            let url = format!("{}://{}{}", target.scheme(), target.authority(), target.path_and_query());
+            let timestamp = (now().0 / 1000).to_string();
+            let signature = keys.sign(message.method().as_str(), &url, body, &timestamp);
+            let headers = message.headers_mut();
+            replace(headers, "x-ovh-application", keys.application_key)?;
+            replace(headers, "x-ovh-consumer", keys.consumer_key)?;
+            replace(headers, "x-ovh-timestamp", timestamp.as_bytes())?;
+            set(headers, &auth.scheme, signature.as_bytes())
         }
         AuthScheme::Bearer => set(message.headers_mut(), &auth.scheme, &[b"Bearer ", secret].concat()),
         AuthScheme::Token => set(message.headers_mut(), &auth.scheme, &[b"Token ", secret].concat()),
@@ -95,18 +112,32 @@ pub(super) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Sets the scheme's header, removing every guest header that a server might treat as the same one.
+fn set_uri(message: &mut Request<Full<Bytes>>, uri: &str) -> Result<(), EgressError> {
+    *message.uri_mut() = uri.parse().map_err(|_| Kind::Invalid.because("no path with this secret can be sent"))?;
+    Ok(())
+}
+
+/// Sets the scheme's header.
 fn set(headers: &mut HeaderMap, scheme: &AuthScheme, value: &[u8]) -> Result<(), EgressError> {
-    let header = scheme.header().unwrap_or_default();
+    replace(headers, scheme.header().unwrap_or_default(), value)
+}
+
+/// Sets `header` in place of the guest's.
+fn replace(headers: &mut HeaderMap, header: &str, value: &[u8]) -> Result<(), EgressError> {
     let wrong = || Kind::Invalid.because(format!("the secret cannot be in the header {header:?}"));
     let name: HeaderName = header.parse().map_err(|_| wrong())?;
     let mut value = HeaderValue::from_bytes(value).map_err(|_| wrong())?;
     // Keeps it out of `Debug`.
     value.set_sensitive(true);
+    remove(headers, header);
+    headers.insert(name, value);
+    Ok(())
+}
+
+/// Removes every header that a server might treat as `header`.
+fn remove(headers: &mut HeaderMap, header: &str) {
     let same: Vec<HeaderName> = headers.keys().filter(|key| same_header(key.as_str(), header)).cloned().collect();
     for name in same {
         headers.remove(name);
     }
-    headers.insert(name, value);
-    Ok(())
 }

@@ -5,6 +5,8 @@
 //! the last good value stays in use.
 
 pub(crate) mod auth;
+mod insert;
+mod ovh;
 mod redact;
 mod sigv4;
 mod value;
@@ -19,7 +21,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use picored_core::config::{Handler, SecretSource};
-use picored_core::permissions::policy::{Grant, Target};
+use picored_core::permissions::policy::{AuthScheme, Grant, Target};
 use picored_core::types::name::SecretName;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -29,7 +31,7 @@ pub use self::value::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError};
 pub(crate) use self::redact::MARK;
 
 use self::redact::Needles;
-use self::value::Value;
+use self::value::{Format, Value};
 use crate::handler::egress::blocking;
 use crate::sys::file_stamp::Stamp;
 
@@ -54,6 +56,7 @@ pub(crate) struct Known(Vec<Arc<Needles>>);
 /// One secret.
 struct Entry {
     place: Place,
+    format: Format,
     value: Arc<Value>,
     /// The stamp of the file that `value` came from. `None` if there is no file, or if it was modified so shortly
     /// before the read that another change might not alter the stamp.
@@ -94,13 +97,11 @@ impl Secrets {
         sources: &BTreeMap<SecretName, SecretSource>,
         handlers: &[Handler],
     ) -> Result<Arc<Self>, Vec<SecretError>> {
-        let used: BTreeSet<&SecretName> =
-            handlers.iter().flat_map(|handler| &handler.http).flat_map(Grant::secrets).collect();
         let (mut entries, mut errors) = (BTreeMap::new(), Vec::new());
-        for name in used {
+        for (name, format) in formats(handlers) {
             // Config validation ensures that every secret in use is defined.
             let Some(source) = sources.get(name) else { continue };
-            match Entry::read(name, source) {
+            match Entry::read(name, source, format) {
                 Ok(entry) => drop(entries.insert(name.clone(), Mutex::new(entry))),
                 Err(error) => errors.push(error),
             }
@@ -123,9 +124,9 @@ impl Secrets {
 
     /// Returns an error for each secret whose file cannot be read any more.
     pub(crate) fn unreadable(&self) -> Vec<SecretError> {
-        let error = |(name, entry): (&SecretName, &Mutex<Entry>)| match &lock(entry).place {
-            Place::File(path) => value::from_file(name, path).err(),
-            Place::Env(_) => None,
+        let error = |(name, entry): (&SecretName, &Mutex<Entry>)| match &*lock(entry) {
+            Entry { place: Place::File(path), format, .. } => value::from_file(name, path, *format).err(),
+            Entry { place: Place::Env(_), .. } => None,
         };
         self.entries.iter().filter_map(error).collect()
     }
@@ -202,23 +203,32 @@ impl Known {
     }
 }
 
+/// The secrets that `handlers` use, each with the structure that it must have.
+fn formats(handlers: &[Handler]) -> BTreeMap<&SecretName, Format> {
+    let grants = || handlers.iter().flat_map(|handler| &handler.http);
+    let plain = grants().flat_map(Grant::secrets).map(|name| (name, Format::Plain));
+    let ovh = grants().filter_map(|grant| grant.auth.as_ref()).filter(|auth| auth.scheme == AuthScheme::Ovh);
+    // A later entry replaces an earlier one.
+    plain.chain(ovh.map(|auth| (&auth.secret, Format::Ovh))).collect()
+}
+
 fn lock(entry: &Mutex<Entry>) -> MutexGuard<'_, Entry> {
     entry.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Entry {
-    fn read(name: &SecretName, source: &SecretSource) -> Result<Self, SecretError> {
+    fn read(name: &SecretName, source: &SecretSource, format: Format) -> Result<Self, SecretError> {
         let place = match source {
             SecretSource::File(path) => Place::File(path.clone()),
             SecretSource::Env(variable) => Place::Env(variable.clone()),
             SecretSource::Credential(credential) => Place::File(credential_path(name, credential)?),
         };
         let (value, stamp) = match &place {
-            Place::File(path) => value::from_file(name, path)?,
-            Place::Env(variable) => (value::from_environment(name, variable)?, None),
+            Place::File(path) => value::from_file(name, path, format)?,
+            Place::Env(variable) => (value::from_environment(name, variable, format)?, None),
         };
-        let needles = vec![Arc::new(Needles::new(value.bytes()))];
-        Ok(Self { place, value: Arc::new(value), stamp, needles, last_warning: None })
+        let needles = vec![Arc::new(value.needles())];
+        Ok(Self { place, format, value: Arc::new(value), stamp, needles, last_warning: None })
     }
 
     /// Reloads the value if the file has changed and is valid.
@@ -227,12 +237,12 @@ impl Entry {
         if self.stamp.is_some() && self.stamp == Stamp::at(path) {
             return;
         }
-        match value::from_file(name, path) {
+        match value::from_file(name, path, self.format) {
             Ok((value, stamp)) => {
                 self.stamp = stamp;
                 self.last_warning = None;
                 if value.bytes() != self.value.bytes() {
-                    self.needles.insert(0, Arc::new(Needles::new(value.bytes())));
+                    self.needles.insert(0, Arc::new(value.needles()));
                     self.needles.truncate(MAX_REDACTED_VALUES);
                     self.value = Arc::new(value);
                     tracing::info!(target: "picored::handler::secrets", secret = %name, "a secret was read again: its file has changed");
@@ -264,7 +274,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "correct-horse").unwrap();
         let name = SecretName::new("key").unwrap();
-        let entry = Entry::read(&name, &SecretSource::File(file.path().to_owned())).unwrap();
+        let entry = Entry::read(&name, &SecretSource::File(file.path().to_owned()), Format::Plain).unwrap();
         let secrets = Secrets::of([(name, Mutex::new(entry))].into());
         let body = |before: usize| Bytes::from("x".repeat(before) + "correct-horse");
         let clean = |before: usize| Some(("x".repeat(before) + "[secret]").into_bytes());

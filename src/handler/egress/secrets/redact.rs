@@ -39,6 +39,11 @@ impl Needles {
         let encoded = [0, 1, 2].map(|before| in_base64(secret, before));
         Self([plain(secret.to_vec()), plain(hex)].into_iter().chain(encoded).collect())
     }
+
+    /// The patterns for all `parts` of one secret.
+    pub(super) fn of_parts<'p>(parts: impl IntoIterator<Item = &'p [u8]>) -> Self {
+        Self(parts.into_iter().flat_map(|part| Self::new(part).0).collect())
+    }
 }
 
 /// Returns the base64 characters that depend only on the secret when `before` bytes precede it.

@@ -23,7 +23,7 @@ const DATE: HeaderName = HeaderName::from_static("x-amz-date");
 const AWS_HEADER_PREFIX: &str = "x-amz-";
 
 /// All but unreserved characters.
-const IN_QUERY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+pub(super) const IN_QUERY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 const IN_PATH: &AsciiSet = &IN_QUERY.remove(b'/');
 
 /// The access key, region, service and time of a signature.

@@ -12,6 +12,8 @@ use std::time::{Duration, SystemTime};
 use picored_core::types::name::SecretName;
 use zeroize::Zeroizing;
 
+use super::ovh;
+use super::redact::Needles;
 use crate::sys::file_stamp::Stamp;
 
 /// The minimum length of a secret in bytes. A shorter one could be guessed, and redacting it would damage unrelated
@@ -76,6 +78,25 @@ pub enum SecretError {
         /// What is wrong, without the value.
         reason: String,
     },
+    /// The value lacks the structure that its use requires.
+    #[error("the secret {name} in {place} cannot be used: {advice}")]
+    Format {
+        /// The secret.
+        name: SecretName,
+        /// The file or variable it came from.
+        place: String,
+        /// How to write it.
+        advice: String,
+    },
+}
+
+/// The structure of a secret, which follows from how the grants use it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Format {
+    /// Any line of text.
+    Plain,
+    /// OVH's three keys.
+    Ovh,
 }
 
 fn remedy(error: &io::Error) -> &'static str {
@@ -87,17 +108,21 @@ fn remedy(error: &io::Error) -> &'static str {
 }
 
 /// A secret's bytes.
-pub(super) struct Value(Zeroizing<Vec<u8>>);
+pub(super) struct Value(Zeroizing<Vec<u8>>, Format);
 
 impl Value {
-    fn new(name: &SecretName, place: String, bytes: &[u8]) -> Result<Self, SecretError> {
+    fn new(name: &SecretName, place: String, bytes: &[u8], format: Format) -> Result<Self, SecretError> {
         let value = bytes.trim_ascii();
+        if format == Format::Ovh && ovh::Keys::parse(value).is_none() {
+            let advice = format!("the scheme ovh needs all three keys in one line, as {}", ovh::FORM);
+            return Err(SecretError::Format { name: name.clone(), place, advice });
+        }
         let reason = match std::str::from_utf8(value) {
             Ok("") => "it is empty".to_owned(),
             Ok(text) if text.contains(char::is_control) => "it has more than one line, or a control character".into(),
             Ok(_) if value.len() < MIN_SECRET_BYTES => format!("it has only {} bytes", value.len()),
             Ok(_) if value.len() > MAX_SECRET_BYTES => "it is too long".into(),
-            Ok(_) => return Ok(Self(Zeroizing::new(value.to_vec()))),
+            Ok(_) => return Ok(Self(Zeroizing::new(value.to_vec()), format)),
             Err(_) => "it is not UTF-8".into(),
         };
         Err(SecretError::Content { name: name.clone(), place, reason })
@@ -106,10 +131,17 @@ impl Value {
     pub(super) fn bytes(&self) -> &[u8] {
         &self.0
     }
+
+    /// The patterns to redact: the whole value, and each confidential part of it.
+    pub(super) fn needles(&self) -> Needles {
+        let keys = ovh::Keys::parse(&self.0).filter(|_| self.1 == Format::Ovh);
+        let parts = keys.into_iter().flat_map(|keys| [keys.application_secret, keys.consumer_key]);
+        Needles::of_parts(parts.chain([self.bytes()]))
+    }
 }
 
 /// Reads the value from a file. Also returns the file's stamp if it is reliable.
-pub(super) fn from_file(name: &SecretName, path: &Path) -> Result<(Value, Option<Stamp>), SecretError> {
+pub(super) fn from_file(name: &SecretName, path: &Path, format: Format) -> Result<(Value, Option<Stamp>), SecretError> {
     let read = |error| SecretError::Read { name: name.clone(), path: path.to_owned(), error };
     // Check before opening, because opening a FIFO would block until it has a writer.
     if !fs::metadata(path).map_err(read)?.is_file() {
@@ -120,17 +152,17 @@ pub(super) fn from_file(name: &SecretName, path: &Path) -> Result<(Value, Option
     // Allocate the full size up front, because reallocation would leave copies of the secret in memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(2 * MAX_SECRET_BYTES));
     file.take(2 * MAX_SECRET_BYTES as u64 - 1).read_to_end(&mut bytes).map_err(read)?;
-    let value = Value::new(name, path.display().to_string(), &bytes)?;
+    let value = Value::new(name, path.display().to_string(), &bytes, format)?;
     let age = found.modified().ok().and_then(|modified| SystemTime::now().duration_since(modified).ok());
     Ok((value, age.filter(|age| *age > MIN_STAMP_AGE).map(|_| Stamp::of(&found))))
 }
 
 /// The value of an environment variable.
-pub(super) fn from_environment(name: &SecretName, variable: &str) -> Result<Value, SecretError> {
+pub(super) fn from_environment(name: &SecretName, variable: &str, format: Format) -> Result<Value, SecretError> {
     use std::os::unix::ffi::OsStringExt;
     let found = std::env::var_os(variable)
         .ok_or_else(|| SecretError::NoVariable { name: name.clone(), variable: variable.to_owned() })?;
-    Value::new(name, format!("the environment variable {variable}"), &Zeroizing::new(found.into_vec()))
+    Value::new(name, format!("the environment variable {variable}"), &Zeroizing::new(found.into_vec()), format)
 }
 
 /// Returns the file's permission bits if it is world-readable or world-writable.
