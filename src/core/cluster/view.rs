@@ -41,6 +41,8 @@ pub struct Member {
     pub generation: u64,
     /// Its state.
     pub state: MemberState,
+    /// Whether its state is `left` only because it was stopped. It keeps its vote.
+    pub is_stopped: bool,
     /// Its applications.
     pub apps: BTreeMap<AppName, MemberApp>,
     /// Whether it reports that it can run handlers now.
@@ -56,6 +58,11 @@ pub struct Member {
 }
 
 impl Member {
+    /// Whether it counts for the majority, dead or alive.
+    pub fn counts(&self) -> bool {
+        self.state != MemberState::Left || self.is_stopped
+    }
+
     /// The member's entry for this handler, if the member is active and has it.
     pub fn handler(&self, name: ShortDigest) -> Option<&HandlerTag> {
         self.handlers.iter().flatten().find(|tag| tag.name == name && self.state.is_active())
@@ -213,7 +220,9 @@ impl View {
             let failing = record.map(|record| record.failing.clone()).unwrap_or_default();
             let holding = record.map(|record| record.holding.clone()).unwrap_or_default();
             let sees_down = record.map(|record| record.sees_down.clone()).unwrap_or_default();
-            let member = Member { address, generation, state, apps, ready, handlers, failing, holding, sees_down };
+            let is_stopped = state == MemberState::Left && record.is_some_and(|record| record.keeps_vote);
+            let member =
+                Member { address, generation, state, is_stopped, apps, ready, handlers, failing, holding, sees_down };
             self.members.insert(fact.name.clone(), member);
         }
         events

@@ -236,7 +236,7 @@ fn differing<const N: usize>(keys: [(&str, bool); N]) -> Vec<String> {
 
 /// The changed keys of `[node]` that need a restart: all but the tags, because peers, sockets and state depend on them.
 fn node_keys(old: &Node, new: &Node) -> Vec<String> {
-    let Node { name, bind, advertise, state_dir, admin_socket, drain, drain_on_term, tags: _ } = old;
+    let Node { name, bind, advertise, state_dir, admin_socket, drain, drain_on_term, leave_on_stop, tags: _ } = old;
     differing([
         ("node.name", *name != new.name),
         ("node.bind", *bind != new.bind),
@@ -246,6 +246,7 @@ fn node_keys(old: &Node, new: &Node) -> Vec<String> {
         ("node.drain_timeout", drain.timeout != new.drain.timeout),
         ("node.drain_wait", drain.wait != new.drain.wait),
         ("node.drain_on_term", *drain_on_term != new.drain_on_term),
+        ("node.leave_on_stop", *leave_on_stop != new.leave_on_stop),
     ])
 }
 

@@ -146,6 +146,8 @@ pub struct Node {
     pub drain: Drain,
     /// Whether SIGTERM drains the node too, instead of leaving at once.
     pub drain_on_term: bool,
+    /// Whether SIGTERM makes the node leave for good. Otherwise it keeps its vote.
+    pub leave_on_stop: bool,
     /// The node's tags.
     pub tags: Tags,
 }

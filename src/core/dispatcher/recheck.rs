@@ -3,6 +3,8 @@
 //! A provider may accept a change and lose it, or carry out an older one up to a minute late. The next regular
 //! `reconcile` is minutes away, so one more follows soon after the change. If that one changes the DNS record again,
 //! the next waits twice as long. A provider that never keeps a change must not use up its quota of requests.
+//!
+//! A node that takes a scope over cannot know what the runner before it has sent, so it reads again too.
 
 use std::time::Duration;
 
@@ -36,7 +38,6 @@ impl Dispatcher {
     ) {
         let handler = known.handler(key).filter(|handler| !is_per_node(handler));
         let (RunEnd::Done { changed, .. }, Some(handler)) = (end, handler) else { return };
-        let every = handler.reconcile_every;
         let last = self.rechecks.get(key).map(|last| (last.due <= now, last.pause));
         if !changed {
             if let Some((true, _)) = last {
@@ -46,10 +47,21 @@ impl Dispatcher {
         }
         let pause = match last.filter(|_| event.kind == EventKind::Reconcile) {
             Some((true, pause)) => pause * 2,
-            // The next one is due anyway.
-            Some((false, _)) => return,
-            None => AFTER,
+            // The provider keeps losing changes, and the next one is due anyway.
+            Some((false, pause)) if pause > AFTER => return,
+            Some((false, _)) | None => AFTER,
         };
+        self.plan_recheck(now, key, pause, handler.reconcile_every);
+    }
+
+    /// Plans the recheck that the previous runner of a DNS record may have owed.
+    pub(super) fn inherit_recheck(&mut self, known: &Known, now: Instant, key: &ScopeKey) {
+        if let Some(handler) = known.handler(key).filter(|handler| key.app.is_some() && !is_per_node(handler)) {
+            self.plan_recheck(now, key, AFTER, handler.reconcile_every);
+        }
+    }
+
+    fn plan_recheck(&mut self, now: Instant, key: &ScopeKey, pause: Duration, every: Duration) {
         let pause = pause.min(every);
         // The regular reconcile comes as soon.
         let due = if pause < every { now + pause } else { now };

@@ -60,6 +60,7 @@ impl Dispatcher {
             }
             // The previous runner may start a last run before it hears of this.
             self.look_again_after(known, now.at + HEAR_OF_EACH_OTHER, key.clone());
+            self.inherit_recheck(known, now.at, key);
         }
     }
 
@@ -136,7 +137,7 @@ impl Dispatcher {
         self.reconcile_where(known, facts, now, |_, key| key.handler == *handler);
     }
 
-    pub(crate) fn reconcile_where(
+    fn reconcile_where(
         &mut self,
         known: &Known,
         facts: &Facts<'_>,

@@ -20,7 +20,7 @@ impl Dispatcher {
         let sets = known.view.apps().chain(gone).filter(|app| handler.sees(app)).filter_map(|app| {
             let endpoints = facts.governor.wanted(app).map(<[_]>::to_vec).or_else(|| taken_out(known, handler, app))?;
             let revision = rendezvous::revision(&endpoints);
-            Some((app.clone(), EndpointSet { revision, endpoints, claimed: known.claimed(known.seen.at, app) }))
+            Some((app.clone(), EndpointSet { revision, endpoints, claimed: known.claimed(app) }))
         });
         let apps: BTreeMap<_, _> = sets.collect();
         let tags = |name: &NodeName| granted(handler, known.node_states.get(name).map(|record| &record.tags));

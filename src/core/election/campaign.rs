@@ -132,7 +132,8 @@ impl Election {
         let there = members.iter().filter(|(name, it)| it.state.is_active() && self.can_vote(known, name));
         let before = members.range::<NodeName, _>(..&known.settings.name);
         let rank = before.filter(|(_, member)| member.state == MemberState::Alive).count().min(5) as u32;
-        self.attempts.rank = (there.count() > self.lead.needed()).then_some(rank);
+        let has_enough = there.count() > self.lead.needed() && !self.size.misses_old_majority;
+        self.attempts.rank = has_enough.then_some(rank);
     }
 
     /// Does what is due for the election.
@@ -325,9 +326,11 @@ impl Election {
         let is_unfit = matches!(ask.phase, Phase::Promise(_))
             && from.connection().is_some()
             && self.has_better_connectivity(known, sender);
+        let is_early =
+            matches!(ask.phase, Phase::Promise((None, _))) && self.size.misses_old_majority && !self.has_had_leader();
         let before = self.lead.stamp();
         let is_new = self.lead.promised() != Some(&ask.ballot);
-        let mut answer = if is_unfit { self.lead.refuse(ask) } else { self.lead.on_ask(now.at, ask) };
+        let mut answer = if is_unfit || is_early { self.lead.refuse(ask) } else { self.lead.on_ask(now.at, ask) };
         // A candidate that is not heard repeats its question. That must not keep others from trying.
         if answer.granted && (is_new || matches!(ask.phase, Phase::Lease(..))) {
             let is_over = ask.lease.is_zero();

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Election, Facts};
 use crate::cluster::known::{Census, Known};
+use crate::protocol::identity::Place;
+use crate::protocol::vote::MAX_VOTERS;
 use crate::types::name::NodeName;
 use crate::types::snapshot::MemberState;
 use crate::types::time::Instant;
@@ -22,8 +24,13 @@ pub(super) struct State {
     pub(super) unseen: BTreeSet<NodeName>,
     /// Since when enough nodes are there to elect a leader.
     pub(super) enough_since: Option<Instant>,
-    /// The members that have left or were forgotten, and when this node first knew of it.
-    pub(super) left_since: BTreeMap<NodeName, Instant>,
+    /// The members that have left for good or were forgotten, and when this node first knew of it.
+    left_since: BTreeMap<NodeName, Instant>,
+    /// The same for the members that are stopped.
+    pub(super) stopped_since: BTreeMap<NodeName, Instant>,
+    /// Whether this node knows of no leader, and misses half of the members that it had before its start. They may have
+    /// one, and the nodes that are here may have lost their votes without knowing it.
+    pub(super) misses_old_majority: bool,
 }
 
 impl Election {
@@ -51,6 +58,7 @@ impl Election {
         let counted = &mut self.size;
         counted.has_seen_all |= listed.max(known.settings.remembered.len()) >= known.settings.expect;
         (counted.known_size, counted.seen, counted.at) = (size, seen, now);
+        self.size.misses_old_majority = !self.has_had_leader() && self.misses_remembered(known, &gone);
         self.record_left(known, now);
         // What a member granted before it left may still count.
         let is_over = |since: Instant| now.since(since) >= self.lead.lease();
@@ -67,10 +75,31 @@ impl Election {
 
     fn record_left(&mut self, known: &Known, now: Instant) {
         let is_back = |name: &NodeName| known.view.members().get(name).is_some_and(|it| it.state != MemberState::Left);
-        let left = known.node_states.iter().filter(|record| record.leaving.is_some() && !is_back(&record.node));
+        let left = known.node_states.iter().filter(|record| record.is_gone() && !is_back(&record.node));
         let before = &self.size.left_since;
         let left = left.map(|record| (record.node.clone(), *before.get(&record.node).unwrap_or(&now)));
         self.size.left_since = left.filter(|(name, _)| *name != known.settings.name).collect();
+        let stopped = known.view.members().iter().filter(|(name, it)| it.is_stopped && **name != known.settings.name);
+        let before = &self.size.stopped_since;
+        self.size.stopped_since = stopped.map(|(name, _)| (name.clone(), *before.get(name).unwrap_or(&now))).collect();
+    }
+
+    /// Whether at least half of the members from before this node's start are missing. In a cluster in which not all
+    /// vote, they say nothing about the voters.
+    fn misses_remembered(&self, known: &Known, renamed: &BTreeSet<NodeName>) -> bool {
+        let (members, remembered) = (known.view.members(), &known.settings.remembered);
+        if remembered.len() > MAX_VOTERS {
+            return false;
+        }
+        let is_missing = |name: &NodeName| match members.get(name) {
+            Some(member) => member.counts() && !member.state.is_active() && !renamed.contains(name),
+            None => self.size.unseen.contains(name),
+        };
+        let is_there = |(name, address): &&Place| {
+            members.iter().any(|(other, it)| it.state.is_active() && (other == name || it.address == *address))
+        };
+        let missing = remembered.iter().filter(|(name, _)| is_missing(name)).count();
+        missing > 0 && missing >= remembered.iter().filter(is_there).count()
     }
 
     /// When to count again, because the vote of a member that has left ends.

@@ -1,5 +1,7 @@
 //! Who votes, and what the voters say of the other members: a member that a majority of them does not hear is dead.
 //!
+//! A voter that is dead or stopped keeps its vote. The leader drops one that has been stopped for an hour.
+//!
 //! Of two servers one may go on alone, if the config allows it.
 
 use std::collections::BTreeSet;
@@ -17,6 +19,8 @@ use crate::types::time::{Instant, Now};
 
 /// A voter that has been down for this long is replaced if there are other members to choose from.
 const REPLACE_AFTER: Duration = Duration::from_secs(60);
+/// A voter that has been stopped for this long loses its vote. No reboot takes as long.
+const DROP_AFTER: Duration = Duration::from_secs(3600);
 /// A voter reports at most this many members that do not answer it.
 const MAX_SILENT: usize = 128;
 
@@ -74,26 +78,43 @@ impl Election {
         // Nodes of an earlier release cannot answer yet. They will when they are upgraded.
         let can_vote = |name: &NodeName| known.node_states.get(name).is_some();
         let is_new = |name: &NodeName| !self.lead.is_voter(name);
-        // A voter keeps its vote while it is dead, and while its node state is still on the way.
+        // A voter keeps its vote while it is dead or stopped, and while its node state is still on the way.
+        let stays = |name: &NodeName, member: &Member| member.counts() && !self.is_long_stopped(name, now);
         let members = known.view.members().iter();
-        let is_silent = |member: &Member| matches!(member.state, MemberState::Suspect | MemberState::Down);
-        let members = members.filter(|(name, it)| !is_new(name) || can_vote(name) && !is_silent(it));
-        let (left, there): (Vec<_>, Vec<_>) = members.partition(|(_, member)| member.state == MemberState::Left);
-        let mut there: Vec<_> = there
-            .into_iter()
-            .map(|(name, _)| (name != &known.settings.name, is_dead(name), is_new(name), name))
+        let members =
+            members.filter(|(name, it)| if is_new(name) { can_vote(name) && is_seen(it) } else { stays(name, it) });
+        let mut there: Vec<_> = members
+            .map(|(name, it)| (name != &known.settings.name, it.is_stopped || is_dead(name), is_new(name), name))
             .collect();
         // A voter that this node has not seen since its start is like a dead one.
         let unseen = self.size.unseen.iter().filter(|name| !is_new(name));
         there.extend(unseen.map(|name| (true, true, false, name)));
         there.sort();
         there.truncate(MAX_VOTERS);
-        // The member that left last stays on the list. While it is away it does not count. If it returns while there is no
-        // leader, it can vote at once. Two such members could elect a second leader.
-        let spare = left.into_iter().map(|(name, _)| name);
-        let spare = spare.max_by_key(|name| (!is_new(name), self.size.left_since.get(*name)));
-        let spare = spare.filter(|_| there.len() < MAX_VOTERS);
-        there.iter().map(|(.., name)| *name).chain(spare).cloned().collect()
+        there.into_iter().map(|(.., name)| name.clone()).collect()
+    }
+
+    fn is_long_stopped(&self, name: &NodeName, now: Instant) -> bool {
+        self.size.stopped_since.get(name).is_some_and(|since| now.since(*since) >= DROP_AFTER)
+    }
+
+    /// The members that have been stopped for long, once a majority knows that they vote no more. Only the leader names
+    /// any.
+    pub(crate) fn dropped_voters(&self, now: Instant) -> Vec<NodeName> {
+        let is_dropped = |name: &&NodeName| {
+            self.is_long_stopped(name, now)
+                && !self.lead.is_voter(name)
+                && self.lead.leads(now)
+                && self.lead.is_accepted()
+        };
+        self.size.stopped_since.keys().filter(is_dropped).cloned().collect()
+    }
+
+    /// The voters that count and do not answer this node.
+    pub(crate) fn missing_votes<'a>(&'a self, known: &'a Known) -> BTreeSet<&'a NodeName> {
+        let away = known.view.members().iter().filter(|(_, member)| member.counts() && !is_seen(member));
+        let away = away.map(|(name, _)| name).chain(&self.size.unseen).chain(self.unseen_voters(known));
+        away.filter(|name| **name != known.settings.name && self.lead.counts(name)).collect()
     }
 
     /// The members that have been suspected or down for most of a suspicion, and have not refuted it.
@@ -176,12 +197,13 @@ impl Election {
         *member == known.settings.name || facts.heard.get(member).copied().is_some_and(|heard| heard >= since)
     }
 
-    /// Whether enough others are alive to elect another leader when this node has left.
+    /// Whether enough others are alive to elect another leader when this node has ended.
     pub(crate) fn can_be_replaced(&self, known: &Known) -> bool {
         let others = known.view.members().iter().filter(|(name, _)| **name != known.settings.name);
         let mut voters = others.filter(|(name, it)| it.state.is_active() && self.can_vote(known, name));
         let alive = voters.clone().filter(|(_, it)| is_seen(it)).count();
-        voters.next().is_none() || alive * 2 > self.known_size(known) - 1
+        let keeps_vote = known.node_states.get(&known.settings.name).is_some_and(|own| own.keeps_vote);
+        voters.next().is_none() || alive * 2 > self.known_size(known) - usize::from(!keeps_vote)
     }
 
     /// Whether there is a leader now, but none without this node.
@@ -211,7 +233,7 @@ impl Election {
         }
     }
 
-    /// Whether a member left after it had handed over the lead. It voted for nobody else, and counts no more.
+    /// Whether a member ended after it had handed over the lead. It voted for nobody else.
     pub(super) fn has_resigned(&self, known: &Known, name: &NodeName) -> bool {
         let record = known.node_states.get(name).filter(|record| record.leaving.is_some());
         let is_its = |ballot: &Ballot| record.is_some_and(|record| (&ballot.node, ballot.boot) == (name, record.boot));

@@ -13,11 +13,12 @@ use crate::config::{App, Drain};
 use crate::node::boundary::Notice;
 use crate::node::effect::Effect;
 use crate::protocol::receipt::Receipt;
+use crate::types::name::AppName;
 use crate::types::time::{Instant, Now};
 
 /// The node stays at least this long, so that it can be asked whether it is still published.
 const SHOWN: Duration = Duration::from_secs(3);
-/// A node that stops although the majority needs it waits at most this long until it is out of the DNS record.
+/// A node that does not wait for its visitors waits at most this long until it is out of the DNS record.
 const MAX_DURATION: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
@@ -45,25 +46,32 @@ impl Local {
         }
     }
 
-    /// Leaves. If too few others are alive to elect a leader, nobody could take its addresses out afterwards. So it
-    /// has them taken out first.
-    pub(crate) fn leave(&mut self, known: &Known, now: Instant, is_irreplaceable: bool) {
-        let is_brief = self.draining.as_ref().is_some_and(|draining| draining.is_brief);
-        if is_irreplaceable && Self::is_published(known) && !known.is_leaving {
-            if !is_brief {
-                let rules = Drain { timeout: MAX_DURATION, wait: Some(Duration::ZERO) };
-                self.draining = Some(Draining { rules, deadline: now + MAX_DURATION, leaves_at: None, is_brief: true });
-                self.out.push(Effect::Announce);
-            }
-        } else {
+    /// Stops. The node has its addresses taken out first, while it still votes: others may be stopping too, and leave no
+    /// majority behind.
+    pub(crate) fn stop(&mut self, known: &Known, now: Instant) {
+        if known.is_leaving || !Self::is_removable(known) {
             self.out.push(Effect::Leave);
+        } else if self.draining.as_ref().is_none_or(|draining| !draining.is_brief) {
+            let rules = Drain { timeout: MAX_DURATION, wait: Some(Duration::ZERO) };
+            self.draining = Some(Draining { rules, deadline: now + MAX_DURATION, leaves_at: None, is_brief: true });
+            self.out.push(Effect::Announce);
         }
+    }
+
+    /// Leaves for good. The majority shrinks, so the others can take its addresses out afterwards, unless too few of them
+    /// are alive.
+    pub(crate) fn leave(&mut self, known: &Known, now: Instant, is_irreplaceable: bool) {
+        self.give_up_vote();
+        if is_irreplaceable { self.stop(known, now) } else { self.out.push(Effect::Leave) }
     }
 
     /// Advances the drain. `ttl` is the longest TTL of the DNS records of this node's applications, if it is known.
     pub(crate) fn drain_due(&mut self, known: &Known, now: Instant, ttl: Option<Duration>) {
         let Some(draining) = self.draining.as_ref().filter(|_| !known.is_leaving) else { return };
         match draining.leaves_at {
+            _ if draining.is_brief && Self::is_published(known) && !Self::is_removable(known) => {
+                self.out.push(Effect::Leave)
+            }
             // A receipt of a run that published it came late.
             Some(_) if now < draining.deadline && Self::is_published(known) => {
                 self.draining = Some(Draining { leaves_at: None, ..*draining });
@@ -100,6 +108,15 @@ impl Local {
     fn own_published(known: &Known) -> impl Iterator<Item = &Receipt> {
         let is_own = |receipt: &&Receipt| known.settings.apps.iter().any(|app| app.name == receipt.app);
         known.published_last().map(|(receipt, _)| receipt).filter(is_own)
+    }
+
+    /// Whether waiting can get this node out of a DNS record: there is a leader, and the application is up elsewhere.
+    fn is_removable(known: &Known) -> bool {
+        let own = &known.settings.name;
+        let is_up_elsewhere = |app: &AppName| {
+            known.view.members().iter().any(|(name, it)| name != own && it.apps.get(app).is_some_and(|app| app.up))
+        };
+        known.sees_majority() && Self::own_published(known).any(|it| it.has_published(own) && is_up_elsewhere(&it.app))
     }
 
     /// Whether any receipt says that this node is published.

@@ -1,7 +1,7 @@
 //! Forgetting members that are gone for good.
 //!
-//! A member that is down counts for the quorum until it is forgotten. That happens by itself after 72 h, while there
-//! is a leader. To forget a member, a node gossips in its place that this generation of it has left. If
+//! A member that is down or stopped counts for the quorum until it is forgotten. That happens by itself while there is
+//! a leader: after 72 h, or one hour after a stop. To forget a member, a node gossips in its place that it has left. If
 //! the member returns, it has a newer generation and is a member again.
 
 use super::Local;
@@ -33,7 +33,7 @@ fn how_to_be_down(state: MemberState) -> &'static str {
 impl Local {
     pub(crate) fn forget(known: &mut Known, now: Now, name: &NodeName, is_unseen: bool) -> Result<(), ForgetError> {
         let generation = match known.view.members().get(name) {
-            Some(member) if member.state == MemberState::Left && member.holding.is_empty() => return Ok(()),
+            Some(member) if !member.counts() && member.holding.is_empty() => return Ok(()),
             Some(member) if matches!(member.state, MemberState::Down | MemberState::Left) => member.generation,
             Some(member) => return Err(ForgetError::NotDown(name.clone(), member.state)),
             // A member that was not seen since this node started is missed all the same. Other nodes may have heard of
@@ -66,11 +66,18 @@ impl Local {
         gone.map(|(name, member)| (name.clone(), member.generation)).collect()
     }
 
+    /// Gossips that a stopped member counts no more, as the leader has dropped it from the voters. Its holds stay.
+    pub(crate) fn end_vote(known: &mut Known, now: Instant, name: &NodeName) {
+        if let Some(said) = known.node_states.get(name).filter(|said| said.keeps_vote).cloned() {
+            known.spread(now, NodeState { sequence: said.sequence.saturating_add(1), keeps_vote: false, ..said });
+        }
+    }
+
     fn say_gone(known: &mut Known, now: Instant, name: &NodeName, generation: u64) {
         let said = known.node_states.get(name).cloned();
         let mut record = said.unwrap_or_else(|| NodeState::nothing(name.clone(), generation));
         record.sequence = record.sequence.saturating_add(1);
-        record.leaving = Some(generation);
+        (record.leaving, record.keeps_vote) = (Some(generation), false);
         record.holding.clear();
         known.spread(now, record);
     }

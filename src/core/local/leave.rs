@@ -1,7 +1,10 @@
-//! Leaving: the node tells every member directly, and asks whether it knows, until all do or the time is up.
+//! Stopping and leaving: the node tells every member directly, and asks whether it knows, until all do or the time is up.
 //!
 //! If a process ended right after its message, its peers would miss it for seconds, and its end would look like a
 //! failure. Runs in progress may also finish in that time, as no other node would send what a notifier was about to.
+//!
+//! A node that only stops keeps its vote, so reboots never change what a majority is. Of two nodes, the one that stops
+//! gives its vote up. That is safe, because it is no majority when it returns alone.
 //!
 //! Only the node state says that a node leaves. foca's own message for it is the same as for a failure, and travels
 //! separately. A member that heard it first would report a failure. So foca goes on until the process ends, and later
@@ -27,20 +30,27 @@ const MAX_DURATION: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 pub(crate) struct Leaving {
     until: Instant,
+    pub(super) keeps_vote: bool,
     told: bool,
     ignorant: BTreeMap<NodeName, SocketAddr>,
 }
 
 impl Local {
-    /// Starts to leave. Besides the members, the peers that are `introduced` know this node.
-    pub(crate) fn announce_leave(&mut self, known: &mut Known, now: Instant, introduced: Vec<Place>) {
+    /// Makes the coming end of this node a leave for good.
+    pub(crate) const fn give_up_vote(&mut self) {
+        self.gives_up_vote = true;
+    }
+
+    /// Starts to leave a cluster of `size` members. Besides these, the peers that are `introduced` know this node.
+    pub(crate) fn announce_leave(&mut self, known: &mut Known, now: Instant, size: usize, introduced: Vec<Place>) {
         if self.leaving.is_some() {
             return;
         }
         let active = known.membership.active().map(|identity| (identity.name.clone(), identity.address));
         let ignorant = introduced.into_iter().chain(active).collect();
         known.is_leaving = true;
-        self.leaving = Some(Leaving { until: now + MAX_DURATION, told: false, ignorant });
+        let keeps_vote = !self.gives_up_vote && size > 2;
+        self.leaving = Some(Leaving { until: now + MAX_DURATION, keeps_vote, told: false, ignorant });
         self.out.push(Effect::Announce);
         self.spread_leave(now);
     }

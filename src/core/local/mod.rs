@@ -45,6 +45,8 @@ pub(crate) struct Local {
     remote_handlers: remote_handlers::State,
     draining: Option<drain::Draining>,
     leaving: Option<leave::Leaving>,
+    /// Whether this node was told to leave for good, and not only to stop.
+    gives_up_vote: bool,
     rng: StdRng,
     pub(crate) out: Outbox,
 }
@@ -62,6 +64,7 @@ impl Local {
             remote_handlers: remote_handlers::State::default(),
             draining: None,
             leaving: None,
+            gives_up_vote: false,
             rng,
             out: Outbox::default(),
         }

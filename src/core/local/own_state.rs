@@ -58,6 +58,7 @@ impl Local {
             boot: known.settings.boot,
             sequence,
             leaving: self.leaving.as_ref().map(|_| known.membership.identity().generation),
+            keeps_vote: self.leaving.as_ref().is_some_and(|leaving| leaving.keeps_vote),
             apps: apps.collect(),
             // Other owners know these.
             ready: false,

@@ -241,7 +241,10 @@ pub enum Input {
     },
     /// The task of an [`Output::Rollout`] has ended.
     Rollout(Box<TaskEnd>),
-    /// Leave the cluster. [`Output::Left`] follows when all members know, or after three seconds at the latest.
+    /// Stop, and keep the vote. The node has its addresses taken out, and then tells the members. Each step takes three
+    /// seconds at most, and [`Output::Left`] follows.
+    Stop,
+    /// Leave the cluster for good. [`Output::Left`] follows as after a stop.
     Leave,
 }
 
@@ -357,7 +360,7 @@ pub enum Output {
     Settled(DeliveryId),
     /// Something that a person may want to know.
     Notice(Notice),
-    /// The cluster knows that this node has left, so the process may end.
+    /// The cluster knows that this node has stopped or left, so the process may end.
     Left,
 }
 

@@ -60,8 +60,6 @@ pub(crate) enum Tick {
     LookAgain(ScopeKey),
     /// Has a DNS record read again after a change.
     Recheck(ScopeKey),
-    /// The members from before this node's start have had their time to return.
-    ReturnOver,
     /// Forgets the failures of this node's runs in a scope.
     EndFailing(ScopeKey),
     SpreadLeave,

@@ -39,7 +39,7 @@ use rand::rngs::StdRng;
 
 use self::effect::{Effect, Tick};
 use crate::cluster::dirty::Dirty;
-use crate::cluster::known::{Known, PERIOD, RETURN_BY};
+use crate::cluster::known::{Known, PERIOD};
 use crate::dispatcher::Dispatcher;
 use crate::election::Election;
 use crate::local::Local;
@@ -100,7 +100,6 @@ impl Node {
         node.known.node_states.take(record);
         node.timers.push(node.known.membership.next_look(now.at), Tick::Look);
         node.timers.push(now.at + PERIOD, Tick::Exchange);
-        node.timers.push(now.at + RETURN_BY, Tick::ReturnOver);
         node.local(now, Local::end_foreign_maintenance);
         node.dispatcher(now, |it, known, _| {
             known.settings.handlers.iter().for_each(|handler| it.schedule_reconcile(now.at, handler));
@@ -199,6 +198,7 @@ impl Node {
             }
             Input::ValuesPersisted { digest, is_saved } => self.values.on_persisted(digest, is_saved),
             Input::Rollout(end) => self.rollouts(now, |it, known, _| it.on_task_end(known, now.at, *end)),
+            Input::Stop => self.local(now, |it, known| it.stop(known, now.at)),
             Input::Leave => {
                 let is_irreplaceable = self.election.is_irreplaceable(&self.known, now.at);
                 self.local(now, |it, known| it.leave(known, now.at, is_irreplaceable));
@@ -236,9 +236,6 @@ impl Node {
                     self.dispatcher(now, |it, known, facts| it.on_look_again(known, facts, now, &key));
                 }
                 Tick::Recheck(key) => self.dispatcher(now, |it, known, facts| it.on_recheck(known, facts, now, &key)),
-                Tick::ReturnOver => {
-                    self.dispatcher(now, |it, known, facts| it.reconcile_where(known, facts, now, |_, _| true));
-                }
                 Tick::EndFailing(key) => self.dispatcher(now, |it, _, _| it.end_failing(now.at, &key)),
                 Tick::SpreadLeave => self.local(now, |it, _| it.spread_leave(now.at)),
                 Tick::HangUp(number) => self.peers(now, |it, known| it.close_expired(known, now.at, number)),
@@ -253,6 +250,13 @@ impl Node {
         self.dispatcher(now, |it, known, _| it.tick_incidents(known));
         self.local(now, Local::update_remote_handlers);
         self.election(now, |it, known, _| it.update_voters(known, now));
+        for name in self.election.dropped_voters(now.at) {
+            Local::end_vote(&mut self.known, now.at, &name);
+        }
+        let overdue = self.known.end_wait_for_returns(now.at);
+        if !overdue.is_empty() {
+            self.carry_out(now, Effect::Reconcile(overdue));
+        }
         self.local(now, |it, known| it.persist_owned_addresses(known, now));
         if self.known.node_states.get(&self.known.settings.name).is_some_and(|own| own.ready != self.says_ready()) {
             self.carry_out(now, Effect::Announce);

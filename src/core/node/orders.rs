@@ -63,9 +63,15 @@ impl Node {
         Ok(Maintenance { kept: self.kept(apps.iter().map(|(app, _)| app)), apps })
     }
 
-    /// Starts to drain this node, which leaves by itself afterwards. Returns the applications that stay published
+    /// Starts to drain this node, which leaves for good afterwards. Returns the applications that stay published
     /// because they are up nowhere else.
     pub fn drain(&mut self, now: Now, rules: Drain) -> Vec<AppName> {
+        self.local.give_up_vote();
+        self.drain_and_stop(now, rules)
+    }
+
+    /// Like [`Self::drain`], but the node only stops afterwards, and keeps its vote.
+    pub fn drain_and_stop(&mut self, now: Now, rules: Drain) -> Vec<AppName> {
         self.local(now, |it, known| it.drain(known, now, rules));
         self.settle(now);
         self.kept(self.known.settings.apps.iter().map(|app| &app.name))
@@ -82,12 +88,12 @@ impl Node {
         apps.filter(|app| self.publisher.governor().delays(app).any(|delay| delay == own)).cloned().collect()
     }
 
-    /// Has the cluster forget a member that is down. It no longer counts for any majority. Its addresses leave every
+    /// Has the cluster forget a member that is down or stopped. It no longer counts for any majority. Its addresses leave every
     /// published set, and the holds ordered there end. If it returns, it is a member again. A member that has left, or was
     /// forgotten before, stays as it is, except that such holds end.
     ///
     /// # Errors
-    /// If the member is unknown, or not down.
+    /// If the member is unknown, or still runs.
     pub fn forget(&mut self, now: Now, name: &NodeName) -> Result<(), ForgetError> {
         let unseen = self.peers.unseen().iter().find(|(unseen, _)| unseen == name).map(|(_, address)| *address);
         let address = unseen.or(self.known.view.members().get(name).map(|member| member.address));

@@ -56,6 +56,7 @@ impl Node {
             quorum: self.election.has_quorum(&self.known, self.known.seen.at),
             known_size: self.election.known_size(&self.known),
             unseen: self.unseen().into_iter().map(ToString::to_string).collect(),
+            missing_votes: self.election.missing_votes(&self.known).into_iter().map(ToString::to_string).collect(),
             leader: self.election.leader_status(&self.known),
             witness: self.local.witness_status(),
             holds: holds.collect(),

@@ -174,7 +174,8 @@ impl Node {
             Effect::Leave => {
                 self.election.retire();
                 let introduced = self.peers.introduced_to().map(|(name, address)| (name.clone(), address)).collect();
-                self.local(now, |it, known| it.announce_leave(known, now.at, introduced));
+                let size = self.election.known_size(&self.known);
+                self.local(now, |it, known| it.announce_leave(known, now.at, size, introduced));
             }
             Effect::Goodbye(to) => self.peers(now, |it, known| it.send_goodbye(known, to)),
             Effect::KnowsOfLeave(member) => self.local.record_leave_known(&member),

@@ -78,6 +78,8 @@ pub(crate) struct State {
     deserted: BTreeSet<SocketAddr>,
     /// The members as they were last kept for the next start.
     pub(super) remembered: BTreeSet<Place>,
+    /// How many members were known by name at the last count.
+    pub(super) named_members: usize,
     /// Whether a member has come up or moved since then.
     pub(super) has_met: bool,
     /// Remembered members that were not seen since this node started. Some were remembered by this node, others by the
@@ -207,10 +209,10 @@ impl Peers {
         self.exchange.greetings.retain(|_, (sent, _)| now.since(*sent) < FORGET_GREETING);
         let active: BTreeSet<SocketAddr> = known.membership.active().map(|identity| identity.address).collect();
         let mut addresses: Vec<_> = self.exchange.seed_addresses.difference(&active).copied().collect();
-        let missing = known.membership.members().filter(|(identity, standing)| {
-            let left = known.node_states.get(&identity.name).is_some_and(|record| record.leaving.is_some());
-            standing.down && !left
-        });
+        let missing = known
+            .membership
+            .members()
+            .filter(|(identity, standing)| standing.down && !known.is_forgotten(&identity.name));
         let missing: Vec<_> = missing.map(|(identity, _)| identity.address).collect();
         addresses.extend(missing.into_iter().sample(&mut self.rng, MISSING_AT_ONCE));
         addresses.extend(self.unmet_seeds(known).filter(|_| joined));

@@ -69,18 +69,21 @@ impl Peers {
         if !known.is_joined() || known.is_leaving {
             return;
         }
-        // A dead member may return, and counts until then unless another one is at its address. So does a member that
-        // was not seen since the start.
+        // A dead or stopped member may return, and counts until then unless another one is at its address. So does a
+        // member that was not seen since the start.
         let taken = LazyCell::new(|| Self::taken(known));
         let is_replaced = |identity: &Identity| taken.since(identity.address, identity.generation);
-        let there = known.membership.members().filter(|(identity, _)| !known.node_states.has_left(identity));
-        let there = there.filter(|(identity, standing)| !standing.down || !is_replaced(identity));
+        let there = known.membership.members().filter(|(identity, standing)| {
+            let has_left = known.node_states.has_left(identity);
+            let is_away = has_left || standing.down;
+            !(has_left && known.is_forgotten(&identity.name) || is_away && is_replaced(identity))
+        });
         let there = there.map(|(identity, _)| identity).chain([known.membership.identity()]);
         let there = there.map(|identity| (identity.name.clone(), identity.address));
         let mut there: BTreeSet<_> = there.chain(self.exchange.unseen.iter().cloned()).collect();
         if self.heal.look_after(now).is_some() {
             there.retain(|(name, _)| self.exchange.remembered.iter().all(|(kept, _)| kept != name));
-            there.extend(self.exchange.remembered.iter().cloned());
+            there.extend(self.exchange.remembered.iter().filter(|(name, _)| !known.is_forgotten(name)).cloned());
         }
         let (old, new) = (there.intersection(&self.exchange.remembered), there.difference(&self.exchange.remembered));
         let members: BTreeSet<_> = old.chain(new).take(MAX_REMEMBERED).cloned().collect();
@@ -127,10 +130,10 @@ impl Peers {
         let exchange = &self.exchange;
         let mut at_seeds = BTreeMap::new();
         // A seed that leaves before this node has joined may have had a cluster, so it is still missed.
-        let counts = |member: &Member| member.state != MemberState::Left || known.is_joined();
+        let counts = |member: &Member| member.counts() || known.is_joined();
         let seeds = members.iter().filter(|(name, it)| !gone.contains(*name) && exchange.is_seed(&it.address));
         for (name, member) in seeds.filter(|(_, member)| counts(member)) {
-            let state = if *name == known.settings.name { MemberState::Alive } else { member.state };
+            let state = counted_state(known, name, member);
             // Another member may have taken the address of one that has left.
             at_seeds.entry(member.address).and_modify(|there| *there = state.min(*there)).or_insert(state);
         }
@@ -159,7 +162,7 @@ impl Peers {
         if known.node_states.len() <= known.view.members().len() || !self.exchange.is_recent(now) {
             return Vec::new();
         }
-        let hidden = |record: &&NodeState| record.leaving.is_none() && !known.view.has_seen(&record.node);
+        let hidden = |record: &&NodeState| !record.is_gone() && !known.view.has_seen(&record.node);
         known.node_states.iter().filter(hidden).map(|record| &record.node).collect()
     }
 
@@ -170,8 +173,7 @@ impl Peers {
         let mut missed_at = BTreeSet::new();
         let mut gone = BTreeSet::new();
         for (name, member) in known.view.members() {
-            // This node counts as present until it has left: its runs may finish.
-            let state = if *name == known.settings.name { MemberState::Alive } else { member.state };
+            let state = counted_state(known, name, member);
             let mut is_other = || taken.since(member.address, member.generation) || !missed_at.insert(member.address);
             if state == MemberState::Down && is_other() {
                 // Another member is at its address now: the same node under a new name.
@@ -183,7 +185,22 @@ impl Peers {
         }
         self.forget_heard(known.view.members());
         let (listed, size) = (size, self.count_missing(known, now, size, &gone));
+        let named = listed + self.exchange.unseen.len();
+        if std::mem::replace(&mut self.exchange.named_members, named) > named {
+            // Otherwise a member that has left would count again after a restart.
+            self.remember(known, now);
+        }
         let unseen = self.exchange.unseen.iter().map(|(name, _)| name).chain(self.hidden(known, now));
         Census { seen, listed, size, unseen: unseen.cloned().collect(), renamed: gone }
+    }
+}
+
+/// The state by which a member is counted. A stopped one is like a dead one. This node is present until it has left, as
+/// its runs may finish.
+fn counted_state(known: &Known, name: &NodeName, member: &Member) -> MemberState {
+    match member.state {
+        _ if *name == known.settings.name => MemberState::Alive,
+        _ if member.is_stopped => MemberState::Down,
+        state => state,
     }
 }

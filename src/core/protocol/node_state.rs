@@ -276,6 +276,8 @@ pub struct NodeState {
     pub sequence: u64,
     /// The owner's generation when it announced that it leaves.
     pub leaving: Option<u64>,
+    /// Whether the owner has only stopped, and still counts for the majority. 0.2.0 takes it for one that has left.
+    pub keeps_vote: bool,
     /// The owner's applications.
     pub apps: Vec<AppReport>,
     /// Whether the owner can run handlers now. It cannot until it knows the state of the cluster's applications.
@@ -316,6 +318,7 @@ impl NodeState {
             boot,
             sequence: 0,
             leaving: None,
+            keeps_vote: false,
             apps: Vec::new(),
             ready: false,
             handlers: Vec::new(),
@@ -336,6 +339,11 @@ impl NodeState {
     /// The record's version: newer records of the same node have a higher one.
     pub fn version(&self) -> Version {
         (self.boot, self.sequence)
+    }
+
+    /// Whether the owner has left for good, or was forgotten.
+    pub const fn is_gone(&self) -> bool {
+        self.leaving.is_some() && !self.keeps_vote
     }
 
     /// Whether the owner wrote it in the process that has this generation: the boot itself or a renewal of it.
@@ -386,7 +394,7 @@ impl NodeStates {
         self.by_node.get(node)
     }
 
-    /// Whether the member announced that it leaves, in this generation or a later one.
+    /// Whether the member announced that it stops or leaves, in this generation or a later one.
     pub fn has_left(&self, member: &Identity) -> bool {
         self.get(&member.name).and_then(|record| record.leaving).is_some_and(|left| left >= member.generation)
     }

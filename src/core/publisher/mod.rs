@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::known::Known;
 use crate::node::effect::{GivenUp, Outbox};
+use crate::protocol::receipt::Receipt;
 use crate::publisher::governor::{Governor, Role};
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
@@ -41,6 +42,8 @@ pub(crate) struct Publisher {
     governor: Governor,
     /// The members of each application that this node has met since it joined.
     met: BTreeMap<AppName, BTreeSet<NodeName>>,
+    /// What each DNS record had when this node started, while members may still return.
+    found: BTreeMap<AppName, Receipt>,
     /// When the published sets were last looked at.
     looked: Instant,
     /// Whether the leader or a voter has said something new since then.

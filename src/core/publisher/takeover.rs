@@ -40,6 +40,18 @@ impl Publisher {
         }
     }
 
+    /// Keeps the last receipt from before this node had a leader. Later ones lack the members that have not returned yet,
+    /// although their addresses are still in the DNS record.
+    fn note_record(&mut self, known: &Known, time: Now, app: &AppName) {
+        if !known.awaits_returns {
+            self.found.clear();
+        } else if !known.sees_majority()
+            && let Some((_, receipt)) = known.newest_receipt(time, app)
+        {
+            self.found.insert(app.clone(), receipt.clone());
+        }
+    }
+
     /// Takes over what the leader has decided. The leader itself does so for members that it meets for the first time.
     /// After a power cut they may return later than others, and still be in the DNS record.
     pub(super) fn adopt(
@@ -50,6 +62,7 @@ impl Publisher {
         app: &AppName,
         claims: &BTreeMap<NodeName, AppHealth>,
     ) {
+        self.note_record(known, time, app);
         let met = self.met.entry(app.clone()).or_default();
         let new: BTreeSet<_> = claims.keys().filter(|member| met.insert((*member).clone())).cloned().collect();
         let is_settled = facts.role == Role::Leads && !self.must_adopt;
@@ -61,9 +74,12 @@ impl Publisher {
         let published: BTreeSet<_> = self.governor.published(app).cloned().collect();
         let kept = known.claims.get(app);
         // Later than that, its address has been taken out.
-        let may_be_there = known.awaits_returns(time.at);
-        let was_there =
-            |it: &Endpoint| may_be_there && kept.into_iter().flatten().any(|(address, _)| *address == it.address);
+        let found = self.found.get(app);
+        let was_there = |member: &NodeName, it: &Endpoint| {
+            known.awaits_returns
+                && found.is_none_or(|receipt| receipt.has_published(member))
+                && kept.into_iter().flatten().any(|(address, _)| *address == it.address)
+        };
         let receipt = std::cell::LazyCell::new(|| known.newest_receipt(time, app));
         let is_listed = |member: &NodeName| {
             receipt.is_some_and(|(_, it)| matches!(it.published, Members::These(_)) && it.has_published(member))
@@ -89,9 +105,8 @@ impl Publisher {
             match Self::past(known, facts, time, app, member) {
                 Past::Published if is_told && must_answer(member) => Some(Past::Out),
                 // A new address was never in the DNS record.
-                Past::Published => {
-                    (is_in || is_new && claim.endpoints.iter().any(was_there)).then_some(Past::Published)
-                }
+                Past::Published => (is_in || is_new && claim.endpoints.iter().any(|it| was_there(member, it)))
+                    .then_some(Past::Published),
                 out => Some(out),
             }
         };

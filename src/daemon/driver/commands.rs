@@ -185,8 +185,25 @@ impl Driver {
         let _ = reply.send(Ok(leaving));
     }
 
-    /// Starts to drain. Returns the applications that stay published.
-    pub(super) fn drain(&mut self) -> Vec<AppName> {
+    /// Acts on SIGTERM.
+    pub(super) fn stop(&mut self) {
+        let (node, now) = (&self.reload.config().node, self.clock.now());
+        match (node.drain_on_term, node.leave_on_stop) {
+            (true, true) => drop(self.drain()),
+            (true, false) => {
+                tracing::info!(target: "picored::node", "draining");
+                self.node.drain_and_stop(now, node.drain);
+            }
+            (false, leaves) => {
+                self.service.stopping();
+                tracing::info!(target: "picored::node", for_good = leaves, "leaving");
+                self.node.handle(now, if leaves { Input::Leave } else { Input::Stop });
+            }
+        }
+    }
+
+    /// Starts to drain, and to leave for good. Returns the applications that stay published.
+    fn drain(&mut self) -> Vec<AppName> {
         tracing::info!(target: "picored::node", "draining");
         self.node.drain(self.clock.now(), self.reload.config().node.drain)
     }

@@ -299,13 +299,7 @@ impl Driver {
                         if told_to_stop > 1 {
                             return Ok(());
                         }
-                        if self.reload.config().node.drain_on_term {
-                            drop(self.drain());
-                        } else {
-                            self.service.stopping();
-                            tracing::info!(target: "picored::node", "leaving");
-                            self.node.handle(self.clock.now(), Input::Leave);
-                        }
+                        self.stop();
                     }
                 },
             }

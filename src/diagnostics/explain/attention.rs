@@ -83,8 +83,9 @@ fn last_majority(status: &Status) -> Option<Finding> {
 /// Reports members that have not returned from a power cut. No server list shows them, because only their names are
 /// known.
 fn not_returned(status @ Status { node, state, unseen, .. }: &Status) -> Option<Finding> {
-    let text =
-        format!("{node} has not seen {} since it started: such servers may still be {}", all(unseen), place(status));
+    let effect =
+        if status.quorum { "still count for the majority".into() } else { format!("may still be {}", place(status)) };
+    let text = format!("{node} has not seen {} since it started: such servers {effect}", all(unseen));
     let remedy = format!("Start them. If they are gone for good, run `picored forget {}`.", unseen.join(" "));
     (state == "joined" && !unseen.is_empty()).then_some((text, remedy))
 }

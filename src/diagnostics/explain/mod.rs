@@ -209,6 +209,25 @@ fn seen(status: &Status) -> usize {
 
 /// Why a node without a majority changes nothing, and what to do; none if it sees a majority.
 pub(crate) fn cut_off(status: &Status) -> Option<String> {
+    let why = |name: &String| match status.members.iter().find(|member| member.name == *name) {
+        Some(member) if member.state == "left" => format!("{name} (stopped)"),
+        Some(member) => format!("{name} ({})", member.state),
+        None => format!("{name} (not seen since the start)"),
+    };
+    let missing: Vec<_> = status.missing_votes.iter().map(why).collect();
+    let text = no_majority(status)?;
+    Some(if missing.is_empty() { text } else { format!("{text} Missing votes: {}.", missing.join(", ")) })
+}
+
+/// The members that count for the majority although they are down or stopped.
+fn absent(status: &Status) -> impl Iterator<Item = &MemberStatus> {
+    status
+        .members
+        .iter()
+        .filter(|it| it.state == "down" || it.state == "left" && status.missing_votes.contains(&it.name))
+}
+
+fn no_majority(status: &Status) -> Option<String> {
     let Status { node, known_size: size, members, unseen, .. } = status;
     let seen = seen(status);
     let counts = format!("{node} sees {seen} of {}", plural(*size, "server"));
@@ -225,12 +244,16 @@ pub(crate) fn cut_off(status: &Status) -> Option<String> {
         )),
         _ if seen * 2 > *size => {
             let wait = format!("{counts}; changes nothing until it has heard from most of them.");
-            let is_down = members.iter().any(|member| member.state == "down");
+            let is_down = absent(status).next().is_some() || !unseen.is_empty();
             let remedy = || format!(" If the dead ones are gone for good, run {}.", forget(status));
             let is_mixed = members.iter().any(|member| member.release != members[0].release);
             let upgrade = if is_mixed { " Go on with the upgrade of the other servers." } else { "" };
             Some(wait + upgrade + &is_down.then(remedy).unwrap_or_default())
         }
+        _ if absent(status).next().is_some() && absent(status).all(|member| member.state == "left") => Some(format!(
+            "{counts}; changes nothing. Start the stopped servers. If they are gone for good, run {}.",
+            forget(status)
+        )),
         _ if *size == 2 => Some(format!(
             "{counts}; changes nothing. If the other server is gone for good, run {}. To let one of two act alone, set \
              `witness` in [cluster].",
@@ -245,9 +268,8 @@ pub(crate) fn cut_off(status: &Status) -> Option<String> {
 }
 
 /// The command that removes the dead members.
-fn forget(Status { members, unseen, .. }: &Status) -> String {
-    let dead = members.iter().filter(|it| it.state == "down").map(|it| it.name.as_str());
-    let dead: Vec<_> = dead.chain(unseen.iter().map(String::as_str)).collect();
+fn forget(status: &Status) -> String {
+    let dead: Vec<_> = absent(status).map(|it| &it.name).chain(&status.unseen).map(String::as_str).collect();
     if dead.is_empty() {
         // Only the config says that there are more.
         "`picored reload` with a lower `expect` and without their addresses in `seeds`".into()
@@ -468,6 +490,19 @@ www (www.example.org): 38 of 40 servers in DNS
             told(&status),
             "web1 sees 1 of 2 servers; changes nothing until it finds another one. If the others are gone for good, run \
              `picored forget web7`."
+        );
+    }
+
+    #[test]
+    fn stopped_servers_that_block_the_majority_are_named() {
+        let members =
+            vec![server(1, "alive", "up"), server(2, "left", "up"), server(3, "left", "up"), server(4, "left", "up")];
+        let missing_votes = vec!["web2".into(), "web3".into()];
+        let status = Status { members, missing_votes, quorum: false, known_size: 3, ..with_dead_server() };
+        assert_eq!(
+            cut_off(&status).unwrap(),
+            "web1 sees 1 of 3 servers; changes nothing. Start the stopped servers. If they are gone for good, run \
+             `picored forget web2 web3`. Missing votes: web2 (stopped), web3 (stopped)."
         );
     }
 }

@@ -25,8 +25,6 @@ use crate::protocol::wire::Later;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::{Instant, Now};
 
-pub(crate) use self::published::RETURN_BY;
-
 /// How many bytes a message's tag and length add to a packet of foca's.
 const MESSAGE_OVERHEAD: usize = 4;
 /// How often a node compares its view with one random member.
@@ -60,13 +58,15 @@ pub(crate) struct Known {
     pub(crate) led_since: Option<Instant>,
     /// Whether this node is the survivor of two, and may decide.
     pub(crate) is_survivor: bool,
+    /// Whether members from before this node's start still have time to return, before their addresses are removed.
+    pub(crate) awaits_returns: bool,
 }
 
 /// How many members the cluster has.
 pub(crate) struct Census {
     /// The members that answer, including this node.
     pub(crate) seen: usize,
-    /// Also those that are suspected or down.
+    /// Also those that are suspected, down or stopped.
     pub(crate) listed: usize,
     /// Also those that are known by their names or addresses alone.
     pub(crate) size: usize,
@@ -97,6 +97,7 @@ impl Known {
             is_leaving: false,
             led_since: None,
             is_survivor: false,
+            awaits_returns: true,
             settings,
         }
     }
@@ -130,9 +131,9 @@ impl Known {
         self.node_states.get(name).is_none_or(|record| record.release.has_leader())
     }
 
-    /// Whether a member has left or was forgotten.
+    /// Whether a member has left for good or was forgotten.
     pub(crate) fn is_forgotten(&self, name: &NodeName) -> bool {
-        self.node_states.get(name).is_some_and(|record| record.leaving.is_some())
+        self.node_states.get(name).is_some_and(NodeState::is_gone)
     }
 
     /// How many bytes of lines or entries fit into one datagram or frame, beside the names of the range. A node that

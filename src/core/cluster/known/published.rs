@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::Known;
 use crate::cluster::app_health::AppCondition;
+use crate::cluster::view::Member;
 use crate::config::{Handler, RunOn};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Receipt;
@@ -14,19 +15,25 @@ use crate::types::name::{AppName, NodeName};
 use crate::types::status::ReceiptStatus;
 use crate::types::time::{Instant, Now, Wall};
 
-/// How long a member from before this node's start has to return before its addresses are removed.
-pub(crate) const RETURN_BY: Duration = Duration::from_secs(240);
-
 impl Known {
-    /// Whether members from before this node's start still have time to return.
-    pub(crate) fn awaits_returns(&self, now: Instant) -> bool {
-        now.since(self.started) < RETURN_BY
+    /// Ends the wait for the members from before this node's start, once there has been a leader for as long as it takes
+    /// to find a dead member. Returns the applications whose records may now lose addresses.
+    pub(crate) fn end_wait_for_returns(&mut self, now: Instant) -> Vec<AppName> {
+        let failover = self.membership.probe_period() * 2 + self.membership.shortest_suspicion();
+        // A member that is back may not have said yet which addresses it has.
+        let is_arriving = |member: &Member| member.state.is_active() && member.handlers.is_none();
+        if !self.awaits_returns || self.majority_for(now) < failover || self.view.members().values().any(is_arriving) {
+            return Vec::new();
+        }
+        let before: Vec<_> = self.claims.keys().map(|app| (app.clone(), self.claimed(app))).collect();
+        self.awaits_returns = false;
+        before.into_iter().filter(|(app, before)| self.claimed(app) != *before).map(|(app, _)| app).collect()
     }
 
     /// Every address that a member ever claimed for `app`. Addresses from before this node's start are left out while
     /// their member may still return with them. They are also left out while nothing is up here, as they may be all
     /// that is left.
-    pub(crate) fn claimed(&self, now: Instant, app: &AppName) -> Vec<IpAddr> {
+    pub(crate) fn claimed(&self, app: &AppName) -> Vec<IpAddr> {
         let mut claimed: BTreeSet<_> = self.view.claimed(app).map(|(address, _)| *address).collect();
         let is_up = self.view.claims(app).values().any(|claim| claim.standing == AppCondition::Up);
         if let Some(kept) = self.claims.get(app).filter(|_| is_up) {
@@ -35,8 +42,7 @@ impl Known {
             let is_back = |name: &NodeName| members.get(name).is_some_and(|member| member.handlers.is_some());
             let is_settled = |name: &NodeName| is_back(name) || self.is_forgotten(name);
             let awaited = kept.iter().filter(|(_, member)| !member.as_ref().is_some_and(is_settled));
-            let awaited: BTreeSet<_> =
-                awaited.filter(|_| self.awaits_returns(now)).map(|(address, _)| address).collect();
+            let awaited: BTreeSet<_> = awaited.filter(|_| self.awaits_returns).map(|(address, _)| address).collect();
             claimed.extend(kept.iter().map(|(address, _)| address).filter(|address| !awaited.contains(address)));
         }
         claimed.into_iter().collect()

@@ -226,8 +226,18 @@ fn section<'t>(
     })
 }
 
-const NODE_KEYS: [&str; 9] =
-    ["name", "bind", "advertise", "state_dir", "admin_socket", "drain_timeout", "drain_wait", "drain_on_term", "tags"];
+const NODE_KEYS: [&str; 10] = [
+    "name",
+    "bind",
+    "advertise",
+    "state_dir",
+    "admin_socket",
+    "drain_timeout",
+    "drain_wait",
+    "drain_on_term",
+    "leave_on_stop",
+    "tags",
+];
 
 /// `node.name`, or else the host name up to its first dot.
 fn node_name(table: &Table<'_>, host_name: Option<&str>, findings: &mut Findings) -> Result<NodeName, Reported> {
@@ -270,6 +280,7 @@ fn node(
         value::duration(table, "drain_timeout", Duration::from_secs(30), Duration::ZERO..=10 * minute, findings);
     let drain_wait = value::duration(table, "drain_wait", minute, Duration::ZERO..=hour, findings);
     let drain_on_term = table.truth("drain_on_term", findings);
+    let leave_on_stop = table.truth("leave_on_stop", findings);
     let tags = tags.read(table, findings);
     Ok(Node {
         name: name?,
@@ -279,6 +290,7 @@ fn node(
         admin_socket: admin_socket?,
         drain: Drain { timeout: drain_timeout?, wait: Some(drain_wait?).filter(|_| table.get("drain_wait").is_some()) },
         drain_on_term: drain_on_term?.unwrap_or(false),
+        leave_on_stop: leave_on_stop?.unwrap_or(false),
         tags: tags?,
     })
 }

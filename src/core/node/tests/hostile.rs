@@ -94,6 +94,7 @@ fn any_record(rng: &mut StdRng) -> Report {
         keys: None,
         rollouts: values.map(|values| values.digest),
         is_stopping: false,
+        keeps_vote: false,
         reasons: Default::default(),
         later: Later::default(),
         failing: vec![],

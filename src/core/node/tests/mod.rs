@@ -17,6 +17,7 @@ mod observe;
 mod own_seed;
 mod persist;
 mod reachability;
+mod reboots;
 mod receipts;
 mod recheck;
 mod rejoin;

@@ -573,7 +573,7 @@ fn the_old_address_of_a_rebuilt_server_is_known() {
         (settings.remembered, settings.receipts, settings.claimed) = Default::default();
         net.start_as(0, settings);
         net.run(300_000);
-        assert!(net.node(0).known.claimed(net.now().at, &www()).contains(&old), "a run on the new server removes it");
+        assert!(net.node(0).known.claimed(&www()).contains(&old), "a run on the new server removes it");
     }
 }
 

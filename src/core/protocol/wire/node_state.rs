@@ -41,6 +41,7 @@ pub struct Report {
     values: Option<Summary>,
     keys: Option<Fingerprints>,
     rollouts: Option<u64>,
+    keeps_vote: bool,
     later: Later,
 }
 
@@ -67,7 +68,7 @@ struct Description {
 
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
-    optional is_stopping, reasons, tags, values, keys, rollouts; later
+    optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote; later
 });
 fields!(growing Description { name, port, publish, observers; optional tags, node_tags; later });
 fields!(fixed HandlerTag { name, config, component });
@@ -168,6 +169,7 @@ impl From<&NodeState> for Report {
             values: record.values,
             keys: record.keys,
             rollouts: record.rollouts,
+            keeps_vote: record.keeps_vote,
             tags: if record.apps.is_empty() { record.tags.clone() } else { Tags::new() },
             later,
         }
@@ -228,6 +230,7 @@ impl Report {
             values: self.values,
             keys: self.keys,
             rollouts: self.rollouts,
+            keeps_vote: self.keeps_vote,
             tags,
             later,
         })

@@ -47,6 +47,9 @@ pub struct Status {
     /// The members that this node has not seen since it started. They are not in `members`, and count all the same.
     #[serde(default)]
     pub unseen: Vec<String>,
+    /// The servers that have a vote and do not answer: suspected, down, stopped or unseen.
+    #[serde(default)]
+    pub missing_votes: Vec<String>,
     /// The witness, if there is one.
     #[serde(default)]
     pub witness: Option<WitnessStatus>,

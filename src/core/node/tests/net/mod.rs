@@ -228,6 +228,11 @@ impl Net {
         self.handle(slot, Input::Leave);
     }
 
+    /// SIGTERM.
+    pub(super) fn stop(&mut self, slot: usize) {
+        self.handle(slot, Input::Stop);
+    }
+
     pub(super) fn node(&self, slot: usize) -> &Node {
         self.slots[slot].node.as_ref().expect("a running node")
     }
