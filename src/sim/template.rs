@@ -84,6 +84,7 @@ impl Template {
             observe: None,
             port: None,
             tags: Tags::new(),
+            selection: Default::default(),
         };
         let handler = Handler {
             name: HandlerName::new("dns").expect("a name"),

@@ -58,6 +58,7 @@ pub(super) fn app(check: Check, timeout: Duration) -> App {
         observe: None,
         port: None,
         tags: Tags::new(),
+        selection: Default::default(),
     }
 }
 

@@ -169,11 +169,11 @@ impl View {
         self.claimed.get(app).into_iter().flatten()
     }
 
-    /// Notes the addresses that a member claims, or claimed in an earlier generation.
+    /// Notes the addresses that a member claims, or claimed in an earlier generation: its own, and its fallback.
     pub fn record_claims(&mut self, record: &NodeState) {
         for app in &record.apps {
             let claimed = self.claimed.entry(app.name.clone()).or_default();
-            for address in &app.publish {
+            for address in app.publish.iter().chain(app.selection.iter().flat_map(|it| &it.fallback)) {
                 self.has_new_claims |= claimed.insert((*address, record.node.clone()));
             }
         }

@@ -290,13 +290,20 @@ fn operator_keys(old: &Operator, new: &Operator, has_other_registries: bool) -> 
 }
 
 fn app_keys(old: &App, new: &App) -> Vec<String> {
-    let App { name: _, publish, check, interval, timeout, retry_interval, rise, fall, observe, port, tags } = old;
+    let App { name: _, publish, check, interval, timeout, retry_interval, rise, fall, observe, port, tags, selection } =
+        old;
+    let Selection { priority, min_up, mode, fallback, fallback_after } = selection;
     differing([
         ("check", *check != new.check),
         ("fall", *fall != new.fall),
+        ("fallback", *fallback != new.selection.fallback),
+        ("fallback_after", *fallback_after != new.selection.fallback_after),
         ("interval", *interval != new.interval),
+        ("min_up", *min_up != new.selection.min_up),
+        ("mode", *mode != new.selection.mode),
         ("observe", *observe != new.observe),
         ("port", *port != new.port),
+        ("priority", *priority != new.selection.priority),
         ("publish", *publish != new.publish),
         ("retry_interval", *retry_interval != new.retry_interval),
         ("rise", *rise != new.rise),

@@ -17,6 +17,7 @@ mod raw;
 mod reference;
 mod section;
 mod seeds;
+mod selection;
 mod validate;
 
 use std::collections::BTreeMap;
@@ -39,6 +40,7 @@ pub use operator::{NotDelegated, Operator};
 pub use pattern::{Pattern, matches};
 pub use reference::{Reference, ReferenceError, Registry, SignatureScheme, Signers};
 pub(crate) use seeds::one_way_each;
+pub use selection::{Mode, Selection};
 
 /// The maximum length of a config, in bytes.
 pub const MAX_TEXT_LEN: usize = 256 * 1024;
@@ -281,6 +283,8 @@ pub struct App {
     pub port: Option<u16>,
     /// Its own tags, which override those of the node.
     pub tags: Tags,
+    /// Which of its healthy servers are published, and its fallback.
+    pub selection: Selection,
 }
 
 impl App {

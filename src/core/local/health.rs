@@ -228,6 +228,7 @@ mod tests {
             observe: None,
             port: None,
             tags: Tags::new(),
+            selection: Default::default(),
         }
     }
 

@@ -147,6 +147,6 @@ pub(crate) fn state_fits(record: &NodeState) -> Result<(), SettingsError> {
 
 /// Whether the application's check has changed, so that earlier results say nothing about it.
 fn is_checked_otherwise(before: &App, after: &App) -> bool {
-    let App { publish, port, tags, observe, .. } = before.clone();
-    App { publish, port, tags, observe, ..after.clone() } != *before
+    let App { publish, port, tags, observe, selection, .. } = before.clone();
+    App { publish, port, tags, observe, selection, ..after.clone() } != *before
 }

@@ -60,6 +60,7 @@ impl Witness {
                 observe: None,
                 port: None,
                 tags: Tags::new(),
+                selection: Default::default(),
             },
             asked: now,
             attested: None,

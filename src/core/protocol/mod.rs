@@ -1,6 +1,7 @@
 //! What nodes send each other: messages and broadcasts, their encoding, encryption and replay protection.
 
 pub mod broadcast;
+pub(crate) mod chosen;
 pub mod envelope;
 pub mod identity;
 pub mod keys;

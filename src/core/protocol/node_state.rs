@@ -12,6 +12,7 @@ use std::net::IpAddr;
 use ring::digest;
 use serde::{Deserialize, Serialize};
 
+use crate::config::Selection;
 use crate::protocol::identity::Identity;
 use crate::protocol::keys::Fingerprints;
 use crate::protocol::reasons::Reasons;
@@ -86,6 +87,8 @@ pub struct AppReport {
     pub observers: u8,
     /// Its tags.
     pub tags: Tags,
+    /// Its priority, mode and fallback, unless all are the defaults.
+    pub selection: Option<Box<Selection>>,
     /// What only a later release can read.
     pub later: Later,
 }
@@ -101,6 +104,7 @@ impl AppReport {
             publish: app.publish.clone(),
             observers: app.observe.as_ref().map_or(0, |observe| observe.observers),
             tags: app.tags.clone(),
+            selection: (app.selection != Selection::default()).then(|| Box::new(app.selection.clone())),
             later: Later::default(),
         }
     }
@@ -113,7 +117,10 @@ impl AppReport {
         const LENGTHS: usize = 3;
         let addresses = self.publish.iter().map(|address| if address.is_ipv4() { 5 } else { 17 }).sum::<usize>();
         let tags = if self.tags.is_empty() { 0 } else { wire::size(&self.tags) };
-        NAME + self.name.as_str().len() + STATE_AND_CHANGED + PORT_AND_OBSERVERS + LENGTHS + addresses + tags
+        // The two lists of tags before it take a byte each, even if they are empty.
+        let selection = if self.selection.is_some() { 2 + wire::size(&self.selection) } else { 0 };
+        let optional = tags + selection;
+        NAME + self.name.as_str().len() + STATE_AND_CHANGED + PORT_AND_OBSERVERS + LENGTHS + addresses + optional
     }
 }
 
@@ -188,6 +195,11 @@ impl ShortDigest {
     /// The digest of the DNS records that the handler with this name maintains for `app`.
     pub(crate) fn of_records(handler: Self, app: &AppName) -> Self {
         Self::of_bytes(&[&handler.0[..], b"\0\0", app.as_str().as_bytes()].concat())
+    }
+
+    /// The digest under which the leader's choice of members for `app` travels.
+    pub(crate) fn of_choice(app: &AppName) -> Self {
+        Self::of_bytes(&[b"\0chosen\0", app.as_str().as_bytes()].concat())
     }
 
     fn of_bytes(bytes: &[u8]) -> Self {
@@ -343,6 +355,11 @@ impl NodeState {
         (self.boot..=self.boot.saturating_add(RENEWALS)).contains(&generation)
     }
 
+    /// Whether the owner's release knows priorities and fallbacks. They came with the same release as the values.
+    pub fn has_selection(&self) -> bool {
+        self.values.is_some()
+    }
+
     /// The entry of the application with this name.
     pub fn app(&self, name: &AppName) -> Option<&AppReport> {
         self.apps.iter().find(|app| app.name == *name)
@@ -420,6 +437,7 @@ pub(crate) mod tests {
             publish: vec!["192.0.2.1".parse().unwrap()],
             observers: 0,
             tags: Tags::new(),
+            selection: None,
             later: Later::default(),
         };
         NodeState { sequence, apps: vec![app], ..NodeState::nothing(NodeName::new(node).unwrap(), boot) }

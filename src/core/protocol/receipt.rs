@@ -96,6 +96,11 @@ impl Receipt {
         }
     }
 
+    /// Whether the fallback was published. Nothing else is a set without members.
+    pub fn is_fallback(&self) -> bool {
+        !self.revision.is_empty() && matches!(&self.published, Members::These(tags) if tags.is_empty())
+    }
+
     /// How long ago `member` failed, and how much that weighed then. `ago` is the age of the receipt.
     pub fn failure(&self, ago: Duration, member: &NodeName) -> Option<(Duration, f64)> {
         let tag = ShortDigest::of_node(member);

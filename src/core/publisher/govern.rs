@@ -131,9 +131,10 @@ impl Publisher {
         self.given_up = down.filter(|name| is_given_up(name)).cloned().collect();
         let apps: Vec<_> = known.view.all_apps().cloned().collect();
         let mut seen = Vec::new();
+        self.waiting.clear();
         for app in apps {
             let claims = known.view.claims(&app);
-            self.adopt(known, facts, time, &app, &claims);
+            self.adopt_with_policy(known, facts, time, &app, &claims);
             let claims = if role == Role::Leads { self.app_claims(known, facts, now, &app) } else { claims };
             seen.push((app, claims));
         }
@@ -162,9 +163,10 @@ impl Publisher {
         self.undecided_since = self.undecided_since.or(Some(now)).filter(|_| is_undecided);
         if role == Role::Leads {
             self.ask_unheard(known, now);
+            self.issue_receipts(known, time);
             let is_unconfirmed = self.unconfirmed.len() > unconfirmed;
             self.out.push(Effect::Decide {
-                out: self.outs(known, facts, time),
+                out: self.decision(known, facts, time),
                 given_up: given_up.clone(),
                 is_unconfirmed,
             });

@@ -2,6 +2,7 @@
 
 mod govern;
 pub mod governor;
+mod selection;
 mod takeover;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,6 +54,8 @@ pub(crate) struct Publisher {
     given_up: BTreeSet<NodeName>,
     /// Members that may return once they are heard.
     unheard: BTreeMap<NodeName, Unheard>,
+    /// The applications that wait for a member that was published before all nodes restarted.
+    waiting: BTreeSet<AppName>,
     /// Since when a decision is about to be made.
     undecided_since: Option<Instant>,
     pub(crate) out: Outbox,

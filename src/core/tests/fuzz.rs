@@ -87,6 +87,7 @@ fn settings(text: &str, port: u16) -> Settings {
         observe: None,
         port: None,
         tags: Tags::new(),
+        selection: Default::default(),
     };
     let handler = Handler {
         name: HandlerName::new("dns").unwrap(),
@@ -254,6 +255,15 @@ impl Fuzz {
             publish: vec![[192, 0, 2, 9].into(); self.rng.random_range(0..8)],
             observers: self.rng.random_range(0..3),
             tags: BTreeMap::new(),
+            selection: self.rng.random_bool(0.5).then(|| {
+                Box::new(picored_core::config::Selection {
+                    priority: self.rng.random(),
+                    min_up: self.rng.random_range(0..3),
+                    mode: picored_core::config::Mode::NAMES[self.rng.random_range(0..2)].1,
+                    fallback: vec![[192, 0, 2, 99].into(); self.rng.random_range(0..3)],
+                    fallback_after: Duration::from_millis(self.rng.random::<u64>() >> self.rng.random_range(0..64)),
+                })
+            }),
             later: Later::default(),
         };
         let short = ShortDigest::new(&self.rng.random());

@@ -97,6 +97,7 @@ async fn witness(config: &Config) -> Option<String> {
         observe: None,
         port: None,
         tags: Tags::new(),
+        selection: Default::default(),
     };
     let prober = Prober::new(std::slice::from_ref(&app), Arc::default()).ok()?;
     let why = prober.reach(&app).await.err()?;

@@ -7,13 +7,14 @@ use std::time::Duration;
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text};
 use super::super::{App, Check, MAX_PUBLISH_PER_APP, Observe};
+use super::selection::selection;
 use super::tags::TagReader;
 use super::value::{count, duration, name, not_dialable};
 use super::{app_check, at_most, remedy};
 use crate::permissions::policy::quoted;
 use crate::protocol::node_state::{AppReport, ROOM_FOR_APPS};
 
-pub(super) const KEYS: [&str; 12] = [
+pub(super) const KEYS: [&str; 17] = [
     "name",
     "publish",
     "check",
@@ -26,6 +27,11 @@ pub(super) const KEYS: [&str; 12] = [
     "observe",
     "port",
     "tags",
+    "priority",
+    "min_up",
+    "mode",
+    "fallback",
+    "fallback_after",
 ];
 /// The maximum number of observers of an application.
 const MAX_OBSERVERS: u32 = 16;
@@ -70,6 +76,7 @@ fn app(table: &Table<'_>, tags: &mut TagReader, findings: &mut Findings) -> Resu
     let observe = observe(table, matches!(&check, Ok(Check::Http(check)) if check.stream), findings);
     let port = port(table, findings);
     let tags = tags.read(table, findings);
+    let selection = selection(table, findings);
     let keys = ["interval", "timeout", "retry_interval", "fall"];
     for key in keys.into_iter().filter(|key| speaks_itself && table.get(key).is_some()) {
         let help = "leave it out: the application is down as soon as a beat is late or reports a failure";
@@ -87,6 +94,7 @@ fn app(table: &Table<'_>, tags: &mut TagReader, findings: &mut Findings) -> Resu
         observe: observe?,
         port: port?,
         tags: tags?,
+        selection: selection?,
     })
 }
 

@@ -14,6 +14,7 @@ mod operator;
 mod registry;
 mod remedy;
 mod secret;
+mod selection;
 mod tags;
 mod value;
 

@@ -11,6 +11,7 @@
 use std::net::IpAddr;
 
 use super::{Later, Wire, bytes, fields, kinds, read_sized, short_hash, size, write_sized};
+use crate::config::{Mode, Selection};
 use crate::protocol::keys::Fingerprints;
 use crate::protocol::node_state::{AppReport, AppState, HandlerTag, NodeState, Release, ShortDigest, Version};
 use crate::protocol::reasons::Reasons;
@@ -62,6 +63,7 @@ struct Description {
     tags: Tags,
     /// The node's tags, in its first application.
     node_tags: Tags,
+    selection: Option<Box<Selection>>,
     later: Later,
 }
 
@@ -69,7 +71,9 @@ fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
     optional is_stopping, reasons, tags, values, keys, rollouts; later
 });
-fields!(growing Description { name, port, publish, observers; optional tags, node_tags; later });
+fields!(growing Description { name, port, publish, observers; optional tags, node_tags, selection; later });
+fields!(fixed Selection { priority, min_up, mode, fallback, fallback_after });
+kinds!(Mode { 0 All, 1 Single });
 fields!(fixed HandlerTag { name, config, component });
 fields!(fixed Release { major, minor, patch });
 kinds!(AppState { 0 Unknown, 1 Up, 2 Down, 3 Maintenance });
@@ -130,13 +134,14 @@ fn digest<T: Wire>(items: &Vec<T>) -> u64 {
 
 fn descriptions(record: &NodeState) -> Vec<Description> {
     let mut node_tags = record.tags.clone();
-    let describe = |AppReport { name, port, publish, observers, tags, later, .. }| Description {
+    let describe = |AppReport { name, port, publish, observers, tags, selection, later, .. }| Description {
         name,
         port,
         publish,
         observers,
         tags,
         node_tags: std::mem::take(&mut node_tags),
+        selection,
         later,
     };
     record.apps.iter().cloned().map(describe).collect()
@@ -207,8 +212,8 @@ impl Report {
         let handlers = self.handlers.complete(|| known.map(|known| known.handlers.clone()))?;
         let tags = apps.first().map_or(self.tags, |first| first.node_tags.clone());
         let apps = apps.into_iter().zip(self.health).map(|(app, (state, changed))| {
-            let Description { name, port, publish, observers, tags, later, .. } = app;
-            AppReport { name, state, changed, port, publish, observers, tags, later }
+            let Description { name, port, publish, observers, tags, selection, later, .. } = app;
+            AppReport { name, state, changed, port, publish, observers, tags, selection, later }
         });
         let apps = apps.collect();
         Some(NodeState {

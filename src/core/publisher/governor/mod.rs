@@ -20,12 +20,16 @@
 //! - a panic floor: Envoy, gdnsd
 //! - a delay before a flapping server is published again: gdnsd
 //!
-//! Members are published and removed whole, with all their addresses.
+//! Members are published and removed whole, with all their addresses. A [`Policy`] may keep healthy members on standby.
+
+mod policy;
+mod standby;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+pub use self::policy::{FALLBACK, Policy};
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::config::{GovernorRules, MAX_FLAP_HOLD};
 use crate::types::name::{AppName, NodeName};
@@ -183,8 +187,11 @@ struct Governed {
     failures: BTreeMap<NodeName, Failure>,
     delays: BTreeMap<NodeName, Gate>,
     wanted: Vec<Endpoint>,
-    /// Whether the set changed by a decision of the leader since the last update.
-    has_adopted: bool,
+    /// What `wanted` was after the last update, if it has been set since.
+    reported: Option<Vec<Endpoint>>,
+    standby: standby::State,
+    /// The failed members that this update removes.
+    displaced: Vec<NodeName>,
     /// Whether the leader is about to publish or remove a member.
     is_undecided: bool,
 }
@@ -253,9 +260,7 @@ impl Governor {
                 None => {}
             }
         }
-        let before = std::mem::take(&mut governed.wanted);
         governed.set_wanted();
-        governed.has_adopted |= before != governed.wanted;
     }
 
     /// Whether the leader is about to publish or remove a member.
@@ -293,32 +298,41 @@ impl Governed {
         self.update_failures(now, claims);
         let standing = |member: &NodeName| claims.get(member).map_or(AppCondition::TakenOut, |claim| claim.standing);
         let mut delays = BTreeMap::new();
-        let mut published = Published::new();
+        let (mut published, mut available) = (Published::new(), Vec::new());
         let is_flapping = |member: &NodeName| self.delays.get(member) == Some(&Gate::Flap);
         for (member, claim) in claims {
             match claim.standing {
                 AppCondition::Up if self.published.contains_key(member) => {
                     published.insert(member.clone(), claim.endpoints.clone());
                 }
-                AppCondition::Up if self.may_return(conditions, member) => {
-                    if leads {
-                        published.insert(member.clone(), claim.endpoints.clone());
-                    }
-                    self.is_undecided |= !leads;
-                }
+                AppCondition::Up if self.may_return(conditions, member) => available.push(member),
                 AppCondition::Up => drop(delays.insert(member.clone(), Gate::Flap)),
                 AppCondition::Unknown if is_flapping(member) => drop(delays.insert(member.clone(), Gate::Flap)),
                 _ => {}
             }
         }
-        if published.is_empty() && leads {
+        if published.is_empty() && available.is_empty() && leads {
             // A member that may fail again is better than an empty set.
             delays.clear();
-            let up = claims.iter().filter(|(_, claim)| claim.standing == AppCondition::Up);
-            published.extend(up.map(|(member, claim)| (member.clone(), claim.endpoints.clone())));
+            available.extend(claims.keys().filter(|member| standing(member) == AppCondition::Up));
         }
-        let mut removed = Vec::new();
-        if published.is_empty() {
+        self.watch_outage(now, claims);
+        let entering = self.select(conditions.role, claims, available, &mut published, &mut delays);
+        if leads {
+            published.extend(entering.iter().map(|member| ((*member).clone(), claims[*member].endpoints.clone())));
+        }
+        self.is_undecided |= !leads && !entering.is_empty();
+        let has_successor = self.standby.policy.is_some() && !entering.is_empty();
+        let has_standby = self.standby.members.iter().any(|member| standing(member) == AppCondition::Up);
+        let is_reserved = has_standby && claims.iter().any(|it| self.is_reserved(it));
+        if published.is_empty() && has_successor {
+            // The last members stay until the leader replaces them.
+            published = self.published.clone();
+            let blocked = published.keys().filter(|_| conditions.role == Role::Waits);
+            delays.extend(blocked.map(|member| (member.clone(), Gate::Quorum)));
+        } else if published.is_empty() && self.fall_back(conditions, claims) {
+            delays.clear();
+        } else if published.is_empty() && !is_reserved {
             // A member that an operator takes out is removed all the same, if a member that an operator holds is left.
             let is_left = |member: &NodeName| standing(member) != AppCondition::TakenOut;
             let is_held = |member: &NodeName| claims.get(member).is_some_and(|claim| claim.is_held);
@@ -330,6 +344,7 @@ impl Governed {
         } else {
             let mut budget = self.budget(conditions, claims, &published);
             let mut left = published.len() + self.published.keys().filter(|it| !published.contains_key(*it)).count();
+            left += self.standby.members.len();
             let mut leaving: Vec<_> = self.published.iter().filter(|it| standing(it.0) != AppCondition::Up).collect();
             // Certain failures use up the budget before uncertain ones.
             leaving.sort_by_key(|(member, _)| standing(member));
@@ -357,7 +372,7 @@ impl Governed {
                     }
                     AppCondition::MemberDown | AppCondition::CheckFailed | AppCondition::Unreached => {
                         budget = budget.saturating_sub(1);
-                        removed.push(member.clone());
+                        self.displaced.push(member.clone());
                         None
                     }
                 };
@@ -370,7 +385,7 @@ impl Governed {
                 }
             }
         }
-        for member in removed {
+        for member in std::mem::take(&mut self.displaced) {
             let before = self.failures.get(&member).map_or(0.0, |failure| failure.weight(now));
             self.failures.insert(member, Failure { at: now, weight: before + 1.0, up_since: None, is_back: false });
         }
@@ -387,18 +402,26 @@ impl Governed {
         let delayed = delayed.map(|(member, gate)| (member.clone(), *gate, standing(member))).collect();
         let released = self.delays.iter().filter(|(member, _)| !delays.contains_key(*member));
         let released = released.map(|(member, gate)| (member.clone(), *gate)).collect();
-        let has_changed = published != self.published;
+        let has_changed = published != self.published || self.standby.policy.is_some();
         (self.published, self.delays) = (published, delays);
+        if !self.published.is_empty() {
+            self.standby.fallback.clear();
+        }
         if has_changed {
             self.set_wanted();
         }
-        let changed = std::mem::take(&mut self.has_adopted) || has_changed;
+        let changed = self.reported.take().is_some_and(|reported| reported != self.wanted);
         Update { changed, delayed, released }
     }
 
     fn set_wanted(&mut self) {
-        self.wanted = self.published.values().flatten().cloned().collect();
-        self.wanted.sort();
+        let mut wanted: Vec<_> = self.published.values().flatten().cloned().collect();
+        if self.published.is_empty() {
+            wanted.clone_from(&self.standby.fallback);
+        }
+        wanted.sort();
+        let before = std::mem::replace(&mut self.wanted, wanted);
+        self.reported.get_or_insert(before);
     }
 
     fn update_failures(&mut self, now: Instant, claims: &BTreeMap<NodeName, AppHealth>) {
@@ -408,7 +431,7 @@ impl Governed {
             // A member whose state is unknown at the moment has not failed again.
             let is_unbroken = is_up || standing == Some(AppCondition::Unknown);
             failure.up_since = failure.up_since.filter(|_| is_unbroken).or(is_up.then_some(now));
-            failure.is_back |= self.published.contains_key(member);
+            failure.is_back |= self.published.contains_key(member) || self.standby.members.contains(member);
             // A failure that weighs next to nothing no longer counts for the budget either.
             failure.weight(now) >= 0.1
         });
@@ -440,7 +463,7 @@ impl Governed {
             Gate::Budget => self.spent(conditions.now).map(|(_, at)| at + BUDGET_WINDOW).min(),
             Gate::NeverEmpty | Gate::Operator | Gate::Quorum | Gate::Panic => None,
         });
-        ends.filter(|end| *end > conditions.now).min()
+        ends.chain(self.standby.fallback_at()).filter(|end| *end > conditions.now).min()
     }
 }
 

@@ -89,6 +89,7 @@ impl Net {
                 observe: (self.observers > 0).then(|| observe(self.observers)),
                 port: None,
                 tags: Tags::new(),
+                selection: Default::default(),
             }],
             maintained: self.maintained.get(&slot).cloned().unwrap_or_default().into_iter().collect(),
             held: self.held.get(&slot).cloned().unwrap_or_default().into_iter().collect(),

@@ -1,0 +1,64 @@
+//! The keys of `[[app]]` that select its published servers: `priority`, `min_up`, `mode` and the fallback.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use super::super::error::{Findings, Reported, all};
+use super::super::raw::{Table, Text};
+use super::super::{MAX_PUBLISH_PER_APP, Mode, Selection};
+use super::value::{count, duration, not_dialable};
+use super::{at_most, choice, remedy};
+use crate::permissions::policy::quoted;
+
+pub(super) fn selection(table: &Table<'_>, findings: &mut Findings) -> Result<Selection, Reported> {
+    let default = Selection::default();
+    let mut small = |key: &str, default: u8| {
+        count(table, key, default.into(), 1..=u8::MAX.into(), findings).map(|it| u8::try_from(it).unwrap_or(u8::MAX))
+    };
+    let (priority, min_up) = (small("priority", default.priority), small("min_up", default.min_up));
+    let mode = choice(table, "mode", &Mode::NAMES, findings);
+    let fallback = fallback(table, findings);
+    let range = Duration::from_secs(1)..=Duration::from_secs(24 * 3600);
+    let fallback_after = duration(table, "fallback_after", default.fallback_after, range, findings);
+    if matches!((&mode, &min_up), (Ok(Mode::Single), Ok(2..))) {
+        let message = "`min_up` asks for several servers, but mode = \"single\" publishes only one";
+        findings.report(table.place_of("min_up"), message, "leave out `min_up` or `mode`");
+    }
+    if table.get("fallback_after").is_some() && table.get("fallback").is_none() && table.all_known() {
+        let help = "add fallback = [\"ADDRESS\"], or leave it out";
+        findings.report(table.place_of("fallback_after"), "`fallback_after` has no effect without `fallback`", help);
+    }
+    Ok(Selection {
+        priority: priority?,
+        min_up: min_up?,
+        mode: mode?,
+        fallback: fallback?,
+        fallback_after: fallback_after?,
+    })
+}
+
+/// The addresses are sorted, so that their order is no difference between servers.
+fn fallback(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<IpAddr>, Reported> {
+    let texts = table.texts("fallback", findings)?.unwrap_or_default();
+    at_most(MAX_PUBLISH_PER_APP, "addresses in `fallback`", texts.iter().map(Text::span), findings)?;
+    let mut addresses = all(texts.iter().map(|text| address(text, findings)))?;
+    for (index, address) in addresses.iter().enumerate() {
+        if addresses[..index].contains(address) {
+            findings.report(texts[index].span(), format!("`fallback` has {address} twice"), "leave one of them out");
+        }
+    }
+    addresses.sort_unstable();
+    Ok(addresses)
+}
+
+fn address(text: &Text<'_>, findings: &mut Findings) -> Result<IpAddr, Reported> {
+    let written = *text.get_ref();
+    let Ok(address) = written.parse::<IpAddr>() else {
+        let message = format!("`fallback` has no address in \"{}\"", quoted(written));
+        return Err(findings.report(text.span(), message, remedy::ip_address(written)));
+    };
+    match not_dialable(address, None) {
+        None => Ok(address),
+        Some((what, help)) => Err(findings.report(text.span(), format!("`fallback` has {what}: {address}"), help)),
+    }
+}

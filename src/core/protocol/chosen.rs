@@ -1,0 +1,41 @@
+//! The members that the leader has chosen for an application with backups or a fallback.
+//!
+//! The list travels among the [`Out`] entries of a decision, under digests that name no application and no member.
+//! So a voter of release 0.2.0 stores it and passes it on, which it would not do with a new field. A leader of that
+//! release drops it, and thereby tells the others that it publishes every healthy member.
+
+use crate::protocol::node_state::ShortDigest;
+use crate::protocol::vote::Out;
+use crate::types::name::{AppName, NodeName};
+
+/// The published set of one application, as the leader has decided it.
+pub(crate) struct Chosen(Vec<Out>);
+
+impl Chosen {
+    /// The entries for these members, or for the fallback, whose entry has the list's own digest as its member.
+    pub(crate) fn entries<'a>(
+        app: &AppName,
+        members: impl Iterator<Item = &'a NodeName>,
+        is_fallback: bool,
+    ) -> Vec<Out> {
+        let list = ShortDigest::of_choice(app);
+        let members = members.map(|member| ShortDigest::of_sight(app, member)).chain(is_fallback.then_some(list));
+        members.map(|member| Out { app: list, member, since: 0, weight: 0 }).collect()
+    }
+
+    /// The list of `app` among the entries of a decision.
+    pub(crate) fn find(entries: &[Out], app: &AppName) -> Option<Self> {
+        let list = ShortDigest::of_choice(app);
+        let entries: Vec<_> = entries.iter().filter(|entry| entry.app == list).copied().collect();
+        (!entries.is_empty()).then_some(Self(entries))
+    }
+
+    pub(crate) fn has(&self, app: &AppName, member: &NodeName) -> bool {
+        let member = ShortDigest::of_sight(app, member);
+        self.0.iter().any(|entry| entry.member == member)
+    }
+
+    pub(crate) fn is_fallback(&self) -> bool {
+        self.0.iter().any(|entry| entry.member == entry.app)
+    }
+}

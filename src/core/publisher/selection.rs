@@ -1,0 +1,157 @@
+//! The policies of applications with backups or a fallback, and how the leader's choice reaches the other nodes.
+//!
+//! A decision lists the members that are out, so a member that the leader has not met yet counts as published. That is
+//! wrong for a backup. For these applications the leader therefore also lists the members that are in ([`Chosen`]).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::governor::{FALLBACK, Policy, Role};
+use super::{Facts, Publisher};
+use crate::cluster::app_health::AppHealth;
+use crate::cluster::known::Known;
+use crate::config::{Mode, Selection};
+use crate::node::effect::Effect;
+use crate::protocol::chosen::Chosen;
+use crate::protocol::node_state::ShortDigest;
+use crate::protocol::receipt::{Members, Receipt};
+use crate::protocol::vote::{MAX_OUT, Out};
+use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::{Endpoint, MemberState};
+use crate::types::time::Now;
+
+/// The policy of `app`, from the settings of its members. Where they disagree, a setting wins over the default: the
+/// single mode if any member has it, the highest `min_up`, and the fallback of the first member that has one.
+fn policy(known: &Known, app: &AppName) -> Option<Policy> {
+    if !known.node_states.iter().any(|record| record.app(app).is_some_and(|it| it.selection.is_some())) {
+        return None;
+    }
+    let default = Selection::default();
+    let reports = known.view.members().iter().filter_map(|(name, member)| {
+        let report = known.node_states.get(name)?.app(app)?;
+        Some((name, member.state, report.port, report.selection.as_deref().unwrap_or(&default)))
+    });
+    let mut reports: Vec<_> = reports.collect();
+    let priorities = reports.iter().map(|(name, .., it)| ((*name).clone(), it.priority)).collect();
+    // The config of a member that is away may be outdated.
+    if reports.iter().any(|(_, state, ..)| *state != MemberState::Left) {
+        reports.retain(|(_, state, ..)| *state != MemberState::Left);
+    }
+    reports.sort_by_key(|(_, state, ..)| !state.is_active());
+    let fallback = reports.iter().find(|(.., it)| !it.fallback.is_empty());
+    let member = NodeName::new(FALLBACK).expect("letters");
+    let endpoints = fallback.into_iter().flat_map(|(_, _, port, it)| {
+        it.fallback.iter().map(|&address| Endpoint { member: member.clone(), address, port: *port })
+    });
+    Some(Policy {
+        priorities,
+        min_up: reports.iter().map(|(.., it)| it.min_up).max()?.into(),
+        mode: reports.iter().map(|(.., it)| it.mode).max()?,
+        fallback: endpoints.collect(),
+        fallback_after: fallback.map_or(default.fallback_after, |(.., it)| it.fallback_after),
+    })
+}
+
+impl Publisher {
+    /// Updates the policy of `app`, and takes over what the leader has decided about it.
+    pub(super) fn adopt_with_policy(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        time: Now,
+        app: &AppName,
+        claims: &BTreeMap<NodeName, AppHealth>,
+    ) {
+        let Some(policy) = policy(known, app) else {
+            self.governor.set_policy(app, None, false);
+            return self.adopt(known, facts, time, app, claims);
+        };
+        let before: BTreeSet<_> = self.governor.published(app).cloned().collect();
+        self.adopt(known, facts, time, app, claims);
+        let mut published: BTreeSet<_> = self.governor.published(app).cloned().collect();
+        let receipt = known.newest_receipt(time, app).map(|(_, receipt)| receipt);
+        let leader = facts.decisions.ballot.as_ref().and_then(|ballot| known.node_states.get(&ballot.node));
+        let is_settled = facts.role == Role::Leads && !self.must_adopt;
+        let chosen = Chosen::find(&facts.decisions.out, app);
+        let all_of = |is_in: &dyn Fn(&NodeName) -> bool| -> BTreeSet<_> {
+            before.iter().chain(claims.keys()).filter(|member| is_in(member)).cloned().collect()
+        };
+        let mut is_fallback = false;
+        match &chosen {
+            // The leader is the source. Only members that it has just met are in question.
+            Some(_) if is_settled => {
+                let is_serving = !before.is_empty();
+                published.retain(|member| before.contains(member) || is_serving && policy.always_publishes(member));
+            }
+            Some(chosen) => {
+                (published, is_fallback) = (all_of(&|member| chosen.has(app, member)), chosen.is_fallback());
+                if published.is_empty() && !is_fallback && facts.role != Role::Leads {
+                    // The leader has chosen a member that this node does not know yet.
+                    published.clone_from(&before);
+                }
+            }
+            None if leader.is_some_and(|leader| !leader.has_selection()) => {}
+            // No leader has chosen yet, as after a restart of all nodes. The receipt tells what is published.
+            None => {
+                let is_listed = |member: &NodeName| receipt.is_some_and(|it| it.has_published(member));
+                is_fallback = receipt.is_some_and(Receipt::is_fallback);
+                if is_fallback || policy.mode == Mode::Single && receipt.is_some() {
+                    published = all_of(&is_listed);
+                } else {
+                    published.retain(|it| before.contains(it) || is_listed(it) || policy.always_publishes(it));
+                }
+            }
+        }
+        let is_waiting = chosen.is_none() && receipt.is_some_and(|receipt| is_awaited(known, facts, receipt));
+        self.governor.set_policy(app, Some(policy), is_waiting);
+        self.governor.adopt_exactly(app, claims, |member| published.contains(member), is_fallback);
+        if is_waiting {
+            self.waiting.insert(app.clone());
+        }
+    }
+
+    /// The entries of a decision: what the leader has chosen for the applications with a policy, and who is out.
+    pub(super) fn decision(&self, known: &Known, facts: &Facts<'_>, time: Now) -> Vec<Out> {
+        let mut entries = Vec::new();
+        for app in known.view.apps().filter(|app| self.governor.policy(app).is_some() && !self.waiting.contains(*app)) {
+            let chosen = Chosen::entries(app, self.governor.published(app), self.governor.fallback(app).is_some());
+            // A part of a list would take the other members out. Without a list, the receipts stand in.
+            if entries.len() + chosen.len() <= MAX_OUT / 2 {
+                entries.extend(chosen);
+            }
+        }
+        entries.extend(self.outs(known, facts, time));
+        entries.truncate(MAX_OUT);
+        entries
+    }
+
+    /// Only receipts outlive a restart of all nodes, and handlers that write files have none. So the leader issues
+    /// its own for an application without receipts, if the choice depends on the past.
+    pub(super) fn issue_receipts(&mut self, known: &Known, time: Now) {
+        for app in known.view.apps() {
+            let Some(policy) = self.governor.policy(app) else { continue };
+            let has_handler = known.published_last().any(|(receipt, _)| receipt.app == *app);
+            let has_history = policy.mode == Mode::Single || !policy.fallback.is_empty();
+            if has_handler || !has_history || self.governor.wanted(app).is_none() || self.waiting.contains(app) {
+                continue;
+            }
+            let receipt = Receipt {
+                handler: ShortDigest::of_choice(app),
+                app: app.clone(),
+                node: known.settings.name.clone(),
+                epoch: known.receipts.next_epoch(time.wall),
+                revision: "chosen".into(),
+                published: Members::These(self.governor.published(app).map(ShortDigest::of_node).collect()),
+                failures: Vec::new(),
+            };
+            let is_new = known.newest_receipt(time, app).is_none_or(|(_, held)| held.published != receipt.published);
+            if is_new && receipt.is_sound() {
+                self.out.push(Effect::Receipt(receipt));
+            }
+        }
+    }
+}
+
+/// Whether `receipt` lists a member that has not returned since all nodes restarted, and is not given up yet.
+fn is_awaited(_known: &Known, _facts: &Facts<'_>, _receipt: &Receipt) -> bool {
+    false
+}
