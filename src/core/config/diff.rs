@@ -10,6 +10,7 @@ use std::mem::discriminant;
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::Selection;
 use crate::config::{Action, App, Cluster, Config, GovernorRules, Handler, ManagedFile, Node, Operator, SecretSource};
 use crate::types::name::{HandlerName, SecretName};
 

@@ -111,9 +111,11 @@ impl Publisher {
 
     /// The entries of a decision: what the leader has chosen for the applications with a policy, and who is out.
     pub(super) fn decision(&self, known: &Known, facts: &Facts<'_>, time: Now) -> Vec<Out> {
-        let mut entries = Vec::new();
-        for app in known.view.apps().filter(|app| self.governor.policy(app).is_some() && !self.waiting.contains(*app)) {
-            let chosen = Chosen::entries(app, self.governor.published(app), self.governor.fallback(app).is_some());
+        let apps = known.view.apps().filter(|app| self.governor.policy(app).is_some() && !self.waiting.contains(*app));
+        let list = |app| Chosen::entries(app, self.governor.published(app), self.governor.fallback(app).is_some());
+        let (mut lists, mut entries) = (apps.map(list).collect::<Vec<_>>(), Vec::new());
+        lists.sort_by_key(Vec::len);
+        for chosen in lists {
             // A part of a list would take the other members out. Without a list, the receipts stand in.
             if entries.len() + chosen.len() <= MAX_OUT / 2 {
                 entries.extend(chosen);
