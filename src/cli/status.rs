@@ -22,13 +22,14 @@ use crate::telemetry::log::add_line;
 /// the figures of this server and its handlers.
 ///
 /// With --check, the result is critical if the daemon does not answer, DNS updates fail, there is no majority, an
-/// application is healthy on no server, or a failed server is in DNS. It is a warning if a server has failed or anything
-/// needs attention. A server that has left DNS for maintenance or a stop is OK.
+/// application is healthy on no server, a fallback is in force, or a failed server is in DNS. It is a warning if a
+/// server has failed or anything needs attention. A server on standby, or out of DNS for maintenance or a stop, is OK.
 ///
 /// With --json: one object with `version`, `pid`, `node`, `cluster`, `state`, `members` (each with its `apps`, and for
-/// each `wanted`, `check_failure` and `since`, when it came up or went down), `quorum`, `known_size`, `unseen` (servers
+/// each `wanted`, `standby`, `check_failure` and `since`, when it came up or went down), `quorum`, `known_size`, `unseen` (servers
 /// that count but were not seen since this one started), `leader`, `witness`, `name_claim` (another live server with
 /// this name), `renewed` (the others refused this server, and it has joined again), `holds`, `operator_holds`,
+/// `selections` (applications with backups, the single-server mode or a fallback),
 /// `receipts` (what was written last, by which server, and the DNS `record`), `dns` (the `records` of each DNS handler,
 /// their `ttl`, and any `failure` or `warning`), `absent_handlers`, `problems` (each with `kind`, `since`, `text` and
 /// `remedy`), `certificates` (those that end within 14 days), `foreign` (addresses in DNS records that belong to no

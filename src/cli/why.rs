@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use picored_core::types::name::NameError;
 use picored_core::types::status::{
-    DeliveryStatus, DnsStatus, Evidence, FailingStatus, ForeignStatus, MemberStatus, ReceiptStatus, Status,
+    DeliveryStatus, DnsStatus, Evidence, FailingStatus, ForeignStatus, MemberStatus, ReceiptStatus, SelectionStatus,
+    Status,
 };
 use picored_core::types::time::Wall;
 use serde::Serialize;
@@ -33,9 +34,9 @@ const LONGEST: Duration = Duration::from_secs(7 * 24 * 3600);
 /// applications. All of it is what the asked server knows.
 ///
 /// With --json: an object with `quorum`, `known_size`, `members` (each with `member`, `state`, `app`, `app_state`,
-/// `unreached_by`, `observed_down`, `check_failure`, `publish`, `wanted`, `published`, `reason`, `explanation`, `evidence` and `since`, when it came
+/// `unreached_by`, `observed_down`, `check_failure`, `publish`, `wanted`, `standby`, `priority`, `published`, `reason`, `explanation`, `evidence` and `since`, when it came
 /// up or went down), `receipts` (what was written last, by which server, and the DNS `record`), `foreign` (addresses in the
-/// DNS record that belong to no server), `dns`, `failing`, `deliveries` and `events`.
+/// DNS record that belong to no server), `dns`, `selections`, `failing`, `deliveries` and `events`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  picored why www\n  picored why web3 --history\n  picored why www --json | jq '.members[] | \
@@ -72,6 +73,8 @@ struct Why {
     foreign: Vec<ForeignStatus>,
     /// The DNS records, and whether their updates fail.
     dns: Vec<DnsStatus>,
+    /// The mode and the fallback of the applications that have them.
+    selections: Vec<SelectionStatus>,
     /// By handler.
     failing: BTreeMap<String, Vec<FailingStatus>>,
     deliveries: Vec<DeliveryStatus>,
@@ -155,6 +158,7 @@ impl Why {
             receipts,
             foreign,
             dns: status.dns.iter().filter(|dns| has_app(&dns.app)).cloned().collect(),
+            selections: status.selections.iter().filter(|it| has_app(&it.app)).cloned().collect(),
             failing,
             deliveries: deliveries.cloned().collect(),
             events,
@@ -242,6 +246,8 @@ fn addresses(status: &Status, app: &str) -> Vec<String> {
     let of = |receipt: &ReceiptStatus, record: &String| {
         let members = status.members.iter().filter(|member| receipt.published.contains(&member.name));
         let own = members.flat_map(|member| &member.apps).filter(|it| it.name == app).flat_map(|it| &it.publish);
+        let fallback = explain::selection::of(status, app).filter(|_| receipt.fallback);
+        let own = own.chain(fallback.into_iter().flat_map(|it| &it.fallback));
         let foreign = status.foreign.iter().filter(|it| it.app == app && it.record.as_ref() == Some(record));
         let all: Vec<_> = own.chain(foreign.flat_map(|it| &it.addresses)).map(ToString::to_string).collect();
         format!("  {} has {}", record.trim_end_matches('.'), all.join(" "))

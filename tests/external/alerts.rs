@@ -14,7 +14,8 @@ use picored::telemetry::metrics::Metrics;
 use picored_core::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
 use picored_core::types::event::{EventKind, Outcome};
 use picored_core::types::status::{
-    AppStatus, DnsFailure, DnsStatus, HandlerStatus, HoldStatus, MemberStatus, ReceiptStatus, Status, WitnessStatus,
+    AppStatus, DnsFailure, DnsStatus, HandlerStatus, HoldStatus, MemberStatus, ReceiptStatus, SelectionStatus, Status,
+    WitnessStatus,
 };
 use picored_core::types::time::Wall;
 use serde_json::json;
@@ -126,6 +127,7 @@ fn succeed_on_web2(minute: u64, status: &mut Status) {
         time: time(minute).rfc3339(),
         revision: "1".into(),
         published: Vec::new(),
+        fallback: false,
         record: None,
         records: Vec::new(),
     });
@@ -194,6 +196,10 @@ fn each_lasting_fault_fires_its_own_alert() {
             status.holds.push(HoldStatus { app: "www".into(), member: "web3".into(), reason: "budget".into() });
         }),
         ("PicoredHandlerNotReady", |status| status.handlers[0].state = "config-mismatch".into()),
+        ("PicoredFallback", |status| {
+            let selection = SelectionStatus { app: "www".into(), fallback_active: true, ..SelectionStatus::default() };
+            status.selections = vec![selection];
+        }),
         ("PicoredWitnessDown", |status| status.witness.as_mut().unwrap().state = "down".into()),
     ];
     for (alert, fault) in faults {

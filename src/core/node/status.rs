@@ -59,6 +59,7 @@ impl Node {
             leader: self.election.leader_status(&self.known),
             witness: self.local.witness_status(),
             holds: holds.collect(),
+            selections: self.publisher.selection_status(&self.known, self.election.leader(&self.known)),
             operator_holds: Local::operator_holds(&self.known),
             receipts: self.known.receipt_status(|receipt| self.dispatcher.receipt_records(&self.known, receipt)),
             dns: self.dispatcher.dns_status(&self.known),
@@ -99,6 +100,8 @@ impl Node {
         let check_failure = has_failed.then(|| own_failure.or_else(|| self.known.check_failure(app, member)));
         AppStatus {
             wanted: self.publisher.governor().published(app).any(|published| published == member),
+            standby: self.publisher.governor().is_standby(app, member),
+            priority: self.publisher.governor().policy(app).and_then(|it| it.priorities.get(member).copied()),
             check_failure: check_failure.flatten().map(str::to_owned),
             name: app.to_string(),
             state: seen.state.as_str().into(),

@@ -3,6 +3,7 @@
 mod govern;
 pub mod governor;
 mod selection;
+mod status;
 mod takeover;
 
 use std::collections::{BTreeMap, BTreeSet};

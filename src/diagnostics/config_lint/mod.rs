@@ -4,6 +4,7 @@
 //! Warnings never prevent a config from being used, because the cluster may have things that this node does not know
 //! about.
 
+mod fallback;
 mod managed;
 mod redirects;
 mod seeds;
@@ -47,7 +48,13 @@ pub(crate) async fn of_node(config: &Config, known: Option<usize>) -> Vec<String
 /// Returns only the warnings that need no network access.
 pub(crate) fn without_asking(config: &Config, known: Option<usize>) -> Vec<String> {
     let two_servers = config.advice(Some(known.unwrap_or_else(|| seeds::count_offline(config))));
-    two_servers.map(str::to_owned).into_iter().chain(unreachable(config)).chain(managed::warnings(config)).collect()
+    two_servers
+        .map(str::to_owned)
+        .into_iter()
+        .chain(unreachable(config))
+        .chain(fallback::warnings(config))
+        .chain(managed::warnings(config))
+        .collect()
 }
 
 /// Warns about published addresses that are unreachable from the internet. A node on loopback is exempt, because its

@@ -25,6 +25,7 @@ pub(crate) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Fin
     }));
     found.extend(super::key_rotation::progress(status));
     found.extend(dns_warnings(status));
+    found.extend(super::selection::findings(status));
     found.extend(last_majority(status));
     found.extend(not_returned(status));
     found.extend(status.witness.iter().filter(|witness| witness.state == "down").map(|witness| {

@@ -4,6 +4,7 @@
 pub(crate) mod attention;
 mod key_rotation;
 pub(crate) mod rollouts;
+pub(crate) mod selection;
 pub(crate) mod standing;
 pub(crate) mod verdict;
 pub(crate) mod when;
@@ -73,7 +74,7 @@ impl Application {
         Self {
             name: app.to_owned(),
             heading: heading(status, app, &standings, &receipts),
-            notes: written.chain(foreign).collect(),
+            notes: selection::notes(status, app).into_iter().chain(written).chain(foreign).collect(),
             servers: standings.into_iter().map(|standing| Server::of(standing, now)).collect(),
         }
     }
@@ -161,10 +162,14 @@ fn heading(status: &Status, app: &str, servers: &[Standing], receipts: &[&Receip
     let healthy = servers.iter().filter(|it| it.is_healthy()).count();
     let published = servers.iter().filter(|it| it.published == Some(true)).count();
     let (none, names) = (if healthy == 0 { "; NONE is healthy" } else { "" }, records.join(", "));
+    let standby = match servers.iter().filter(|it| it.is_on_standby()).count() {
+        0 => String::new(),
+        count => format!(", {count} on standby"),
+    };
     match (receipts, &records[..]) {
-        (_, []) => format!("{app}: {healthy} of {total} up"),
+        (_, []) => format!("{app}: {healthy} of {total} up{standby}"),
         ([], _) => format!("{app} ({names}): {healthy} of {total} up; no handler has confirmed the record"),
-        _ => format!("{app} ({names}): {published} of {total} in DNS{none}"),
+        _ => format!("{app} ({names}): {published} of {total} in DNS{standby}{none}"),
     }
 }
 
@@ -293,6 +298,7 @@ pub(crate) mod tests {
             time: "2026-01-31T11:50:00.000Z".into(),
             revision: "8b86".into(),
             published: vec!["web1".into(), "web4".into()],
+            fallback: false,
             record: Some("www.example.org.".into()),
             records: vec!["www.example.org.".into()],
         };

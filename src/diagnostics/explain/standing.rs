@@ -26,6 +26,9 @@ pub(crate) struct Standing {
     pub(crate) check_failure: Option<String>,
     /// Whether it should be published.
     pub(crate) wanted: bool,
+    /// Whether it is healthy, but not needed.
+    pub(crate) standby: bool,
+    pub(crate) priority: Option<u8>,
     /// Whether the last successful run of a DNS handler found or left it in DNS; `None` if there was no such run.
     pub(crate) published: Option<bool>,
     /// The reason it is held, if it is.
@@ -96,6 +99,8 @@ impl Standing {
             publish: app.into_iter().flat_map(|app| &app.publish).map(ToString::to_string).collect(),
             check_failure: app.and_then(|app| app.check_failure.clone()),
             wanted: app.is_some_and(|app| app.wanted),
+            standby: app.is_some_and(|app| app.standby),
+            priority: app.and_then(|app| app.priority),
             published: None,
             reason: hold.map(|hold| hold.reason.clone()),
             explanation: gate.map(explain),
@@ -107,7 +112,7 @@ impl Standing {
         };
         // If the records of an application differ, the one that is wrong counts.
         let listed = receipts.iter().map(|receipt| receipt.published.contains(&member.name));
-        let published = if standing.is_healthy() { listed.min() } else { listed.max() };
+        let published = if standing.is_healthy() && !standing.standby { listed.min() } else { listed.max() };
         Self { published: published.map(|listed| listed && updates != Updates::Disabled), ..standing }
     }
 
@@ -121,14 +126,20 @@ impl Standing {
         self.trouble().is_none()
     }
 
-    /// Whether it is healthy, and in DNS or out of it as it should be.
-    pub(crate) fn is_well(&self) -> bool {
-        self.is_healthy() && self.published != Some(false) && self.reason.is_none()
+    /// Whether it is healthy, not needed, and not in DNS.
+    pub(crate) fn is_on_standby(&self) -> bool {
+        self.standby && self.is_healthy() && self.published != Some(true)
     }
 
-    /// `in DNS` or `not in DNS`; `up` or `down` unless a DNS handler has confirmed the record.
+    /// Whether it is healthy, and in DNS or out of it as it should be.
+    pub(crate) fn is_well(&self) -> bool {
+        self.is_healthy() && self.published != Some(self.standby) && self.reason.is_none()
+    }
+
+    /// `in DNS`, `not in DNS` or `standby`; `up` or `down` unless a DNS handler has confirmed the record.
     pub(crate) fn place(&self) -> &'static str {
         match (self.published, self.is_healthy()) {
+            _ if self.is_on_standby() => "standby",
             (Some(true), _) => "in DNS",
             (Some(false), _) => "not in DNS",
             (None, true) => "up",
@@ -157,7 +168,7 @@ impl Standing {
     /// Explains why it is or is not in DNS; `None` if there is no problem.
     pub(crate) fn why(&self) -> Option<String> {
         let is_known = self.app_state.as_deref() != Some("unknown");
-        let pending = match (self.published, self.is_healthy(), self.updates) {
+        let pending = match (self.published, self.is_healthy() && !self.standby, self.updates) {
             (Some(false), true, Updates::Work) => Some("it is healthy and will be added next"),
             (Some(false), true, Updates::NoMajority) => {
                 Some("it is healthy and will be added when there is a majority")
@@ -171,13 +182,16 @@ impl Standing {
             _ => None,
         };
         let gate = self.explanation.as_deref().or(pending.filter(|_| self.reason.is_none()));
-        let words: Vec<_> = self.trouble().into_iter().chain(gate.map(Into::into)).collect();
+        let is_surplus = self.standby && self.is_healthy() && !self.is_on_standby();
+        let trouble = self.trouble().or_else(|| is_surplus.then(|| "it is healthy, but not needed".into()));
+        let words: Vec<_> = trouble.into_iter().chain(gate.map(Into::into)).collect();
         (!words.is_empty()).then(|| words.join("; "))
     }
 
-    /// Since when, and why.
+    /// Since when, and why. Without a problem, the priority of a backup.
     pub(crate) fn words(&self, now: Wall) -> Option<String> {
+        let backup = || self.priority.filter(|priority| *priority > 1).map(|priority| format!("priority {priority}"));
         let since = self.since.as_ref().map_or_else(String::new, |since| format!("since {}: ", moment(since, now)));
-        self.why().map(|why| since + &why)
+        self.why().map(|why| since + &why).or_else(backup)
     }
 }

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::standing::{Standing, receipts};
 use super::when::moment;
-use super::{apps, attention, cut_off, plural, standings};
+use super::{apps, attention, cut_off, plural, selection, standings};
 use crate::admin::Deliveries;
 
 /// A list names this many servers or records.
@@ -46,9 +46,10 @@ pub(crate) fn problems(status: &Status, deliveries: &Deliveries, now: Wall) -> V
     found
 }
 
-/// Why DNS does not follow the servers' health, for `app` or for all applications. These lines come first.
+/// Why DNS does not follow the servers' health, and which fallbacks are in force, for `app` or for all
+/// applications. These lines come first.
 pub(crate) fn alarms(status: &Status, app: Option<&str>, now: Wall) -> Vec<String> {
-    dns_failure(status, app, now).into_iter().chain(cut_off(status)).collect()
+    dns_failure(status, app, now).into_iter().chain(cut_off(status)).chain(selection::alarms(status, app)).collect()
 }
 
 /// One line for all records whose updates fail, because one token usually serves them all.

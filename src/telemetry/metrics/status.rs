@@ -57,6 +57,14 @@ pub(super) fn metrics(status: &Status) -> Vec<Box<dyn Collector>> {
     for hold in &status.holds {
         held.with_label_values(&[&hold.app, &hold.reason]).inc();
     }
+    let standby = gauge("picored_standby", "Healthy servers that are not published, as they are not needed", &["app"]);
+    let fallback = gauge("picored_fallback_active", "1 if the application's fallback is in force", &["app"]);
+    for selection in &status.selections {
+        let apps = status.members.iter().flat_map(|member| &member.apps);
+        let count = apps.filter(|app| app.name == selection.app && app.standby).count();
+        standby.with_label_values(&[&selection.app]).set(count.try_into().unwrap_or(i64::MAX));
+        fallback.with_label_values(&[&selection.app]).set(selection.fallback_active.into());
+    }
     let members = gauge("picored_members", "Known servers, including this one, by state", &["state"]);
     for state in MEMBER_STATES {
         let count = status.members.iter().filter(|member| member.state == state).count();
@@ -122,6 +130,8 @@ pub(super) fn metrics(status: &Status) -> Vec<Box<dyn Collector>> {
         Box::new(quorum),
         Box::new(witness),
         Box::new(held),
+        Box::new(standby),
+        Box::new(fallback),
         Box::new(members),
         Box::new(own),
         Box::new(apps),
@@ -151,7 +161,9 @@ fn wrong_servers(status: &Status, app: &str) -> usize {
         let is_wanted = member.apps.iter().any(|it| it.name == app && it.wanted);
         receipts.clone().any(|receipt| receipt.published.contains(&member.name) != is_wanted)
     });
-    wrong.count()
+    // The fallback counts like a server.
+    let is_active = status.selections.iter().any(|it| it.app == app && it.fallback_active);
+    wrong.count() + usize::from(receipts.clone().any(|receipt| receipt.fallback != is_active))
 }
 
 /// Counts the scopes of `handler` with a failed run and no later success.

@@ -87,6 +87,7 @@ impl Known {
                 time: Wall(receipt.epoch).rfc3339(),
                 revision: receipt.revision.clone(),
                 published: members.keys().filter(|it| receipt.has_published(it)).map(ToString::to_string).collect(),
+                fallback: receipt.is_fallback(),
                 record: records.first().cloned(),
                 records,
             }

@@ -53,6 +53,8 @@ pub(super) struct Condition<'a> {
     pub(super) server: &'a NodeName,
     pub(super) app: Option<&'a AppName>,
     pub(super) health: Health<'a>,
+    /// Whether it is healthy, but not needed.
+    pub(super) is_standby: bool,
     /// Without an obstacle, all records of the application; otherwise those that do not reflect the health. Empty if
     /// the application has no DNS handler.
     pub(super) records: Vec<&'a Records<'a>>,
@@ -83,7 +85,8 @@ impl<'a> Condition<'a> {
         let health =
             if dead.contains(server) { Health::Down(Cause::Unreachable) } else { health(known, server, member, app) };
         let mut records: Vec<_> = all.iter().filter(|it| Some(&it.scope.1) == app && it.has_receipts).collect();
-        let is_right = |it: &Records<'_>| it.has(known, server) == Some(health == Health::Up);
+        let is_standby = health == Health::Up && app.is_some_and(|app| facts.governor.is_standby(app, server));
+        let is_right = |it: &Records<'_>| it.has(known, server) == Some(health == Health::Up && !is_standby);
         let obstacle = app.filter(|_| !records.iter().all(|it| is_right(it))).map(|app| {
             records.retain(|it| !is_right(it));
             if let Some((_, gate)) = facts.governor.delays(app).find(|(name, _)| *name == server) {
@@ -98,7 +101,7 @@ impl<'a> Condition<'a> {
         });
         let listed: Vec<_> = records.iter().map(|it| it.has(known, server)).collect();
         let is_in_dns = if listed.contains(&Some(true)) { Some(true) } else { listed.into_iter().min().flatten() };
-        Self { server, app, health, records, is_in_dns, obstacle }
+        Self { server, app, health, is_standby, records, is_in_dns, obstacle }
     }
 }
 

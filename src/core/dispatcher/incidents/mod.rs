@@ -178,7 +178,7 @@ impl Dispatcher {
             waiting: BTreeMap::new(),
         };
         let is_subject = handler.run_on == RunOn::Subject;
-        let mut first = if is_subject { None } else { assessment.dns() };
+        let mut first = if is_subject { None } else { assessment.dns().or_else(|| assessment.fallback()) };
         // Every server is assessed, so that each wait continues.
         for (server, member) in known.view.members().iter().filter(|(it, _)| !is_subject || **it == known.settings.name)
         {
@@ -309,5 +309,9 @@ fn subjects(known: &Known, reports: &super::reports::Reports) -> BTreeSet<ShortD
     let servers = known.view.members().iter().flat_map(|(server, member)| {
         member.apps.keys().map(Some).chain([None]).map(move |app| assess::subject(server, app))
     });
-    servers.chain(reports.keys().map(|(handler, app)| ShortDigest::of_records(*handler, app))).collect()
+    let fallbacks = known.view.apps().map(ShortDigest::of_choice);
+    servers
+        .chain(fallbacks)
+        .chain(reports.keys().map(|(handler, app)| ShortDigest::of_records(*handler, app)))
+        .collect()
 }

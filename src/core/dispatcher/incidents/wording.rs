@@ -4,7 +4,9 @@ use super::condition::{Cause, Condition, Health, Obstacle};
 use crate::cluster::known::Known;
 use crate::dispatcher::Facts;
 use crate::dispatcher::records::Records;
-use crate::types::name::NodeName;
+use crate::protocol::receipt::Receipt;
+use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::Endpoint;
 use crate::types::text::{list, shorten};
 
 /// The maximum length of a message in bytes. Every chat service accepts this, also after escaping.
@@ -51,7 +53,7 @@ pub(super) fn conditions(known: &Known, conditions: &[&Condition<'_>]) -> String
 /// Describes what DNS has of conditions on one server. Empty if they have no DNS handler.
 pub(super) fn dns(known: &Known, conditions: &[&Condition<'_>]) -> String {
     let with_dns: Vec<_> = conditions.iter().copied().filter(|it| !it.records.is_empty()).collect();
-    let groups = groups(&with_dns, |it| (it.is_in_dns, it.obstacle, it.health == Health::Up));
+    let groups = groups(&with_dns, |it| (it.is_in_dns, it.obstacle, it.health == Health::Up, it.is_standby));
     groups.iter().map(|group| dns_sentence(known, group)).collect::<Vec<_>>().join(" ")
 }
 
@@ -92,9 +94,11 @@ fn health_sentence(group: &[&Condition<'_>]) -> String {
 }
 
 fn dns_sentence(known: &Known, group: &[&Condition<'_>]) -> String {
-    let Condition { server, health, obstacle: why, .. } = group[0];
+    let Condition { server, health, is_standby, obstacle: why, .. } = group[0];
+    let is_wanted = *health == Health::Up && !is_standby;
     let records: Vec<_> = group.iter().flat_map(|it| it.records.iter().copied()).collect();
-    let place = match (group[0].is_in_dns, *health == Health::Up, why.is_some()) {
+    let place = match (group[0].is_in_dns, is_wanted, why.is_some()) {
+        (Some(false), _, false) if *is_standby => "is on standby",
         (Some(true), false, _) => "is still in DNS",
         (Some(true), true, _) => "is in DNS",
         (Some(false), true, _) | (Some(false), _, true) => "is not in DNS",
@@ -105,7 +109,7 @@ fn dns_sentence(known: &Known, group: &[&Condition<'_>]) -> String {
     match why {
         None => format!("{server} {place}: {}.", contents(known, &records)),
         Some(Obstacle::Pending) if group[0].is_in_dns.is_some() => {
-            let change = if *health == Health::Up { "added to" } else { "removed from" };
+            let change = if is_wanted { "added to" } else { "removed from" };
             format!("{server} is being {change} DNS ({}), but the update has not finished yet.", names(&records))
         }
         Some(why) => format!("{server} {place} ({}): {}.", names(&records), obstacle(*why)),
@@ -142,6 +146,7 @@ fn contents(known: &Known, records: &[&Records<'_>]) -> String {
         let (names, verb) = (names(&[records]), if records.names.len() == 1 { "has" } else { "have" });
         match confirmed(known, records).filter(|servers| !servers.is_empty()) {
             Some(confirmed) => format!("{names} {verb} {}", servers(&confirmed)),
+            None if records.receipt.is_some_and(Receipt::is_fallback) => format!("{names} {verb} the fallback"),
             None => format!("{names} {verb} been updated"),
         }
     };
@@ -177,6 +182,18 @@ pub(super) fn dns_failure(known: &Known, facts: &Facts<'_>, records: &[&Records<
         format!(" {handler} on {} reports: {}", failure.node, failure.reason)
     });
     format!("DNS updates fail for {}. {state}{}", names(records), error.unwrap_or_default())
+}
+
+/// Describes that the fallback of `app` is in force with these endpoints, or has ended.
+pub(super) fn fallback(known: &Known, app: &AppName, active: Option<&[Endpoint]>, records: &[&Records<'_>]) -> String {
+    let state = match active {
+        Some(endpoints) => {
+            let addresses: Vec<_> = endpoints.iter().map(|it| it.address.to_string()).collect();
+            format!("{app} is healthy on no server, so its fallback ({}) is in force", list(&addresses, MAX_NAMES))
+        }
+        None => format!("All clear: the fallback of {app} has ended"),
+    };
+    if records.is_empty() { state + "." } else { format!("{state}: {}.", contents(known, records)) }
 }
 
 /// Describes records whose handlers work again, while those of `left` do not yet.

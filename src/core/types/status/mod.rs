@@ -5,6 +5,7 @@
 mod dns;
 mod handler;
 mod rollout;
+mod selection;
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -18,6 +19,7 @@ pub use self::handler::{
     PinStatus, RolledBackStatus,
 };
 pub use self::rollout::{NodeProgress, Phase, RejectedOrder, RolloutStatus, SignedStatus, Step};
+pub use self::selection::SelectionStatus;
 use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
 use crate::types::tag::Tags;
 use crate::types::value_status::ValueStatus;
@@ -53,6 +55,9 @@ pub struct Status {
     /// Servers that stay in DNS though they fail, or out of it though they are healthy, by application and member.
     #[serde(default)]
     pub holds: Vec<HoldStatus>,
+    /// The applications with backups, the single-server mode or a fallback.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub selections: Vec<SelectionStatus>,
     /// What operators hold.
     #[serde(default)]
     pub operator_holds: Vec<OperatorHoldStatus>,
@@ -301,6 +306,9 @@ pub struct ReceiptStatus {
     pub revision: String,
     /// The members whose addresses are in it; or may be in it, if it has no name.
     pub published: Vec<String>,
+    /// Whether the fallback is in it instead.
+    #[serde(default)]
+    pub fallback: bool,
     /// The first of `records`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub record: Option<String>,
@@ -483,6 +491,12 @@ pub struct AppStatus {
     /// Whether it should be published. The receipts say whether it is.
     #[serde(default)]
     pub wanted: bool,
+    /// Whether it is healthy, but not published because it is not needed.
+    #[serde(default)]
+    pub standby: bool,
+    /// Its priority, if the application is in `selections`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub priority: Option<u8>,
     /// Why its last check failed, while it is down: its own check, or else an observer's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check_failure: Option<String>,

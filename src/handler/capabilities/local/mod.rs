@@ -316,6 +316,8 @@ fn members(snapshot: &Snapshot, call: &Granted<'_>) -> Members {
         ..Members::default()
     };
     for endpoint in snapshot.apps.values().flat_map(|set| &set.endpoints) {
+        // The name of a fallback is no member's.
+        members.names.insert(endpoint.member.to_string());
         members.addresses.insert(endpoint.address);
         let addresses = [endpoint.address].into_iter().chain(gossip.get(&endpoint.member).copied());
         members.endpoints.extend(addresses.map(|address| SocketAddr::new(address, endpoint.port)));

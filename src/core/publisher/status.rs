@@ -1,0 +1,56 @@
+//! The status of the applications that have a policy.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::Publisher;
+use crate::cluster::known::Known;
+use crate::config::{Selection, Spoken};
+use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::MemberState;
+use crate::types::status::SelectionStatus;
+
+impl Publisher {
+    pub(crate) fn selection_status(&self, known: &Known, leader: Option<&NodeName>) -> Vec<SelectionStatus> {
+        let ignored_by = leader.filter(|name| known.node_states.get(name).is_some_and(|it| !it.has_selection()));
+        let status = |app: &AppName| {
+            let (policy, active) = (self.governor.policy(app), self.governor.fallback(app));
+            // A fallback that is in force stays until a server returns, even if no config has it any more.
+            let fallback = active.or(policy.map(|it| &*it.fallback))?;
+            let fallback_after = policy.map_or(Duration::ZERO, |it| it.fallback_after);
+            Some(SelectionStatus {
+                app: app.to_string(),
+                mode: policy.map(|it| it.mode).unwrap_or_default().as_str().into(),
+                min_up: policy.map_or(1, |it| it.min_up),
+                fallback: fallback.iter().map(|endpoint| endpoint.address).collect(),
+                fallback_after_ms: fallback_after.as_millis().try_into().unwrap_or(u64::MAX),
+                fallback_active: active.is_some(),
+                differences: differences(known, app),
+                ignored_by: ignored_by.map(ToString::to_string),
+            })
+        };
+        known.view.apps().filter_map(status).collect()
+    }
+}
+
+/// The settings that differ among the members. A member whose release lacks them has no opinion.
+fn differences(known: &Known, app: &AppName) -> BTreeMap<String, BTreeMap<String, Vec<String>>> {
+    let (default, mut keys) = (Selection::default(), BTreeMap::<_, BTreeMap<_, Vec<_>>>::new());
+    let members = known.view.members().iter().filter(|(_, member)| member.state != MemberState::Left);
+    let records = members.filter_map(|(name, _)| known.node_states.get(name)).filter(|it| it.has_selection());
+    for (member, report) in records.filter_map(|record| Some((&record.node, record.app(app)?))) {
+        let Selection { min_up, mode, fallback, fallback_after, .. } = report.selection.as_deref().unwrap_or(&default);
+        let addresses: Vec<_> = fallback.iter().map(ToString::to_string).collect();
+        let values = [
+            Some(("min_up", min_up.to_string())),
+            Some(("mode", format!("{:?}", mode.as_str()))),
+            Some(("fallback", format!("{addresses:?}"))),
+            (!fallback.is_empty()).then(|| ("fallback_after", format!("\"{}\"", Spoken(*fallback_after)))),
+        ];
+        for (key, value) in values.into_iter().flatten() {
+            keys.entry(key.to_owned()).or_default().entry(value).or_default().push(member.to_string());
+        }
+    }
+    keys.retain(|_, values| values.len() > 1);
+    keys
+}

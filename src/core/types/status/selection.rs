@@ -1,0 +1,27 @@
+//! The status of an application with backups, the single-server mode or a fallback.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+
+/// The settings that apply to an application in the whole cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SelectionStatus {
+    /// The application.
+    pub app: String,
+    /// `all` or `single`.
+    pub mode: String,
+    /// The next priority is published too while fewer servers than this are up.
+    pub min_up: usize,
+    /// The addresses to publish when no server is healthy.
+    pub fallback: Vec<IpAddr>,
+    /// For how long no server must be healthy before that.
+    pub fallback_after_ms: u64,
+    /// Whether the fallback should be published now. The receipts say whether it is.
+    pub fallback_active: bool,
+    /// The keys on which the servers disagree: each value as the config writes it, and the servers that have it.
+    pub differences: BTreeMap<String, BTreeMap<String, Vec<String>>>,
+    /// The leader, if its release ignores all of this.
+    pub ignored_by: Option<String>,
+}

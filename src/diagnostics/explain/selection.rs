@@ -1,0 +1,150 @@
+//! Describes backups, the single-server mode and fallbacks, and finds the mistakes in them that only the whole cluster
+//! shows.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use picored_core::config::Spoken;
+use picored_core::types::status::{SelectionStatus, Status};
+use picored_core::types::text::list;
+
+use super::standing::receipts;
+
+/// A list names this many servers.
+const MAX_NAMES: usize = 3;
+
+/// The settings of `app`, unless they are the defaults on all its servers.
+pub(crate) fn of<'a>(status: &'a Status, app: &str) -> Option<&'a SelectionStatus> {
+    status.selections.iter().find(|selection| selection.app == app)
+}
+
+fn addresses(addresses: &[IpAddr]) -> String {
+    addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
+}
+
+/// The lines below the servers of `app`.
+pub(super) fn notes(status: &Status, app: &str) -> Vec<String> {
+    let Some(selection) = of(status, app) else { return Vec::new() };
+    let after = Spoken(Duration::from_millis(selection.fallback_after_ms));
+    let fallback = addresses(&selection.fallback);
+    let notes = [
+        (selection.mode == "single").then(|| "one server is published, and stays until it fails".to_owned()),
+        (selection.mode != "single" && selection.min_up > 1)
+            .then(|| format!("backups are added while fewer than {} servers are healthy", selection.min_up)),
+        (!fallback.is_empty() && !selection.fallback_active)
+            .then(|| format!("fallback: {fallback}, when no server has been healthy for {after}")),
+    ];
+    notes.into_iter().flatten().collect()
+}
+
+/// One line for each fallback that is in force, of `app` or of all applications.
+pub(super) fn alarms<'a>(status: &'a Status, app: Option<&'a str>) -> impl Iterator<Item = String> {
+    let active = status.selections.iter().filter(move |it| it.fallback_active && app.is_none_or(|app| it.app == app));
+    active.map(|SelectionStatus { app, fallback, .. }| {
+        let receipts = receipts(status, app);
+        let place = match receipts.iter().all(|receipt| receipt.fallback) {
+            _ if receipts.is_empty() => "is published",
+            true => "is in DNS",
+            false => "should be in DNS",
+        };
+        format!("The fallback of {app} ({}) {place}, until a server is healthy again.", addresses(fallback))
+    })
+}
+
+/// What is wrong with the settings, and what to do.
+pub(super) fn findings(status: &Status) -> Vec<(String, String)> {
+    let mut found = Vec::new();
+    let ignored: Vec<_> = status.selections.iter().filter(|it| it.ignored_by.is_some()).map(|it| &it.app).collect();
+    if let Some(leader) = status.selections.iter().find_map(|it| it.ignored_by.as_ref()) {
+        let text = format!(
+            "the leader {leader} runs an older release, which ignores `priority`, `mode` and `fallback`: it publishes \
+             every healthy server of {}",
+            list(&ignored, MAX_NAMES)
+        );
+        found.push((text, format!("Upgrade picored on {leader}, and on all other servers.")));
+    }
+    for SelectionStatus { app, differences, fallback, .. } in &status.selections {
+        for (key, values) in differences {
+            let values = values.iter().map(|(value, servers)| format!("{value} on {}", list(servers, MAX_NAMES)));
+            let text = format!("the servers disagree on `{key}` of {app}: {}", values.collect::<Vec<_>>().join("; "));
+            found.push((text, format!("Give all servers the same `{key}`, and run `picored reload` on each.")));
+        }
+        for member in status.members.iter().filter(|member| member.state != "left") {
+            let own = member.apps.iter().filter(|it| it.name == *app).flat_map(|it| &it.publish);
+            found.extend(own.filter(|address| fallback.contains(address)).map(|address| {
+                let name = &member.name;
+                let text = format!(
+                    "the fallback {address} of {app} is an address of {name}, and is published when {name} has failed"
+                );
+                (
+                    text,
+                    format!(
+                        "Name a host that does not depend on {app} in `fallback`, or give {name} a worse `priority`."
+                    ),
+                )
+            }));
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{noon, server, site};
+    use super::super::verdict::{Level, problems};
+    use super::*;
+    use crate::admin::Deliveries;
+
+    /// web1 is in DNS, and web2 is its backup.
+    fn with_backup() -> Status {
+        let mut status = Status { members: vec![server(1, "alive", "up"), server(2, "alive", "up")], ..site() };
+        let backup = &mut status.members[1].apps[0];
+        (backup.wanted, backup.standby, backup.priority) = (false, true, Some(2));
+        status.selections = vec![SelectionStatus {
+            app: "www".into(),
+            mode: "all".into(),
+            min_up: 1,
+            fallback: vec![[198, 51, 100, 9].into()],
+            fallback_after_ms: 30_000,
+            ..SelectionStatus::default()
+        }];
+        Status { known_size: 2, ..status }
+    }
+
+    #[test]
+    fn standby_is_shown_and_is_no_problem() {
+        let status = with_backup();
+        assert_eq!(
+            super::super::text(&status, "www", false, noon()),
+            "www (www.example.org): 1 of 2 servers in DNS, 1 on standby\n  web1  in DNS   192.0.2.1\n  web2  standby  \
+             192.0.2.2  priority 2\n  fallback: 198.51.100.9, when no server has been healthy for 30s\n  last written \
+             by web4 at 11:50:00 UTC (10 min ago)\n"
+        );
+        assert_eq!(problems(&status, &Deliveries::default(), noon()), []);
+    }
+
+    #[test]
+    fn active_fallback_is_critical_even_during_maintenance() {
+        let mut status = with_backup();
+        status.members = vec![server(1, "alive", "maintenance"), server(2, "alive", "maintenance")];
+        status.selections[0].fallback_active = true;
+        let first = |status: &Status| problems(status, &Deliveries::default(), noon()).remove(0);
+        assert!(first(&status).1.contains("should be in DNS"));
+        (status.receipts[0].fallback, status.receipts[0].published) = (true, Vec::new());
+        let text = "The fallback of www (198.51.100.9) is in DNS, until a server is healthy again.";
+        assert_eq!(first(&status), (Level::Critical, text.into()));
+    }
+
+    #[test]
+    fn old_leader_disagreement_and_own_address_need_attention() {
+        let mut status = with_backup();
+        let values = [("\"all\"".into(), vec!["web2".into()]), ("\"single\"".into(), vec!["web1".into()])];
+        status.selections[0].differences = [("mode".into(), values.into())].into();
+        status.selections[0].ignored_by = Some("web2".into());
+        status.selections[0].fallback = vec![[192, 0, 2, 2].into()];
+        let found: Vec<_> = findings(&status).into_iter().map(|(text, _)| text).collect();
+        assert!(found[0].starts_with("the leader web2 runs an older release"), "{found:?}");
+        assert_eq!(found[1], "the servers disagree on `mode` of www: \"all\" on web2; \"single\" on web1");
+        assert!(found[2].starts_with("the fallback 192.0.2.2 of www is an address of web2"), "{found:?}");
+    }
+}
