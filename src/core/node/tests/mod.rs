@@ -28,6 +28,7 @@ pub(crate) mod seeds;
 mod signed_values;
 mod single_scope;
 mod stand_in;
+mod standby;
 mod stream;
 mod tags;
 mod tcp;
