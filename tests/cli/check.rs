@@ -183,6 +183,19 @@ fn check_warns_of_addresses_that_visitors_cannot_reach() {
 }
 
 #[test]
+fn check_warns_of_doubtful_fallbacks() {
+    let site = Site::new();
+    let warned = |fallback: &str| {
+        let config = site.good().replace("127.0.0.3:", "203.0.113.6:");
+        warnings(&site.config(&config.replace("publish =", &format!("fallback = [\"{fallback}\"]\npublish ="))))
+    };
+    assert_eq!(warned("198.51.100.9"), "");
+    assert!(warned("127.0.0.1").contains("which is this server's own address"));
+    assert!(warned("203.0.113.6").contains("which is the address of a server in `seeds`"));
+    assert!(warned("2001:db8::9").contains("publishes an IPv4 address, but its fallback has none"));
+}
+
+#[test]
 fn check_warns_of_a_url_that_only_redirects() {
     let website = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = website.local_addr().unwrap();

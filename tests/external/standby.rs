@@ -74,7 +74,7 @@ async fn single_server_stays_chosen_after_a_restart_of_all() {
     all_show(&nodes, &["web2"], &["web1", "web3"]).await;
     let serial = trio.dns.serial().await;
 
-    nodes.iter().for_each(|node| node.signal(Signal::USR2));
+    nodes.iter().for_each(|node| node.signal(Signal::USR1));
     for node in nodes {
         node.end().await;
     }
