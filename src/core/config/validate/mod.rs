@@ -15,6 +15,7 @@ mod record;
 mod registry;
 mod remedy;
 mod secret;
+mod selection;
 mod tags;
 mod value;
 
