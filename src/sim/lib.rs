@@ -27,5 +27,5 @@ pub use provider::{MAX_WRITE_DELAY, Mood, RUN_TIMEOUT};
 pub use report::Report;
 pub use scenario::{Fault, FaultKind, Progress, Scenario, ScenarioError};
 pub use simulation::{EPOCH_MS, Simulation};
-pub use template::{Template, node_name};
+pub use template::{Template, fallback_name, node_name};
 pub use trace::{Line, What};

@@ -11,7 +11,7 @@ use picored_core::types::time::Instant;
 
 use crate::machine::Machine;
 use crate::network::{GRACE, Network, UNNOTICED};
-use crate::oracle::Removals;
+use crate::oracle::Oracle;
 use crate::provider::Sets;
 use crate::report::Report;
 use crate::trace::What;
@@ -318,7 +318,7 @@ impl Measures {
         self.changes.values().all(|change| change.news.waiting.is_empty())
     }
 
-    pub(crate) fn report(&self, seed: u64, truth: &Truth<'_>, removals: Removals) -> Report {
+    pub(crate) fn report(&self, seed: u64, truth: &Truth<'_>, oracle: &Oracle) -> Report {
         let sorted = |figures: &[Duration]| {
             let mut sorted = figures.to_vec();
             sorted.sort_unstable();
@@ -342,7 +342,8 @@ impl Measures {
             unhealed: self.unhealed + u64::from(last == Some(None)),
             app_changes: sorted(&self.app_changes),
             unknown_app_changes: self.unknown_app_changes + undelivered,
-            removals,
+            removals: oracle.removals.clone(),
+            illegal_sets: oracle.illegal_sets,
             empty_records: self.empty_records,
             dead_restored: self.dead_restored,
             double_outcomes: self.double_outcomes,

@@ -11,7 +11,7 @@ use picored_core::types::snapshot::EndpointSet;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 
-use crate::template::publisher;
+use crate::template::{fallback_name, publisher};
 
 /// How long the handlers of a simulation may run.
 pub const RUN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -75,7 +75,9 @@ impl Asked {
         };
         Self {
             wanted: sets(|set| set.endpoints.iter().map(|endpoint| endpoint.member.clone()).collect()),
-            claimed: sets(|set| set.claimed.iter().filter_map(publisher).collect()),
+            claimed: sets(|set| {
+                set.claimed.iter().map(|address| publisher(address).unwrap_or_else(fallback_name)).collect()
+            }),
         }
     }
 

@@ -36,6 +36,8 @@ pub struct Report {
     pub unknown_app_changes: u64,
     /// How many servers were removed from DNS records, and why.
     pub removals: Removals,
+    /// How many runs saw a published set with two servers in the single mode, or with a server and the fallback.
+    pub illegal_sets: u64,
     /// How often the DNS record of an application became empty.
     pub empty_records: u64,
     /// How often a DNS record got back a machine that had been down for more than a minute.

@@ -8,9 +8,10 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use picored_core::config::{
-    App, Check, Config, GovernorRules, Handler, Pattern, Profile, RunOn, Seed, Source, TcpCheck, TwoNode,
+    App, Check, Config, GovernorRules, Handler, Pattern, Profile, RunOn, Seed, Selection, Source, TcpCheck, TwoNode,
 };
 use picored_core::protocol::envelope::ClusterKey;
+use picored_core::publisher::governor::FALLBACK;
 use picored_core::types::event::EventKind;
 use picored_core::types::name::{AppName, ClusterName, HandlerName, NodeName};
 use picored_core::types::tag::Tags;
@@ -36,6 +37,8 @@ pub struct Template {
     pub governor: GovernorRules,
     /// The applications. Each machine publishes its own addresses for them.
     pub apps: Vec<App>,
+    /// The `priority` of the first machines. All others have that of the application.
+    pub priorities: Vec<u8>,
     /// The handlers. A run succeeds and writes the published set that it saw.
     pub handlers: Vec<Handler>,
     /// How many of the first machines are seeds.
@@ -47,6 +50,11 @@ pub fn node_name(machine: usize) -> NodeName {
     NodeName::new(&format!("web{}", machine + 1)).expect("letters and digits")
 }
 
+/// The name that stands for the fallback's addresses in a DNS record.
+pub fn fallback_name() -> NodeName {
+    NodeName::new(FALLBACK).expect("letters")
+}
+
 /// The address where a machine gossips after this many moves.
 pub(crate) fn address(machine: usize, moves: u8) -> SocketAddr {
     SocketAddr::from(([10, moves, (machine / 250) as u8, (machine % 250) as u8 + 1], 7946))
@@ -54,6 +62,8 @@ pub(crate) fn address(machine: usize, moves: u8) -> SocketAddr {
 
 /// The first published address, from the range for measurements between networks (RFC 2544).
 const FIRST_PUBLISHED: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 0);
+/// How many addresses that range has.
+const PUBLISHED_RANGE: u32 = 1 << 17;
 
 /// An address that a machine publishes.
 pub(crate) fn published(machine: usize, index: usize) -> IpAddr {
@@ -64,7 +74,7 @@ pub(crate) fn published(machine: usize, index: usize) -> IpAddr {
 /// The machine that publishes this address.
 pub(crate) fn publisher(address: &IpAddr) -> Option<NodeName> {
     let IpAddr::V4(address) = address else { return None };
-    let number = address.to_bits().checked_sub(FIRST_PUBLISHED.to_bits())?;
+    let number = address.to_bits().checked_sub(FIRST_PUBLISHED.to_bits()).filter(|number| *number < PUBLISHED_RANGE)?;
     Some(node_name(number as usize / 8))
 }
 
@@ -111,6 +121,7 @@ impl Template {
             witness: None,
             governor: GovernorRules::default(),
             apps: vec![app],
+            priorities: Vec::new(),
             handlers: vec![handler],
             seeds: 2,
         }
@@ -141,10 +152,20 @@ impl Template {
         self.two_node == TwoNode::TrustSurvivor || self.witness.is_some()
     }
 
+    pub(crate) fn app(&self, name: &AppName) -> Option<&App> {
+        self.apps.iter().find(|app| app.name == *name)
+    }
+
+    /// The priority of an application on a machine.
+    pub fn priority(&self, app: &App, machine: usize) -> u8 {
+        self.priorities.get(machine).copied().unwrap_or(app.selection.priority)
+    }
+
     pub(crate) fn apps_of(&self, machine: usize) -> Vec<App> {
         let own = |app: &App| {
             let publish = (0..app.publish.len()).map(|index| published(machine, index)).collect();
-            App { publish, ..app.clone() }
+            let selection = Selection { priority: self.priority(app, machine), ..app.selection.clone() };
+            App { publish, selection, ..app.clone() }
         };
         self.apps.iter().map(own).collect()
     }

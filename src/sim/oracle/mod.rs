@@ -12,7 +12,7 @@ mod history;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use picored_core::config::{App, Profile};
+use picored_core::config::{Mode, Profile};
 use picored_core::types::name::AppName;
 use picored_core::types::time::Instant;
 
@@ -20,7 +20,7 @@ use self::checks::Checks;
 use self::history::History;
 use crate::measure::Truth;
 use crate::provider::{Asked, Sets};
-use crate::template::Template;
+use crate::template::{Template, fallback_name};
 
 /// How long after the end of its cause a removal is still right. It covers a run in progress and an election. The `wan`
 /// profile has five times as long.
@@ -44,11 +44,14 @@ pub enum Cause {
     FailedCheck,
     /// The checks of at least two observers failed `fall` times in a row.
     Observers,
+    /// It is a backup, and the same run publishes `min_up` servers of a better priority that passed a check.
+    Standby,
 }
 
 impl Cause {
     /// All causes, in the order in which they are tried.
-    pub const ALL: [Self; 5] = [Self::Order, Self::Unreachable, Self::SoleSurvivor, Self::FailedCheck, Self::Observers];
+    pub const ALL: [Self; 6] =
+        [Self::Order, Self::Unreachable, Self::SoleSurvivor, Self::FailedCheck, Self::Observers, Self::Standby];
 
     /// The name in JSON.
     pub const fn as_str(self) -> &'static str {
@@ -58,6 +61,7 @@ impl Cause {
             Self::SoleSurvivor => "sole-survivor",
             Self::FailedCheck => "failed-check",
             Self::Observers => "observers",
+            Self::Standby => "standby",
         }
     }
 }
@@ -83,25 +87,26 @@ impl Removals {
 }
 
 pub(crate) struct Oracle {
-    profile: Profile,
-    apps: Vec<App>,
+    template: Template,
     history: History,
     /// By application and server, then by the machine that checks.
     checks: BTreeMap<(AppName, usize), BTreeMap<usize, Checks>>,
     /// The published sets of the latest runs.
     wanted: Sets,
     pub(crate) removals: Removals,
+    /// How many runs saw a published set that the config rules out.
+    pub(crate) illegal_sets: u64,
 }
 
 impl Oracle {
     pub(crate) fn new(template: &Template) -> Self {
         Self {
-            profile: template.profile,
-            apps: template.apps.clone(),
+            template: template.clone(),
             history: History::new(template.trusts_survivor()),
             checks: BTreeMap::new(),
             wanted: Sets::new(),
             removals: Removals::default(),
+            illegal_sets: 0,
         }
     }
 
@@ -112,7 +117,7 @@ impl Oracle {
 
     /// Records the result of a check of `subject` by `checker`, which is the same machine or an observer.
     pub(crate) fn on_check(&mut self, now: Instant, (checker, subject): (usize, usize), app: &AppName, is_good: bool) {
-        let Some(app) = self.apps.iter().find(|it| it.name == *app) else { return };
+        let Some(app) = self.template.app(app) else { return };
         let checks = self.checks.entry((app.name.clone(), subject)).or_default();
         checks.entry(checker).or_default().record(now, app, is_good);
     }
@@ -121,6 +126,11 @@ impl Oracle {
     pub(crate) fn on_run(&mut self, truth: &Truth<'_>, runner: usize, asked: &Asked, records: &Sets) -> Vec<String> {
         let (mut mistakes, mut removes_any) = (Vec::new(), false);
         for (app, wanted) in &asked.wanted {
+            let is_single = self.template.app(app).is_some_and(|app| app.selection.mode == Mode::Single);
+            if wanted.len() > 1 && (is_single || wanted.contains(&fallback_name())) {
+                self.illegal_sets += 1;
+                mistakes.push(format!("publishes {app} on more than one"));
+            }
             let before = self.wanted.insert(app.clone(), wanted.clone()).unwrap_or_default();
             let record = records.get(app).into_iter().flatten();
             let removed: BTreeSet<_> = record.filter(|member| asked.removes(app, member)).collect();
@@ -136,7 +146,9 @@ impl Oracle {
                 }
             }
         }
-        if removes_any && !self.history.had_majority(runner, truth.now.before(max_lease(self.profile)), truth.now) {
+        if removes_any
+            && !self.history.had_majority(runner, truth.now.before(max_lease(self.template.profile)), truth.now)
+        {
             self.removals.by_minority += 1;
             mistakes.push("removes a server without a majority".into());
         }
@@ -144,8 +156,7 @@ impl Oracle {
     }
 
     fn cause(&self, truth: &Truth<'_>, app: &AppName, subject: usize) -> Option<Cause> {
-        let window = if self.profile == Profile::Wan { CAUSE_WINDOW * 5 } else { CAUSE_WINDOW };
-        let since = self.history.in_touch_since(subject, window, truth.now);
+        let since = self.history.in_touch_since(subject, self.window(), truth.now);
         let is_recent = |until: Option<Instant>| until.is_some_and(|until| until >= since);
         let checks = self.checks.get(&(app.clone(), subject)).into_iter().flatten();
         let (own, observers): (Vec<_>, Vec<_>) =
@@ -156,5 +167,23 @@ impl Oracle {
             .or_else(|| self.history.was_lost(subject, since, truth.now))
             .or((!own.is_empty()).then_some(Cause::FailedCheck))
             .or((observers.len() >= 2).then_some(Cause::Observers))
+            .or_else(|| self.is_displaced(truth, app, subject).then_some(Cause::Standby))
+    }
+
+    /// Whether the latest run publishes enough healthy servers of a better priority. The single mode has no failback.
+    fn is_displaced(&self, truth: &Truth<'_>, name: &AppName, subject: usize) -> bool {
+        let Some(app) = self.template.app(name).filter(|app| app.selection.mode == Mode::All) else { return false };
+        let is_better = |machine: &usize| self.template.priority(app, *machine) < self.template.priority(app, subject);
+        let is_published = |machine: &usize| self.wanted[name].contains(&truth.machines[*machine].name);
+        let is_healthy = |machine: &usize| {
+            let own = self.checks.get(&(name.clone(), *machine)).and_then(|checks| checks.get(machine));
+            own.and_then(|checks| checks.good_until).is_some_and(|until| truth.now <= until + self.window())
+        };
+        let successors = (0..truth.machines.len()).filter(is_better).filter(is_published).filter(is_healthy);
+        successors.count() >= app.selection.min_up.into()
+    }
+
+    fn window(&self) -> Duration {
+        if self.template.profile == Profile::Wan { CAUSE_WINDOW * 5 } else { CAUSE_WINDOW }
     }
 }

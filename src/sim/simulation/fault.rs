@@ -202,7 +202,7 @@ impl Simulation {
         self.fault(Some(machine), "is stopped");
         let size = (0..self.len()).filter(|other| self.is_member(*other)).count();
         self.depart(machine, if size > 2 { STOPPED_VOTER_STAYS } else { Duration::ZERO });
-        self.tell(machine, Input::Leave); // STOP
+        self.tell(machine, Input::Stop);
     }
 
     /// `picored leave --now`: the node leaves the cluster for good.

@@ -137,6 +137,11 @@ impl Simulation {
         }
     }
 
+    /// The config that all machines have in common.
+    pub const fn template(&self) -> &Template {
+        &self.template
+    }
+
     /// The time that has passed.
     pub fn elapsed(&self) -> Duration {
         self.now.since_origin()
@@ -220,7 +225,7 @@ impl Simulation {
 
     /// The figures so far.
     pub fn report(&self) -> Report {
-        self.measures.report(self.seed, &self.truth(), self.oracle.removals.clone())
+        self.measures.report(self.seed, &self.truth(), &self.oracle)
     }
 
     /// How often a node that was up was called down.

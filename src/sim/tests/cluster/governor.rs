@@ -9,12 +9,14 @@ use picored_core::publisher::governor::Gate;
 use picored_core::types::event::RunEnd;
 use picored_core::types::name::{AppName, NodeName};
 use picored_core::types::status::MemberStatus;
-use picored_sim::{MAX_WRITE_DELAY, Mood, RUN_TIMEOUT, Simulation, System, What, node_name};
+use picored_sim::{MAX_WRITE_DELAY, Mood, RUN_TIMEOUT, Simulation, System, Template, What, node_name};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
-use crate::setting::{are_in_time, nodes, nodes_of_two_releases, secs, seeds, settled, with_observers, without_holds};
-use crate::troubles::{Troubles, nothing_is_wrong, publishes, what_was_done};
+use crate::setting::{
+    are_in_time, nodes, perhaps_with_backups, secs, seeds, settle, settled, with_observers, without_holds,
+};
+use crate::troubles::{Troubles, is_right, nothing_is_wrong, publishes, what_was_done};
 
 /// A member that fails repeatedly is kept out for at most ten minutes. The checks and a reconcile come on top.
 const HOLDS: u64 = 600 + 300 + 60;
@@ -30,15 +32,13 @@ const MAX_MISSED: u64 = 30;
 /// seconds. That holds even if the node that would write it dies.
 const LEAVES_WITHIN: u64 = 25;
 
-/// Waits until the DNS record has these members, and keeps them through a regular reconcile.
+/// Waits until the DNS record is right for these healthy machines, and stays so through a regular reconcile.
 #[track_caller]
-fn comes_to_rest(simulation: &mut Simulation, members: &BTreeSet<NodeName>) {
-    let (www, end) = (AppName::new("www").unwrap(), simulation.elapsed() + secs(HOLDS));
-    let is_right = |simulation: &Simulation| simulation.record(&www) == Some(members);
+fn comes_to_rest(simulation: &mut Simulation, healthy: &[usize]) {
+    let end = simulation.elapsed() + secs(HOLDS);
     loop {
-        let took = simulation.run_until(end.saturating_sub(simulation.elapsed()), is_right);
-        assert!(took.is_some(), "{:?} instead of {members:?}", simulation.record(&www));
-        if simulation.run_until(secs(RECONCILES), |simulation| !is_right(simulation)).is_none() {
+        publishes(simulation, healthy, end.saturating_sub(simulation.elapsed()).as_secs());
+        if simulation.run_until(secs(RECONCILES), |simulation| !is_right(simulation, healthy)).is_none() {
             return nothing_is_wrong(simulation);
         }
     }
@@ -55,8 +55,13 @@ fn pending(simulation: &Simulation) -> BTreeSet<(usize, String)> {
 fn no_removal_without_a_majority_and_all_come_back() {
     for seed in seeds(10) {
         let count = 2 + (seed % 6) as usize;
-        // Nothing changes in a cluster of two releases.
-        let mut simulation = if seed % 2 == 0 { nodes(seed, count) } else { nodes_of_two_releases(seed, count) };
+        let mut simulation =
+            Simulation::new(seed, System::Picored, perhaps_with_backups(seed, Template::website()), count);
+        if seed % 2 == 1 {
+            // Nothing changes in a cluster of two releases.
+            simulation.of_tomorrow = (1..count).step_by(2).collect();
+        }
+        let mut simulation = settle(simulation, count);
         let mut troubles = Troubles::default();
         // In half of the cases the provider has its own faults.
         simulation.moods = if simulation.rng().random() { Mood::ALL.to_vec() } else { Vec::new() };
@@ -248,7 +253,7 @@ fn a_deaf_node_is_removed_although_it_still_talks() {
         let others: BTreeSet<_> = (0..count).filter(|it| *it != deaf).map(node_name).collect();
         assert_eq!(simulation.record(&www), Some(&others), "{count} nodes");
         simulation.mend(&cuts);
-        comes_to_rest(&mut simulation, &(0..count).map(node_name).collect());
+        comes_to_rest(&mut simulation, &Vec::from_iter(0..count));
     }
 }
 
@@ -268,7 +273,7 @@ fn a_node_that_is_not_heard_counts_for_no_majority() {
         simulation.run(secs(60));
         nothing_is_wrong(&simulation);
         simulation.mend(&[cut]);
-        comes_to_rest(&mut simulation, &[0, 2].map(node_name).into());
+        comes_to_rest(&mut simulation, &[0, 2]);
     }
 }
 
@@ -430,8 +435,7 @@ fn the_record_follows_the_majority_and_is_soon_right() {
         simulation.moods.clear();
         simulation.settle(secs(60)).expect("they meet again");
         simulation.run(secs(30));
-        assert_eq!(simulation.record(&www), Some(&left), "{count} nodes: {}", what_was_done(&simulation));
-        nothing_is_wrong(&simulation);
+        publishes(&mut simulation, &left, 0);
     }
 }
 

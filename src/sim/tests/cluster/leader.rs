@@ -6,7 +6,7 @@ use picored_core::types::event::RunEnd;
 use picored_sim::{Conditions, System, Template, node_name};
 use rand::RngExt;
 
-use crate::setting::{are_in_time, nodes, secs, seeds, settled, with_observers, without_holds};
+use crate::setting::{are_in_time, nodes, perhaps_with_backups, secs, seeds, settled, with_observers, without_holds};
 use crate::troubles::{Troubles, publishes};
 
 #[test]
@@ -115,7 +115,8 @@ fn a_storm_of_faults_leaves_a_leader_that_can_act() {
     for seed in seeds(40) {
         let count = 3 + (seed % 3) as usize;
         let apps = if seed % 4 == 0 { with_observers().apps } else { Template::website().apps };
-        let mut simulation = settled(seed, System::Picored, Template { apps, ..without_holds() }, count);
+        let mut simulation =
+            settled(seed, System::Picored, perhaps_with_backups(seed, Template { apps, ..without_holds() }), count);
         let mut troubles = Troubles::default();
         simulation.network.conditions = Conditions { duplicate: 0.1, reorder: 0.2, ..Conditions::default() };
         for _ in 0..simulation.rng().random_range(5..25) {

@@ -19,6 +19,7 @@ mod restart;
 mod runners;
 mod scale;
 mod setting;
+mod standby;
 mod troubles;
 mod two;
 mod world;

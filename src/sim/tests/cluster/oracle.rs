@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use picored_core::config::TwoNode;
+use picored_core::config::{Mode, TwoNode};
 use picored_core::node::{Notice, Output, Settings};
 use picored_core::types::event::{EventKind, RunEnd};
 use picored_core::types::snapshot::Endpoint;
@@ -39,6 +39,9 @@ fn each_cause_excuses_a_removal() {
                 settled(1, System::Picored, Template { two_node: TwoNode::TrustSurvivor, ..Template::website() }, 2)
             }
             Cause::Observers => settled(1, System::Picored, with_observers(), 3),
+            Cause::Standby => {
+                settled(1, System::Picored, Template { priorities: vec![2], seeds: 1, ..Template::website() }, 1)
+            }
             _ => nodes(1, 3),
         };
         match cause {
@@ -46,6 +49,9 @@ fn each_cause_excuses_a_removal() {
             Cause::Unreachable | Cause::SoleSurvivor => simulation.kill(1),
             Cause::FailedCheck => simulation.set_apps(1, false),
             Cause::Observers => simulation.set_hidden(1, true),
+            Cause::Standby => {
+                simulation.add();
+            }
         }
         simulation.run(secs(RECONCILE));
         let removals = Removals { judged: 1, causes: [(cause, 1)].into(), ..Removals::default() };
@@ -129,6 +135,18 @@ fn a_removal_by_a_minority_is_wrong_even_if_the_server_is_dead() {
     simulation.kill(1);
     simulation.run(secs(30));
     assert_eq!(simulation.report().removals, Removals { judged: 1, wrong: 1, by_minority: 1, ..Removals::default() });
+}
+
+#[test]
+fn a_second_server_in_the_single_mode_is_counted() {
+    let mut template = Template::website();
+    template.apps[0].selection.mode = Mode::Single;
+    let mut simulation = settled(1, System::Picored, template, 3);
+    simulation.bug = Some(|output| {
+        with_endpoints(output, |endpoints| endpoints.push(Endpoint { member: node_name(2), ..endpoints[0].clone() }))
+    });
+    simulation.run(secs(RECONCILE));
+    assert!(simulation.report().illegal_sets > 0);
 }
 
 #[test]

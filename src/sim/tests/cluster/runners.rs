@@ -4,7 +4,7 @@ use picored_core::types::event::RunEnd;
 use picored_sim::{Simulation, System};
 use rand::RngExt;
 
-use crate::setting::{secs, seeds, settle, without_holds};
+use crate::setting::{perhaps_with_backups, secs, seeds, settle, without_holds};
 use crate::troubles::{Troubles, nothing_is_wrong, publishes, regain_votes};
 
 /// The longest pause of a node whose runs have failed, with the time for an election and for the checks.
@@ -14,7 +14,7 @@ const NEXT_TRY: u64 = 60 + 30;
 fn one_server_that_can_write_keeps_the_record_right() {
     for seed in seeds(40) {
         let count = 3 + (seed % 3) as usize;
-        let mut simulation = Simulation::new(seed, System::Picored, without_holds(), count);
+        let mut simulation = Simulation::new(seed, System::Picored, perhaps_with_backups(seed, without_holds()), count);
         let writer = simulation.rng().random_range(0..count);
         for machine in (0..count).filter(|machine| *machine != writer) {
             match simulation.rng().random_range(0..3) {

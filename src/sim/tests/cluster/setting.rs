@@ -3,8 +3,10 @@
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::Duration;
 
-use picored_core::config::{CheckMethod, GovernorRules, HttpCheck, Observe};
+use picored_core::config::{CheckMethod, GovernorRules, HttpCheck, Mode, Observe, Selection};
 use picored_sim::{Conditions, Simulation, System, Template};
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
 
 pub(crate) fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
@@ -57,13 +59,6 @@ pub(crate) fn nodes(seed: u64, count: usize) -> Simulation {
     settled(seed, System::Picored, Template::website(), count)
 }
 
-/// The same with a later release on every second machine.
-pub(crate) fn nodes_of_two_releases(seed: u64, count: usize) -> Simulation {
-    let mut simulation = Simulation::new(seed, System::Picored, Template::website(), count);
-    simulation.of_tomorrow = (1..count).step_by(2).collect();
-    settle(simulation, count)
-}
-
 /// Asserts that at most one of a hundred times is longer than `limit`. Each time comes with its seed.
 #[expect(clippy::print_stdout, reason = "`--nocapture` shows the figures")]
 pub(crate) fn are_in_time(mut times: Vec<(Duration, u64)>, limit: Duration) {
@@ -94,4 +89,20 @@ pub(crate) fn with_observers() -> Template {
     };
     template.apps[0].observe = Some(Observe { observers: 3, check });
     template
+}
+
+/// The same site with drawn priorities, `min_up` and mode, and in half of the cases a fallback.
+pub(crate) fn with_backups(seed: u64, mut template: Template) -> Template {
+    let mut rng = StdRng::seed_from_u64(seed.rotate_left(32));
+    template.priorities = (0..12).map(|_| rng.random_range(1..=3)).collect();
+    let (mode, min_up) = if rng.random_bool(0.4) { (Mode::Single, 1) } else { (Mode::All, rng.random_range(1..=3)) };
+    let fallback = if rng.random() { vec![[203, 0, 113, 9].into()] } else { Vec::new() };
+    let fallback_after = secs(rng.random_range(5..40));
+    template.apps[0].selection = Selection { mode, min_up, fallback, fallback_after, ..Selection::default() };
+    template
+}
+
+/// [`with_backups`] for a third of the seeds, and the site as it is for the others.
+pub(crate) fn perhaps_with_backups(seed: u64, template: Template) -> Template {
+    if StdRng::seed_from_u64(seed.rotate_left(16)).random_ratio(1, 3) { with_backups(seed, template) } else { template }
 }

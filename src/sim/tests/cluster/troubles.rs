@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use picored_core::types::name::{AppName, NodeName};
-use picored_sim::{Simulation, What, node_name};
+use picored_core::config::Mode;
+use picored_sim::{Simulation, What, fallback_name, node_name};
 use rand::RngExt;
 use rand::seq::{IteratorRandom, SliceRandom};
 
@@ -175,8 +175,8 @@ impl Troubles {
     }
 
     /// Ends all faults. In half of the cases one is added that stays: a machine is down, or its application. Returns
-    /// the healthy members.
-    pub(crate) fn end(mut self, simulation: &mut Simulation) -> BTreeSet<NodeName> {
+    /// the healthy machines.
+    pub(crate) fn end(mut self, simulation: &mut Simulation) -> Vec<usize> {
         self.mend(simulation);
         let count = simulation.len();
         let last = simulation.rng().random_range(0..count);
@@ -187,7 +187,7 @@ impl Troubles {
             true if is_dead && others >= 2 => simulation.kill(last),
             _ => simulation.set_apps(last, !is_bad),
         }
-        (0..count).filter(|machine| !is_bad || *machine != last).map(node_name).collect()
+        (0..count).filter(|machine| !is_bad || *machine != last).collect()
     }
 }
 
@@ -199,17 +199,45 @@ pub(crate) fn what_was_done(simulation: &Simulation) -> String {
 
 pub(crate) fn nothing_is_wrong(simulation: &Simulation) {
     let report = simulation.report();
-    let wrong = [report.wrong_removals(), report.empty_records, report.dead_restored, report.double_outcomes];
-    assert_eq!(wrong, [0; 4], "{}", what_was_done(simulation));
+    let wrong = [
+        report.wrong_removals(),
+        report.empty_records,
+        report.illegal_sets,
+        report.dead_restored,
+        report.double_outcomes,
+    ];
+    assert_eq!(wrong, [0; 5], "{}", what_was_done(simulation));
     assert_eq!(simulation.lost_deliveries(), [], "each ends, or waits");
 }
 
-/// Waits until the DNS record has exactly these machines.
+/// Whether the DNS record is what the config asks for while exactly these machines are healthy.
+pub(crate) fn is_right(simulation: &Simulation, healthy: &[usize]) -> bool {
+    let (template, app) = (simulation.template(), &simulation.template().apps[0]);
+    let Some(record) = simulation.record(&app.name) else { return false };
+    let is_needed = |machine: &&usize| {
+        let better = healthy.iter().filter(|other| template.priority(app, **other) < template.priority(app, **machine));
+        better.count() < app.selection.min_up.into()
+    };
+    match app.selection.mode {
+        _ if healthy.is_empty() => *record == [fallback_name()].into(),
+        Mode::Single => healthy.iter().any(|machine| *record == [node_name(*machine)].into()),
+        Mode::All => *record == healthy.iter().filter(is_needed).copied().map(node_name).collect(),
+    }
+}
+
+/// The DNS record, the config that decides it, and the history.
+pub(crate) fn explained(simulation: &Simulation, healthy: &[usize]) -> String {
+    let (template, app) = (simulation.template(), &simulation.template().apps[0]);
+    let (record, healthy) = (simulation.record(&app.name), Vec::from_iter(healthy.iter().copied().map(node_name)));
+    let config = format!("{:?}, priorities {:?}", app.selection, template.priorities);
+    format!("{record:?} is published and {healthy:?} are healthy; {config}\n{}", what_was_done(simulation))
+}
+
+/// Waits until the DNS record is right for these healthy machines. Without backups it then has exactly them.
 #[track_caller]
-pub(crate) fn publishes(simulation: &mut Simulation, machines: &[usize], within: u64) {
-    let (www, names) = (AppName::new("www").unwrap(), machines.iter().copied().map(node_name).collect());
-    let took = simulation.run_until(secs(within), |simulation| simulation.record(&www) == Some(&names));
-    assert!(took.is_some(), "{:?} instead of {names:?}\n{}", simulation.record(&www), what_was_done(simulation));
+pub(crate) fn publishes(simulation: &mut Simulation, healthy: &[usize], within: u64) {
+    let took = simulation.run_until(secs(within), |simulation| is_right(simulation, healthy));
+    assert!(took.is_some(), "{}", explained(simulation, healthy));
     nothing_is_wrong(simulation);
 }
 

@@ -6,8 +6,8 @@ use picored_core::types::name::AppName;
 use picored_sim::{System, Template, What, node_name};
 use rand::RngExt;
 
-use crate::setting::{secs, seeds, settled, without_holds};
-use crate::troubles::{Troubles, what_was_done};
+use crate::setting::{perhaps_with_backups, secs, seeds, settled, without_holds};
+use crate::troubles::{Troubles, publishes, what_was_done};
 
 /// Nodes compare their views at least this often, in seconds.
 const EXCHANGE: u64 = 30;
@@ -23,9 +23,9 @@ fn template(seed: u64) -> Template {
 /// Each may have taken the other one out. Afterwards either of them still survives the other one.
 #[test]
 fn two_servers_that_acted_alone_are_soon_both_published() {
-    let www = AppName::new("www").unwrap();
     for seed in seeds(60) {
-        let (mut simulation, mut troubles) = (settled(seed, System::Picored, template(seed), 2), Troubles::default());
+        let template = perhaps_with_backups(seed, template(seed));
+        let (mut simulation, mut troubles) = (settled(seed, System::Picored, template, 2), Troubles::default());
         for _ in 0..simulation.rng().random_range(2..10) {
             troubles.stir(&mut simulation);
             let pause = simulation.rng().random_range(1..40);
@@ -33,14 +33,11 @@ fn two_servers_that_acted_alone_are_soon_both_published() {
         }
         troubles.mend(&mut simulation);
         simulation.run(secs(EXCHANGE));
-        assert_eq!(simulation.record(&www).map(|record| record.len()), Some(2), "{}", what_was_done(&simulation));
+        publishes(&mut simulation, &[0, 1], 0);
         let dead = simulation.rng().random_range(0..2);
         simulation.kill(dead);
         simulation.run(secs(25));
-        let survivor = [node_name(1 - dead)].into();
-        assert_eq!(simulation.record(&www), Some(&survivor), "{}", what_was_done(&simulation));
-        let report = simulation.report();
-        assert_eq!((report.empty_records, report.double_outcomes, simulation.lost_deliveries()), (0, 0, vec![]));
+        publishes(&mut simulation, &[1 - dead], 0);
     }
 }
 
