@@ -19,6 +19,10 @@ const MIN_CONTACT: Duration = Duration::from_secs(1);
 struct Host {
     /// Whether its program runs and is not paused.
     is_running: bool,
+    /// Whether it is running, or away for no longer than a cluster has to tolerate.
+    is_present: bool,
+    /// Whether it gets datagrams.
+    has_datagrams: bool,
     /// Until when it counts for the size of the cluster.
     counts_until: Instant,
     /// How long the three messages of a handshake take.
@@ -30,7 +34,7 @@ struct Period {
     start: Instant,
     hosts: Vec<Host>,
     cuts: Vec<Cut>,
-    /// The groups of running machines that reach each other, directly or through others.
+    /// The groups of present machines that reach each other, directly or through others.
     groups: OnceCell<Vec<BTreeSet<usize>>>,
 }
 
@@ -48,9 +52,16 @@ impl Period {
         self.is_running(subject) && self.is_open(observer, subject) && self.is_open(subject, observer)
     }
 
+    /// Whether it also answers gossip.
+    fn answers_gossip(&self, subject: usize, observer: usize) -> bool {
+        let has_datagrams = |machine: usize| self.hosts.get(machine).is_some_and(|host| host.has_datagrams);
+        self.answers(subject, observer) && has_datagrams(subject) && has_datagrams(observer)
+    }
+
     fn groups(&self) -> &[BTreeSet<usize>] {
         self.groups.get_or_init(|| {
-            let mut rest: BTreeSet<_> = (0..self.hosts.len()).filter(|machine| self.is_running(*machine)).collect();
+            let mut rest: BTreeSet<_> =
+                (0..self.hosts.len()).filter(|machine| self.hosts[*machine].is_present).collect();
             let mut groups = Vec::new();
             while let Some(&first) = rest.first() {
                 // A path can be open in one direction only, so each direction may take its own.
@@ -96,12 +107,24 @@ impl History {
     pub(super) fn record(&mut self, truth: &Truth<'_>) {
         let hosts = truth.machines.iter().enumerate().map(|(number, machine)| Host {
             is_running: machine.is_there(),
+            is_present: machine.is_there(),
+            has_datagrams: !truth.network.no_datagrams.contains(&number),
             counts_until: machine.counts_until,
             handshake: truth.network.slow.get(&number).map_or(Duration::ZERO, |delay| *delay * 3),
         });
         let (hosts, cuts) = (hosts.collect(), truth.network.cuts().to_vec());
         self.periods.pop_if(|last| last.start == truth.now);
         self.periods.push(Period { start: truth.now, hosts, cuts, groups: OnceCell::new() });
+    }
+
+    /// Records that `machine` is back. A restart or a pause of a moment has not taken it out of its group.
+    pub(super) fn record_return(&mut self, machine: usize, away_since: Instant, now: Instant) {
+        let is_brief = now - away_since <= TOLERATED_OUTAGE;
+        for period in self.periods.iter_mut().rev().take_while(|period| is_brief && period.start >= away_since) {
+            if let Some(host) = period.hosts.get_mut(machine) {
+                (host.is_present, period.groups) = (true, OnceCell::new());
+            }
+        }
     }
 
     /// The periods that started by `until`, the latest first, each with its end.
@@ -159,6 +182,7 @@ impl History {
     }
 
     /// Whether, at the end of `last`, `subject` has not answered `observer` for longer than a cluster must tolerate.
+    /// An outage starts when gossip stops. It counts only if TCP fails too, which the nodes try before a verdict.
     fn is_outage(&self, last: &Period, end: Instant, subject: usize, observer: usize) -> bool {
         if last.answers(subject, observer) {
             return false;
@@ -167,7 +191,7 @@ impl History {
         let earlier = self.back_from(last.start).skip(1);
         let mut began = last.start;
         for (period, _) in earlier {
-            if !period.answers(subject, observer) {
+            if !period.answers_gossip(subject, observer) {
                 began = period.start;
             } else if began - period.start > MIN_CONTACT + handshake {
                 break;

@@ -115,6 +115,11 @@ impl Oracle {
         self.history.record(truth);
     }
 
+    /// Records that a machine is about to start or to be resumed.
+    pub(crate) fn on_return(&mut self, machine: usize, away_since: Instant, now: Instant) {
+        self.history.record_return(machine, away_since, now);
+    }
+
     /// Records the result of a check of `subject` by `checker`, which is the same machine or an observer.
     pub(crate) fn on_check(&mut self, now: Instant, (checker, subject): (usize, usize), app: &AppName, is_good: bool) {
         let Some(app) = self.template.app(app) else { return };

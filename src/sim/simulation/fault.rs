@@ -93,6 +93,7 @@ impl Simulation {
         self.addresses.insert(settings.advertise, machine);
         let state = &mut self.machines[machine];
         (state.durable_generation, state.address) = (settings.boot, settings.advertise);
+        self.oracle.on_return(machine, state.since, at);
         state.turn(at, true);
         state.life += 1;
         if state.leaves {
@@ -185,6 +186,7 @@ impl Simulation {
     pub fn resume(&mut self, machine: usize) {
         self.fault(Some(machine), "goes on");
         let Some(held) = self.machines[machine].held.take() else { return };
+        self.oracle.on_return(machine, self.machines[machine].since, self.now);
         self.machines[machine].turn(self.now, true);
         self.record_change();
         let timers_first = self.rng.random_bool(0.5);
@@ -262,6 +264,7 @@ impl Simulation {
     pub fn bar_datagrams(&mut self, machine: Option<usize>) {
         self.fault(machine, if machine.is_some() { "gets no datagrams" } else { "all machines get datagrams" });
         self.network.no_datagrams = machine.into_iter().collect();
+        self.record_change();
     }
 
     /// Gives a machine another address. A running program keeps the old one until it is restarted.

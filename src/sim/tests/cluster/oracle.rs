@@ -115,6 +115,14 @@ fn an_outage_is_a_cause_if_it_was_long_and_recent() {
 }
 
 #[test]
+fn the_loss_of_datagrams_alone_is_no_cause() {
+    assert!(is_wrong_after(|simulation| {
+        simulation.bar_datagrams(Some(4));
+        simulation.run(secs(30));
+    }));
+}
+
+#[test]
 fn one_failed_check_is_no_cause() {
     let mut simulation = nodes(1, 3);
     let mut settings = simulation.settings(2);

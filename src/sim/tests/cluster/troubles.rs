@@ -24,6 +24,11 @@ pub(crate) struct Troubles {
 }
 
 impl Troubles {
+    /// Draws no loss of a disk.
+    pub(crate) const fn spare_disks(&mut self) {
+        self.has_lost_disk = true;
+    }
+
     /// Causes a random fault, or ends one.
     pub(crate) fn stir(&mut self, simulation: &mut Simulation) {
         let count = simulation.len();

@@ -1,6 +1,6 @@
 //! Two servers that may each act alone: with a witness, or with `trust-survivor`.
 
-use picored_core::config::{TcpCheck, TwoNode};
+use picored_core::config::{Mode, TcpCheck, TwoNode};
 use picored_core::node::Notice;
 use picored_core::types::name::AppName;
 use picored_sim::{System, Template, What, node_name};
@@ -26,6 +26,10 @@ fn two_servers_that_acted_alone_are_soon_both_published() {
     for seed in seeds(60) {
         let template = perhaps_with_backups(seed, template(seed));
         let (mut simulation, mut troubles) = (settled(seed, System::Picored, template, 2), Troubles::default());
+        if simulation.template().apps[0].selection.mode == Mode::Single {
+            // A server that acts alone has the only copy of its choice.
+            troubles.spare_disks();
+        }
         for _ in 0..simulation.rng().random_range(2..10) {
             troubles.stir(&mut simulation);
             let pause = simulation.rng().random_range(1..40);
