@@ -42,6 +42,7 @@ pub struct Report {
     values: Option<Summary>,
     keys: Option<Fingerprints>,
     rollouts: Option<u64>,
+    keeps_vote: bool,
     later: Later,
 }
 
@@ -69,7 +70,7 @@ struct Description {
 
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
-    optional is_stopping, reasons, tags, values, keys, rollouts; later
+    optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote; later
 });
 fields!(growing Description { name, port, publish, observers; optional tags, node_tags, selection; later });
 fields!(fixed Selection { priority, min_up, mode, fallback, fallback_after });
@@ -173,6 +174,7 @@ impl From<&NodeState> for Report {
             values: record.values,
             keys: record.keys,
             rollouts: record.rollouts,
+            keeps_vote: record.keeps_vote,
             tags: if record.apps.is_empty() { record.tags.clone() } else { Tags::new() },
             later,
         }
@@ -233,6 +235,7 @@ impl Report {
             values: self.values,
             keys: self.keys,
             rollouts: self.rollouts,
+            keeps_vote: self.keeps_vote,
             tags,
             later,
         })
