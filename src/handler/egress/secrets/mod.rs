@@ -1,8 +1,8 @@
 //! The daemon's secrets: read from the sources in `[secrets]`, reloaded when a file changes, and zeroed on drop.
 //!
-//! Only `auth` reads a value, to inject it into a request. All other code can only redact values from its output
-//! (`scrub`). Nothing here logs or returns a value, and no `Debug` output shows one. If a file is temporarily unusable,
-//! the last good value stays in use.
+//! Only the code that authenticates a request or a health check reads a value. All other code can only redact values
+//! from its output (`scrub`). Nothing here logs a value, and no `Debug` output shows one. If a file is temporarily
+//! unusable, the last good value stays in use.
 
 pub(crate) mod auth;
 mod insert;
@@ -25,6 +25,7 @@ use picored_core::permissions::policy::{AuthScheme, Grant, Target};
 use picored_core::types::name::SecretName;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
+use zeroize::Zeroizing;
 
 pub use self::value::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError};
 
@@ -97,8 +98,23 @@ impl Secrets {
         sources: &BTreeMap<SecretName, SecretSource>,
         handlers: &[Handler],
     ) -> Result<Arc<Self>, Vec<SecretError>> {
+        Self::read_as(sources, formats(handlers))
+    }
+
+    /// Reads the `used` secrets of `sources`, for health checks.
+    pub(crate) fn read_named(
+        sources: &BTreeMap<SecretName, SecretSource>,
+        used: BTreeSet<&SecretName>,
+    ) -> Result<Arc<Self>, Vec<SecretError>> {
+        Self::read_as(sources, used.into_iter().map(|name| (name, Format::Plain)).collect())
+    }
+
+    fn read_as(
+        sources: &BTreeMap<SecretName, SecretSource>,
+        used: BTreeMap<&SecretName, Format>,
+    ) -> Result<Arc<Self>, Vec<SecretError>> {
         let (mut entries, mut errors) = (BTreeMap::new(), Vec::new());
-        for (name, format) in formats(handlers) {
+        for (name, format) in used {
             // Config validation ensures that every secret in use is defined.
             let Some(source) = sources.get(name) else { continue };
             match Entry::read(name, source, format) {
@@ -136,6 +152,11 @@ impl Secrets {
         let mut entry = lock(self.entries.get(name)?);
         entry.refresh(name);
         Some(entry.value.clone())
+    }
+
+    /// The current value of a secret, for a header of a health check.
+    pub(crate) fn expose(&self, name: &SecretName) -> Option<Zeroizing<Vec<u8>>> {
+        Some(self.value(name)?.bytes().to_vec().into())
     }
 
     /// Redacts all secrets from `text`, in every supported encoding. Only for output to operators: a guest that saw the
