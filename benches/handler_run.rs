@@ -217,6 +217,7 @@ fn fixture() -> Handler {
         timeout: Duration::from_secs(30),
         config: BTreeMap::new(),
         http: Vec::new(),
+        dns: Vec::new(),
         tags: Vec::new(),
         values: Vec::new(),
         files: Vec::new(),

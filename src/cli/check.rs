@@ -130,10 +130,11 @@ fn surroundings(config: &Config) -> Vec<String> {
 /// they would first fail in a rollout.
 fn unusable_delegations(config: &Config) -> anyhow::Result<Vec<String>> {
     let any = Handler::parse_section("[[handler]]\nname = \"operator.http\"\nsource = \"builtin:any\"")?;
-    let widest = [Handler { http: config.operator.http.clone(), ..any }];
+    let widest = [Handler { http: config.operator.http.clone(), dns: config.operator.dns.clone(), ..any }];
     let secrets = Secrets::read(&config.secrets, &widest).err().into_iter().flatten().map(|error| error.to_string());
     let errors = secrets.chain(Tls::for_handlers(&widest).err().into_iter().flatten());
-    Ok(errors.map(|error| format!("a rollout that uses [[operator.http]] would fail: {error}")).collect())
+    let title = if config.operator.dns.is_empty() { "[[operator.http]]" } else { "the delegations of [operator]" };
+    Ok(errors.map(|error| format!("a rollout that uses {title} would fail: {error}")).collect())
 }
 
 fn summary(config: &Config) -> String {

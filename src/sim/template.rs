@@ -96,6 +96,7 @@ impl Template {
             timeout: RUN_TIMEOUT,
             config: BTreeMap::new(),
             http: Vec::new(),
+            dns: Vec::new(),
             tags: Vec::new(),
             values: Vec::new(),
             files: Vec::new(),

@@ -94,6 +94,7 @@ pub(crate) fn handler(source: PathBuf) -> Handler {
         timeout: CEILING,
         config: BTreeMap::new(),
         http: Vec::new(),
+        dns: Vec::new(),
         tags: Vec::new(),
         values: Vec::new(),
         files: Vec::new(),

@@ -71,7 +71,7 @@ pub(crate) fn metrics() -> BTreeSet<String> {
 /// A sound config with a section of each kind, in which the section `section` also has `lines`: `key = value`, with `; `
 /// between several.
 pub(crate) fn config_with(section: &str, lines: &str) -> Result<Config, String> {
-    const BASE: [(&str, &str, &str); 17] = [
+    const BASE: [(&str, &str, &str); 19] = [
         ("node", "[node]", "name = \"web1\"\nadvertise = \"203.0.113.5:7946\""),
         ("cluster", "[cluster]", "name = \"example\"\nkey_file = \"key\""),
         ("governor", "[governor]", ""),
@@ -86,10 +86,13 @@ pub(crate) fn config_with(section: &str, lines: &str) -> Result<Config, String> 
         ("handler", "[[handler]]", "name = \"dns\"\nsource = \"file:dns.wasm\""),
         ("handler.http", "[[handler.http]]", "allow = \"https://api.example.org\""),
         ("handler.http.auth", "[handler.http.auth]", "header = \"X-API-Key\"\nsecret = \"key\""),
+        ("handler.dns", "[[handler.dns]]", DNS_GRANT),
         ("operator", "[operator]", "keys = [\"RWQAAQIDBAUGBwgJCgsMDQ4PEBESExQVFhcYGRobHB0eHyAhIiMkJSYn\"]"),
         ("operator.http", "[[operator.http]]", "allow = \"https://api.example.org\""),
         ("operator.http.auth", "[operator.http.auth]", "header = \"X-API-Key\"\nsecret = \"key\""),
+        ("operator.dns", "[[operator.dns]]", DNS_GRANT),
     ];
+    const DNS_GRANT: &str = "server = \"ns1.example.org\"\nzone = \"example.org\"\nnames = [\"www\"]\nsecret = \"key\"";
     /// Of these an application's check has one.
     const KINDS: [&str; 4] = ["http", "tcp", "exec", "ttl"];
     let lines: Vec<&str> = lines.split("; ").filter(|line| !line.is_empty()).collect();

@@ -131,10 +131,10 @@ fn text(run: &HandlerRun, dry_run: bool) -> String {
 
 fn request(request: &RecordedRequest) -> String {
     let RecordedRequest { method, url, body, body_bytes, sent, answer } = request;
-    let fate = match (sent, answer.parse::<u16>()) {
+    let fate = match (sent, request.has_status()) {
         (true, _) => "sent",
-        (false, Ok(_)) => "not sent",
-        (false, Err(_)) => "refused",
+        (false, true) => "not sent",
+        (false, false) => "refused",
     };
     let mut text = format!("{fate}: {} {} -> {}\n", printable(method), printable(url), printable(answer));
     if *body_bytes > 0 {

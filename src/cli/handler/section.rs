@@ -21,6 +21,8 @@ const FILE_OUTLINE: &str = "path = \"/PATH/TO/FILE\"\nlines = [\"SHAPE\"] # such
                             check = [\"/PATH/TO/PROGRAM\"] # optional\nreload = [\"/PATH/TO/PROGRAM\"] # optional";
 const ACTION_OUTLINE: &str = "command = [\"/PATH/TO/PROGRAM\"]\narguments = [\"SHAPE\"] # one for each argument, such as \
                               \"{word}\"\nuser = \"USER\"";
+const DNS_OUTLINE: &str = "[[handler.dns]]\nserver = \"ns1.example.org\"\nzone = \"example.org\"\nnames = [\"www\"]\n\
+                           secret = \"NAME\" # the TSIG key in [secrets]";
 
 /// The section for a handler of that name and source, and outlines of the sections that it needs in `config`.
 pub(super) fn granting(name: &HandlerName, source: &str, said: &Description, config: &Config) -> String {
@@ -66,6 +68,10 @@ pub(super) fn granting(name: &HandlerName, source: &str, said: &Description, con
                 let _ = writeln!(text, "\n{lines}");
             }
         }
+    }
+    if let Some(want) = of_kind("dns").next() {
+        let _ = writeln!(text, "\n# {}", printable(&want.reason));
+        text.extend(DNS_OUTLINE.lines().map(|line| format!("# {line}\n")));
     }
     // These come last, because the section is not valid while the files and actions that it names are undefined.
     let (lists, outlines): (String, String) = Named::ALL.into_iter().map(|it| by_name(it, name, said, config)).unzip();

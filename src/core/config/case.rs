@@ -5,12 +5,13 @@
 //! only reads them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use super::error::Findings;
 use super::{Action, ConfigErrors, ManagedFile, validate};
-use crate::permissions::policy::{Grant, Method, Target};
+use crate::permissions::policy::{DnsGrant, Grant, Method, Target};
 use crate::types::digest::Digest;
 use crate::types::event::{Event, EventKind, RunEnd};
 use crate::types::name::{ActionName, AppName, FileName, NodeName, ValueKey};
@@ -69,6 +70,8 @@ pub struct Case {
     pub values: BTreeMap<ValueKey, Option<Value>>,
     /// Grants in addition to those that the component asks for.
     pub grants: Vec<Grant>,
+    /// Likewise for DNS updates.
+    pub dns_grants: Vec<DnsGrant>,
     /// Likewise for files.
     pub granted_files: Vec<FileName>,
     /// Likewise for actions.
@@ -77,6 +80,8 @@ pub struct Case {
     pub state: BTreeMap<String, Vec<u8>>,
     /// The requests that the handler must send, in order.
     pub http: Vec<Exchange>,
+    /// The DNS calls that it must make, in order.
+    pub dns: Vec<DnsExchange>,
     /// The files that it must write, in order.
     pub files: Vec<ExpectedFile>,
     /// The actions that it must run, in order.
@@ -133,7 +138,38 @@ pub struct ExpectedAction {
     pub error: Option<StubError>,
 }
 
-/// An error of the contract's interface `local`.
+/// An expected call of `picored:dns`, and its answer. The texts are compared as they are.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DnsExchange {
+    /// `QUERY SERVER ZONE NAME` or `UPDATE SERVER ZONE`.
+    pub request: String,
+    /// The changes of an update, if they are checked: `NAME TYPE [EXPECTED] -> [VALUES] ttl SECONDS`.
+    pub changes: Option<Vec<String>>,
+    /// The records that a query finds, or the error.
+    pub answer: Result<Vec<DnsRecord>, StubError>,
+    /// How long the answer takes.
+    pub delay: Duration,
+}
+
+/// A record that a DNS query finds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DnsRecord {
+    /// The TTL in seconds.
+    pub ttl: u32,
+    /// `A`, `AAAA` or `CNAME`.
+    pub kind: String,
+    /// An address, or the target of a CNAME.
+    pub value: String,
+}
+
+/// As a case file writes it.
+impl fmt::Display for DnsRecord {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {} {}", self.ttl, self.kind, self.value)
+    }
+}
+
+/// An error of a file, an action or a DNS call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StubError {
     /// Its kind.

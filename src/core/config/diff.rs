@@ -276,10 +276,11 @@ fn governor_keys(old: &GovernorRules, new: &GovernorRules) -> Vec<String> {
 }
 
 fn operator_keys(old: &Operator, new: &Operator, has_other_registries: bool) -> Vec<String> {
-    let Operator { keys, cluster_id, http, files, actions, unsigned_components, signed_values } = old;
+    let Operator { keys, cluster_id, http, dns, files, actions, unsigned_components, signed_values } = old;
     differing([
         ("actions", *actions != new.actions),
         ("cluster_id", *cluster_id != new.cluster_id),
+        ("dns", *dns != new.dns),
         ("files", *files != new.files),
         ("http", *http != new.http),
         ("keys", *keys != new.keys),
@@ -347,6 +348,7 @@ fn handler_keys(old: &Handler, new: &Handler, has_other_bytes: bool) -> Vec<Stri
         timeout,
         config,
         http,
+        dns,
         tags,
         values,
         files,
@@ -359,6 +361,7 @@ fn handler_keys(old: &Handler, new: &Handler, has_other_bytes: bool) -> Vec<Stri
         ("actions", *actions != new.actions),
         ("apps", *apps != new.apps),
         ("component", *source == new.source && has_other_bytes),
+        ("dns", *dns != new.dns),
         ("files", *files != new.files),
         ("http", *http != new.http),
         ("on", *on != new.on),

@@ -2,8 +2,8 @@
 //!
 //! It covers the settings that decide what a run writes and when it runs: `[handler.config]`, `on`, `apps`, `run_on`,
 //! `tags`, `values`, `files` and `actions`. It leaves out the component's source, because the component has its own
-//! digest. It also leaves out timings, HTTP grants and the sources of secrets, which may differ between machines: a
-//! handler without a grant fails, but writes nothing wrong.
+//! digest. It also leaves out timings, HTTP and DNS grants and the sources of secrets, which may differ between
+//! machines: a handler without a grant fails, but writes nothing wrong.
 //!
 //! A node computes the digest for each record that it writes about itself.
 
@@ -113,6 +113,8 @@ mod tests {
     fn other_settings_do_not_change_the_digest() {
         let base = handler(&format!("{BASE}on = [\"app-up\", \"app-down\"]\napps = [\"a\", \"b\"]")).digest();
         for lines in [
+            "source = \"builtin:a\"\non = [\"app-*\"]\napps = [\"a\", \"b\"]\n[secrets]\nk = { env = \"K\" }\n\
+             [[handler.dns]]\nserver = \"ns\"\nzone = \"a.example\"\nnames = [\"@\"]\nsecret = \"k\"",
             "source = \"file:/elsewhere.wasm\"\non = [\"app-*\"]\napps = [\"b\", \"a\"]",
             "source = \"builtin:a\"\non = [\"app-*\", \"app-up\"]\napps = [\"a\", \"b\"]\nreconcile_every = \"1m\"\ntimeout = \"1s\"",
             "source = \"builtin:a\"\non = [\"app-*\"]\napps = [\"a\", \"b\"]\n[[handler.http]]\nallow = \"https://api.example.org\"",

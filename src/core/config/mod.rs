@@ -24,7 +24,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::permissions::policy::Grant;
+use crate::permissions::policy::{DnsGrant, Grant};
 use crate::types::event::EventKind;
 use crate::types::name::{
     ActionName, AppName, ClusterName, FileName, HandlerName, NodeName, SecretName, TagKey, ValueKey,
@@ -453,6 +453,8 @@ pub struct Handler {
     pub config: BTreeMap<String, String>,
     /// What it may reach over HTTP.
     pub http: Vec<Grant>,
+    /// The names that it may change by dynamic DNS update.
+    pub dns: Vec<DnsGrant>,
     /// The tags that it may see. Empty: none.
     pub tags: Vec<Pattern>,
     /// The cluster-wide values that it may read.

@@ -5,7 +5,7 @@
 //! delegation, which [`Operator::admit`] enforces.
 
 use super::{Config, Handler, Pattern, Source};
-use crate::permissions::policy::{Grant, Origin};
+use crate::permissions::policy::{DnsGrant, Grant, Origin};
 use crate::permissions::signature::OperatorKey;
 use crate::types::name::{ActionName, ClusterName, FileName, SecretName, ValueKey};
 
@@ -19,6 +19,8 @@ pub struct Operator {
     /// `[[operator.http]]`: the widest grants in which signed sections may use secrets and private addresses. Here,
     /// an empty list of methods allows all.
     pub http: Vec<Grant>,
+    /// `[[operator.dns]]`: the widest grants in which signed sections may use TSIG keys.
+    pub dns: Vec<DnsGrant>,
     /// The files that signed sections may write.
     pub files: Vec<FileName>,
     /// The actions that signed sections may run.
@@ -61,6 +63,12 @@ pub enum NotDelegated {
          that covers the grant's methods, paths and `allow_private`"
     )]
     Private(Origin),
+    /// A DNS grant, which always uses a key. The value has its server, zone and names.
+    #[error(
+        "the DNS updates `{0}` are not delegated: the config needs an [[operator.dns]] with the same `server`, `zone` \
+         and `secret` that covers the grant's `names` and `allow_private`"
+    )]
+    Dns(String),
     /// It writes a file.
     #[error("the file `{0}` is not delegated: add it to `files` in [operator]")]
     File(FileName),
@@ -107,7 +115,18 @@ impl Operator {
             return Err(NotDelegated::Action(action.clone()));
         }
         let http = signed.http.into_iter().map(|grant| self.admit_grant(grant)).collect::<Result<_, _>>()?;
-        Ok(Handler { http, ..signed })
+        let dns = signed.dns.into_iter().map(|grant| self.admit_dns(grant)).collect::<Result<_, _>>()?;
+        Ok(Handler { http, dns, ..signed })
+    }
+
+    fn admit_dns(&self, grant: DnsGrant) -> Result<DnsGrant, NotDelegated> {
+        match self.dns.iter().find(|delegated| delegated.delegates(&grant)) {
+            Some(delegated) if grant.allow_private.is_empty() => {
+                Ok(DnsGrant { allow_private: delegated.allow_private.clone(), ..grant })
+            }
+            Some(_) => Ok(grant),
+            None => Err(NotDelegated::Dns(grant.to_want())),
+        }
     }
 
     fn admit_grant(&self, grant: Grant) -> Result<Grant, NotDelegated> {
@@ -175,6 +194,13 @@ mod tests {
         allow = "https://chat.example"
         paths = ["/bot{secret}"]
         auth = { scheme = "path", secret = "chat" }
+
+        [[operator.dns]]
+        server = "ns.example"
+        zone = "shop.example"
+        names = ["@", "www"]
+        secret = "other"
+        allow_private = ["10.0.0.0/16"]
     "#;
     const DNS: &str = r#"allow = "https://dns.example", paths = ["/zones/a"]"#;
     const KEY: &str = r#"auth = { header = "x-api-key", secret = "dns" }"#;
@@ -218,6 +244,22 @@ mod tests {
             r#"allow = "https://chat.example", paths = ["/botMINE/{secret}"], auth = { scheme = "path", secret = "chat" }"#.into(),
         ] {
             assert!(matches!(grant(&keys), Err(NotDelegated::Secret { .. })), "{keys}");
+        }
+    }
+
+    #[test]
+    fn tsig_key_is_used_only_for_delegated_names() {
+        let keys = r#"server = "ns.example", zone = "shop.example", names = ["www"], secret = "other""#;
+        let admit = |keys: &str| admit(&format!("dns = [{{ {keys} }}]"));
+        assert!(admit(keys).unwrap().dns[0].allowed_addresses(&[[10, 0, 9, 9].into()]).is_ok());
+        for (from, to) in [
+            ("ns.example", "ns.example:54"),
+            ("\"shop.example", "\"other.example"),
+            ("\"www\"", "\"www\", \"mail\""),
+            ("\"other\"", "\"dns\""),
+            ("secret", "allow_private = [\"10.0.0.0/8\"], secret"),
+        ] {
+            assert!(matches!(admit(&keys.replace(from, to)), Err(NotDelegated::Dns(_))), "{to}");
         }
     }
 

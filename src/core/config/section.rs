@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::error::Findings;
 use super::{ConfigErrors, Handler, Operator, validate};
-use crate::permissions::policy::{Auth, AuthScheme, Grant, Scheme};
+use crate::permissions::policy::{Auth, AuthScheme, DnsGrant, Grant, Scheme};
 use crate::permissions::wants::is_bare_key;
 use crate::types::event::EventKind;
 
@@ -44,6 +44,7 @@ impl Handler {
             let _ = writeln!(text, "{key} = {}", string(value));
         }
         text.extend(http.iter().map(|it| grant("handler", it)));
+        text.extend(self.dns.iter().map(|it| dns_grant("handler", it)));
         text
     }
 }
@@ -63,6 +64,7 @@ impl Operator {
     pub fn to_section(&self) -> String {
         let mut text = format!("[operator]\n{}{}", list("files", &self.files), list("actions", &self.actions));
         text.extend(self.http.iter().map(|it| grant("operator", it)));
+        text.extend(self.dns.iter().map(|it| dns_grant("operator", it)));
         text
     }
 }
@@ -86,6 +88,10 @@ fn grant(parent: &str, grant: &Grant) -> String {
     let is_plaintext = origin.scheme == Scheme::Http && scheme.discloses() && !origin.host.is_loopback();
     let plaintext = if is_plaintext { ", allow_plaintext = true" } else { "" };
     text + &format!("auth = {{ scheme = {}{details}, secret = {}{plaintext} }}\n", string(scheme), string(secret))
+}
+
+fn dns_grant(parent: &str, grant: &DnsGrant) -> String {
+    format!("\n[[{parent}.dns]]\n{}\n", grant.entries().join("\n"))
 }
 
 /// The line for a list; nothing if it is empty.
@@ -132,6 +138,7 @@ mod tests {
             actions = ["deploy"]
             run_on = "one"
             config = { "a.b" = "x\"\n[[handler.http]]\\ \u001b[2K \u202e \U0001F600", ttl = 60 }
+            dns = [{ server = "10.0.0.1:54", zone = "bücher.example", names = ["www", "@", "*"], secret = "s", allow_private = ["10.0.0.0/8"] }]
             http = [
                 { allow = "https://*.example.org", methods = ["PUT", "GET"], paths = ["/a", "/bücher.example"] },
                 { allow = "http://10.0.0.1:81", allow_private = ["10.0.0.0/8"], auth = { scheme = "basic", user = "u", secret = "s", allow_plaintext = true } },

@@ -63,7 +63,7 @@ impl Dispatcher {
             return false;
         }
         let runs = self.books.get(&handler.name).map(|book| &book.runs).filter(|runs| runs.started.is_some());
-        if !is_per_node(handler) || !handler.http.is_empty() {
+        if !is_per_node(handler) || !handler.http.is_empty() || !handler.dns.is_empty() {
             return facts.may_start && facts.is_decided;
         }
         if facts.has_quorum {

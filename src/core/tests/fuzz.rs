@@ -99,6 +99,7 @@ fn settings(text: &str, port: u16) -> Settings {
         timeout: Duration::from_secs(10),
         config: BTreeMap::new(),
         http: Vec::new(),
+        dns: Vec::new(),
         tags: Vec::new(),
         values: Vec::new(),
         files: Vec::new(),

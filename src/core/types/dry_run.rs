@@ -19,6 +19,17 @@ pub struct RecordedRequest {
     pub answer: String,
 }
 
+impl RecordedRequest {
+    /// The answer to a DNS update that succeeds. For DNS, `method` is `QUERY` or `UPDATE`, `url` has the server, the zone
+    /// and the name, and `body` has the changes.
+    pub const DNS_SUCCESS: &str = "NOERROR";
+
+    /// Whether the handler was given a status rather than an error.
+    pub fn has_status(&self) -> bool {
+        self.answer.parse::<u16>().is_ok() || self.answer == Self::DNS_SUCCESS
+    }
+}
+
 /// One write of a file or one action of a handler's dry run. Neither is made.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordedCall {

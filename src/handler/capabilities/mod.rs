@@ -6,6 +6,7 @@
 
 mod cluster;
 mod config;
+pub(crate) mod dns;
 pub(crate) mod http;
 pub(crate) mod keyvalue;
 pub(crate) mod local;
@@ -91,6 +92,7 @@ macro_rules! capabilities {
 capabilities! {
     cluster: cluster::Cluster,
     config: config::Config,
+    dns: dns::Dns,
     http: http::Http,
     keyvalue: keyvalue::KeyValue,
     local: local::Local,
@@ -177,6 +179,10 @@ mod tests {
             ("keyvalue", "default", "granted"),
             ("http", "GET https://a.example/", "missing"),
             ("secret", "bearer", "unset"),
+            ("dns", "ns.example {zone} www", "missing"),
+            ("dns", "{server} {zone} www", "missing"),
+            ("dns", "ns.example", "unknown"),
+            ("secret", "tsig", "unset"),
             ("file", "hosts", "missing"),
             ("action", "deploy", "missing"),
             ("value", "release", "missing"),

@@ -18,6 +18,7 @@ use crate::handler::runtime::store::State;
 pub(crate) const GUEST: &str = "picored:handler/guest@0.1.0";
 /// The versions that this host serves.
 const CONTRACT: &str = "0.1.2";
+const DNS: &str = "0.1.0";
 const WASI: &str = "0.2.12";
 /// The packages of WASI that have that version.
 const WASI_PACKAGES: [&str; 7] = ["cli", "clocks", "filesystem", "http", "io", "random", "sockets"];
@@ -108,7 +109,8 @@ fn origin(import: &str) -> Origin {
     }
     match package {
         "picored:handler" if is_compatible(CONTRACT) => Origin::Compatible(format!("{interface}@{CONTRACT}")),
-        "picored:handler" => {
+        "picored:dns" if is_compatible(DNS) => Origin::Compatible(format!("{interface}@{DNS}")),
+        "picored:handler" | "picored:dns" => {
             Origin::Foreign("build it with the wit folder that `picored handler new` writes, or update picored")
         }
         _ if package.strip_prefix("wasi:").is_some_and(|name| WASI_PACKAGES.contains(&name)) => {

@@ -20,6 +20,7 @@ use picored_core::types::event::{Event, RunEnd, StopReason};
 use picored_core::types::snapshot::Snapshot;
 use picored_core::types::time::Wall;
 
+use super::capabilities::dns::TracedDns;
 use super::capabilities::keyvalue::Entries;
 use super::capabilities::local::Call;
 use super::egress::Kind;
@@ -34,6 +35,7 @@ pub(crate) struct Trace {
     /// The data in `wasi:keyvalue` before the run.
     pub(crate) state: Arc<Entries>,
     pub(crate) requests: Vec<TracedRequest>,
+    pub(crate) dns: Vec<TracedDns>,
     pub(crate) calls: Vec<TracedCall>,
     /// The shapes of the files and actions.
     pub(crate) managed: Option<Arc<Managed>>,

@@ -15,6 +15,7 @@ use picored_core::types::tag::Tags;
 use super::redact::{MARK, Redactor};
 use super::toml::{self, comment, list, string, table};
 use super::{Recording, TracedAnswer, TracedCall, TracedRequest, pattern};
+use crate::handler::capabilities::dns::{Error, TracedDns};
 use crate::handler::capabilities::local::Call;
 use crate::handler::egress::Kind;
 
@@ -40,6 +41,7 @@ pub(super) fn case(recording: &Recording) -> String {
     writer.inputs();
     writer.cluster();
     recording.trace.requests.iter().enumerate().for_each(|(index, request)| writer.exchange(index + 1, request));
+    recording.trace.dns.iter().for_each(|call| writer.dns(call));
     recording.trace.calls.iter().for_each(|call| writer.call(call));
     writer.text
 }
@@ -156,7 +158,8 @@ impl Writer<'_> {
             let end = path.find(MARK).and_then(|mark| path[..mark].rfind('/')).map_or(path.len(), |slash| slash.max(1));
             string(&request_line(method, target, &path[..end]))
         };
-        grants.iter().map(line).collect()
+        let dns = self.recording.section.dns.iter().map(|grant| self.string(format!("dns {}", grant.to_want())));
+        grants.iter().map(line).chain(dns).collect()
     }
 
     fn outcome(&mut self) {
@@ -323,6 +326,33 @@ impl Writer<'_> {
             match self.is_failure {
                 true => self.comment(&format!("It sent: {body}")),
                 false => self.set("sends", toml::block(&body)),
+            }
+        }
+    }
+
+    fn dns(&mut self, call: &TracedDns) {
+        self.section("[[case.dns]]");
+        self.set("request", self.string(&call.request));
+        if call.is_update() {
+            self.set("changes", self.strings(&call.changes));
+        }
+        let has_timed_out = matches!(self.recording.end, RunEnd::Stopped(StopReason::Timeout, _));
+        let is_cut_off =
+            |answer: &&Result<_, _>| has_timed_out && matches!(answer, Err(Error { kind, .. }) if kind == "timeout");
+        let Some(answer) = call.answer.as_ref().filter(|answer| !is_cut_off(answer)) else {
+            self.comment("The run ended before the answer came.");
+            self.set("delay", string(&Spoken(self.recording.section.timeout).to_string()));
+            return self.set("error", string("timeout"));
+        };
+        if call.took >= MIN_DELAY {
+            self.set("delay", string(&Spoken(call.took).to_string()));
+        }
+        match answer {
+            Ok(_) if call.is_update() => {}
+            Ok(records) => self.set("records", self.strings(records)),
+            Err(Error { kind, reason }) => {
+                self.set("error", string(kind));
+                self.set("reason", self.string(reason));
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The Rust side of `wit/handler.wit`: what the host serves itself, and what a handler exports.
+//! The Rust side of `wit/`: what the host serves itself, and what a handler exports.
 //!
 //! The rest of WASI (clocks, randomness, streams, `wasi:http`) comes with the libraries that serve it. Generated; the
 //! only unsafe code in it is that of the generator's traits.
@@ -6,11 +6,12 @@
 #![allow(missing_docs, unreachable_pub, unsafe_code, clippy::all)]
 
 wasmtime::component::bindgen!({
-    path: "wit",
+    path: ["wit", "wit/dns"],
     inline: "
         package picored:host;
 
         world sandbox {
+            import picored:dns/update@0.1.0;
             import picored:handler/cluster@0.1.2;
             import picored:handler/http@0.1.2;
             import picored:handler/local@0.1.2;
@@ -22,6 +23,7 @@ wasmtime::component::bindgen!({
         }
     ",
     imports: {
+        "picored:dns/update": async | trappable,
         "picored:handler/http.fetch": async | trappable,
         "picored:handler/http.start": async | trappable,
         "picored:handler/http.wait": async | trappable,

@@ -9,13 +9,13 @@ use std::path::PathBuf;
 
 use anyhow::{Context, anyhow, bail, ensure};
 use picored_core::config::{Handler, MAX_TEXT_LEN, Operator, Pattern, RunOn, Source};
-use picored_core::permissions::policy::{Grant, PLACEHOLDER, Target};
+use picored_core::permissions::policy::{DnsGrant, Grant, PLACEHOLDER, Target};
 use picored_core::permissions::wants::{self, Named, WantStatus};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::{ActionName, FileName, HandlerName, SecretName, ValueKey};
 
 use super::artifact::{Artifact, RegistryArgs};
-use super::review::gains;
+use super::review::{gains, updates};
 use crate::handler::{Want, want_status};
 
 /// The flags that make a handler's section.
@@ -122,7 +122,7 @@ impl SectionArgs {
         set_events(&mut handler, wants.iter().filter(|want| want.kind == "event").map(|want| &want.value));
         self.apply(&mut handler, source)?;
         grant_wants(&mut handler, wants)?;
-        attach_secrets(&mut handler.http, &self.secret, delegated, true)?;
+        self.attach(&mut handler, delegated)?;
         if wants.iter().any(|want| want.kind == "secret" && !want.is_optional()) && self.secret.is_empty() {
             let mut fitting = delegated.http.iter().filter(|it| handler.http.iter().any(|grant| it.delegates(grant)));
             if let Some(auth) = fitting.find_map(|it| it.auth.as_ref()) {
@@ -140,8 +140,16 @@ impl SectionArgs {
         delegated: &Operator,
     ) -> anyhow::Result<Handler> {
         self.apply(&mut handler, source)?;
-        attach_secrets(&mut handler.http, &self.secret, delegated, true)?;
+        self.attach(&mut handler, delegated)?;
         checked(&handler)
+    }
+
+    /// Gives each secret of the flags to the grants for which it is delegated.
+    fn attach(&self, handler: &mut Handler, delegated: &Operator) -> anyhow::Result<()> {
+        attach_keys(&mut handler.dns, &self.secret, delegated)?;
+        let is_key = |secret: &&SecretName| handler.dns.iter().any(|grant| grant.secret.as_ref() == Some(secret));
+        let others: Vec<_> = self.secret.iter().filter(|secret| !is_key(secret)).cloned().collect();
+        attach_secrets(&mut handler.http, &others, delegated, true)
     }
 
     /// `handler` with what a new component needs, as far as `--rights` allows. `is_unattended` if nobody reads the result.
@@ -159,6 +167,8 @@ impl SectionArgs {
         grant_wants(&mut wider, &artifact.description.wants)?;
         let secrets: Vec<_> = handler.http.iter().flat_map(Grant::secrets).cloned().collect();
         attach_secrets(&mut wider.http[handler.http.len()..], &secrets, delegated, false)?;
+        let keys = handler.dns.iter().filter_map(|grant| grant.secret.as_ref()).chain(&self.secret);
+        attach_keys(&mut wider.dns, &keys.cloned().collect::<Vec<_>>(), delegated)?;
         let gained = gains(Some(&handler), &wider);
         if is_unattended && self.rights.is_none() && !gained.is_empty() {
             bail!(
@@ -243,6 +253,11 @@ fn grant_wants(handler: &mut Handler, wants: &[Want]) -> anyhow::Result<()> {
                     wants::filled(value, &handler.config)
                 ),
             },
+            ("dns", _) => {
+                // If a setting is missing, its own want reports that.
+                handler.dns.extend(DnsGrant::wanted(value, &handler.config));
+                continue;
+            }
             ("value", Some(name)) => {
                 extend(&mut handler.values, [name.parse()?]);
                 continue;
@@ -295,6 +310,22 @@ fn attach_secrets(
                 list(&mut grants.iter())
             );
         }
+    }
+    Ok(())
+}
+
+/// Gives each DNS grant without a key the one of `secrets` that is delegated for it.
+fn attach_keys(grants: &mut [DnsGrant], secrets: &[SecretName], delegated: &Operator) -> anyhow::Result<()> {
+    for grant in grants.iter_mut().filter(|grant| grant.secret.is_none()) {
+        let offers = delegated.dns.iter().filter(|offer| offer.delegates(grant));
+        let keys: Vec<&SecretName> = offers.filter_map(|offer| offer.secret.as_ref()).collect();
+        grant.secret = match (keys.iter().find(|key| secrets.contains(key)), keys.first()) {
+            (Some(key), _) => Some((*key).clone()),
+            (None, Some(key)) => {
+                bail!("the component needs a TSIG key, and the server delegates one: add --secret {key}")
+            }
+            (None, None) => bail!("no [[operator.dns]] of the server delegates a key for {}", updates(grant)),
+        };
     }
     Ok(())
 }

@@ -12,14 +12,14 @@ use super::super::{
 };
 use super::secret::{Secrets, auth, proxy_login};
 use super::value::{duration, name, parse_name, parse_path, path};
-use super::{at_most, remedy};
+use super::{at_most, dns_grant, remedy};
 use crate::permissions::policy::{
     Cidr, Grant, GrantError, Host, HostPattern, Origin, Proxy, Scheme, closed_range, quoted,
 };
 use crate::types::event::EventKind;
 use crate::types::name::{AppName, NameError};
 
-pub(super) const KEYS: [&str; 14] = [
+pub(super) const KEYS: [&str; 15] = [
     "name",
     "source",
     "watch",
@@ -30,6 +30,7 @@ pub(super) const KEYS: [&str; 14] = [
     "timeout",
     "config",
     "http",
+    "dns",
     "tags",
     "values",
     "files",
@@ -90,6 +91,7 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
         at_most(MAX_GRANTS, "[[handler.http]] of one handler", tables.iter().map(Table::place), findings)?;
         all(tables.iter().map(|table| grant(table, defined.secrets, findings)))
     });
+    let dns = dns_grant::grants(table, "[[handler.dns]]", defined.secrets, findings);
     Ok(Handler {
         name: name?,
         source: source?,
@@ -101,6 +103,7 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
         timeout: timeout?,
         config: config?,
         http: http?,
+        dns: dns?,
         tags: tags?,
         values: values?,
         files: files?,

@@ -7,6 +7,7 @@ mod app;
 mod app_check;
 mod case;
 mod command;
+mod dns_grant;
 mod exec_check;
 mod handler;
 mod managed;
@@ -57,7 +58,7 @@ const MAX_SOCKET_PATH: usize = 107;
 /// Every section of a config with its keys. `app.check` is a table in `[[app]]`; in `secrets` the keys are those of each
 /// secret. The same holds for `file` and `action`. `tags`, `handler.config`, `app.check.headers` and `app.check.env`
 /// take any key and are not listed.
-pub const SECTIONS: [(&str, &[&str]); 17] = [
+pub const SECTIONS: [(&str, &[&str]); 19] = [
     ("node", &NODE_KEYS),
     ("cluster", &CLUSTER_KEYS),
     ("governor", &GOVERNOR_KEYS),
@@ -66,12 +67,14 @@ pub const SECTIONS: [(&str, &[&str]); 17] = [
     ("handler", &handler::KEYS),
     ("handler.http", &handler::GRANT_KEYS),
     ("handler.http.auth", &secret::AUTH_KEYS),
+    ("handler.dns", &dns_grant::KEYS),
     ("file", &managed::FILE_KEYS),
     ("action", &managed::ACTION_KEYS),
     ("registry", &registry::KEYS),
     ("operator", &operator::KEYS),
     ("operator.http", &handler::GRANT_KEYS),
     ("operator.http.auth", &secret::AUTH_KEYS),
+    ("operator.dns", &dns_grant::KEYS),
     ("metrics", &METRICS_KEYS),
     ("web", &WEB_KEYS),
     ("secrets", &secret::SOURCE_KEYS),

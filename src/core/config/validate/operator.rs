@@ -4,14 +4,14 @@ use super::super::MAX_GRANTS;
 use super::super::Operator;
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text};
-use super::at_most;
 use super::handler::{Defined, GRANT_KEYS, grant, list, pattern, references};
 use super::value::parse_name;
+use super::{at_most, dns_grant};
 use crate::permissions::policy::Grant;
 use crate::permissions::signature::OperatorKey;
 
-pub(super) const KEYS: [&str; 7] =
-    ["keys", "cluster_id", "http", "files", "actions", "unsigned_components", "signed_values"];
+pub(super) const KEYS: [&str; 8] =
+    ["keys", "cluster_id", "http", "dns", "files", "actions", "unsigned_components", "signed_values"];
 
 /// The maximum number of keys.
 const MAX_KEYS: usize = 16;
@@ -58,7 +58,8 @@ pub(super) fn delegations(
             Ok(if table.get("methods").is_some() { grant } else { Grant { methods: Vec::new(), ..grant } })
         }))
     });
-    Ok(Operator { files: files?, actions: actions?, http: http?, ..Operator::default() })
+    let dns = dns_grant::grants(table, "[[operator.dns]]", defined.secrets, findings);
+    Ok(Operator { files: files?, actions: actions?, http: http?, dns: dns?, ..Operator::default() })
 }
 
 fn key(text: &Text<'_>, findings: &mut Findings) -> Result<OperatorKey, Reported> {

@@ -178,7 +178,11 @@ pub(super) fn auth(
     Ok(Some(Auth { scheme, secret: secret? }))
 }
 
-fn secret(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings) -> Result<SecretName, Reported> {
+pub(super) fn secret(
+    table: &Table<'_>,
+    secrets: &Secrets<'_>,
+    findings: &mut Findings,
+) -> Result<SecretName, Reported> {
     let text = table.required("secret", "\"NAME\"", findings)?;
     let name = parse_name("secret", &text, findings)?;
     if let Some(known) = secrets.known.as_ref().filter(|known| !known.contains(text.get_ref())) {

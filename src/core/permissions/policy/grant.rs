@@ -121,7 +121,7 @@ impl Grant {
     /// Whether the grant allows connections to `address`: it is in no [closed range](closed_range), or in
     /// `allow_private`.
     pub fn opens(&self, address: IpAddr) -> bool {
-        closed_range(address).is_none() || self.allow_private.iter().any(|range| range.contains(address))
+        super::is_open(address, &self.allow_private)
     }
 }
 

@@ -1,4 +1,4 @@
-//! What a handler may reach over HTTP. Every request of a component is decided here.
+//! What a handler may reach over HTTP and DNS. Every request of a component is decided here.
 //!
 //! The order is fixed, and every step is required:
 //! 1. [`Target::canonical`] turns the component's URL into the only form that is matched and sent.
@@ -8,12 +8,15 @@
 //! 5. The caller connects only to the remaining addresses, adds the grant's secret to that request, and follows no
 //!    redirect.
 //!
+//! A dynamic DNS update takes the same steps with [`check_dns`].
+//!
 //! Nothing here resolves, connects or reads. The handler host calls this module for each request, and the config for
 //! each grant.
 
 mod address;
 mod address_syntax;
 mod auth;
+mod dns;
 pub mod domain;
 mod grant;
 mod proxy;
@@ -26,6 +29,7 @@ pub use self::address_syntax::{Slip, port_slip, url_help};
 pub use address::{Cidr, closed_range};
 pub(crate) use auth::CANONICAL_PLACEHOLDER;
 pub use auth::{Auth, AuthScheme, PLACEHOLDER, path_with_secret, same_header};
+pub use dns::{DnsGrant, DnsName, DnsServer, MAX_DNS_NAMES, check_dns};
 pub use grant::{Grant, GrantError, HostPattern, Method, Origin, PathPrefix};
 pub use proxy::{Login, Proxy};
 pub(crate) use target::host_name_problem;
@@ -106,13 +110,28 @@ pub fn check<'g>(grants: &'g [Grant], method: &str, target: &Target) -> Result<&
 ///
 /// `Resolve`, with the dropped addresses and their ranges, if none is left.
 pub fn allowed_addresses(grant: &Grant, resolved: &[IpAddr]) -> Result<Vec<IpAddr>, Refusal> {
-    let (allowed, dropped): (Vec<IpAddr>, Vec<IpAddr>) = resolved.iter().partition(|address| grant.opens(**address));
+    filter_addresses(&grant.origin, &grant.allow_private, resolved)
+}
+
+/// Whether `address` is in no [closed range](closed_range), or in `allow_private`.
+fn is_open(address: IpAddr, allow_private: &[Cidr]) -> bool {
+    closed_range(address).is_none() || allow_private.iter().any(|range| range.contains(address))
+}
+
+/// The address filter of a grant for `server`.
+fn filter_addresses(
+    server: &dyn fmt::Display,
+    allow_private: &[Cidr],
+    resolved: &[IpAddr],
+) -> Result<Vec<IpAddr>, Refusal> {
+    let (allowed, dropped): (Vec<IpAddr>, Vec<IpAddr>) =
+        resolved.iter().partition(|address| is_open(**address, allow_private));
     if !allowed.is_empty() {
         return Ok(allowed);
     }
     let refuse = |reason| Err(Refusal { kind: RefusalKind::Resolve, reason });
     let Some(first) = dropped.first() else {
-        return refuse(format!("the host of the grant for {} has no address", grant.origin));
+        return refuse(format!("the host of the grant for {server} has no address"));
     };
     let mut named: Vec<String> = dropped
         .iter()
@@ -123,10 +142,9 @@ pub fn allowed_addresses(grant: &Grant, resolved: &[IpAddr]) -> Result<Vec<IpAdd
         named.push(format!("{} more", dropped.len() - MAX_NAMED));
     }
     refuse(format!(
-        "no address of the host is allowed: {}; to allow the first add allow_private = [\"{}\"] to the grant for {}",
+        "no address of the host is allowed: {}; to allow the first add allow_private = [\"{}\"] to the grant for {server}",
         named.join(", "),
         Cidr::single(*first),
-        grant.origin,
     ))
 }
 

@@ -267,7 +267,7 @@ fn next_key(template: &str) -> Option<(&str, &str, &str)> {
 }
 
 /// The first key in a text that had no value.
-pub(crate) fn unfilled(text: &str) -> Option<&str> {
+pub fn unfilled(text: &str) -> Option<&str> {
     next_key(text).map(|(key, ..)| key)
 }
 

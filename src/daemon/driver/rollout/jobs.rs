@@ -139,7 +139,8 @@ impl Context {
         let context = self.clone();
         let admitted = blocking(move || {
             let signed = context.admit(&order.handler, order.sequence, &target)?;
-            if signed.handler.http.iter().all(|grant| grant.auth.is_none() && grant.ca_file.is_none()) {
+            let Handler { http, dns, .. } = &signed.handler;
+            if dns.is_empty() && http.iter().all(|grant| grant.auth.is_none() && grant.ca_file.is_none()) {
                 return Ok((signed, None));
             }
             others.push(signed.handler.clone());

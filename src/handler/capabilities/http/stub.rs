@@ -109,7 +109,7 @@ impl Stub {
     pub(super) fn report(&self, report: &mut Report) {
         match std::mem::replace(&mut *self.transcript(), Transcript::Off) {
             Transcript::Off => {}
-            Transcript::DryRun(requests) => report.requests = requests,
+            Transcript::DryRun(requests) => report.requests.extend(requests),
             Transcript::Case(case, sent) if case.recorded_failure.is_some() => {
                 case::replayed(&case.http, &sent, &mut report.replayed);
             }

@@ -9,6 +9,7 @@ mod insert;
 mod ovh;
 mod redact;
 mod sigv4;
+pub(crate) mod tsig;
 mod value;
 
 use std::borrow::Cow;
@@ -229,8 +230,9 @@ fn formats(handlers: &[Handler]) -> BTreeMap<&SecretName, Format> {
     let grants = || handlers.iter().flat_map(|handler| &handler.http);
     let plain = grants().flat_map(Grant::secrets).map(|name| (name, Format::Plain));
     let ovh = grants().filter_map(|grant| grant.auth.as_ref()).filter(|auth| auth.scheme == AuthScheme::Ovh);
+    let tsig = handlers.iter().flat_map(|handler| &handler.dns).filter_map(|grant| grant.secret.as_ref());
     // A later entry replaces an earlier one.
-    plain.chain(ovh.map(|auth| (&auth.secret, Format::Ovh))).collect()
+    plain.chain(ovh.map(|auth| (&auth.secret, Format::Ovh))).chain(tsig.map(|name| (name, Format::Tsig))).collect()
 }
 
 fn lock(entry: &Mutex<Entry>) -> MutexGuard<'_, Entry> {

@@ -12,8 +12,8 @@ use std::time::{Duration, SystemTime};
 use picored_core::types::name::SecretName;
 use zeroize::Zeroizing;
 
-use super::ovh;
 use super::redact::Needles;
+use super::{ovh, tsig};
 use crate::sys::file_stamp::Stamp;
 
 /// The minimum length of a secret in bytes. A shorter one could be guessed, and redacting it would damage unrelated
@@ -97,6 +97,8 @@ pub(super) enum Format {
     Plain,
     /// OVH's three keys.
     Ovh,
+    /// A TSIG key with its name and algorithm.
+    Tsig,
 }
 
 fn remedy(error: &io::Error) -> &'static str {
@@ -112,10 +114,12 @@ pub(super) struct Value(Zeroizing<Vec<u8>>, Format);
 
 impl Value {
     fn new(name: &SecretName, place: String, bytes: &[u8], format: Format) -> Result<Self, SecretError> {
-        let value = bytes.trim_ascii();
+        let unusable = |advice: String| SecretError::Format { name: name.clone(), place: place.clone(), advice };
+        let key = (format == Format::Tsig).then(|| tsig::normalize(bytes)).transpose();
+        let key = key.map_err(|advice| unusable(advice.to_owned()))?;
+        let value = key.as_ref().map_or(bytes.trim_ascii(), |line| line.as_bytes());
         if format == Format::Ovh && ovh::Keys::parse(value).is_none() {
-            let advice = format!("the scheme ovh needs all three keys in one line, as {}", ovh::FORM);
-            return Err(SecretError::Format { name: name.clone(), place, advice });
+            return Err(unusable(format!("the scheme ovh needs all three keys in one line, as {}", ovh::FORM)));
         }
         let reason = match std::str::from_utf8(value) {
             Ok("") => "it is empty".to_owned(),
@@ -132,11 +136,15 @@ impl Value {
         &self.0
     }
 
-    /// The patterns to redact: the whole value, and each confidential part of it.
+    /// The patterns to redact: the whole value, and its confidential parts, which are the last ones.
     pub(super) fn needles(&self) -> Needles {
-        let keys = ovh::Keys::parse(&self.0).filter(|_| self.1 == Format::Ovh);
-        let parts = keys.into_iter().flat_map(|keys| [keys.application_secret, keys.consumer_key]);
-        Needles::of_parts(parts.chain([self.bytes()]))
+        let parts = self.0.rsplit(|byte| *byte == b':').map(<[u8]>::trim_ascii);
+        let confidential = match self.1 {
+            Format::Plain => 0,
+            Format::Tsig => 1,
+            Format::Ovh => 2,
+        };
+        Needles::of_parts(parts.take(confidential).chain([self.bytes()]))
     }
 }
 

@@ -94,7 +94,7 @@ pub(super) fn file(table: &Table<'_>, findings: &mut Findings) -> Result<Expecte
     let name = value::name(table, "name", "\"backends\"", findings);
     let (text, lines) = (table.text("text", findings), shapes(table, "lines", findings));
     let (allow_empty, is_changed) = (table.truth("allow_empty", findings), table.truth("changed", findings));
-    let error = stub_error(table, findings);
+    let error = stub_error(table, &ERRORS, findings);
     let rules = ManagedFile {
         path: PathBuf::new(),
         content: lines?.map_or(Content::AnyText, Content::Lines),
@@ -115,7 +115,7 @@ pub(super) fn file(table: &Table<'_>, findings: &mut Findings) -> Result<Expecte
 pub(super) fn action(table: &Table<'_>, findings: &mut Findings) -> Result<ExpectedAction, Reported> {
     let name = value::name(table, "name", "\"deploy\"", findings);
     let (arguments, shapes) = (table.phrases("arguments", findings), shapes(table, "shapes", findings));
-    let error = stub_error(table, findings);
+    let error = stub_error(table, &ERRORS, findings);
     let rules = shapes?.map(|arguments| Action {
         command: Command { program: PathBuf::new(), arguments: Vec::new() },
         arguments,
@@ -127,15 +127,21 @@ pub(super) fn action(table: &Table<'_>, findings: &mut Findings) -> Result<Expec
     Ok(ExpectedAction { name: name?, arguments, rules, error: error? })
 }
 
-fn stub_error(table: &Table<'_>, findings: &mut Findings) -> Result<Option<StubError>, Reported> {
+/// The `error`, which is one of `kinds`, and its `reason`.
+pub(super) fn stub_error<const N: usize>(
+    table: &Table<'_>,
+    kinds: &[&'static str; N],
+    findings: &mut Findings,
+) -> Result<Option<StubError>, Reported> {
     let (kind, reason) = (table.text("error", findings), table.text("reason", findings));
     match (kind?, reason?) {
         (Some(kind), reason) => Ok(Some(StubError {
-            kind: one_of("error", &kind, &ERRORS.map(|kind| (kind, kind)), findings)?,
+            kind: one_of("error", &kind, &kinds.map(|kind| (kind, kind)), findings)?,
             reason: reason.map_or(super::DEFAULT_REASON, Text::into_inner).to_owned(),
         })),
         (None, Some(reason)) => {
-            Err(findings.report(reason.span(), "`reason` has no effect without `error`", "add error = \"failed\""))
+            let help = "add error = \"timeout\", or the kind that you mean";
+            Err(findings.report(reason.span(), "`reason` has no effect without `error`", help))
         }
         (None, None) => Ok(None),
     }

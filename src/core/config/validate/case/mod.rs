@@ -3,6 +3,7 @@
 
 mod cluster;
 mod data;
+mod dns;
 mod local;
 
 use std::collections::BTreeMap;
@@ -26,11 +27,12 @@ use crate::types::name::NodeName;
 use crate::types::time::Wall;
 
 /// Every section of a file of cases with its keys; the first is the file itself.
-pub const CASE_SECTIONS: [(&str, &[&str]); 15] = [
+pub const CASE_SECTIONS: [(&str, &[&str]); 16] = [
     ("", &ROOT_KEYS),
     ("case", &CASE_KEYS),
     ("case.event", &EVENT_KEYS),
     ("case.http", &HTTP_KEYS),
+    ("case.dns", &dns::KEYS),
     ("case.servers", &local::SERVER_KEYS),
     ("case.values", &local::VALUE_KEYS),
     ("case.file", &local::FILE_KEYS),
@@ -45,7 +47,7 @@ pub const CASE_SECTIONS: [(&str, &[&str]); 15] = [
 ];
 
 const ROOT_KEYS: [&str; 3] = ["config", "unread", "case"];
-const CASE_KEYS: [&str; 20] = [
+const CASE_KEYS: [&str; 21] = [
     "name",
     "event",
     "config",
@@ -55,6 +57,7 @@ const CASE_KEYS: [&str; 20] = [
     "grants",
     "state",
     "http",
+    "dns",
     "expect",
     "port",
     "servers",
@@ -146,11 +149,16 @@ fn case(
     let actions = actions.and_then(|tables| all(tables.iter().map(|table| local::action(table, findings))));
     let grants = table.phrases("grants", findings).map(Option::unwrap_or_default).and_then(|texts| {
         let grant = |(method, target): (Method, Target)| Grant::for_request(method, &target);
-        all(texts.iter().map(|text| request_line("grants", text, &config, findings).map(grant)))
+        let (of_dns, of_http): (Vec<_>, Vec<_>) = texts.iter().partition(|it| it.get_ref().starts_with(dns::GRANT));
+        let http = all(of_http.into_iter().map(|text| request_line("grants", text, &config, findings).map(grant)));
+        let dns = all(of_dns.into_iter().map(|text| dns::grant(text, &config, findings)));
+        Ok((http?, dns?))
     });
     let state = data::state(table, findings);
     let http = table.tables("http", "[[case.http]]", &HTTP_KEYS, findings);
     let http = http.and_then(|tables| all(tables.iter().map(|table| exchange(table, &config, read, findings))));
+    let dns = table.tables("dns", "[[case.dns]]", &dns::KEYS, findings);
+    let dns = dns.and_then(|tables| all(tables.iter().map(|table| dns::exchange(table, &config, findings))));
     let recorded_failure = recorded_failure(table, findings);
     let expect = match table.table("expect", "[case.expect]", Some(&EXPECT_KEYS), findings) {
         Ok(Some(expect)) => expected(&expect, findings),
@@ -171,6 +179,7 @@ fn case(
     let servers = local::servers(table, &names, port, findings)?;
     let (end, attributes, state_after) = expect?;
     let (recorded_failure, failed_component) = recorded_failure?;
+    let (grants, dns_grants) = grants?;
     Ok(Case {
         name: (*name?.get_ref()).to_owned(),
         event,
@@ -184,11 +193,13 @@ fn case(
         port,
         servers,
         values: values?,
-        grants: grants?,
+        grants,
+        dns_grants,
         granted_files: granted_files?,
         granted_actions: granted_actions?,
         state: state?,
         http: http?,
+        dns: dns?,
         files: files?,
         actions: actions?,
         recorded_failure,

@@ -105,6 +105,7 @@ impl Net {
                 timeout: Duration::from_secs(10),
                 config: BTreeMap::new(),
                 http: Vec::new(),
+                dns: Vec::new(),
                 tags: Vec::new(),
                 values: Vec::new(),
                 files: Vec::new(),

@@ -1,0 +1,159 @@
+//! `picored:dns/update`: dynamic DNS updates (RFC 2136), within the grants of `[[handler.dns]]`.
+//!
+//! A guest names records and addresses; it never sees a DNS message or the key. `call` validates what it asks for,
+//! `message` and `signature` build the messages, `client` sends them, and `error` explains the server's refusals.
+//! `transcript` serves dry runs, test cases and recordings. The number of calls and their timeouts have HTTP's limits.
+
+mod call;
+mod client;
+mod error;
+mod message;
+mod signature;
+mod transcript;
+
+use std::sync::Arc;
+
+use picored_core::config::Handler;
+use picored_core::config::case::DnsRecord;
+use picored_core::permissions::policy::{DnsGrant, check_dns};
+use picored_core::permissions::wants::{self, WantStatus};
+use tokio::task::JoinSet;
+use wasmtime::component::{HasSelf, Linker};
+
+pub(crate) use self::error::Error;
+pub(crate) use self::transcript::TracedDns;
+
+use self::call::{Call, Operation};
+use super::http::limits::HttpLimits;
+use super::{Authority, Capability, Report, Run};
+use crate::handler::egress::stub::Mode;
+use crate::handler::egress::{Egress, EgressError, Kind};
+use crate::handler::runtime::bindings::picored::dns::update;
+use crate::handler::runtime::store::State;
+
+/// What the guest gets for a call. An update has no records.
+type Answer = Result<Vec<DnsRecord>, Error>;
+
+pub(crate) struct Dns {
+    egress: Arc<Egress>,
+    grants: Vec<DnsGrant>,
+    limits: HttpLimits,
+    calls: Vec<TracedDns>,
+}
+
+impl Capability for Dns {
+    fn link(linker: &mut Linker<State>) -> wasmtime::Result<()> {
+        update::add_to_linker::<_, HasSelf<Self>>(linker, |state| &mut state.capabilities.dns)
+    }
+
+    fn permission(kind: &str, value: &str, section: &Handler) -> Option<WantStatus> {
+        match (kind, value) {
+            ("dns", _) => Some(want_status(value, section)),
+            ("secret", "tsig") if section.dns.is_empty() => {
+                let lines = "# add to its [[handler.dns]]; NAME is a name in [secrets]\nsecret = \"NAME\"";
+                Some(WantStatus::Unset(lines.to_owned()))
+            }
+            ("secret", "tsig") => Some(WantStatus::Granted),
+            _ => None,
+        }
+    }
+
+    fn start(run: &Run<'_>) -> Self {
+        let grants = run.authority.as_ref().map(|authority| grants(authority, run.egress.mode())).unwrap_or_default();
+        Self { egress: run.egress.clone(), grants, limits: run.host.limits.http.clone(), calls: Vec::new() }
+    }
+
+    async fn finish(self, _: bool, report: &mut Report) {
+        match self.egress.mode() {
+            Mode::Case(case) => transcript::compare(case, &self.calls, report),
+            Mode::DryRun => report.requests.extend(self.calls.iter().map(|call| call.shown(self.egress.secrets()))),
+            Mode::Describe | Mode::Live | Mode::TestNotice | Mode::Preflight(_) => {}
+        }
+        if self.egress.mode().is_traced() {
+            report.trace.dns = self.calls;
+        }
+    }
+}
+
+/// The status of a `dns` want.
+fn want_status(value: &str, section: &Handler) -> WantStatus {
+    if let Some(key) = wants::unfilled(&wants::filled(value, &section.config)) {
+        return match wants::config_key(key, section) {
+            WantStatus::Unset(lines) => WantStatus::Missing(lines),
+            _ => WantStatus::Unknown(format!("`{}` needs a value", key.escape_debug())),
+        };
+    }
+    match DnsGrant::wanted(value, &section.config) {
+        Ok(wanted) if check_dns(&section.dns, &wanted).is_ok() => WantStatus::Granted,
+        Ok(wanted) => WantStatus::Missing(format!("{wanted}\n# replace NAME with the TSIG key's name in [secrets]")),
+        Err(error) => WantStatus::Unknown(error.to_string()),
+    }
+}
+
+/// The grants of a run. A test case grants what the component asks for, so that its author learns what `describe` lacks.
+fn grants(Authority { section, wants, .. }: &Authority<'_>, mode: &Mode) -> Vec<DnsGrant> {
+    let Mode::Case(case) = mode else { return section.dns.clone() };
+    let wanted = wants.iter().filter(|want| want.kind == "dns");
+    let wanted = wanted.filter_map(|want| DnsGrant::wanted(&want.value, &section.config).ok());
+    wanted.chain(case.dns_grants.iter().cloned()).collect()
+}
+
+impl Dns {
+    /// Counts, records and answers a call.
+    async fn answer(&mut self, traced: TracedDns, call: Result<Call, EgressError>) -> Answer {
+        self.egress.mode().record_attempt();
+        if self.calls.len() >= self.limits.requests as usize {
+            return Err(Kind::Limit.because(format!("more than {} DNS calls in one run", self.limits.requests)).into());
+        }
+        self.calls.push(traced);
+        let answer = self.check_and_send(call).await;
+        let traced = self.calls.last_mut().expect("it was just added");
+        traced.end(answer.clone());
+        if let Mode::Case(_) = self.egress.mode() {
+            let changes = Some(traced.changes.join("; ")).filter(|changes| !changes.is_empty());
+            tracing::info!(target: "picored::guest", changes, "{} -> {}", traced.request, traced.outcome());
+        }
+        answer
+    }
+
+    async fn check_and_send(&mut self, call: Result<Call, EgressError>) -> Answer {
+        let Call { needs, operation } = call?;
+        let grant = check_dns(&self.grants, &needs).inspect_err(|it| self.egress.record_denial(&it.reason))?.clone();
+        if let Mode::Case(case) = self.egress.mode() {
+            let ((delay, answer), total) = (transcript::reply(case, &mut self.calls), self.limits.total);
+            self.egress.clock().advance_to(self.egress.clock().simulated() + delay.min(total)).await;
+            if delay > total {
+                return Err(Kind::Timeout.because(format!("{} did not answer within {total:?}", grant.server)).into());
+            }
+            return answer;
+        }
+        if self.egress.mode().stubs(matches!(operation, Operation::Update(_))) {
+            return Ok(Vec::new());
+        }
+        self.calls.last_mut().expect("the call was recorded first").was_sent = true;
+        // Host calls are polled on the guest's small stack, which has no room for a DNS parser. Dropping the set cancels
+        // the task.
+        let (egress, limits, mut task) = (self.egress.clone(), self.limits.clone(), JoinSet::new());
+        task.spawn(async move { client::send(&egress, &limits, &grant, &operation).await });
+        match task.join_next().await {
+            Some(Ok(answer)) => answer,
+            _ => Err(Kind::Protocol.because("a fault in the host").into()),
+        }
+    }
+}
+
+impl update::Host for Dns {
+    async fn query(&mut self, zone: update::Zone, name: String) -> wasmtime::Result<Result<Vec<update::Entry>, Error>> {
+        let answer = self.answer(TracedDns::query(&zone, &name), Call::query(&zone, &name)).await;
+        let entry = |DnsRecord { ttl, kind, value }| update::Entry { kind, ttl, value };
+        Ok(answer.map(|records| records.into_iter().map(entry).collect()))
+    }
+
+    async fn update(
+        &mut self,
+        zone: update::Zone,
+        changes: Vec<update::Change>,
+    ) -> wasmtime::Result<Result<(), Error>> {
+        Ok(self.answer(TracedDns::update(&zone, &changes), Call::update(&zone, &changes)).await.map(drop))
+    }
+}
