@@ -12,6 +12,7 @@ mod exec_check;
 mod handler;
 mod managed;
 mod operator;
+mod record;
 mod registry;
 mod remedy;
 mod secret;
