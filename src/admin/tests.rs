@@ -156,7 +156,15 @@ fn commands_encode_to_their_documented_targets_and_parse_back() {
     check(Reload { dry_run: true }, "/v1/reload?dry-run");
     check(Leave { now: false }, "/v1/leave");
     check(Leave { now: true }, "/v1/leave?now");
-    check(Maintenance { app: Some(app()), on: true, limit }, "/v1/maintenance?on&app=www&for=90");
+    check(
+        Maintenance { server: None, app: Some(app()), on: true, limit, note: None },
+        "/v1/maintenance?on&app=www&for=90",
+    );
+    let (server, note) = ("web2".parse().ok(), "a&off #1".parse().ok());
+    check(
+        Maintenance { server, app: None, on: true, limit: None, note },
+        "/v1/maintenance?on&server=web2&note=a%26off+%231",
+    );
     check(Hold { name: "www".parse().unwrap(), limit }, "/v1/hold/www?for=90");
     check(Release { name: "www".parse().unwrap() }, "/v1/release/www");
     check(Forget { member: "web2".parse().unwrap() }, "/v1/members/web2/forget");

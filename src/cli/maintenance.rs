@@ -1,4 +1,4 @@
-//! `picored maintenance`: takes this node's applications out of DNS for a while, and puts them back.
+//! `picored maintenance`: takes a node's applications out of DNS for a while, and puts them back.
 
 use std::io::Write;
 use std::path::Path;
@@ -6,24 +6,28 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use picored_core::config::{Drain, Spoken, parse_duration};
-use picored_core::types::name::AppName;
+use picored_core::types::maintenance::Note;
+use picored_core::types::name::{AppName, NodeName};
 
 use super::client::Daemon;
 use crate::admin::client::{self, ClientError};
 use crate::admin::{Maintained, Maintenance};
+use crate::telemetry::log::printable;
 
-/// Take this server's applications out of DNS for maintenance, or put them back
+/// Take a server's applications out of DNS for maintenance, or put them back
 ///
 /// It takes effect at once, whatever the checks say, and lasts over a restart. An application that is healthy on no other
-/// server stays in DNS.
+/// server stays in DNS. With --server the order goes to another server, which must be running; it can be ended from any
+/// server.
 ///
-/// With --wait the command ends when no visitor is sent here any more. It waits at most 30 s until the addresses are out
+/// With --wait the command ends when no visitor is sent there any more. It waits at most 30 s until the addresses are out
 /// of DNS, and then until resolvers have forgotten them. That takes the TTL of the DNS record, or 60 s if no
 /// handler has reported one. To wait for another time, write --wait=10m.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  picored maintenance on www --for 1h\n  picored maintenance on --wait && systemctl restart \
-                        nginx\n  picored maintenance on --wait=10m\n  picored maintenance off"
+                        nginx\n  picored maintenance on --wait=10m\n  picored maintenance on --server web2 --for 2h \
+                        --note 'new disk'\n  picored maintenance off"
 )]
 pub(super) struct Args {
     #[command(flatten)]
@@ -31,12 +35,18 @@ pub(super) struct Args {
     /// `on` to start maintenance, `off` to end it
     #[arg(value_enum)]
     switch: Switch,
-    /// The application [default: all applications of this server]
+    /// The application [default: all applications of the server]
     app: Option<AppName>,
+    /// The server [default: this one]
+    #[arg(long, value_name = "NAME")]
+    server: Option<NodeName>,
+    /// One line that `picored status` and the status page show while it lasts
+    #[arg(long, value_name = "TEXT")]
+    note: Option<Note>,
     /// How long it lasts, such as 30m or 1h30m [default: until `off`]
     #[arg(long = "for", value_name = "TIME", value_parser = duration)]
     limit: Option<Duration>,
-    /// Wait until no visitor is sent here any more; TIME replaces the TTL of the DNS record
+    /// Wait until no visitor is sent there any more; TIME replaces the TTL of the DNS record
     #[arg(long, value_name = "TIME", value_parser = duration)]
     #[arg(num_args = 0..=1, require_equals = true)]
     wait: Option<Option<Duration>>,
@@ -64,12 +74,17 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     if args.switch == Switch::Off && args.wait.is_some() {
         anyhow::bail!("--wait goes with `on` only: leave it out");
     }
-    let on = args.switch == Switch::On;
-    let answer = args.daemon.send(&Maintenance { app: args.app.clone(), on, limit: args.limit })?;
+    if args.switch == Switch::Off && args.note.is_some() {
+        anyhow::bail!("--note goes with `on` only: leave it out");
+    }
+    let (on, server) = (args.switch == Switch::On, args.server.as_ref());
+    let order =
+        Maintenance { server: server.cloned(), app: args.app.clone(), on, limit: args.limit, note: args.note.clone() };
+    let answer = args.daemon.send(&order)?;
     if let Some(wait) = args.wait {
         let apps: Vec<_> = answer.iter().filter(|it| !it.kept).map(|it| it.app.as_str()).collect();
         if !apps.is_empty() {
-            args.daemon.ask(async |socket| wait_until_gone(&socket, &apps, wait).await)??;
+            args.daemon.ask(async |socket| wait_until_gone(&socket, server, &apps, wait).await)??;
         }
     }
     if args.daemon.json {
@@ -77,29 +92,35 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
     let mut text = String::new();
-    for Maintained { app, until, kept } in &answer {
-        let until =
-            until.as_ref().map_or_else(|| "until `picored maintenance off`".to_owned(), |time| format!("until {time}"));
+    let [place, flag] =
+        [" on", " --server"].map(|word| server.map(|name| format!("{word} {name}")).unwrap_or_default());
+    for Maintained { app, until, note, kept } in &answer {
+        let until = until
+            .as_ref()
+            .map_or_else(|| format!("until `picored maintenance off{flag}`"), |time| format!("until {time}"));
         let kept = if *kept { "; it is healthy on no other server, so its addresses stay in DNS" } else { "" };
-        text += &format!("{app} is in maintenance {until}{kept}\n");
+        let note = note.as_ref().map(|note| format!(" ({})", printable(note))).unwrap_or_default();
+        text += &format!("{app}{place} is in maintenance {until}{note}{kept}\n");
     }
     if answer.is_empty() {
-        text += "nothing is in maintenance\n";
+        text += &format!("nothing is in maintenance{place}\n");
     }
     super::print(&text)?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// Waits until `apps` are out of DNS here, and then for `wait` or as long as resolvers may remember the records.
+/// Waits until `apps` of `server` are out of DNS, and then for `wait` or as long as resolvers may remember the records.
 async fn wait_until_gone(
     socket: &Path,
+    server: Option<&NodeName>,
     apps: &[&str],
     wait: Option<Duration>,
 ) -> Result<anyhow::Result<()>, ClientError> {
     let deadline = Instant::now() + MAX_RECEIPT_WAIT;
     let ttl = loop {
         let status = client::status(socket).await?.status;
-        let Some(app) = status.may_be_published_here(|app| apps.contains(&app)) else {
+        let server = server.map_or(status.node.as_str(), NodeName::as_str);
+        let Some(app) = status.may_be_published_on(server, |app| apps.contains(&app)) else {
             break status.dns.iter().filter(|dns| apps.contains(&dns.app.as_str())).filter_map(|dns| dns.ttl).max();
         };
         if Instant::now() >= deadline {
@@ -110,7 +131,8 @@ async fn wait_until_gone(
     };
     let wait = wait.or(ttl.map(Duration::from_secs)).unwrap_or(Drain::DEFAULT_TTL);
     // The wait goes on if nobody reads this.
-    let _ = writeln!(std::io::stderr(), "waiting {} until resolvers have forgotten this server", Spoken(wait));
+    let server = server.map_or("this server", NodeName::as_str);
+    let _ = writeln!(std::io::stderr(), "waiting {} until resolvers have forgotten {server}", Spoken(wait));
     tokio::time::sleep(wait).await;
     Ok(Ok(()))
 }

@@ -130,7 +130,9 @@ impl Why {
             (Some(app), Some(member)) => has_app(app) && has_member(member),
             (Some(app), None) => has_app(app),
             (None, Some(member)) => has_member(member),
-            (None, None) => matches!(event.kind.as_str(), "joined" | "cut-off" | "reunited" | "rejoined" | "renewed"),
+            (None, None) => {
+                matches!(event.kind.as_str(), "joined" | "cut-off" | "reunited" | "rejoined" | "renewed" | "address")
+            }
         };
         // A look at the record that found all in order says nothing, and there are many.
         let is_telling = |it: &Happening| {

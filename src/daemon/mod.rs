@@ -22,8 +22,8 @@ use crate::checks::Prober;
 use crate::daemon::driver::{Audit, Clock, Driver, Parts, wall};
 use crate::handler::{Host, HostConfig, Limits, MAX_COMPONENT_BYTES, Managed, Secrets};
 use crate::net::gossip::{BindError, Socket, Streams, bind_both};
-use crate::net::http;
 use crate::net::tls::Tls;
+use crate::net::{http, interfaces};
 use crate::storage::state_dir::{self, SignedFiles, StateDir};
 use crate::sys::children;
 use crate::sys::signals::Signals;
@@ -132,7 +132,14 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
     })?;
     let (socket, streams) = (Socket::new(udp).await?, Streams::new(tcp)?);
     let local = socket.local_address()?;
-    let advertise = node.advertise.unwrap_or(local);
+    let remembered = state.remembered();
+    let advertise = match &node.advertise_from {
+        Some(source) => {
+            let last = remembered.iter().find(|(name, _)| *name == node.name);
+            interfaces::first_advertised(source, last.map(|(_, address)| address.ip()))?
+        }
+        None => node.advertise.unwrap_or(local),
+    };
     let metrics_listener = match metrics_address {
         Some(address) => Some(http::listen("metrics.listen", *address).await?),
         None => None,
@@ -155,8 +162,9 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         keys,
         boot,
         advertise,
+        advertise_from: node.advertise_from.clone().map(|(source, _)| source),
         seeds: cluster.seeds.clone(),
-        remembered: state.remembered(),
+        remembered,
         claimed: state.claimed(),
         receipts: state.receipts(),
         notified: state.notified(),
@@ -167,7 +175,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         governor: *governor,
         tags: node.tags.clone(),
         apps: apps.clone(),
-        maintained: maintenance.ends,
+        maintained: state.with_notes(maintenance.ends),
         maintained_by_clock: maintenance.by_clock,
         held: holds.ends,
         held_by_clock: holds.by_clock,

@@ -4,4 +4,5 @@ pub(crate) mod accept;
 pub(crate) mod dial;
 pub mod gossip;
 pub(crate) mod http;
+pub(crate) mod interfaces;
 pub mod tls;

@@ -75,6 +75,7 @@ impl Template {
         let app = App {
             name: name("www"),
             publish: vec![published(0, 0)],
+            publish_from: Vec::new(),
             check: Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: 80 }),
             interval: Duration::from_secs(5),
             timeout: Duration::from_secs(2),

@@ -182,6 +182,7 @@ pub(crate) fn log(notice: &Notice) {
             let text = "most servers stopped answering at once, so this server may be cut off";
             tracing::warn!(target: "picored::node", lost, left, text, "cut-off");
         }
+        Notice::Address(change) => tracing::info!(target: "picored::node", text = %change, "address"),
         Notice::Reunited { members } => tracing::info!(target: "picored::node", members, "reunited"),
         Notice::Rejoined { generation } => {
             let text = "the others had declared this server dead; it has joined again";

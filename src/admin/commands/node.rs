@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use picored_core::config::diff::Plan;
+use picored_core::types::maintenance::Note;
 use picored_core::types::name::{AppName, HoldName, NodeName};
 use picored_core::types::time::Wall;
 use serde::{Deserialize, Serialize};
@@ -86,15 +87,19 @@ pub struct Leaving {
     pub kept: Vec<String>,
 }
 
-/// Starts or ends maintenance of this node's applications.
+/// Starts or ends maintenance of a node's applications.
 #[derive(Debug)]
 pub struct Maintenance {
+    /// The node; `None` means this one.
+    pub server: Option<NodeName>,
     /// The application; `None` means all.
     pub app: Option<AppName>,
     /// Whether maintenance starts.
     pub on: bool,
     /// The time after which maintenance ends automatically.
     pub limit: Option<Duration>,
+    /// Why it starts.
+    pub note: Option<Note>,
 }
 
 impl Command for Maintenance {
@@ -106,21 +111,27 @@ impl Command for Maintenance {
         query.append_key_only(if self.on { "on" } else { "off" });
         encode_optional(query, "app", self.app.as_ref());
         encode_limit(query, self.limit);
+        encode_optional(query, "server", self.server.as_ref());
+        encode_optional(query, "note", self.note.as_ref());
         Vec::new()
     }
 
     fn parse(_: &[String], query: &str) -> Result<Self, Refusal> {
-        let (mut app, mut on, mut limit) = (None, None, None);
+        let (mut server, mut app, mut on, mut limit, mut note) = (None, None, None, None, None);
         for (key, value) in form_urlencoded::parse(query.as_bytes()) {
             match &*key {
                 "on" => on = Some(true),
                 "off" => on = Some(false),
+                "server" => server = Some(parse_value(&key, &value)?),
+                "note" => note = Some(parse_value(&key, &value)?),
                 "app" => app = Some(parse_value(&key, &value)?),
                 "for" => limit = Some(parse_limit(&value)?),
-                _ => return Err(Refusal::bad_request("valid parameters: `on` or `off`, `app`, `for`")),
+                _ => {
+                    return Err(Refusal::bad_request("valid parameters: `on` or `off`, `app`, `for`, `server`, `note`"));
+                }
             }
         }
-        Ok(Self { app, on: on.ok_or_else(|| Refusal::bad_request("add `on` or `off`"))?, limit })
+        Ok(Self { server, note, app, on: on.ok_or_else(|| Refusal::bad_request("add `on` or `off`"))?, limit })
     }
 }
 
@@ -131,6 +142,9 @@ pub struct Maintained {
     pub app: String,
     /// When maintenance ends automatically: RFC 3339, UTC.
     pub until: Option<String>,
+    /// The operator's note.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
     /// Whether the application stays in DNS because it is healthy on no other server.
     pub kept: bool,
 }

@@ -49,6 +49,7 @@ pub(super) fn app(check: Check, timeout: Duration) -> App {
     App {
         name: AppName::new("www").unwrap(),
         publish: vec![],
+        publish_from: Vec::new(),
         check,
         interval: Duration::from_secs(5),
         timeout,

@@ -7,10 +7,13 @@ use anyhow::{bail, ensure};
 use picored_core::config::{App, Check, Config, ConfigFile, Seed};
 
 use super::Args;
+use crate::net::interfaces;
 
 /// The address at which other servers reach the server with `config`.
 pub(super) fn gossip_address(config: &Config) -> SocketAddr {
-    config.node.advertise.unwrap_or(config.node.bind)
+    let current =
+        config.node.advertise_from.as_ref().and_then(|source| interfaces::first_advertised(source, None).ok());
+    current.or(config.node.advertise).unwrap_or(config.node.bind)
 }
 
 /// Whether a drop-in has a value that two servers cannot share.
@@ -85,12 +88,15 @@ pub(super) fn text(args: &Args, here: &Config, shared: &[ConfigFile]) -> anyhow:
 
 /// The addresses that the new server publishes for `app`. Its gossip address may be private, so that is the default only
 /// if this server publishes its own.
-fn publish(args: &Args, app: &App, own: IpAddr) -> anyhow::Result<Vec<IpAddr>> {
+fn publish(args: &Args, app: &App, own: IpAddr) -> anyhow::Result<Vec<String>> {
     let given =
         |name| args.publish.iter().filter(|(app, _)| app.as_ref() == name).map(|(_, ip)| *ip).collect::<Vec<_>>();
     match [given(Some(&app.name)), given(None)].into_iter().find(|addresses| !addresses.is_empty()) {
-        Some(addresses) => Ok(addresses),
-        None if app.publish == [own] => Ok(vec![args.address]),
+        Some(addresses) => Ok(addresses.iter().map(ToString::to_string).collect()),
+        None if app.publish.is_empty() => Ok(app.publish_from.iter().map(ToString::to_string).collect()),
+        None if app.publish == [own] => {
+            Ok([args.address.to_string()].into_iter().chain(app.publish_from.iter().map(ToString::to_string)).collect())
+        }
         None => bail!(
             "this server publishes {} for {1}: name the new server's addresses with --publish {1}=ADDRESS",
             list(&app.publish),

@@ -1,5 +1,6 @@
 //! What the view says about an application on one member: whether it should be published, and its endpoints.
 
+use crate::types::address::Family;
 use crate::types::snapshot::Endpoint;
 
 /// An application's standing on a member. The reasons to remove it are sorted, the most certain first.
@@ -47,6 +48,8 @@ pub struct AppHealth {
     pub is_held: bool,
     /// Whether its member still answers most of the voters, although the leader does not hear it.
     pub is_unconfirmed: bool,
+    /// The address family over which most of its observers do not reach it, while they do over the other.
+    pub unreached_family: Option<Family>,
     /// Its endpoints while it is up.
     pub endpoints: Vec<Endpoint>,
 }

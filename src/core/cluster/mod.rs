@@ -2,5 +2,6 @@
 
 pub mod app_health;
 pub mod dirty;
+pub mod dynamic_addresses;
 pub(crate) mod known;
 pub mod view;

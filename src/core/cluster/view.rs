@@ -10,6 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::dirty::Dirty;
 use crate::protocol::node_state::{AppState, HandlerTag, NodeState, ShortDigest, Version};
+use crate::types::address::Family;
 use crate::types::event::{Event, EventKind};
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::{Endpoint, MemberState};
@@ -96,6 +97,8 @@ pub struct View {
     seen: BTreeSet<NodeName>,
     claimed: BTreeMap<AppName, BTreeSet<(IpAddr, NodeName)>>,
     has_new_claims: bool,
+    /// The applications that most of their observers reach over one address family only, with the other family.
+    pub(crate) unreached_families: BTreeMap<AppName, BTreeMap<NodeName, Family>>,
 }
 
 impl View {
@@ -140,7 +143,9 @@ impl View {
         let is_any_held = self.members.values().any(|member| !member.holding.is_empty());
         let is_held = |name: &str| is_any_held && self.holders(name).next().is_some();
         let is_app_held = is_held(app.as_str());
+        let unreached_families = self.unreached_families.get(app);
         let claims = having.map(|(name, member, app)| {
+            let unreached_family = unreached_families.and_then(|families| families.get(name)).copied();
             let is_held = is_app_held || is_held(name.as_str());
             let standing = match (member.state, app.up, app.state) {
                 (_, true, _) => AppCondition::Up,
@@ -152,7 +157,16 @@ impl View {
             };
             let (member, port) = (name, app.port);
             let endpoints = app.publish.iter().map(|&address| Endpoint { member: member.clone(), address, port });
-            (name.clone(), AppHealth { standing, is_held, is_unconfirmed: false, endpoints: endpoints.collect() })
+            (
+                name.clone(),
+                AppHealth {
+                    standing,
+                    is_held,
+                    is_unconfirmed: false,
+                    unreached_family,
+                    endpoints: endpoints.collect(),
+                },
+            )
         });
         claims.collect()
     }

@@ -236,11 +236,11 @@ fn differing<const N: usize>(keys: [(&str, bool); N]) -> Vec<String> {
 
 /// The changed keys of `[node]` that need a restart: all but the tags, because peers, sockets and state depend on them.
 fn node_keys(old: &Node, new: &Node) -> Vec<String> {
-    let Node { name, bind, advertise, state_dir, admin_socket, drain, drain_on_term, tags: _ } = old;
+    let Node { name, bind, advertise, advertise_from, state_dir, admin_socket, drain, drain_on_term, tags: _ } = old;
     differing([
         ("node.name", *name != new.name),
         ("node.bind", *bind != new.bind),
-        ("node.advertise", *advertise != new.advertise),
+        ("node.advertise", *advertise != new.advertise || *advertise_from != new.advertise_from),
         ("node.state_dir", *state_dir != new.state_dir),
         ("node.admin_socket", *admin_socket != new.admin_socket),
         ("node.drain_timeout", drain.timeout != new.drain.timeout),
@@ -290,14 +290,27 @@ fn operator_keys(old: &Operator, new: &Operator, has_other_registries: bool) -> 
 }
 
 fn app_keys(old: &App, new: &App) -> Vec<String> {
-    let App { name: _, publish, check, interval, timeout, retry_interval, rise, fall, observe, port, tags } = old;
+    let App {
+        name: _,
+        publish,
+        publish_from,
+        check,
+        interval,
+        timeout,
+        retry_interval,
+        rise,
+        fall,
+        observe,
+        port,
+        tags,
+    } = old;
     differing([
         ("check", *check != new.check),
         ("fall", *fall != new.fall),
         ("interval", *interval != new.interval),
         ("observe", *observe != new.observe),
         ("port", *port != new.port),
-        ("publish", *publish != new.publish),
+        ("publish", *publish != new.publish || *publish_from != new.publish_from),
         ("retry_interval", *retry_interval != new.retry_interval),
         ("rise", *rise != new.rise),
         ("tags", *tags != new.tags),

@@ -4,6 +4,7 @@
 //! `files` merges the main file with its drop-ins, and `raw` gives the shape of the result, with the place of each value.
 //! `validate` turns it into these types, or into errors that name line, column and remedy. All defaults are in `validate`.
 
+mod address_source;
 mod advice;
 pub mod case;
 pub mod diff;
@@ -32,6 +33,7 @@ use crate::types::name::{
 use crate::types::tag::Tags;
 
 pub use self::validate::{CASE_SECTIONS, DEFAULT_ADMIN_SOCKET, MAX_FLAP_HOLD, SECTIONS, Spoken, parse_duration};
+pub use address_source::{AddressSource, Reach};
 pub use error::{ConfigError, ConfigErrors};
 pub use files::ConfigFile;
 pub use managed::{Action, Command, Content, MAX_ACTIONS, MAX_FILES, ManagedFile};
@@ -112,6 +114,12 @@ impl Config {
         findings.finish_files(files, config)
     }
 
+    /// The interfaces and `auto` in the config, each with its key: `advertise` or `publish`.
+    pub fn address_sources(&self) -> impl Iterator<Item = (&'static str, &AddressSource)> {
+        let published = self.apps.iter().flat_map(|app| &app.publish_from).map(|source| ("publish", source));
+        self.node.advertise_from.iter().map(|(source, _)| ("advertise", source)).chain(published)
+    }
+
     /// The rules for components from the registry of `reference`: those of the section with the longest prefix. If that
     /// section requires no signature, but a wider one does, a signature is still required.
     pub fn registry(&self, reference: &Reference) -> Registry {
@@ -140,6 +148,8 @@ pub struct Node {
     pub bind: SocketAddr,
     /// The address to which other nodes connect, if it is not the bound one.
     pub advertise: Option<SocketAddr>,
+    /// The source of that address and its port, if `advertise` names an interface or `auto`.
+    pub advertise_from: Option<(AddressSource, u16)>,
     /// The directory for the generation, the handler cache and the node key. Private to the daemon (0700).
     pub state_dir: PathBuf,
     /// The admin socket's path.
@@ -264,6 +274,8 @@ pub struct App {
     pub name: AppName,
     /// The addresses that handlers publish while it is up.
     pub publish: Vec<IpAddr>,
+    /// The interfaces and `auto` in `publish`, whose addresses are published too.
+    pub publish_from: Vec<AddressSource>,
     /// How it is checked.
     pub check: Check,
     /// The time between the starts of two checks, with a tenth of jitter. Not for [`Check::Ttl`].

@@ -23,7 +23,8 @@ impl Local {
         known.membership.record_states();
         let own = known.membership.identity().clone();
         let own_state = if known.is_leaving { MemberState::Left } else { MemberState::Alive };
-        let mut observed = Self::observed_down(known);
+        let (mut observed, unreached_families) = Self::observed_down(known);
+        known.view.unreached_families = unreached_families;
         let was_observed =
             known.view.members().values().flat_map(|it| it.apps.values()).any(|app| app.observed.is_some());
         let dirty = if observed.is_empty() && !was_observed { dirty } else { &Dirty::All };

@@ -61,11 +61,11 @@ impl Local {
         let moved = |until: Wall| until.after(ahead).before(behind);
         let ends = known.settings.maintained.iter_mut().filter(|(app, _)| !maintained.contains(*app));
         let has_maintained =
-            ends.filter_map(|(_, until)| until.as_mut()).map(|until| *until = moved(*until)).count() > 0;
+            ends.filter_map(|(_, term)| term.until.as_mut()).map(|until| *until = moved(*until)).count() > 0;
         let ends = known.settings.held.iter_mut().filter(|(name, _)| !held.contains(*name));
         let has_held = ends.filter_map(|(_, until)| until.as_mut()).map(|until| *until = moved(*until)).count() > 0;
         if has_maintained {
-            self.persist_maintenance(known);
+            self.maintenance_changed(known);
         }
         if has_held {
             self.out.output(Output::Hold(Self::held(known)));

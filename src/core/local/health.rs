@@ -219,6 +219,7 @@ mod tests {
         App {
             name: AppName::new("www").unwrap(),
             publish: vec![],
+            publish_from: Vec::new(),
             check: Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: 80 }),
             interval: Duration::from_secs(5),
             timeout: Duration::from_secs(2),

@@ -9,11 +9,13 @@ use super::Local;
 use crate::cluster::known::Known;
 use crate::node::boundary::Output;
 use crate::node::effect::Effect;
+use crate::protocol::message::MaintenanceOrder;
+use crate::types::maintenance::Term;
 use crate::types::name::AppName;
 use crate::types::time::{Instant, Now, Wall};
 
-/// An application in maintenance, and when that ends by itself.
-pub type Maintained = (AppName, Option<Wall>);
+/// An application in maintenance, with the end and the note of that.
+pub type Maintained = (AppName, Term);
 
 /// This node has no such application.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -34,27 +36,25 @@ impl Local {
         &mut self,
         known: &mut Known,
         now: Now,
-        app: Option<&AppName>,
-        on: bool,
-        limit: Option<Duration>,
+        order: &MaintenanceOrder,
     ) -> Result<Vec<Maintained>, NoSuchApp> {
         let own: Vec<AppName> = known.settings.apps.iter().map(|app| app.name.clone()).collect();
-        let apps = match app {
+        let apps = match &order.app {
             None => own,
             Some(app) if own.contains(app) => vec![app.clone()],
             Some(app) => return Err(Self::no_such_app(known, app)),
         };
         self.follow_clock(known, now);
-        let until = limit.map(|limit| now.wall.after(limit));
+        let term = Term { until: order.limit.map(|limit| now.wall.after(limit)), note: order.note.clone() };
         for app in apps {
             self.clock.counts_maintenance(&app);
-            match on {
-                true => drop(known.settings.maintained.insert(app, until)),
+            match order.on {
+                true => drop(known.settings.maintained.insert(app, term.clone())),
                 false => drop(known.settings.maintained.remove(&app)),
             }
         }
         self.maintenance_changed(known);
-        Ok(known.settings.maintained.iter().map(|(app, until)| (app.clone(), *until)).collect())
+        Ok(known.settings.maintained.clone().into_iter().collect())
     }
 
     pub(super) fn no_such_app(known: &Known, app: &AppName) -> NoSuchApp {
@@ -65,7 +65,7 @@ impl Local {
     /// When the next maintenance ends by itself, or earlier: the clock may be set until then, so it is checked again
     /// within a minute.
     pub(super) fn maintenance_ends(known: &Known) -> Option<Instant> {
-        Self::in_at_most_a_minute(known, known.settings.maintained.values())
+        Self::in_at_most_a_minute(known, known.settings.maintained.values().map(|term| &term.until))
     }
 
     pub(super) fn in_at_most_a_minute<'a>(
@@ -78,13 +78,13 @@ impl Local {
 
     pub(super) fn maintenance_due(&mut self, known: &mut Known, now: Now) {
         let before = known.settings.maintained.len();
-        known.settings.maintained.retain(|_, until| until.is_none_or(|until| until > now.wall));
+        known.settings.maintained.retain(|_, term| term.until.is_none_or(|until| until > now.wall));
         if known.settings.maintained.len() != before {
             self.maintenance_changed(known);
         }
     }
 
-    fn maintenance_changed(&mut self, known: &Known) {
+    pub(super) fn maintenance_changed(&mut self, known: &Known) {
         self.persist_maintenance(known);
         self.out.push(Effect::Announce);
     }
@@ -100,8 +100,8 @@ impl Local {
         }
     }
 
-    pub(super) fn persist_maintenance(&mut self, known: &Known) {
-        let maintained = known.settings.maintained.iter().map(|(app, until)| (app.clone(), *until)).collect();
+    fn persist_maintenance(&mut self, known: &Known) {
+        let maintained = known.settings.maintained.clone().into_iter().collect();
         self.out.output(Output::Maintain(maintained));
     }
 }

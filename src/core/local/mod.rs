@@ -13,6 +13,8 @@ mod observe;
 mod own_state;
 mod owned_addresses;
 mod remote_handlers;
+mod remote_maintenance;
+mod sight;
 mod witness;
 
 use rand::rngs::StdRng;
@@ -28,6 +30,7 @@ pub use self::forget::ForgetError;
 pub use self::hold::{Held, HoldError};
 pub use self::maintenance::{Maintained, Maintenance, NoSuchApp};
 pub(crate) use self::own_state::state_fits;
+pub use self::remote_maintenance::RemoteMaintenanceError;
 
 /// The checks of this node, and its way out of the cluster.
 #[derive(Debug)]
@@ -36,6 +39,7 @@ pub(crate) struct Local {
     health: Vec<Health>,
     checks_started: u64,
     observe: observe::State,
+    orders: remote_maintenance::State,
     witness: Option<witness::Witness>,
     /// When the claims were last written to the disk.
     claims_kept: Option<Instant>,
@@ -55,6 +59,7 @@ impl Local {
             health: settings.apps.iter().map(|app| Health::new(now.at, &app.check)).collect(),
             checks_started: 0,
             observe: observe::State::default(),
+            orders: remote_maintenance::State::default(),
             witness: settings.witness.clone().map(|check| witness::Witness::new(now.at, check)),
             claims_kept: None,
             clock: clock::State::new(now, settings),
@@ -87,6 +92,6 @@ impl Local {
         let checks = [health, witness, self.observe.poll_timeout()];
         // A leaving node checks nothing.
         let checks = checks.into_iter().filter(|_| !known.is_leaving);
-        orders.into_iter().chain(checks).flatten().min()
+        orders.into_iter().chain(checks).chain([self.orders.poll_timeout()]).flatten().min()
     }
 }

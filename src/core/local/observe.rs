@@ -7,22 +7,25 @@
 //! application counts as down there. Similar majorities are used by Route 53 (18% of its checkers) and Cloudflare (most
 //! of its regions).
 //!
+//! They judge IPv4 and IPv6 separately (`sight`), and the same majority can report one family alone.
+//!
 //! Observers never overrule an owner that calls its application down. An observer that never reached the application
 //! says nothing, as the fault may be its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Local;
+use super::sight::{Sight, recalled_verdict};
 use crate::cluster::dirty::Dirty;
 use crate::cluster::known::Known;
-use crate::cluster::view::Member;
 use crate::config::{App, Check};
 use crate::dispatcher::rendezvous;
 use crate::local::health::Health;
 use crate::node::boundary::{Notice, Output};
 use crate::node::effect::Effect;
-use crate::protocol::node_state::{AppState, MAX_SEES_DOWN, NodeState, ShortDigest, Version};
+use crate::protocol::node_state::{MAX_SEES_DOWN, NodeState, ShortDigest, Version};
 use crate::protocol::restart::Checked;
+use crate::types::address::Family;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
 
@@ -32,14 +35,14 @@ const ENOUGH: usize = 2;
 /// The members that observe an application, and how many observers each of them wants.
 type Observers = BTreeMap<NodeName, u8>;
 
-/// One application of another member, as this node sees it from outside.
-#[derive(Debug)]
-struct Sight {
-    /// The request, and the addresses to try.
-    app: App,
-    health: Health,
-    /// Whether the application was reached once.
-    was_up: bool,
+/// The applications of each member that their observers report down, each with the newest report.
+type Unreached = BTreeMap<NodeName, BTreeMap<AppName, Version>>;
+/// The members of each application that their observers reach over one family only, with the other family.
+type UnreachedFamilies = BTreeMap<AppName, BTreeMap<NodeName, Family>>;
+
+/// How a node state names an application on a member, or one family of it.
+fn tag(app: &AppName, member: &NodeName, family: Option<Family>) -> ShortDigest {
+    family.map_or_else(|| ShortDigest::of_sight(app, member), |family| ShortDigest::of_family(app, member, family))
 }
 
 #[derive(Debug, Default)]
@@ -48,12 +51,12 @@ pub(crate) struct State {
     /// The observers from which this node's share was chosen.
     chosen_from: BTreeMap<AppName, Observers>,
     /// The results from before a restart. Each stands until this node has joined, and knows the member again.
-    pub(super) recalled: BTreeMap<(AppName, NodeName), Checked>,
+    pub(super) recalled: BTreeMap<(AppName, NodeName), Vec<Checked>>,
 }
 
 impl State {
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.sights.values().filter_map(|sight| sight.health.poll_timeout()).min()
+        self.sights.values().flat_map(|sight| &sight.probes).filter_map(|probe| probe.health.poll_timeout()).min()
     }
 }
 
@@ -104,55 +107,45 @@ impl Local {
     /// Observes these applications from now on.
     fn set_observed_apps(&mut self, known: &Known, now: Instant, apps: BTreeMap<(AppName, NodeName), App>) {
         let mut before = std::mem::take(&mut self.observe.sights);
-        let sights = apps.into_iter().map(|(key, app)| {
-            // At a new address nothing is known yet.
-            let sight = before.extract_if(.., |it, sight| *it == key && sight.app == app).next();
-            let sight = sight.map(|(_, sight)| sight).unwrap_or_else(|| {
-                if let Some(health) = self.observe.recalled.get(&key).and_then(|it| Health::resumed(now, &app, it)) {
-                    return Sight { app, health, was_up: true };
-                }
-                let health = Health::new(now, &app.check);
-                // If another observer has reached it once, an observer that takes its place, or has just started, need
-                // not do so itself.
-                let tag = ShortDigest::of_sight(&key.0, &key.1);
-                let says_so = |it: &Member| it.state.is_active() && it.sees_down.contains(&tag);
-                Sight { app, health, was_up: known.view.members().values().any(says_so) }
-            });
-            (key, sight)
-        });
-        self.observe.sights = sights.collect();
+        let mut ended = Vec::new();
+        for (key, app) in apps {
+            let reported = |family| {
+                let tag = tag(&key.0, &key.1, family);
+                known.view.members().values().any(|it| it.state.is_active() && it.sees_down.contains(&tag))
+            };
+            let recalled = self.observe.recalled.get(&key).map(Vec::as_slice).unwrap_or_default();
+            let mut sight = before.remove(&key).unwrap_or_default();
+            ended.extend(sight.aim(now, &app, recalled, reported));
+            self.observe.sights.insert(key, sight);
+        }
+        ended.extend(before.into_values().flat_map(|sight| sight.probes));
         if known.is_joined() {
             let is_awaited =
                 |member: &NodeName| known.view.members().get(member).is_none_or(|it| it.handlers.is_none());
             self.observe.recalled.retain(|(_, member), _| is_awaited(member));
         }
-        let unwanted = before.values().filter_map(|sight| sight.health.running());
+        let unwanted = ended.iter().filter_map(|probe| probe.health.running());
         self.out.outputs(unwanted.map(|number| Output::EndCheck { number }));
         self.publish_observations(known);
     }
 
     pub(super) fn start_observing(&mut self, now: Instant) {
-        for sight in self.observe.sights.values_mut() {
+        for probe in self.observe.sights.values_mut().flat_map(|sight| &mut sight.probes) {
             let number = self.checks_started + 1;
-            if sight.health.start_check(now, number) {
+            if probe.health.start_check(now, number) {
                 self.checks_started = number;
-                self.out.output(Output::Observe { number, app: Box::new(sight.app.clone()) });
+                self.out.output(Output::Observe { number, app: Box::new(probe.app.clone()) });
             }
         }
     }
 
     /// Takes the result of a check that may have been an observer's.
     pub(super) fn on_observed(&mut self, known: &Known, now: Instant, number: u64, result: &Result<(), String>) {
-        let mut sights = self.observe.sights.iter_mut();
-        let Some(((app, member), sight)) = sights.find(|(_, it)| it.health.running() == Some(number)) else { return };
-        if !sight.health.finish_check(now, number, &sight.app, result, &mut self.rng) {
-            return;
+        let is_its = |sight: &Sight| sight.probes.iter().any(|probe| probe.health.running() == Some(number));
+        let Some(((app, member), sight)) = self.observe.sights.iter_mut().find(|(_, it)| is_its(it)) else { return };
+        if let Some((state, reason)) = sight.finish_check(now, number, result, &mut self.rng) {
+            self.out.notice(Notice::Observed { app: app.clone(), member: member.clone(), state, reason });
         }
-        let state = sight.health.state();
-        sight.was_up |= state == AppState::Up;
-        let reason = if state == AppState::Down { sight.health.reason().to_owned() } else { String::new() };
-        let notice = Notice::Observed { app: app.clone(), member: member.clone(), state, reason };
-        self.out.notice(notice);
         self.publish_observations(known);
     }
 
@@ -164,36 +157,38 @@ impl Local {
         }
     }
 
-    /// What this node reports as down in its node state. If there is no room for a report, the owner's word counts.
+    /// What this node reports as down in its node state, whole applications first. If there is no room for a report, the
+    /// owner's word counts.
     pub(super) fn sees_down_tags(&self) -> Vec<ShortDigest> {
-        let sights = self.observe.sights.iter();
-        let down = sights.filter(|(_, sight)| sight.was_up && sight.health.state() == AppState::Down);
-        let recalled = self.observe.recalled.iter().filter(|(_, checked)| checked.is_up == Some(false));
-        let down: BTreeSet<_> = down.map(|(key, _)| key).chain(recalled.map(|(key, _)| key)).collect();
-        down.into_iter().map(|(app, member)| ShortDigest::of_sight(app, member)).take(MAX_SEES_DOWN).collect()
+        let mut down = BTreeSet::new();
+        for (key, sight) in &self.observe.sights {
+            down.extend(sight.is_down().then_some((None, key)));
+            down.extend(sight.failed_family().map(|family| (Some(family), key)));
+        }
+        down.extend(self.observe.recalled.iter().filter_map(|(key, it)| Some((recalled_verdict(it)?, key))));
+        down.into_iter().map(|(family, (app, member))| tag(app, member, family)).take(MAX_SEES_DOWN).collect()
     }
 
-    /// The observed applications that this node has reached at least once.
+    /// The failing checks behind this node's reports.
     pub(super) fn observed_health(&self) -> impl Iterator<Item = (&AppName, &NodeName, &Health)> {
-        let reached = self.observe.sights.iter().filter(|(_, sight)| sight.was_up);
-        reached.map(|((app, member), sight)| (app, member, &sight.health))
+        self.observe.sights.iter().filter_map(|((app, member), sight)| Some((app, member, sight.failure()?)))
     }
 
     /// What this node has found as an observer, for its next life.
     pub(crate) fn observed(&self) -> Vec<((AppName, NodeName), Checked)> {
-        let reached = self.observe.sights.iter().filter(|(_, sight)| sight.was_up);
-        reached
-            .map(|(key, sight)| (key.clone(), sight.health.checked(&sight.app)))
-            .chain(self.observe.recalled.clone())
-            .collect()
+        let mut observed = self.observe.recalled.clone();
+        for (key, sight) in &self.observe.sights {
+            observed.entry(key.clone()).or_insert_with(|| sight.checked());
+        }
+        observed.into_iter().flat_map(|(key, results)| results.into_iter().map(move |it| (key.clone(), it))).collect()
     }
 
-    /// The applications that their observers call down, from the current members and node states, each with the newest
-    /// report. There are nearly always none, and then nothing is computed.
-    pub(super) fn observed_down(known: &Known) -> BTreeMap<NodeName, BTreeMap<AppName, Version>> {
-        let mut down: BTreeMap<NodeName, BTreeMap<AppName, Version>> = BTreeMap::new();
+    /// What most observers report, from the current members and node states. There are nearly always no reports, and
+    /// then nothing is computed.
+    pub(super) fn observed_down(known: &Known) -> (Unreached, UnreachedFamilies) {
+        let (mut down, mut families) = (Unreached::new(), UnreachedFamilies::new());
         if known.node_states.iter().all(|record| record.sees_down.is_empty()) {
-            return down;
+            return (down, families);
         }
         let own = known.node_states.get(&known.settings.name).filter(|_| !known.is_leaving);
         let others = known.membership.active().filter(|identity| !known.node_states.has_left(identity));
@@ -206,22 +201,24 @@ impl Local {
             let observers: BTreeMap<&NodeName, &NodeState> =
                 active.iter().filter(|record| observed(record, app)).map(|record| (&record.node, *record)).collect();
             for (member, record) in &observers {
-                let tag = ShortDigest::of_sight(app, member);
-                if !observers.values().any(|it| it.sees_down.contains(&tag)) {
-                    continue;
+                // The newest report, if most of the member's observers agree.
+                let agreed = |family| {
+                    let tag = tag(app, member, family);
+                    observers.values().find(|it| it.sees_down.contains(&tag))?;
+                    let count = record.app(app).map_or(0, |it| it.observers);
+                    let chosen = rendezvous::observers(app, member, observers.keys().copied(), count.into());
+                    let reports = chosen.iter().map(|name| observers[name]).filter(|it| it.sees_down.contains(&tag));
+                    let reports: Vec<Version> = reports.map(NodeState::version).collect();
+                    reports.iter().copied().max().filter(|_| chosen.len() >= ENOUGH && reports.len() * 2 > chosen.len())
+                };
+                if let Some(newest) = agreed(None) {
+                    down.entry((*member).clone()).or_default().insert(app.clone(), newest);
                 }
-                let count = record.apps.iter().find(|it| it.name == *app).map_or(0, |it| it.observers);
-                let chosen = rendezvous::observers(app, member, observers.keys().copied(), count.into());
-                let words = chosen.iter().map(|name| observers[name]).filter(|it| it.sees_down.contains(&tag));
-                let words: Vec<Version> = words.map(NodeState::version).collect();
-                if let Some(newest) = words.iter().max()
-                    && chosen.len() >= ENOUGH
-                    && words.len() * 2 > chosen.len()
-                {
-                    down.entry((*member).clone()).or_default().insert(app.clone(), *newest);
+                if let Some(family) = Family::ALL.into_iter().find(|family| agreed(Some(*family)).is_some()) {
+                    families.entry(app.clone()).or_default().insert((*member).clone(), family);
                 }
             }
         }
-        down
+        (down, families)
     }
 }

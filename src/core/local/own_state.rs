@@ -8,10 +8,11 @@ use crate::config::App;
 use crate::local::health::Health;
 use crate::node::boundary::{Notice, Output, SettingsError};
 use crate::node::effect::Effect;
-use crate::protocol::node_state::{AppReport, AppState, MAX_NODE_STATE, NodeState, Release};
+use crate::protocol::node_state::{AppReport, AppState, MAX_NODE_STATE, NodeState, ROOM_FOR_APPS, Release};
 use crate::protocol::reasons::Reasons;
 use crate::protocol::restart::Checked;
 use crate::protocol::wire::{self, Report};
+use crate::types::maintenance::Term;
 use crate::types::name::AppName;
 use crate::types::time::Instant;
 
@@ -48,17 +49,25 @@ impl Local {
         let before = known.node_states.get(&known.settings.name);
         let apps = known.settings.apps.iter().zip(&self.health).map(|(app, health)| {
             let is_maintained = self.draining.is_some() || known.settings.maintained.contains_key(&app.name);
-            let state = if is_maintained { AppState::Maintenance } else { health.state() };
+            let publish = known.addresses.published(app);
+            let state = match health.state() {
+                _ if is_maintained => AppState::Maintenance,
+                // The members keep what they publish now, so a restart removes no address.
+                AppState::Up if known.addresses.is_pending(app) => AppState::Unknown,
+                AppState::Up if known.addresses.failure(app).is_some() => AppState::Down,
+                state => state,
+            };
             let before = before.and_then(|record| record.apps.iter().find(|it| it.name == app.name));
             let changed = before.filter(|it| it.state == state).map_or(sequence, |it| it.changed);
-            AppReport { state, changed, ..AppReport::new(app) }
+            AppReport { state, changed, publish, ..AppReport::new(app) }
         });
+        let apps = with_terms(known, apps.collect());
         NodeState {
             node: known.settings.name.clone(),
             boot: known.settings.boot,
             sequence,
             leaving: self.leaving.as_ref().map(|_| known.membership.identity().generation),
-            apps: apps.collect(),
+            apps,
             // Other owners know these.
             ready: false,
             handlers: Vec::new(),
@@ -79,7 +88,10 @@ impl Local {
     fn reasons(&self, known: &Known) -> Reasons {
         let own = known.settings.apps.iter().zip(&self.health).map(|(app, it)| (&app.name, &known.settings.name, it));
         let failed = own.chain(self.observed_health()).filter(|(.., health)| health.state() == AppState::Down);
-        Reasons::new(failed.map(|(app, member, health)| (app, member, health.reason())))
+        let failed = failed.map(|(app, member, health)| (app, member, health.reason()));
+        let unaddressed = known.settings.apps.iter().filter_map(|app| Some((&app.name, known.addresses.failure(app)?)));
+        let unaddressed: Vec<_> = unaddressed.collect();
+        Reasons::new(unaddressed.iter().map(|(app, why)| (*app, &known.settings.name, why.as_str())).chain(failed))
     }
 
     /// Why the last check of this node's `app` failed, in full, while it is down.
@@ -104,7 +116,9 @@ impl Local {
     /// Goes on with what the checks had found before a restart.
     pub(crate) fn resume_checks(&mut self, known: &Known, now: Instant) {
         let Some(note) = &known.settings.restart_note else { return };
-        self.observe.recalled = note.observed.iter().cloned().collect();
+        for (key, checked) in &note.observed {
+            self.observe.recalled.entry(key.clone()).or_default().push(checked.clone());
+        }
         for (index, app) in known.settings.apps.iter().enumerate() {
             if let Some(health) = note.checks.iter().find_map(|checked| Health::resumed(now, app, checked)) {
                 self.health[index] = health;
@@ -133,10 +147,27 @@ impl Local {
         self.health = health.collect();
         unwanted.extend(old.values().filter_map(|(_, health)| health.running()));
         self.out.outputs(unwanted.into_iter().map(|number| Output::EndCheck { number }));
+        known.addresses.configure(now, &apps, known.settings.advertise_from.as_ref());
         known.settings.apps = apps;
         self.end_foreign_maintenance(known);
         self.reset_observed(known);
     }
+}
+
+/// Adds the end and the note of each maintenance, as far as the node state has room for them.
+fn with_terms(known: &Known, mut apps: Vec<AppReport>) -> Vec<AppReport> {
+    /// For the empty fields before a term, and its longer length prefix.
+    const OVERHEAD: usize = 16;
+    if known.settings.maintained.is_empty() {
+        return apps;
+    }
+    let mut used = apps.iter().map(AppReport::size).sum::<usize>() + wire::size(&known.settings.tags);
+    for app in &mut apps {
+        let term = known.settings.maintained.get(&app.name).filter(|term| **term != Term::default());
+        used += term.map_or(0, |term| wire::size(term) + OVERHEAD);
+        app.maintenance = term.filter(|_| used <= ROOM_FOR_APPS).cloned();
+    }
+    apps
 }
 
 /// Whether the node can tell others all of this.
@@ -147,6 +178,6 @@ pub(crate) fn state_fits(record: &NodeState) -> Result<(), SettingsError> {
 
 /// Whether the application's check has changed, so that earlier results say nothing about it.
 fn is_checked_otherwise(before: &App, after: &App) -> bool {
-    let App { publish, port, tags, observe, .. } = before.clone();
-    App { publish, port, tags, observe, ..after.clone() } != *before
+    let App { publish, publish_from, port, tags, observe, .. } = before.clone();
+    App { publish, publish_from, port, tags, observe, ..after.clone() } != *before
 }

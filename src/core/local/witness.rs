@@ -51,6 +51,7 @@ impl Witness {
             app: App {
                 name: AppName::new("witness").expect("letters"),
                 publish: Vec::new(),
+                publish_from: Vec::new(),
                 check,
                 interval: AT_REST,
                 timeout: TIMEOUT,

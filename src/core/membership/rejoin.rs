@@ -47,6 +47,14 @@ impl Membership {
         self.start_over_as(now, Identity { generation, ..self.identity().clone() });
     }
 
+    /// Takes a new generation at another address.
+    pub fn move_to(&mut self, now: Instant, address: std::net::SocketAddr) {
+        if let Some(renewed) = self.identity().renew() {
+            self.sends.clear();
+            self.start_over_as(now, Identity { address, ..renewed });
+        }
+    }
+
     /// The latest identity of this node that others know, if it is later than its own.
     pub fn later_self(&self) -> Option<&Identity> {
         let own = self.identity();

@@ -9,7 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cluster::app_health::AppCondition;
-use crate::config::{App, GovernorRules, Handler, Profile, Seed, TcpCheck, TwoNode};
+use crate::cluster::dynamic_addresses::AddressChange;
+use crate::config::{AddressSource, App, GovernorRules, Handler, Profile, Seed, TcpCheck, TwoNode};
 use crate::dispatcher::agreement::Difference;
 use crate::dispatcher::ledger::Delivery;
 use crate::dispatcher::stored_delivery::StoredDelivery;
@@ -24,8 +25,10 @@ use crate::protocol::restart::RestartNote;
 use crate::protocol::route::Connection;
 use crate::protocol::values::Store;
 use crate::publisher::governor::Gate;
+use crate::types::address::InterfaceAddress;
 use crate::types::digest::Digest;
 use crate::types::event::{DeliveryId, Event, Outcome, RunEnd};
+use crate::types::maintenance::Term;
 use crate::types::name::{AppName, ClusterName, HandlerName, HoldName, NodeName, ValueKey};
 use crate::types::rollout::{Task, TaskEnd};
 use crate::types::snapshot::Snapshot;
@@ -36,7 +39,7 @@ use crate::types::status::{
 use crate::types::tag::{Tags, Text};
 use crate::types::time::Wall;
 
-use super::{Held, Maintained};
+use super::{Held, Maintained, Maintenance, RemoteMaintenanceError};
 
 /// Addresses that members have published, by application, each with its member if that is known. Several members may
 /// have published the same address.
@@ -55,6 +58,8 @@ pub struct Settings {
     pub boot: u64,
     /// The address that other nodes dial.
     pub advertise: SocketAddr,
+    /// The source whose address replaces that of `advertise` as soon as it has one.
+    pub advertise_from: Option<AddressSource>,
     /// Where to look for members.
     pub seeds: Vec<Seed>,
     /// The members when this node last ran, with their addresses, as [`Output::Remember`] gave them. While the node
@@ -81,7 +86,7 @@ pub struct Settings {
     /// This node's applications.
     pub apps: Vec<App>,
     /// Applications in maintenance, and when that ends by itself, as [`Output::Maintain`] gave them.
-    pub maintained: BTreeMap<AppName, Option<Wall>>,
+    pub maintained: BTreeMap<AppName, Term>,
     /// Whether the machine was rebooted since `maintained` was kept. Then only its wall clock tells when maintenance
     /// ends.
     pub maintained_by_clock: bool,
@@ -161,6 +166,9 @@ pub enum Input {
         /// Its addresses.
         addresses: Vec<SocketAddr>,
     },
+    /// All addresses of this machine. A node whose config names an interface or `auto` needs them at its start and after
+    /// each change.
+    Interfaces(Vec<InterfaceAddress>),
     /// A check has ended, with the reason if it failed.
     CheckDone {
         /// The check's number. The node ignores the result of a check that it has ended.
@@ -339,6 +347,13 @@ pub enum Output {
     KeepNotified(Vec<Notified>),
     /// Keep exactly these applications as in maintenance for the next start.
     Maintain(Vec<Maintained>),
+    /// An order of [`super::Node::order_maintenance`] is over.
+    MaintenanceDone {
+        /// The order.
+        id: u64,
+        /// The other node's maintenance now.
+        result: Box<Result<Maintenance, RemoteMaintenanceError>>,
+    },
     /// Keep exactly these holds of operators for the next start.
     Hold(Vec<Held>),
     /// Keep exactly these cluster-wide values for the next start, and answer with [`Input::ValuesPersisted`].
@@ -396,6 +411,8 @@ pub enum Notice {
         /// Which nodes suspected it, and for how long.
         evidence: Box<Evidence>,
     },
+    /// An interface or `auto` in this node's config has another address.
+    Address(Box<AddressChange>),
     /// This node's own verdict on one of its applications changed.
     Health {
         /// The application.

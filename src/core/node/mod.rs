@@ -53,7 +53,9 @@ pub use self::boundary::{Input, Invocation, Notice, Output, OwnedAddresses, Sett
 pub use self::keys::KeyImpact;
 pub use self::reconfigure::Reconfiguration;
 pub use crate::dispatcher::ManualError;
-pub use crate::local::{BeatError, ForgetError, Held, HoldError, Maintained, Maintenance, NoSuchApp};
+pub use crate::local::{
+    BeatError, ForgetError, Held, HoldError, Maintained, Maintenance, NoSuchApp, RemoteMaintenanceError,
+};
 pub use crate::peers::MAX_REMEMBERED;
 pub use crate::rollout::SubmitError;
 pub use crate::values::ValueError;
@@ -170,6 +172,7 @@ impl Node {
             Input::Resolved { name, port, addresses } => {
                 self.peers(now, |it, known| it.on_resolved(known, now.at, name, port, addresses));
             }
+            Input::Interfaces(addresses) => self.peers(now, |it, known| it.on_interfaces(known, now.at, addresses)),
             Input::CheckDone { number, result } => {
                 self.local(now, |it, known| it.on_check_done(known, now.at, number, result));
             }

@@ -4,12 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::effect::Effect;
-use super::{BeatError, ForgetError, Held, HoldError, Maintenance, ManualError, NoSuchApp, Node, ValueError};
+use super::{
+    BeatError, ForgetError, Held, HoldError, Maintenance, ManualError, NoSuchApp, Node, Output, RemoteMaintenanceError,
+    ValueError,
+};
 use crate::config::Config;
 use crate::config::Drain;
 use crate::dispatcher::Dispatcher;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::local::Local;
+use crate::protocol::message::MaintenanceOrder;
 use crate::protocol::node_state::AppState;
 use crate::protocol::values::ValueSignature;
 use crate::publisher::governor::Gate;
@@ -46,21 +50,40 @@ impl Node {
         self.local(now, |it, known| it.release(known, name)).inspect(|_| self.settle(now))
     }
 
-    /// Puts `app`, or all applications of this node, into maintenance or ends it. Maintenance ends by itself after
-    /// `limit`, if there is one.
+    /// Starts or ends the maintenance of this node's applications.
     ///
     /// # Errors
     /// If this node has no such application.
-    pub fn maintain(
-        &mut self,
-        now: Now,
-        app: Option<&AppName>,
-        on: bool,
-        limit: Option<Duration>,
-    ) -> Result<Maintenance, NoSuchApp> {
-        let apps = self.local(now, |it, known| it.maintain(known, now, app, on, limit))?;
+    pub fn maintain(&mut self, now: Now, order: &MaintenanceOrder) -> Result<Maintenance, NoSuchApp> {
+        let apps = self.local(now, |it, known| it.maintain(known, now, order))?;
         self.settle(now);
         Ok(Maintenance { kept: self.kept(apps.iter().map(|(app, _)| app)), apps })
+    }
+
+    /// Sends such an order to another member. [`Output::MaintenanceDone`] with the returned id follows.
+    ///
+    /// # Errors
+    /// If the member is unknown or not running, or lacks the application.
+    pub fn order_maintenance(
+        &mut self,
+        now: Now,
+        member: &NodeName,
+        order: MaintenanceOrder,
+    ) -> Result<u64, RemoteMaintenanceError> {
+        self.local(now, |it, known| it.order_maintenance(known, now.at, member, order)).inspect(|_| self.settle(now))
+    }
+
+    /// Repeats the orders for other members, and reports those that are over.
+    pub(super) fn advance_orders(&mut self, now: Now) {
+        for (id, member, result) in self.local(now, |it, known| it.advance_orders(known, now.at)) {
+            let is_kept =
+                |app: &&AppName| self.publisher.governor().delays(app).any(|it| it == (&member, Gate::NeverEmpty));
+            let result = result.map(|apps| {
+                let kept = apps.iter().map(|(app, _)| app).filter(is_kept).cloned().collect();
+                Maintenance { apps, kept }
+            });
+            self.outputs.push_back(Output::MaintenanceDone { id, result: Box::new(result) });
+        }
     }
 
     /// Starts to drain this node, which leaves by itself afterwards. Returns the applications that stay published

@@ -54,6 +54,7 @@ impl Node {
                 it.dispatch(known, facts, now);
             });
         }
+        self.advance_orders(now);
         self.peers(now, |it, known| it.persist_receipts(known));
         self.end_leave(now);
         self.peers(now, |it, known| it.flush(known));

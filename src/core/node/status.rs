@@ -9,9 +9,10 @@ use crate::protocol::envelope::VERSION;
 use crate::protocol::keys::Fingerprints;
 use crate::protocol::node_state::{AppState, ShortDigest};
 use crate::protocol::receipt::MAX_AGE;
+use crate::types::address::Family;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::MemberState;
-use crate::types::status::{AppStatus, HoldStatus, MemberStatus, Status};
+use crate::types::status::{AppStatus, HoldStatus, MaintenanceStatus, MemberStatus, Status, UnreachedFamily};
 use crate::types::time::Wall;
 
 impl Node {
@@ -107,8 +108,28 @@ impl Node {
             tags: report.map(|report| report.tags.clone()).unwrap_or_default(),
             unreached_by: unreached_by.map(|(name, _)| name.to_string()).collect(),
             observed_down: seen.observed.is_some(),
+            unreached_family: self.unreached_family(member, seen, app),
+            maintenance: report.and_then(|report| report.maintenance.as_ref()).map(|term| MaintenanceStatus {
+                until: term.until.map(Wall::rfc3339),
+                note: term.note.as_ref().map(ToString::to_string),
+            }),
             since: self.app_since(member, seen, app).map(Wall::rfc3339),
         }
+    }
+
+    fn unreached_family(&self, member: &NodeName, seen: &MemberApp, app: &AppName) -> Option<UnreachedFamily> {
+        let family = *self.known.view.unreached_families.get(app)?.get(member).filter(|_| seen.up)?;
+        let tag = ShortDigest::of_family(app, member, family);
+        let by = self.known.view.members().iter().filter(|(_, it)| it.state.is_active() && it.sees_down.contains(&tag));
+        let wanted = self.publisher.governor().wanted(app).unwrap_or_default().iter().filter(|it| it.member == *member);
+        let wanted: Vec<_> = wanted.map(|endpoint| endpoint.address).collect();
+        let withdrawn = seen.publish.iter().filter(|it| Family::of(**it) == family && !wanted.contains(*it));
+        Some(UnreachedFamily {
+            family,
+            by: by.map(|(name, _)| name.to_string()).collect(),
+            reason: self.known.check_failure(app, member).map(str::to_owned),
+            withdrawn: withdrawn.copied().collect(),
+        })
     }
 
     /// When the application came up or went down. If this node did not see it go down, the time comes from the receipts

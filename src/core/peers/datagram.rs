@@ -148,6 +148,7 @@ impl Peers {
             },
             Message::Hello { nonce, identity } => {
                 if identity.name == *sender {
+                    self.record_greeter(from);
                     self.on_hello(known, now, from, nonce, &identity);
                 }
             }
@@ -172,6 +173,8 @@ impl Peers {
             | Message::Follow { .. }
             | Message::LeaderUpdate(_)
             | Message::Claims(_)
+            | Message::MaintenanceRequest { .. }
+            | Message::MaintenanceResponse { .. }
             | Message::ValuesRequest { .. }
             | Message::ValuesPage(_)
             | Message::ResultRequest(_)
@@ -193,6 +196,10 @@ impl Peers {
             Message::Entries(entries) => self.take_entries(known, now.at, from, sender, entries),
             Message::Receipts { told, rest } => self.on_receipts(known, now.at, sender, told, rest),
             Message::Unreached { address } => self.record_unreached(known, now.at, sender, address),
+            Message::AddressRequest { nonce } => self.on_address_request(from, nonce),
+            Message::AddressResponse { nonce, address } => {
+                self.on_address_response(known, now.at, sender, nonce, address)
+            }
             Message::Summary(parts) => self.on_summary(known, from, &parts),
             Message::Differing(ranges) => self.on_differing(known, from, ranges),
             Message::Suspected { identity, incarnation } => {

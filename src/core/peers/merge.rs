@@ -86,8 +86,8 @@ impl Peers {
         if changes.rejoined {
             let generation = known.membership.identity().generation;
             self.out.output(Output::RaiseGeneration(generation));
-            // A new boot was reported already.
-            if generation != known.settings.boot {
+            // A new boot or a new address was reported already.
+            if generation != known.settings.boot && self.survey.moved_in != Some(generation) {
                 self.out.notice(Notice::Rejoined { generation });
             }
             self.contact_soon(now.at);

@@ -19,6 +19,7 @@ mod receipts;
 mod rejoin;
 mod stream;
 mod summary;
+mod survey;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
@@ -54,6 +55,7 @@ pub(crate) struct Peers {
     problems: problem::State,
     reach: reachability::State,
     streams: stream::State,
+    survey: survey::State,
     /// How many datagrams and frames had which fate.
     datagrams: BTreeMap<&'static str, u64>,
     /// When refusals for each reason were last reported.
@@ -136,6 +138,7 @@ impl Peers {
             problems: problem::State::default(),
             reach: reachability::State::default(),
             streams: stream::State::default(),
+            survey: survey::State::default(),
             datagrams: BTreeMap::new(),
             refusals_told: HashMap::new(),
             rng,
@@ -146,7 +149,7 @@ impl Peers {
     /// When one of the owner's waits is over.
     pub(crate) fn poll_timeout(&self, known: &Known) -> Option<Instant> {
         let contact = Some(self.exchange.next_contact()).filter(|_| !known.is_leaving);
-        [contact, self.heal.poll_timeout()].into_iter().flatten().min()
+        [contact, self.survey_timeout(known), self.heal.poll_timeout()].into_iter().flatten().min()
     }
 
     /// Does what is due.
@@ -154,6 +157,7 @@ impl Peers {
         if !known.is_leaving {
             self.contact_due(known, now);
         }
+        self.survey_due(known, now);
         self.heal_due(known, now);
     }
 

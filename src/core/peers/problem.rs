@@ -33,6 +33,7 @@ enum Subject {
     SeedName(String, u16),
     Udp,
     Tcp,
+    Address,
     Strangers,
     Handler(Option<HandlerName>),
     NoHandler,
@@ -44,6 +45,7 @@ impl Subject {
             Self::Seed(_) | Self::SeedName(..) => "seed",
             Self::Udp => "udp",
             Self::Tcp => "tcp",
+            Self::Address => "address",
             Self::Strangers => "strangers",
             Self::Handler(_) => "one-handler",
             Self::NoHandler => "no-handler",
@@ -52,7 +54,7 @@ impl Subject {
 
     /// Whether the problem has already lasted long enough when it is found.
     const fn is_certain(&self) -> bool {
-        matches!(self, Self::Udp | Self::Tcp)
+        matches!(self, Self::Udp | Self::Tcp | Self::Address)
     }
 }
 
@@ -126,6 +128,7 @@ impl Peers {
         let mut found = self.silent_seeds(known);
         found.extend(self.udp_problem(known, now).map(|words| (Subject::Udp, words)));
         found.extend(self.tcp_problem(known, now).map(|words| (Subject::Tcp, words)));
+        found.extend(known.addresses.problem().map(|words| (Subject::Address, words)));
         found.extend(self.strangers(known, now).map(|words| (Subject::Strangers, words)));
         found.extend(Self::lone_handlers(known));
         found

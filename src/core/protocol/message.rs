@@ -11,6 +11,7 @@ use crate::protocol::rollout::{Chunk, Item};
 use crate::protocol::values::Page;
 use crate::protocol::vote::{LeaderUpdate, Stamp, VoteRequest, VoteResponse};
 use crate::protocol::wire::Report;
+use crate::types::maintenance::Note;
 use crate::types::name::{AppName, NodeName, ValueKey};
 use crate::types::value_status::ValueResult;
 
@@ -164,6 +165,45 @@ pub enum Message {
     },
     /// The answer to that. Over TCP several follow each other.
     Chunk(Chunk),
+    /// Asks a member from which address this message came.
+    AddressRequest {
+        /// A number that the answer repeats.
+        nonce: u64,
+    },
+    /// The answer to that.
+    AddressResponse {
+        /// The number of the question.
+        nonce: u64,
+        /// The question's source.
+        address: IpAddr,
+    },
+    /// An operator's order for the receiver's applications.
+    MaintenanceRequest {
+        /// A random number, which copies of the order share.
+        id: u64,
+        /// The order.
+        order: MaintenanceOrder,
+    },
+    /// The order was applied.
+    MaintenanceResponse {
+        /// The order's number.
+        id: u64,
+        /// A node state of the sender that has its effect.
+        applied_in: Version,
+    },
+}
+
+/// Starts or ends the maintenance of one node's applications.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MaintenanceOrder {
+    /// The application; `None` for all.
+    pub app: Option<AppName>,
+    /// Whether maintenance starts.
+    pub on: bool,
+    /// The time after which it ends by itself.
+    pub limit: Option<Duration>,
+    /// Why it starts.
+    pub note: Option<Note>,
 }
 
 /// What such a node needs besides receipts.

@@ -17,7 +17,9 @@ use crate::protocol::keys::Fingerprints;
 use crate::protocol::reasons::Reasons;
 use crate::protocol::values::Summary;
 use crate::protocol::wire::{self, Later};
+use crate::types::address::Family;
 use crate::types::digest::Digest;
+use crate::types::maintenance::Term;
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::tag::Tags;
 
@@ -84,6 +86,8 @@ pub struct AppReport {
     pub publish: Vec<IpAddr>,
     /// How many other members must observe it.
     pub observers: u8,
+    /// The end and the note of its maintenance, if it has any.
+    pub maintenance: Option<Term>,
     /// Its tags.
     pub tags: Tags,
     /// What only a later release can read.
@@ -100,6 +104,7 @@ impl AppReport {
             port: app.endpoint_port(),
             publish: app.publish.clone(),
             observers: app.observe.as_ref().map_or(0, |observe| observe.observers),
+            maintenance: None,
             tags: app.tags.clone(),
             later: Later::default(),
         }
@@ -172,6 +177,12 @@ impl ShortDigest {
     /// The digest of an application on a member.
     pub(crate) fn of_sight(app: &AppName, member: &NodeName) -> Self {
         Self::of_bytes([app.as_str(), member.as_str()].join("\0").as_bytes())
+    }
+
+    /// The digest of one address family of an application on a member.
+    pub(crate) fn of_family(app: &AppName, member: &NodeName, family: Family) -> Self {
+        let family = if family == Family::Ipv4 { "4" } else { "6" };
+        Self::of_bytes([app.as_str(), member.as_str(), family].join("\0").as_bytes())
     }
 
     /// The digest of a handler's scope.
@@ -288,7 +299,8 @@ pub struct NodeState {
     /// The applications and members that an operator holds on the owner: they stay published even if they fail. At most
     /// [`MAX_HOLDING`].
     pub holding: Vec<ShortDigest>,
-    /// The applications of other members that the owner observes and cannot reach any more. At most [`MAX_SEES_DOWN`].
+    /// The applications of other members that the owner observes and cannot reach any more, at all or over one
+    /// address family. At most [`MAX_SEES_DOWN`].
     pub sees_down: Vec<ShortDigest>,
     /// The release that the owner runs.
     pub release: Release,
@@ -419,6 +431,7 @@ pub(crate) mod tests {
             port: 80,
             publish: vec!["192.0.2.1".parse().unwrap()],
             observers: 0,
+            maintenance: None,
             tags: Tags::new(),
             later: Later::default(),
         };

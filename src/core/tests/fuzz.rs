@@ -78,6 +78,7 @@ fn settings(text: &str, port: u16) -> Settings {
     let app = App {
         name: AppName::new("www").unwrap(),
         publish: vec![[192, 0, 2, 1].into()],
+        publish_from: Vec::new(),
         check: Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: 80 }),
         interval: Duration::from_secs(5),
         timeout: Duration::from_secs(2),
@@ -110,6 +111,7 @@ fn settings(text: &str, port: u16) -> Settings {
         keys: ClusterKey::new([7; 32]).into(),
         boot: 1,
         advertise: address(port),
+        advertise_from: None,
         seeds: vec![Seed::Address(address(1))],
         remembered: Vec::new(),
         claimed: Default::default(),
@@ -253,6 +255,7 @@ impl Fuzz {
             port: 80,
             publish: vec![[192, 0, 2, 9].into(); self.rng.random_range(0..8)],
             observers: self.rng.random_range(0..3),
+            maintenance: None,
             tags: BTreeMap::new(),
             later: Later::default(),
         };

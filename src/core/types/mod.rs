@@ -1,9 +1,11 @@
 //! Value types that every other module uses: names, time, events, and what handlers and operators see.
 
+pub mod address;
 pub mod digest;
 pub mod dns_report;
 pub mod dry_run;
 pub mod event;
+pub mod maintenance;
 pub mod name;
 pub mod redact;
 pub mod rollout;

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use hyper::StatusCode;
-use picored_core::node::{BeatError, Held, HoldError, Input, Maintenance, ManualError, Notice, ValueError};
+use picored_core::node::{BeatError, Held, HoldError, Input, ManualError, Notice, ValueError};
 use picored_core::permissions::lock::Consent;
 use picored_core::protocol::values::ValueSignature;
 use picored_core::types::event::{DeliveryId, RunEnd};
@@ -36,7 +36,7 @@ impl Driver {
                 self.reload(Request { dry_run: args.dry_run, reply: Some(reply) });
             }
             NodeCall::Leave(Call { args, reply, .. }) => self.leave(args.now, reply),
-            NodeCall::Maintenance(Call { args, reply, .. }) => self.maintain(&args, reply),
+            NodeCall::Maintenance(Call { args, reply, .. }) => self.maintain(args, reply),
             NodeCall::Hold(Call { args, reply, .. }) => self.hold(&args.name, args.limit, reply),
             NodeCall::Release(Call { args, reply, .. }) => self.release(&args.name, reply),
             NodeCall::Forget(Call { args, reply, .. }) => self.forget(&args.member, reply),
@@ -189,21 +189,6 @@ impl Driver {
     pub(super) fn drain(&mut self) -> Vec<AppName> {
         tracing::info!(target: "picored::node", "draining");
         self.node.drain(self.clock.now(), self.reload.config().node.drain)
-    }
-
-    /// Starts or ends maintenance.
-    fn maintain(&mut self, args: &admin::Maintenance, reply: Reply<Vec<admin::Maintained>>) {
-        let done = self.node.maintain(self.clock.now(), args.app.as_ref(), args.on, args.limit);
-        let done = done.map(|Maintenance { apps, kept }| {
-            let maintained = apps.into_iter().map(|(app, until)| admin::Maintained {
-                kept: kept.contains(&app),
-                until: until.map(|until| until.rfc3339()),
-                app: app.to_string(),
-            });
-            maintained.collect::<Vec<_>>()
-        });
-        let done = done.map_err(|error| Refusal::new(StatusCode::NOT_FOUND, error.to_string()));
-        self.reply_when_persisted(done, reply);
     }
 
     /// Holds an application or a member, so that it stays published.

@@ -9,7 +9,9 @@ mod deliveries;
 mod deployment;
 mod failures;
 mod handlers;
+mod interfaces;
 mod keys;
+mod maintenance;
 mod reload;
 mod rollout;
 mod runs;
@@ -42,7 +44,7 @@ use self::reload::{Reload, Request};
 use self::rollout::Rollouts;
 pub use self::rollout::{Audit, Sections};
 use self::versions::Found;
-use crate::admin::{AnyCall, HandlerChange, HandlerRun, Refusal, Reply};
+use crate::admin::{AnyCall, HandlerChange, HandlerRun, Maintained, Refusal, Reply};
 use crate::checks::Prober;
 use crate::handler::Host;
 use crate::net::gossip::{Socket, Streams};
@@ -176,6 +178,10 @@ pub struct Driver {
     checks: HashMap<u64, AbortHandle>,
     /// Callers that wait for the end of a delivery.
     asked: HashMap<DeliveryId, Reply<HandlerRun>>,
+    /// Callers that wait for another node to start or end maintenance.
+    ordered: HashMap<u64, Reply<Vec<Maintained>>>,
+    /// The task that reports changes of addresses, if the config needs it.
+    interface_watch: Option<AbortHandle>,
     /// The problems with the disk, secrets and the key file when the status was last read.
     machine_problems: Vec<ProblemStatus>,
     /// One dry run at a time.
@@ -229,6 +235,8 @@ impl Driver {
             restart_note: None,
             checks: HashMap::new(),
             asked: HashMap::new(),
+            ordered: HashMap::new(),
+            interface_watch: None,
             machine_problems: Vec::new(),
             dry_runs: Arc::new(Semaphore::new(1)),
             reports,
@@ -242,6 +250,7 @@ impl Driver {
     /// If another node has this name, or the socket fails for good.
     pub async fn run(&mut self) -> anyhow::Result<()> {
         self.handlers.start();
+        self.watch_interfaces();
         let mut told_to_stop = 0;
         loop {
             self.do_outputs();
@@ -404,6 +413,7 @@ impl Driver {
                 Output::KeepReceipts(receipts) => self.state.keep_receipts(&receipts),
                 Output::KeepNotified(notified) => self.state.keep_notified(&notified),
                 Output::Maintain(apps) => self.state.keep_maintenance(&apps),
+                Output::MaintenanceDone { id, result } => self.on_maintenance_done(id, *result),
                 Output::Hold(held) => self.state.keep_holds(&held),
                 Output::PersistValues { digest, store } => {
                     self.state.persist_values(&store);

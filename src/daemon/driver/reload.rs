@@ -227,6 +227,7 @@ impl Driver {
             }
         }
         self.reload.config = Arc::new(config);
+        self.watch_interfaces();
         self.trust_orders(audit.trust);
         Ok(Reloaded { applied: true, plan, warnings })
     }

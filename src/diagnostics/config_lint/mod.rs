@@ -4,6 +4,7 @@
 //! Warnings never prevent a config from being used, because the cluster may have things that this node does not know
 //! about.
 
+mod addresses;
 mod managed;
 mod redirects;
 mod seeds;
@@ -27,6 +28,8 @@ use crate::handler::Loaded;
 
 /// How long a witness may take to accept a connection.
 const TIMEOUT: Duration = Duration::from_secs(2);
+/// Stands for an address that only a running node knows.
+const STAND_IN: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1));
 /// The config key that tells the built-in handlers which application to publish.
 const APP_KEY: &str = "app";
 
@@ -46,8 +49,15 @@ pub(crate) async fn of_node(config: &Config, known: Option<usize>) -> Vec<String
 
 /// Returns only the warnings that need no network access.
 pub(crate) fn without_asking(config: &Config, known: Option<usize>) -> Vec<String> {
-    let two_servers = config.advice(Some(known.unwrap_or_else(|| seeds::count_offline(config))));
-    two_servers.map(str::to_owned).into_iter().chain(unreachable(config)).chain(managed::warnings(config)).collect()
+    let size = known.unwrap_or_else(|| seeds::count_offline(config));
+    let two_servers = config.advice(Some(size));
+    two_servers
+        .map(str::to_owned)
+        .into_iter()
+        .chain(unreachable(config))
+        .chain(addresses::warnings(config, size))
+        .chain(managed::warnings(config))
+        .collect()
 }
 
 /// Warns about published addresses that are unreachable from the internet. A node on loopback is exempt, because its
@@ -88,6 +98,7 @@ async fn witness(config: &Config) -> Option<String> {
     let app = App {
         name: AppName::new("witness").ok()?,
         publish: Vec::new(),
+        publish_from: Vec::new(),
         check: Check::Tcp(check),
         interval: TIMEOUT,
         timeout: TIMEOUT,
@@ -183,12 +194,15 @@ pub(crate) fn scene(config: &Config, handler: &Handler, apps: &BTreeSet<&AppName
     let node = MemberInfo {
         name: config.node.name.clone(),
         state: MemberState::Alive,
-        address: config.node.advertise.unwrap_or(config.node.bind).ip(),
+        address: Some(config.node.advertise.unwrap_or(config.node.bind).ip())
+            .filter(|it| !it.is_unspecified())
+            .unwrap_or(STAND_IN),
         tags: granted(&config.node.tags),
     };
     let set = |name: &AppName| {
         let own = config.apps.iter().find(|app| app.name == *name);
-        let claimed: Vec<IpAddr> = own.map_or_else(|| vec![node.address], |app| app.publish.clone());
+        let claimed: Vec<IpAddr> =
+            own.map(|app| app.publish.clone()).filter(|it| !it.is_empty()).unwrap_or_else(|| vec![node.address]);
         let port = own.map_or(0, App::endpoint_port);
         let endpoint = |address: &IpAddr| Endpoint { member: node.name.clone(), address: *address, port };
         EndpointSet { revision: "rehearsal".into(), endpoints: claimed.iter().map(endpoint).collect(), claimed }

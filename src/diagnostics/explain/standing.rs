@@ -2,7 +2,9 @@
 //! wording.
 
 use picored_core::publisher::governor::Gate;
-use picored_core::types::status::{AppStatus, DnsStatus, MemberStatus, ReceiptStatus, Status, all};
+use picored_core::types::status::{
+    AppStatus, DnsStatus, MaintenanceStatus, MemberStatus, ReceiptStatus, Status, UnreachedFamily, all,
+};
 use picored_core::types::time::Wall;
 use serde::Serialize;
 
@@ -21,6 +23,10 @@ pub(crate) struct Standing {
     pub(crate) unreached_by: Vec<String>,
     /// Whether enough observers agree to mark it down.
     pub(crate) observed_down: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unreached_family: Option<UnreachedFamily>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    maintenance: Option<MaintenanceStatus>,
     pub(crate) publish: Vec<String>,
     /// Why its last check failed.
     pub(crate) check_failure: Option<String>,
@@ -58,6 +64,25 @@ pub(crate) fn receipts<'a>(status: &'a Status, app: &str) -> Vec<&'a ReceiptStat
     status.receipts.iter().filter(|receipt| receipt.app == app && receipt.record.is_some()).collect()
 }
 
+/// `it is in maintenance until 2026-01-31 14:00:00 UTC (new disk)`
+fn in_maintenance(term: Option<&MaintenanceStatus>) -> String {
+    let MaintenanceStatus { until, note } = term.cloned().unwrap_or_default();
+    let until = until.map(|time| format!(" until {} UTC", time.get(..19).unwrap_or(&time).replace('T', " ")));
+    let note = note.map(|note| format!(" ({note})"));
+    format!("it is in maintenance{}{}", until.unwrap_or_default(), note.unwrap_or_default())
+}
+
+fn half_reached(UnreachedFamily { family, by, reason, withdrawn }: &UnreachedFamily) -> String {
+    let reason = reason.as_ref().map(|why| format!(" ({})", why.trim_start_matches(&format!("over {family}: "))));
+    let withdrawn: Vec<_> = withdrawn.iter().map(ToString::to_string).collect();
+    let result = match withdrawn.len() {
+        0 => "that address stays, because it is held or no other server has a working one".to_owned(),
+        1 => format!("{} is left out", withdrawn[0]),
+        _ => format!("{} are left out", all(&withdrawn)),
+    };
+    format!("{} cannot reach it over {family}{}; {result}", all(by), reason.unwrap_or_default())
+}
+
 impl Standing {
     pub(crate) fn of(member: &MemberStatus, app: Option<&AppStatus>, status: &Status) -> Self {
         let name = app.map(|app| &app.name);
@@ -93,6 +118,8 @@ impl Standing {
             app_state: app.map(|app| app.state.clone()),
             unreached_by: app.map(|app| app.unreached_by.clone()).unwrap_or_default(),
             observed_down: app.is_some_and(|app| app.observed_down),
+            unreached_family: app.and_then(|app| app.unreached_family.clone()),
+            maintenance: app.and_then(|app| app.maintenance.clone()),
             publish: app.into_iter().flat_map(|app| &app.publish).map(ToString::to_string).collect(),
             check_failure: app.and_then(|app| app.check_failure.clone()),
             wanted: app.is_some_and(|app| app.wanted),
@@ -123,7 +150,7 @@ impl Standing {
 
     /// Whether it is healthy, and in DNS or out of it as it should be.
     pub(crate) fn is_well(&self) -> bool {
-        self.is_healthy() && self.published != Some(false) && self.reason.is_none()
+        self.is_healthy() && self.published != Some(false) && self.reason.is_none() && self.unreached_family.is_none()
     }
 
     /// `in DNS` or `not in DNS`; `up` or `down` unless a DNS handler has confirmed the record.
@@ -149,7 +176,7 @@ impl Standing {
             (_, "up") => None,
             (_, "down") => Some(format!("its check fails{reason}")),
             (_, "maintenance") if self.is_stopping => Some("picored is stopping there".into()),
-            (_, "maintenance") => Some("it is in maintenance".into()),
+            (_, "maintenance") => Some(in_maintenance(self.maintenance.as_ref())),
             _ => Some("picored has just started there and has not checked it yet".into()),
         }
     }
@@ -171,7 +198,12 @@ impl Standing {
             _ => None,
         };
         let gate = self.explanation.as_deref().or(pending.filter(|_| self.reason.is_none()));
-        let words: Vec<_> = self.trouble().into_iter().chain(gate.map(Into::into)).collect();
+        let words: Vec<_> = self
+            .trouble()
+            .into_iter()
+            .chain(self.unreached_family.as_ref().map(half_reached))
+            .chain(gate.map(Into::into))
+            .collect();
         (!words.is_empty()).then(|| words.join("; "))
     }
 

@@ -44,6 +44,7 @@ impl Simulation {
             keys: self.template.key.clone().into(),
             boot: (durable_generation + 1).max(self.now_on(machine).wall.0),
             advertise: *address,
+            advertise_from: None,
             seeds: self.template.seeds(),
             remembered: remembered.clone(),
             claimed: claimed.clone(),

@@ -518,6 +518,7 @@ impl Simulation {
                 *durable = generation.max(*durable);
             }
             // No operator is simulated, and the provider writes its DNS records entirely.
+            Output::MaintenanceDone { .. } => {}
             Output::Maintain(_) | Output::Hold(_) | Output::EndCheck { .. } | Output::Keep(_) | Output::Settled(_) => {}
             Output::Remember(members) => self.machines[machine].remembered = members,
             Output::KeepClaimed(claimed) => self.machines[machine].claimed = claimed,

@@ -19,6 +19,7 @@ pub(super) const FILES: [(&str, &str); 12] = [
     ("history", "`picored events --since` shows nothing from before this start"),
     ("members", "the server looks for its cluster at the seeds alone"),
     ("maintenance", "no application here is in maintenance any more: see `picored maintenance on`"),
+    ("maintenance-notes", "maintenance goes on without its note"),
     ("holds", "nothing is held here any more: see `picored hold`"),
     (
         "claimed",

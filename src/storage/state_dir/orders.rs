@@ -1,18 +1,24 @@
 //! Persists an operator's maintenance and hold orders with their expiry times.
 //!
 //! Each line has a name and a time, or `-` for no expiry. The time refers to the clock as it was at the time of
-//! writing, and is adjusted if the clock has been set since.
+//! writing, and is adjusted if the clock has been set since. Notes have a file of their own, because release 0.2.0 refuses
+//! longer lines.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::str::FromStr;
 
 use picored_core::node::{Held, Maintained};
+use picored_core::types::maintenance::{Note, Term};
 use picored_core::types::name::{AppName, HoldName};
 use picored_core::types::time::Wall;
 
 use super::inventory::Moment;
 use super::{FILE_LIMIT, StateDir, whole_lines};
+
+const NOTES: &str = "maintenance-notes";
+/// Room for the longest name and note of each application.
+const MAX_NOTES_SIZE: u64 = 32 << 10;
 
 /// The orders and their expiry times.
 #[derive(Debug, PartialEq, Eq)]
@@ -32,7 +38,20 @@ impl StateDir {
     /// Persists which applications are in maintenance, and until when. The write happens in the background and needs a
     /// tokio runtime: see [`Self::written`].
     pub fn keep_maintenance(&self, apps: &[Maintained]) {
-        self.keep_terms("maintenance", apps);
+        let notes = apps.iter().filter_map(|(app, term)| Some(format!("{app} {}\n", term.note.as_ref()?)));
+        self.writer.write(NOTES, notes.collect());
+        self.keep_terms("maintenance", &apps.iter().map(|(app, term)| (app, term.until)).collect::<Vec<_>>());
+    }
+
+    /// Adds the persisted notes to the expiry times of [`Self::maintenance`].
+    pub fn with_notes(&self, ends: BTreeMap<AppName, Option<Wall>>) -> BTreeMap<AppName, Term> {
+        let line = |line: &str| {
+            let (app, note) = line.split_once(' ')?;
+            Some((app.parse().ok()?, note.parse().ok()?))
+        };
+        let parse = |text: &str| whole_lines(text)?.map(line).collect::<Option<BTreeMap<AppName, Note>>>();
+        let mut notes = self.read_kept(NOTES, MAX_NOTES_SIZE, parse).map(|(notes, _)| notes).unwrap_or_default();
+        ends.into_iter().map(|(app, until)| (app.clone(), Term { until, note: notes.remove(&app) })).collect()
     }
 
     /// Reads the holds persisted by [`Self::keep_holds`].
@@ -82,11 +101,12 @@ mod tests {
         let (_dir, path) = place();
         let state = StateDir::open(&path).unwrap();
         let (www, until) = (AppName::new("www").unwrap(), Wall(1_900_000_000_000));
-        state.keep_maintenance(&[(www.clone(), Some(until))]);
+        state.keep_maintenance(&[(www.clone(), Term { until: Some(until), note: "new disk".parse().ok() })]);
         state.written().await;
         drop(state);
         let state = StateDir::open(&path).unwrap();
         let Terms { ends, by_clock } = state.maintenance();
+        assert_eq!(state.with_notes(ends.clone())[&www].note, "new disk".parse().ok());
         // The two clocks are read at slightly different times.
         let found = ends[&www].unwrap();
         assert!(found.since(until).max(until.since(found)).as_millis() < 1000 && !by_clock, "{found:?}");

@@ -117,7 +117,7 @@ async fn filled(path: &Path) -> [u8; 32] {
     let state = StateDir::open(path).unwrap();
     state.next_generation(1_000);
     state.remember(&[(NodeName::new("web1").unwrap(), "192.0.2.1:7946".parse().unwrap())]);
-    state.keep_maintenance(&[("www".parse().unwrap(), None)]);
+    state.keep_maintenance(&[("www".parse().unwrap(), Default::default())]);
     state.keep_holds(&[("www".parse().unwrap(), None), ("web2".parse().unwrap(), None)]);
     state.persist_orders(&Default::default());
     state.written().await;

@@ -51,6 +51,7 @@ const OTHER_KINDS: [&str; 34] = [
     "refused",
     "cut-off",
     "reunited",
+    "address",
     "rejoined",
     "renewed",
     "name-claimed",
@@ -279,6 +280,7 @@ impl Happening {
                     format!("{lost} servers stopped answering at once, {left} are left: this server may be cut off");
                 Self { text: Some(text), ..kind("cut-off") }
             }
+            Notice::Address(change) => Self { text: some(change), ..kind("address") },
             Notice::Reunited { members } => Self { text: Some(format!("{members} servers")), ..kind("reunited") },
             Notice::Rejoined { .. } => {
                 Self { text: some(&"the others had declared this server dead"), ..kind("rejoined") }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 
 use crate::cluster::dirty::Dirty;
+use crate::cluster::dynamic_addresses::DynamicAddresses;
 use crate::cluster::view::View;
 use crate::config::Handler;
 use crate::dispatcher::ledger::ScopeKey;
@@ -36,6 +37,8 @@ pub(crate) const MAX_SETTLE_TIME: Duration = Duration::from_secs(30);
 
 pub(crate) struct Known {
     pub(crate) settings: Settings,
+    /// The current addresses of the interfaces and of `auto` in the settings.
+    pub(crate) addresses: DynamicAddresses,
     pub(crate) safeguards: Safeguards,
     /// What this node says besides all that this release can read.
     pub(crate) later: Later,
@@ -80,7 +83,10 @@ impl Known {
     pub(crate) fn new(now: Now, mut settings: Settings, rng: StdRng) -> Self {
         let identity = Identity { name: settings.name.clone(), generation: settings.boot, address: settings.advertise };
         let max_packet = MAX_DATAGRAM - envelope::overhead(&settings.name) - MESSAGE_OVERHEAD;
+        let mut addresses = DynamicAddresses::default();
+        addresses.configure(now.at, &settings.apps, settings.advertise_from.as_ref());
         Self {
+            addresses,
             safeguards: Safeguards::default(),
             later: Later::default(),
             membership: Membership::new(identity, settings.profile, max_packet, rng),

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text};
-use super::super::{App, Check, MAX_PUBLISH_PER_APP, Observe};
+use super::super::{AddressSource, App, Check, MAX_PUBLISH_PER_APP, Observe};
 use super::tags::TagReader;
 use super::value::{count, duration, name, not_dialable};
-use super::{app_check, at_most, remedy};
+use super::{address_source, app_check, at_most, remedy};
 use crate::permissions::policy::quoted;
 use crate::protocol::node_state::{AppReport, ROOM_FOR_APPS};
 
@@ -35,7 +35,7 @@ pub(super) fn apps(tables: &[Table<'_>], tags: &mut TagReader, findings: &mut Fi
     let apps = all(tables.iter().map(|table| app(table, tags, findings)))?;
     let mut total = 0;
     for (app, table) in apps.iter().zip(tables) {
-        total += AppReport::new(app).size();
+        total += AppReport::new(app).size() + app.publish_from.len() * AddressSource::MAX_SIZE;
         if total > ROOM_FOR_APPS {
             let message = format!(
                 "the apps up to this one take {total} bytes of what a server can tell the others, and {ROOM_FOR_APPS} are \
@@ -75,9 +75,11 @@ fn app(table: &Table<'_>, tags: &mut TagReader, findings: &mut Findings) -> Resu
         let help = "leave it out: the application is down as soon as a beat is late or reports a failure";
         findings.report(table.place_of(key), format!("`{key}` has no effect on a ttl check"), help);
     }
+    let (publish, publish_from) = publish?;
     Ok(App {
         name: name?,
-        publish: publish?,
+        publish,
+        publish_from,
         check: check?,
         interval: interval?,
         timeout: timeout?,
@@ -116,7 +118,7 @@ fn observe(table: &Table<'_>, stream: bool, findings: &mut Findings) -> Result<O
     }
 }
 
-fn publish(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<IpAddr>, Reported> {
+fn publish(table: &Table<'_>, findings: &mut Findings) -> Result<(Vec<IpAddr>, Vec<AddressSource>), Reported> {
     const EXAMPLE: &str = "[\"ADDRESS\"]";
     let Some(texts) = table.texts("publish", findings)? else {
         return Err(table.missing("publish", EXAMPLE, findings));
@@ -126,14 +128,27 @@ fn publish(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<IpAddr>, Re
         return Err(findings.report(table.place_of("publish"), "`publish` has no address", help));
     }
     at_most(MAX_PUBLISH_PER_APP, "addresses in `publish`", texts.iter().map(Text::span), findings)?;
-    let addresses = all(texts.iter().map(|text| address(text, findings)))?;
-    for (index, address) in addresses.iter().enumerate() {
-        if addresses[..index].contains(address) {
-            let message = format!("`publish` has {address} twice");
-            findings.report(texts[index].span(), message, "leave one of them out");
+    let (mut addresses, mut sources) = (Vec::new(), Vec::new());
+    all(texts.iter().map(|text| {
+        let repeated = match address_source::source("publish", text, text.get_ref(), findings) {
+            Some(source) => push_new(&mut sources, source?),
+            None => push_new(&mut addresses, address(text, findings)?),
+        };
+        if let Some(entry) = repeated {
+            findings.report(text.span(), format!("`publish` has {entry} twice"), "leave one of them out");
         }
+        Ok(())
+    }))?;
+    Ok((addresses, sources))
+}
+
+/// Appends `entry`, or returns its text if `list` already has it.
+fn push_new<T: PartialEq + ToString>(list: &mut Vec<T>, entry: T) -> Option<String> {
+    if list.contains(&entry) {
+        return Some(entry.to_string());
     }
-    Ok(addresses)
+    list.push(entry);
+    None
 }
 
 fn address(text: &Text<'_>, findings: &mut Findings) -> Result<IpAddr, Reported> {

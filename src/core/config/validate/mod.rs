@@ -3,6 +3,7 @@
 //! Reading goes on after a mistake: each value is read on its own, and a section is built at the end if it is complete.
 //! Rules between values are only checked if those values are valid, so that each mistake is reported once.
 
+mod address_source;
 mod app;
 mod app_check;
 mod case;
@@ -98,7 +99,10 @@ pub(super) fn config(
     let mut tags = TagReader::default();
     let node =
         node_table.as_ref().map_err(|reported| *reported).and_then(|table| node(table, host_name, &mut tags, findings));
-    let port = node.as_ref().map_or(DEFAULT_PORT, |node| usual_port(node.advertise.unwrap_or(node.bind)));
+    let port = node.as_ref().map_or(DEFAULT_PORT, |node| match &node.advertise_from {
+        Some((_, port)) => *port,
+        None => usual_port(node.advertise.unwrap_or(node.bind)),
+    });
     let cluster = cluster_table.as_ref().map_err(|reported| *reported).and_then(|table| cluster(table, port, findings));
     // If a key is unknown, a default may be in use where the operator meant to set a value.
     if let (Ok(node_table), Ok(node), Ok(cluster_table), Ok(cluster)) = (&node_table, &node, &cluster_table, &cluster)
@@ -256,8 +260,12 @@ fn node(
         Err(reported) => Err(reported),
     };
     let advertise = match table.text("advertise", findings) {
-        Ok(Some(text)) => dialable("advertise", &text, bind.map_or(DEFAULT_PORT, usual_port), findings).map(Some),
-        Ok(None) => Ok(None),
+        Ok(Some(text)) => match address_source::advertise(&text, bind, findings) {
+            Some(source) => source.map(|source| (None, Some(source))),
+            None => dialable("advertise", &text, bind.map_or(DEFAULT_PORT, usual_port), findings)
+                .map(|address| (Some(address), None)),
+        },
+        Ok(None) => Ok((None, None)),
         Err(reported) => Err(reported),
     };
     let state_dir = value::path(table, "state_dir", findings);
@@ -272,10 +280,12 @@ fn node(
     let drain_wait = value::duration(table, "drain_wait", minute, Duration::ZERO..=hour, findings);
     let drain_on_term = table.truth("drain_on_term", findings);
     let tags = tags.read(table, findings);
+    let (advertise, advertise_from) = advertise?;
     Ok(Node {
         name: name?,
         bind: bind?,
-        advertise: advertise?,
+        advertise,
+        advertise_from,
         state_dir: state_dir?.unwrap_or_else(|| PathBuf::from("/var/lib/picored")),
         admin_socket: admin_socket?,
         drain: Drain { timeout: drain_timeout?, wait: Some(drain_wait?).filter(|_| table.get("drain_wait").is_some()) },
@@ -416,7 +426,7 @@ fn reachability(
     let bind = node.bind.ip();
     let bind_place = node_table.place_of("bind");
     match node.advertise {
-        None if bind.is_unspecified() => {
+        None if bind.is_unspecified() && node.advertise_from.is_none() => {
             let message = format!(
                 "`bind` is {}, which is every address of this server: other servers need one to connect to",
                 node.bind

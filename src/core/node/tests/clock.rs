@@ -27,7 +27,7 @@ fn maintenance_ordered_after_a_clock_change_lasts_its_full_time() {
     for set in [HOUR_MS, -HOUR_MS] {
         let mut net = Net::settled(1, 3);
         net.clock += set;
-        let until = net.maintain(1, true, Some(LIMIT)).unwrap().apps[0].1;
+        let until = net.maintain(1, true, Some(LIMIT)).unwrap().apps[0].1.until;
         assert_eq!(until, Some(net.now().wall.after(LIMIT)));
         net.run(580_000);
         assert_eq!(net.record, names([0, 2]), "{set}");

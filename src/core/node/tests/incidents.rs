@@ -106,7 +106,12 @@ fn maintenance_with_a_reboot_is_one_incident() {
     let mut net = Net::with_chat(1, UNCHANGED);
     let maintain = |net: &mut Net, on| {
         let now = net.now();
-        net.slots[2].node.as_mut().unwrap().maintain(now, None, on, None).unwrap();
+        net.slots[2]
+            .node
+            .as_mut()
+            .unwrap()
+            .maintain(now, &crate::protocol::message::MaintenanceOrder { on, ..Default::default() })
+            .unwrap();
         net.drain(2);
     };
     maintain(&mut net, true);

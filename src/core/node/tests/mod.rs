@@ -1,10 +1,12 @@
 //! Whole nodes against each other on a virtual network.
 
 mod accuracy;
+mod addresses;
 mod beat;
 mod clock;
 mod drain;
 mod election;
+mod families;
 mod foreign;
 mod govern;
 mod hold;
@@ -21,6 +23,7 @@ mod receipts;
 mod recheck;
 mod rejoin;
 mod reload;
+mod remote_maintenance;
 mod rollouts;
 mod runner;
 #[cfg(test)]

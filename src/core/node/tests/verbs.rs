@@ -26,7 +26,11 @@ impl Net {
         limit: Option<Duration>,
     ) -> Result<Maintenance, NoSuchApp> {
         let now = self.now();
-        let done = self.slots[slot].node.as_mut().expect("it runs").maintain(now, None, on, limit);
+        let done = self.slots[slot]
+            .node
+            .as_mut()
+            .expect("it runs")
+            .maintain(now, &crate::protocol::message::MaintenanceOrder { on, limit, ..Default::default() });
         self.drain(slot);
         done
     }

@@ -2,7 +2,7 @@
 
 use super::{Wire, alone, fields, kinds, read_sized, write_sized};
 use crate::protocol::identity::Identity;
-use crate::protocol::message::{Digest, DigestLine, Entry, Message, Part, Rest, Standing};
+use crate::protocol::message::{Digest, DigestLine, Entry, MaintenanceOrder, Message, Part, Rest, Standing};
 use crate::protocol::reports::{HandlerInfo, Notified, Reported, RunFailure, RunReport};
 use crate::types::dns_report::DnsReport;
 
@@ -17,6 +17,7 @@ fields!(fixed RunReport { handler, app, epoch, dns, failure });
 fields!(growing DnsReport { foreign, names, ttl, warning, disabled });
 fields!(growing RunFailure { age, is_delay, reason });
 fields!(growing HandlerInfo { name, is_notifier });
+fields!(growing MaintenanceOrder { app, on, limit, note });
 fields!(fixed Notified { handler, epoch, open });
 
 /// One bit for each field.
@@ -64,6 +65,10 @@ kinds!(Message {
     29 ResultResponse { key, revision, result },
     30 ChunkRequest { item, offset },
     31 Chunk(chunk),
+    32 AddressRequest { nonce },
+    33 AddressResponse { nonce, address },
+    34 MaintenanceRequest { id, order },
+    35 MaintenanceResponse { id, applied_in },
 });
 
-alone!(Message, 32 kinds);
+alone!(Message, 36 kinds);

@@ -13,6 +13,7 @@
 
 mod broadcast;
 mod keys;
+mod maintenance;
 mod message;
 mod node_state;
 mod rollout;

@@ -15,6 +15,7 @@ use crate::protocol::keys::Fingerprints;
 use crate::protocol::node_state::{AppReport, AppState, HandlerTag, NodeState, Release, ShortDigest, Version};
 use crate::protocol::reasons::Reasons;
 use crate::protocol::values::Summary;
+use crate::types::maintenance::Term;
 use crate::types::name::{AppName, NodeName};
 use crate::types::tag::Tags;
 
@@ -59,6 +60,8 @@ struct Description {
     port: u16,
     publish: Vec<IpAddr>,
     observers: u8,
+    /// Here and not with its health, because only this list can be left out of a datagram.
+    maintenance: Option<Term>,
     tags: Tags,
     /// The node's tags, in its first application.
     node_tags: Tags,
@@ -69,7 +72,7 @@ fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
     optional is_stopping, reasons, tags, values, keys, rollouts; later
 });
-fields!(growing Description { name, port, publish, observers; optional tags, node_tags; later });
+fields!(growing Description { name, port, publish, observers; optional tags, node_tags, maintenance; later });
 fields!(fixed HandlerTag { name, config, component });
 fields!(fixed Release { major, minor, patch });
 kinds!(AppState { 0 Unknown, 1 Up, 2 Down, 3 Maintenance });
@@ -130,11 +133,12 @@ fn digest<T: Wire>(items: &Vec<T>) -> u64 {
 
 fn descriptions(record: &NodeState) -> Vec<Description> {
     let mut node_tags = record.tags.clone();
-    let describe = |AppReport { name, port, publish, observers, tags, later, .. }| Description {
+    let describe = |AppReport { name, port, publish, observers, maintenance, tags, later, .. }| Description {
         name,
         port,
         publish,
         observers,
+        maintenance,
         tags,
         node_tags: std::mem::take(&mut node_tags),
         later,
@@ -207,8 +211,8 @@ impl Report {
         let handlers = self.handlers.complete(|| known.map(|known| known.handlers.clone()))?;
         let tags = apps.first().map_or(self.tags, |first| first.node_tags.clone());
         let apps = apps.into_iter().zip(self.health).map(|(app, (state, changed))| {
-            let Description { name, port, publish, observers, tags, later, .. } = app;
-            AppReport { name, state, changed, port, publish, observers, tags, later }
+            let Description { name, port, publish, observers, maintenance, tags, later, .. } = app;
+            AppReport { name, state, changed, port, publish, observers, maintenance, tags, later }
         });
         let apps = apps.collect();
         Some(NodeState {

@@ -20,7 +20,9 @@
 //! - a panic floor: Envoy, gdnsd
 //! - a delay before a flapping server is published again: gdnsd
 //!
-//! Members are published and removed whole, with all their addresses.
+//! Members are published and removed whole, with all their addresses. `family` has the one exception.
+
+mod family;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -374,6 +376,7 @@ impl Governed {
             let before = self.failures.get(&member).map_or(0.0, |failure| failure.weight(now));
             self.failures.insert(member, Failure { at: now, weight: before + 1.0, up_since: None, is_back: false });
         }
+        family::withdraw_unreached(&mut published, claims);
         self.take(published, delays, standing)
     }
 

@@ -44,7 +44,13 @@ impl Site {
             let endpoints = vec![Endpoint { member: member.clone(), address, port: 80 }];
             (
                 member,
-                AppHealth { standing: *standing, is_held: self.held.contains(name), is_unconfirmed: false, endpoints },
+                AppHealth {
+                    standing: *standing,
+                    is_held: self.held.contains(name),
+                    is_unconfirmed: false,
+                    unreached_family: None,
+                    endpoints,
+                },
             )
         });
         claims.collect()
@@ -306,7 +312,13 @@ fn a_changed_address_is_no_removal() {
     let endpoints = vec![Endpoint { member: member.clone(), address: [198, 51, 100, 1].into(), port: 80 }];
     let claims = BTreeMap::from([(
         member,
-        AppHealth { standing: Up, is_held: false, is_unconfirmed: false, endpoints: endpoints.clone() },
+        AppHealth {
+            standing: Up,
+            is_held: false,
+            is_unconfirmed: false,
+            unreached_family: None,
+            endpoints: endpoints.clone(),
+        },
     )]);
     let conditions = Conditions { now: at(1), role: Role::Waits, rules: site.rules };
     let updates = site.governor.update(&conditions, std::iter::once((www(), claims)));

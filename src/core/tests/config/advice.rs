@@ -191,7 +191,7 @@ fn remedies_invent_no_value() {
         ("[app.check]", "tcp = \"10.0.0.1\"", "\"10.0.0.1:PORT\""),
         ("[app.check]", "http = \"/up\"", "\"http://HOST:PORT/up\" with the application's host and port"),
         ("[[app]]", "fall = 2.5", "write a whole number, without quotes"),
-        ("[node]", "advertise = \"web1:8000\"", "\"ADDRESS:8000\" with an IP address of this server"),
+        ("[node]", "advertise = \"web1.example.org:8000\"", "\"ADDRESS:8000\" with an IP address of this server"),
         ("[node]", "advertise = \"[2001:db8::5]:8000\"", "bind = \"[::]:7000\", which listens on IPv4 and IPv6"),
         ("[cluster]", "profile = \"van\"", "did you mean `lan` or `wan`?"),
         ("[file.f]", "reload = \"nginx -t\"", "[\"/PATH/TO/nginx\", \"-t\"]; `command -v nginx` prints the full path"),

@@ -2,6 +2,7 @@
 //!
 //! Plain data with stable names; programs read it as JSON.
 
+mod app;
 mod dns;
 mod handler;
 mod rollout;
@@ -12,6 +13,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::app::{MaintenanceStatus, UnreachedFamily};
 pub use self::dns::{DnsFailure, DnsStatus};
 pub use self::handler::{
     FailingStatus, GainStatus, HandlerStatus, HeldStatus, LastRun, LastUpgrade, LockStatus, MismatchStatus, MissingAsk,
@@ -114,14 +116,20 @@ impl Status {
 
     /// One of these applications for which this node is still published, or whose DNS record could never be read.
     pub fn may_be_published_here(&self, is_one: impl Fn(&str) -> bool) -> Option<&str> {
+        self.may_be_published_on(&self.node, is_one)
+    }
+
+    /// The same for any member.
+    pub fn may_be_published_on(&self, server: &str, is_one: impl Fn(&str) -> bool) -> Option<&str> {
         // Without a DNS handler, other handlers may publish the application.
         let counts =
             |receipt: &&ReceiptStatus| receipt.record.is_some() || self.dns.iter().all(|dns| dns.app != receipt.app);
-        let listed = self.receipts.iter().filter(counts).filter(|receipt| receipt.published.contains(&self.node));
+        let listed =
+            self.receipts.iter().filter(counts).filter(|receipt| receipt.published.iter().any(|it| it == server));
         let has_receipt =
             |dns: &DnsStatus| self.receipts.iter().any(|it| (&it.app, &it.handler) == (&dns.app, &dns.handler));
         let unread = self.dns.iter().filter(|dns| dns.failure.is_some() && !has_receipt(dns));
-        let own = self.members.iter().filter(|member| member.name == self.node).flat_map(|member| &member.apps);
+        let own = self.members.iter().filter(|member| member.name == server).flat_map(|member| &member.apps);
         let unread = unread.map(|dns| &dns.app).filter(|app| own.clone().any(|own| own.name == **app));
         listed.map(|receipt| &receipt.app).chain(unread).map(String::as_str).find(|app| is_one(app))
     }
@@ -228,7 +236,8 @@ pub struct WitnessStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProblemStatus {
     /// `seed` (a seed does not answer), `udp` or `tcp` (members cannot reach this node at its `advertise` address that
-    /// way), `strangers` (only nodes of another cluster speak to this one), `no-handler` (all nodes with handlers are
+    /// way), `address` (an interface or `auto` has no address),
+    /// `strangers` (only nodes of another cluster speak to this one), `no-handler` (all nodes with handlers are
     /// down), `one-handler` (a handler is on one node alone), `disk` (the state cannot be saved), `secret` (its file
     /// cannot be read) or `key` (the cluster's key file does not hold the keys in use); expect others.
     pub kind: String,
@@ -492,6 +501,12 @@ pub struct AppStatus {
     /// Whether these are enough to count it as down, though its own check passes.
     #[serde(default)]
     pub observed_down: bool,
+    /// The address family over which most of its observers cannot reach it, while the other one works.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unreached_family: Option<UnreachedFamily>,
+    /// The end and the note of its maintenance, if it has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub maintenance: Option<MaintenanceStatus>,
     /// When it last came up or went down: RFC 3339, UTC. None if that was before this node saw it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,

@@ -14,8 +14,7 @@ use rand::{RngExt, SeedableRng};
 pub(super) use self::report::{Line, What, wanted};
 use self::rollouts::Shell;
 pub(super) use self::rollouts::component;
-use self::start::published;
-pub(super) use self::start::{CHAT, address, names, node_name, www};
+pub(super) use self::start::{CHAT, address, names, node_name, published, www};
 use super::super::{Held, Input, Invocation, Maintained, Node, Output, OwnedAddresses, Reconfiguration, SettingsError};
 use super::tcp::Tcp;
 use crate::config::TwoNode;
@@ -82,6 +81,8 @@ pub(super) struct Net {
     pub(super) is_new_boot: bool,
     /// The maintenance that each disk keeps.
     maintained: BTreeMap<usize, Vec<Maintained>>,
+    /// The results of maintenance orders for other nodes.
+    pub(super) ordered: Vec<Result<crate::node::Maintenance, crate::node::RemoteMaintenanceError>>,
     /// The holds that each disk keeps.
     held: BTreeMap<usize, Vec<Held>>,
     /// The deliveries that each disk keeps.
@@ -96,6 +97,10 @@ pub(super) struct Net {
     /// Nodes whose application no other node reaches, and nodes that reach no other application.
     pub(super) dark: BTreeSet<usize>,
     pub(super) blind: BTreeSet<usize>,
+    /// Published addresses that no observer reaches.
+    pub(super) broken: BTreeSet<std::net::IpAddr>,
+    /// The addresses in the DNS record of `www`, sorted.
+    pub(super) endpoints: Vec<std::net::IpAddr>,
     /// How often the witness was asked.
     pub(super) asked_witness: usize,
     /// The checks that a node had ended: the node and the check's number.
@@ -162,6 +167,9 @@ impl Net {
             is_new_boot: false,
             maintained: BTreeMap::new(),
             held: BTreeMap::new(),
+            ordered: Vec::new(),
+            broken: BTreeSet::new(),
+            endpoints: Vec::new(),
             letters: BTreeMap::new(),
             two_node: TwoNode::Hold,
             has_witness: false,
@@ -317,7 +325,8 @@ impl Net {
                     self.arrivals.push(self.now + took, Arrival::CheckDone { node: slot, life, number, good });
                 }
                 Output::Observe { number, app } => {
-                    let subject = self.slots.iter().position(|it| app.publish[0] == published(it.address));
+                    let subject = self.slots.iter().position(|it| published(it.address).contains(&app.publish[0]));
+                    let subject = subject.filter(|_| !self.broken.contains(&app.publish[0]));
                     let good = subject.is_some_and(|subject| {
                         let is_dark = self.dark.contains(&subject) || self.blind.contains(&slot);
                         self.slots[subject].node.is_some() && self.slots[subject].app_good && !is_dark
@@ -348,6 +357,7 @@ impl Net {
                 }
                 Output::EndCheck { number } => self.ended_checks.push((slot, number)),
                 Output::Maintain(apps) => drop(self.maintained.insert(slot, apps)),
+                Output::MaintenanceDone { result, .. } => self.ordered.push(*result),
                 Output::Hold(held) => drop(self.held.insert(slot, held)),
                 Output::Keep(letter) => {
                     self.trace.push(Line { at_ms, node: slot, what: What::Kept(letter.id()) });
@@ -483,6 +493,8 @@ impl Net {
                     };
                     if matches!(end, RunEnd::Done { .. }) && run.snapshot.apps.contains_key(&www()) {
                         self.record = wanted(&run);
+                        self.endpoints = run.snapshot.apps[&www()].endpoints.iter().map(|it| it.address).collect();
+                        self.endpoints.sort();
                         self.writer = Some(node);
                     }
                     let id = run.delivery.id.clone();

@@ -26,10 +26,11 @@ pub(crate) fn address(slot: usize) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, slot as u8 + 1], 7946))
 }
 
-/// What the node at `address` publishes.
-pub(crate) fn published(address: SocketAddr) -> IpAddr {
+/// What the node at `address` publishes, and the IPv6 address that it may publish too.
+pub(crate) fn published(address: SocketAddr) -> [IpAddr; 2] {
     let IpAddr::V4(ip) = address.ip() else { unreachable!("all are of one kind") };
-    IpAddr::from([192, 0, 2, ip.octets()[3]])
+    let number = ip.octets()[3];
+    [IpAddr::from([192, 0, 2, number]), IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, 0, u16::from(number)])]
 }
 
 fn observe(observers: u8) -> Observe {
@@ -66,6 +67,7 @@ impl Net {
             keys: ClusterKey::new([7; 32]).into(),
             boot: EPOCH_MS + self.ms(),
             advertise: address(slot),
+            advertise_from: None,
             seeds: vec![Seed::Address(address(0)), Seed::Address(address(1))],
             remembered: self.remembered.get(&slot).cloned().unwrap_or_default(),
             claimed: self.claimed.get(&slot).cloned().unwrap_or_default(),
@@ -80,6 +82,7 @@ impl Net {
             apps: vec![App {
                 name: www(),
                 publish: vec![SocketAddr::from(([192, 0, 2, slot as u8 + 1], 80)).ip()],
+                publish_from: Vec::new(),
                 check: Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: 80 }),
                 interval: Duration::from_secs(5),
                 timeout: Duration::from_secs(2),

@@ -1,0 +1,112 @@
+//! Observers judge IPv4 and IPv6 separately: whole nodes on a virtual network.
+
+use std::net::IpAddr;
+
+use super::net::{Net, address, names, published, seeds};
+use crate::node::Settings;
+use crate::types::event::EventKind;
+
+const IPV4: usize = 0;
+const IPV6: usize = 1;
+
+fn of(slot: usize, family: usize) -> IpAddr {
+    published(address(slot))[family]
+}
+
+fn both_families(slot: usize, settings: &mut Settings) {
+    settings.apps[0].publish = published(address(slot)).into();
+}
+
+fn dual_stack(seed: u64) -> Net {
+    let mut net = Net::new(seed);
+    net.observers = 2;
+    net.settle_with(3, both_families);
+    assert_eq!(net.endpoints.len(), 6);
+    net
+}
+
+/// The addresses that are not in the record.
+fn missing(net: &Net) -> Vec<IpAddr> {
+    let all = (0..3).flat_map(|slot| published(address(slot)));
+    all.filter(|address| !net.endpoints.contains(address)).collect()
+}
+
+#[test]
+fn a_broken_family_leaves_alone_and_returns() {
+    for (seed, family) in seeds(4).zip([IPV6, IPV4].into_iter().cycle()) {
+        let mut net = dual_stack(seed);
+        net.broken = [of(2, family)].into();
+        net.run_until("it is out", 30_000, |net| missing(net) == [of(2, family)]);
+        net.run(60_000);
+        assert_eq!((missing(&net), net.events(EventKind::AppDown)), (vec![of(2, family)], vec![]));
+        let unreached = net.node(0).status().members.remove(2).apps.remove(0).unreached_family.unwrap();
+        assert_eq!((unreached.by, unreached.withdrawn), (names([0, 1]), vec![of(2, family)]));
+        net.broken.clear();
+        net.run_until("it is back", 30_000, |net| missing(net).is_empty());
+    }
+}
+
+#[test]
+fn all_ipv6_addresses_may_leave_but_not_all_ipv4_addresses() {
+    let mut net = dual_stack(1);
+    net.broken = (0..3).map(|slot| of(slot, IPV6)).collect();
+    net.run(60_000);
+    assert_eq!(missing(&net), [0, 1, 2].map(|slot| of(slot, IPV6)));
+    let mut net = dual_stack(1);
+    net.broken = (0..3).map(|slot| of(slot, IPV4)).collect();
+    net.run(60_000);
+    assert_eq!(missing(&net), [] as [IpAddr; 0]);
+    for (_, _, run) in net.runs() {
+        assert!(run.snapshot.apps.values().all(|set| set.endpoints.iter().any(|it| it.address.is_ipv4())));
+    }
+}
+
+#[test]
+fn a_server_that_fails_as_a_whole_leaves_in_one_step() {
+    for seed in seeds(5) {
+        let mut net = dual_stack(seed);
+        net.dark = [2].into();
+        net.run(60_000);
+        assert_eq!(net.record, names([0, 1]));
+        for (_, _, run) in net.runs() {
+            assert!(run.snapshot.apps.values().all(|set| set.endpoints.len() % 2 == 0), "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn a_hold_keeps_a_broken_family() {
+    let mut net = dual_stack(1);
+    let now = net.now();
+    net.slots[0].node.as_mut().unwrap().hold(now, &"web3".parse().unwrap(), None).unwrap();
+    net.broken = [of(2, IPV6)].into();
+    net.run(60_000);
+    assert_eq!(missing(&net), [] as [IpAddr; 0]);
+}
+
+#[test]
+fn observers_that_never_reached_a_family_do_not_remove_it() {
+    let mut net = Net::new(1);
+    (net.observers, net.broken) = (2, [of(2, IPV6)].into());
+    net.settle_with(3, both_families);
+    net.run(60_000);
+    assert_eq!(missing(&net), [] as [IpAddr; 0]);
+}
+
+#[test]
+fn an_observers_restart_does_not_bring_a_broken_family_back() {
+    let mut net = dual_stack(1);
+    net.broken = [of(2, IPV6)].into();
+    net.run(60_000);
+    net.trace.clear();
+    let now = net.now();
+    let note = net.slots[1].node.as_mut().unwrap().end_for_restart(now);
+    net.kill(1);
+    net.start_with(1, |settings| {
+        both_families(1, settings);
+        settings.restart_note = Some(note);
+    });
+    net.run(60_000);
+    assert_eq!(missing(&net), [of(2, IPV6)]);
+    assert!(net.runs().iter().all(|(_, _, run)| run.snapshot.apps.values().all(|set| set.endpoints.len() == 5)));
+}

@@ -1,0 +1,166 @@
+//! Asks members at which address they see this node, for `auto`, and acts when an address of this node changes.
+//!
+//! A NAT changes its address without notice, so one member is asked every two seconds. Several are asked only if that
+//! answer is a surprise, an interface has changed, or there is no address. Answers go back to the question's source, so
+//! they arrive even while the members still gossip to an old address. `cluster::dynamic_addresses` counts them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::IteratorRandom;
+
+use super::Peers;
+use crate::cluster::dynamic_addresses::Survey;
+use crate::cluster::known::Known;
+use crate::node::boundary::Notice;
+use crate::node::effect::Effect;
+use crate::protocol::identity::Identity;
+use crate::protocol::message::Message;
+use crate::protocol::route::Route;
+use crate::types::address::InterfaceAddress;
+use crate::types::name::NodeName;
+use crate::types::time::Instant;
+
+/// The time between two rounds of questions.
+const INTERVAL: Duration = Duration::from_secs(2);
+/// How long a round waits for answers. A node that has just started begins the next one then.
+const TIMEOUT: Duration = Duration::from_millis(700);
+/// How many members a full round asks.
+const MAX_ASKED: usize = 5;
+
+#[derive(Debug)]
+struct Round {
+    nonce: u64,
+    started: Instant,
+    asked: usize,
+    is_full: bool,
+    seen: BTreeMap<NodeName, IpAddr>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    round: Option<Round>,
+    next: Instant,
+    /// Whether the next round must be a full one.
+    is_in_doubt: bool,
+    /// The last node that greeted this one. It may be unable to join before this node knows its address.
+    greeter: Option<SocketAddr>,
+    /// The generation that this node took when its advertised address last changed.
+    pub(super) moved_in: Option<u64>,
+}
+
+impl Peers {
+    pub(crate) fn on_interfaces(&mut self, known: &mut Known, now: Instant, interfaces: Vec<InterfaceAddress>) {
+        known.addresses.set_interfaces(now, interfaces);
+        (self.survey.round, self.survey.next, self.survey.is_in_doubt) = (None, now, true);
+        self.apply_addresses(known, now);
+    }
+
+    /// The number of the questions that are being asked.
+    #[cfg(test)]
+    pub(crate) fn survey_nonce(&self) -> Option<u64> {
+        self.survey.round.as_ref().map(|round| round.nonce)
+    }
+
+    pub(super) fn record_greeter(&mut self, from: Route) {
+        if let Route::Datagram(address) = from {
+            self.survey.greeter = Some(address);
+        }
+    }
+
+    /// Tells a member where its question came from.
+    pub(super) fn on_address_request(&mut self, from: Route, nonce: u64) {
+        self.send(from, &Message::AddressResponse { nonce, address: from.peer().ip() });
+    }
+
+    pub(super) fn on_address_response(
+        &mut self,
+        known: &mut Known,
+        now: Instant,
+        sender: &NodeName,
+        nonce: u64,
+        address: IpAddr,
+    ) {
+        let round = self.survey.round.as_mut().filter(|round| round.nonce == nonce && *sender != known.settings.name);
+        let Some(round) = round else { return };
+        round.seen.insert(sender.clone(), address);
+        if round.seen.len() >= round.asked {
+            self.end_round(known, now);
+            self.apply_addresses(known, now);
+        }
+    }
+
+    pub(crate) fn survey_timeout(&self, known: &Known) -> Option<Instant> {
+        let round = self.survey.round.as_ref().map_or(self.survey.next, |round| round.started + TIMEOUT);
+        let round = Some(round).filter(|_| known.addresses.needs_surveys());
+        round.into_iter().chain(known.addresses.poll_timeout(known.joined_at)).min()
+    }
+
+    pub(super) fn survey_due(&mut self, known: &mut Known, now: Instant) {
+        if self.survey.round.as_ref().is_some_and(|round| round.started + TIMEOUT <= now) {
+            self.end_round(known, now);
+        }
+        if self.survey.round.is_none() && self.survey.next <= now && known.addresses.needs_surveys() {
+            self.start_round(known, now);
+        }
+        known.addresses.handle_timeout(now, known.joined_at);
+        self.apply_addresses(known, now);
+    }
+
+    fn start_round(&mut self, known: &Known, now: Instant) {
+        let is_full = std::mem::take(&mut self.survey.is_in_doubt) || known.addresses.lacks_address();
+        let count = if is_full { MAX_ASKED } else { 1 };
+        let active = known.membership.active().filter(|member| !known.node_states.has_left(member));
+        let mut asked = active.map(|member| member.address).sample(&mut self.rng, count);
+        if asked.len() < count.min(2) {
+            // This node is joining, or takes the others for dead because their gossip goes to its old address.
+            let others = Self::others(known).map(|member| member.address).chain(self.exchange.seeds());
+            let others = others.chain(self.exchange.remembered.iter().map(|(_, address)| *address));
+            let is_new = |address: &SocketAddr| *address != known.settings.advertise && !asked.contains(address);
+            let others: BTreeSet<_> = others.chain(self.survey.greeter).filter(is_new).collect();
+            asked.extend(others.into_iter().sample(&mut self.rng, count - asked.len()));
+        }
+        let nonce = self.rng.random();
+        asked.iter().for_each(|to| self.send(*to, &Message::AddressRequest { nonce }));
+        self.survey.round = Some(Round { nonce, started: now, asked: asked.len(), is_full, seen: BTreeMap::new() });
+    }
+
+    /// The other members, dead or alive.
+    fn others(known: &Known) -> impl Iterator<Item = &Identity> {
+        known.membership.members().map(|(member, _)| member).filter(|member| !known.node_states.has_left(member))
+    }
+
+    fn end_round(&mut self, known: &mut Known, now: Instant) {
+        let Some(Round { started, is_full, seen, .. }) = self.survey.round.take() else { return };
+        if !is_full {
+            self.survey.is_in_doubt = seen.values().any(|address| known.addresses.is_surprising(*address));
+            self.survey.next = if self.survey.is_in_doubt { now } else { started + INTERVAL };
+            return;
+        }
+        let name = &known.settings.name;
+        let remembered = self.exchange.remembered.iter().map(|(member, _)| member).filter(|member| *member != name);
+        let others = Self::others(known).map(|member| &member.name).chain(remembered).chain(seen.keys());
+        let others = others.collect::<BTreeSet<_>>().len();
+        let claimed = known.claims.values().flatten().filter(|(_, member)| member.as_ref() == Some(name));
+        let own = claimed.map(|(address, _)| *address).chain([known.settings.advertise.ip()]).collect();
+        let (is_complete, is_only_peer) = (seen.len() == others, others <= 1);
+        known.addresses.record_survey(&Survey { seen: seen.into_values().collect(), is_complete, is_only_peer, own });
+        self.survey.next = started + if known.addresses.is_starting() { TIMEOUT } else { INTERVAL };
+    }
+
+    /// Tells the members what has changed. A new advertised address needs a new generation, which overrides the old one.
+    fn apply_addresses(&mut self, known: &mut Known, now: Instant) {
+        let Some(changes) = known.addresses.take_news().filter(|_| !known.is_leaving) else { return };
+        changes.into_iter().for_each(|change| self.out.notice(Notice::Address(Box::new(change))));
+        let old = known.settings.advertise;
+        if let Some(address) = known.addresses.advertised(old.ip()).filter(|address| *address != old.ip()) {
+            known.settings.advertise.set_ip(address);
+            known.membership.move_to(now, known.settings.advertise);
+            self.survey.moved_in = Some(known.membership.identity().generation);
+            self.exchange.has_met = true;
+        }
+        self.out.push(Effect::Announce);
+    }
+}

@@ -1,0 +1,50 @@
+//! Executes `picored maintenance`, for this node or another one. Part of the driver.
+
+use hyper::StatusCode;
+use picored_core::node::{Maintenance, RemoteMaintenanceError};
+use picored_core::protocol::message::MaintenanceOrder;
+
+use super::Driver;
+use crate::admin::{self, Refusal, Reply};
+
+impl Driver {
+    pub(super) fn maintain(&mut self, args: admin::Maintenance, reply: Reply<Vec<admin::Maintained>>) {
+        let admin::Maintenance { server, app, on, limit, note } = args;
+        let (now, order) = (self.clock.now(), MaintenanceOrder { app, on, limit, note });
+        if let Some(server) = server.filter(|server| *server != self.reload.config().node.name) {
+            match self.node.order_maintenance(now, &server, order) {
+                Ok(id) => drop(self.ordered.insert(id, reply)),
+                Err(error) => drop(reply.send(Err(refusal(&error)))),
+            }
+            return;
+        }
+        let done = self.node.maintain(now, &order).map(response);
+        self.reply_when_persisted(done.map_err(|error| Refusal::new(StatusCode::NOT_FOUND, error.to_string())), reply);
+    }
+
+    /// Replies to an order for another node.
+    pub(super) fn on_maintenance_done(&mut self, id: u64, result: Result<Maintenance, RemoteMaintenanceError>) {
+        if let Some(reply) = self.ordered.remove(&id) {
+            let _ = reply.send(result.map(response).map_err(|error| refusal(&error)));
+        }
+    }
+}
+
+fn response(Maintenance { apps, kept }: Maintenance) -> Vec<admin::Maintained> {
+    let maintained = apps.into_iter().map(|(app, term)| admin::Maintained {
+        kept: kept.contains(&app),
+        until: term.until.map(|until| until.rfc3339()),
+        note: term.note.map(|note| note.to_string()),
+        app: app.to_string(),
+    });
+    maintained.collect()
+}
+
+fn refusal(error: &RemoteMaintenanceError) -> Refusal {
+    let code = match error {
+        RemoteMaintenanceError::Unknown(_) | RemoteMaintenanceError::NoSuchApp(..) => StatusCode::NOT_FOUND,
+        RemoteMaintenanceError::Absent(_) | RemoteMaintenanceError::Busy => StatusCode::CONFLICT,
+        RemoteMaintenanceError::Unconfirmed(_) => StatusCode::GATEWAY_TIMEOUT,
+    };
+    Refusal::new(code, error.to_string())
+}
