@@ -8,7 +8,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 /// All of the daemon's state files, each with the consequence of losing it.
-pub(super) const FILES: [(&str, &str); 12] = [
+pub(super) const FILES: [(&str, &str); 13] = [
     (
         "generation",
         "the clock decides on this server's generation. If peers refuse this server, its clock is behind: set it right and \

@@ -30,7 +30,7 @@ const ROOM: usize = REMEMBERED * 1536;
 const TEXT: usize = 1024;
 
 /// The kinds that no handler gets, in the order of [`Happening::kind`]'s documentation.
-const OTHER_KINDS: [&str; 34] = [
+const OTHER_KINDS: [&str; 35] = [
     "verdict",
     "refuted",
     "joined",
@@ -88,7 +88,8 @@ pub struct Happening {
     /// `upgrade-refused`, `upgrade-held` (another version of a handler), `config-mismatch` (the member's handler differs
     /// from most nodes'), `config-agreed` (no longer), `degraded` (the member answers over TCP alone), `recovered` (its
     /// datagrams come through again), `held`, `released`, `refused`, `cut-off` (most members were lost at once),
-    /// `reunited` (they are back), `rejoined`, `renewed` (peers refused this node as outdated, and it has
+    /// `reunited` (they are back), `address` (an interface or `auto` has another one),
+    /// `rejoined`, `renewed` (peers refused this node as outdated, and it has
     /// joined again), `name-claimed` (another live node has this node's name and is refused), `name-taken` (this node is
     /// refused), `drained` (it leaves when resolvers have forgotten it), `witness-up`, `witness-down` (the one that
     /// vouches for one of two answers, or does not), `observed-up`, `observed-down` (this node, an observer of the

@@ -159,7 +159,11 @@ fn one_confused_member_cannot_change_an_address() {
     // The honest member is gone. The other one's wrong answers come last, so they are those that count.
     net.kill(1);
     let mut answers = 0;
-    for _ in 0..600 {
+    for step in 0..600 {
+        if step % 10 == 0 {
+            // This starts a full round.
+            net.set_eth0(2, &[("192.168.0.3", Lifetime::Leased)]);
+        }
         net.run(100);
         let (now, node) = (net.now(), net.slots[2].node.as_mut().unwrap());
         let Some(nonce) = node.peers.survey_nonce() else { continue };

@@ -33,7 +33,7 @@ fn missing(net: &Net) -> Vec<IpAddr> {
 
 #[test]
 fn a_broken_family_leaves_alone_and_returns() {
-    for (seed, family) in seeds(4).zip([IPV6, IPV4].into_iter().cycle()) {
+    for (seed, family) in seeds(4).into_iter().zip([IPV6, IPV4].into_iter().cycle()) {
         let mut net = dual_stack(seed);
         net.broken = [of(2, family)].into();
         net.run_until("it is out", 30_000, |net| missing(net) == [of(2, family)]);
