@@ -4,10 +4,13 @@
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a test fails at an unexpected value")]
 
+mod addresses;
 mod alerts;
 mod dns_powerdns;
 mod generated;
 mod init;
+mod maintenance;
+mod namespaces;
 mod notices;
 mod page;
 mod publish;

@@ -127,7 +127,9 @@ impl Command for Maintenance {
                 "app" => app = Some(parse_value(&key, &value)?),
                 "for" => limit = Some(parse_limit(&value)?),
                 _ => {
-                    return Err(Refusal::bad_request("valid parameters: `on` or `off`, `app`, `for`, `server`, `note`"));
+                    return Err(Refusal::bad_request(
+                        "valid parameters: `on` or `off`, `app`, `for`, `server`, `note`",
+                    ));
                 }
             }
         }

@@ -1,0 +1,140 @@
+//! The handler `floating-digitalocean`: keeps a Reserved IP at DigitalOcean assigned to the one published server.
+//!
+//! `floating_common` decides; this file has DigitalOcean's requests. It polls the address and not the action, because
+//! the API has answered 404 for the actions of addresses that customers brought themselves. The host adds the token.
+
+use std::net::Ipv4Addr;
+
+use floating_common::{Floating, WANTS, Wait, follow};
+use picored_handler::http::{Explained, Request, Response, encoded, json};
+use picored_handler::{Description, Event, Failure, Handler, Outcome, config};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+const DEFAULT_API: &str = "https://api.digitalocean.com/v2";
+
+struct DigitalOcean {
+    api: String,
+    address: Ipv4Addr,
+}
+
+picored_handler::export!(DigitalOcean);
+
+impl Handler for DigitalOcean {
+    fn describe() -> Description {
+        let wants = [
+            ("http", "GET {api=https://api.digitalocean.com/v2}/droplets", "Finds the Droplet by its name"),
+            ("http", "GET {api=https://api.digitalocean.com/v2}/reserved_ips/{reserved_ip}", "Reads the assignment"),
+            (
+                "http",
+                "POST {api=https://api.digitalocean.com/v2}/reserved_ips/{reserved_ip}/actions",
+                "Moves the address",
+            ),
+            ("secret", "bearer", "A token with the scopes reserved_ip:read, reserved_ip:update and droplet:read"),
+            ("config", "reserved_ip", "The Reserved IPv4 address"),
+            ("config", "api", "Optional: another address of the API than https://api.digitalocean.com/v2"),
+        ];
+        picored_handler::describe!(WANTS.into_iter().chain(wants))
+    }
+
+    fn handle(event: Event) -> Result<Outcome, Failure> {
+        let address = config::required("reserved_ip")?;
+        let address = address
+            .parse()
+            .map_err(|_| config::invalid("reserved_ip", format_args!("`{address}` is no IPv4 address")))?;
+        let api = config::optional("api")?.as_deref().unwrap_or(DEFAULT_API).trim_end_matches('/').to_string();
+        follow(&event, &Self { api, address })
+    }
+}
+
+#[derive(Deserialize)]
+struct Droplets {
+    droplets: Vec<NamedDroplet>,
+}
+
+#[derive(Deserialize)]
+struct NamedDroplet {
+    id: u64,
+    name: String,
+}
+
+#[derive(Deserialize)]
+struct Read {
+    reserved_ip: ReservedIp,
+}
+
+#[derive(Deserialize)]
+struct ReservedIp {
+    droplet: Option<Droplet>,
+    /// Whether an action is pending.
+    locked: bool,
+}
+
+#[derive(Deserialize)]
+struct Droplet {
+    id: u64,
+}
+
+#[derive(Serialize)]
+struct Assign {
+    r#type: &'static str,
+    droplet_id: u64,
+}
+
+#[derive(Deserialize)]
+struct ApiError {
+    id: String,
+    message: String,
+}
+
+impl Floating for DigitalOcean {
+    const PROVIDER: &str = "DigitalOcean";
+
+    fn find(&self, name: &str) -> Result<Vec<u64>, Failure> {
+        let Droplets { droplets } = self.get(&format!("droplets?name={}", encoded(name)))?;
+        Ok(droplets
+            .iter()
+            .filter(|droplet| droplet.name.eq_ignore_ascii_case(name))
+            .map(|droplet| droplet.id)
+            .collect())
+    }
+
+    /// A pending action may be about to move the address away, so its end is awaited.
+    fn read(&self, wait: &Wait) -> Result<(String, Option<u64>), Failure> {
+        Ok((self.address.to_string(), wait.until(|| self.settled_holder())?))
+    }
+
+    fn assign(&self, server: u64, wait: &Wait) -> Result<(), Failure> {
+        let url = format!("{}/reserved_ips/{}/actions", self.api, self.address);
+        if send(Request::new("POST", &url).json(&Assign { r#type: "assign", droplet_id: server })?)?.is_silent() {
+            return Ok(());
+        }
+        wait.until(|| Ok((self.settled_holder()? == Some(Some(server))).then_some(())))
+    }
+}
+
+impl DigitalOcean {
+    fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+        json(&send(Request::new("GET", &format!("{}/{path}", self.api)))?.body, Self::PROVIDER)
+    }
+
+    /// The Droplet that has the address, if any. `None` while an action is pending.
+    fn settled_holder(&self) -> Result<Option<Option<u64>>, Failure> {
+        let Read { reserved_ip } = self.get(&format!("reserved_ips/{}", self.address))?;
+        Ok((!reserved_ip.locked).then(|| reserved_ip.droplet.map(|droplet| droplet.id)))
+    }
+}
+
+fn send(request: Request) -> Result<Response, Failure> {
+    Ok(request.header("accept", "application/json").explained_by(explain).send()?)
+}
+
+fn explain(body: &[u8]) -> Option<Explained> {
+    let ApiError { id, message } = json(body, DigitalOcean::PROVIDER).ok()?;
+    let remedy = match id.to_ascii_lowercase().as_str() {
+        "unauthorized" | "forbidden" => ": the token needs reserved_ip:read, reserved_ip:update and droplet:read",
+        _ => "",
+    };
+    // A busy Droplet or address has no error ID of its own.
+    Some(Explained { passing: message.contains("pending event"), text: format!("{message} ({id}){remedy}") })
+}

@@ -1,0 +1,56 @@
+//! `picored maintenance --server` on three real nodes with PowerDNS.
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use crate::site::free_address;
+use crate::trio::Trio;
+
+const NOTE: &str = "new disk & <b>\"RAM\"</b>";
+
+#[tokio::test]
+async fn maintenance_is_ordered_shown_and_ended_on_different_servers() {
+    let trio = Trio::new(102).await;
+    let page = free_address("127.0.102.2");
+    let mut setups = [0, 1, 2].map(|index| trio.setup(index, ""));
+    setups[1].node = format!("[web]\nlisten = \"{page}\"");
+    let [web1, web2, web3] = [0, 1, 2].map(|index| trio.site.start(&setups[index]));
+    trio.until_record(&["192.0.2.1", "192.0.2.2", "192.0.2.3"]).await;
+    web1.shows("the application of web3", |status| status.members.get(2)?.apps.first().map(drop)).await;
+
+    let (code, said, error) =
+        web1.told(&["maintenance", "on", "--server", "web3", "--for", "2h", "--note", NOTE]).await;
+    assert_eq!(code, Some(0), "{error}");
+    assert!(said.starts_with("www on web3 is in maintenance until 2") && said.contains(NOTE), "{said}");
+    trio.until_record(&["192.0.2.1", "192.0.2.2"]).await;
+
+    let term = web2.shows("the note", |status| status.members.get(2)?.apps.first()?.maintenance.clone()).await;
+    let words = format!("it is in maintenance until {} UTC ({NOTE})", term.until.unwrap()[..19].replace('T', " "));
+    let (_, said, _) = web2.told(&["status"]).await;
+    assert!(said.contains(&words), "{words} in {said}");
+    let mut stream = TcpStream::connect(page).await.unwrap();
+    stream
+        .write_all(format!("GET /v1/site HTTP/1.1\r\nhost: {page}\r\nconnection: close\r\n\r\n").as_bytes())
+        .await
+        .unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    assert!(response.contains(&words.replace('"', "\\\"")), "{words} in {response}");
+
+    // A local order is confirmed only when everything is on the disk.
+    assert_eq!(web3.told(&["hold", "web1"]).await.0, Some(0));
+    drop(web3);
+    let web3 = trio.site.start(&setups[2]);
+    let own = |status: &picored_core::types::status::Status| {
+        status.members.iter().find(|member| member.name == "web3")?.apps.first()?.maintenance.clone()
+    };
+    assert_eq!(web3.shows("its maintenance after a crash", own).await.note.as_deref(), Some(NOTE));
+    let generation = web3.generation().await;
+    web2.shows("web3 again", |status| crate::node::alive(status, "web3").filter(|it| *it >= generation)).await;
+
+    let (code, _, error) = web2.told(&["maintenance", "off", "--server", "web9"]).await;
+    assert!(code == Some(1) && error.contains("no server is named web9"), "{error}");
+    let (_, said, error) = web2.told(&["maintenance", "off", "--server", "web3"]).await;
+    assert_eq!(said, "nothing is in maintenance on web3\n", "{error}");
+    trio.until_record(&["192.0.2.1", "192.0.2.2", "192.0.2.3"]).await;
+}
