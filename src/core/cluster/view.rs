@@ -42,6 +42,8 @@ pub struct Member {
     pub generation: u64,
     /// Its state.
     pub state: MemberState,
+    /// Whether its state is `left` only because it was stopped. It keeps its vote.
+    pub is_stopped: bool,
     /// Its applications.
     pub apps: BTreeMap<AppName, MemberApp>,
     /// Whether it reports that it can run handlers now.
@@ -57,6 +59,11 @@ pub struct Member {
 }
 
 impl Member {
+    /// Whether it counts for the majority, dead or alive.
+    pub fn counts(&self) -> bool {
+        self.state != MemberState::Left || self.is_stopped
+    }
+
     /// The member's entry for this handler, if the member is active and has it.
     pub fn handler(&self, name: ShortDigest) -> Option<&HandlerTag> {
         self.handlers.iter().flatten().find(|tag| tag.name == name && self.state.is_active())
@@ -183,11 +190,11 @@ impl View {
         self.claimed.get(app).into_iter().flatten()
     }
 
-    /// Notes the addresses that a member claims, or claimed in an earlier generation.
+    /// Notes the addresses that a member claims, or claimed in an earlier generation: its own, and its fallback.
     pub fn record_claims(&mut self, record: &NodeState) {
         for app in &record.apps {
             let claimed = self.claimed.entry(app.name.clone()).or_default();
-            for address in &app.publish {
+            for address in app.publish.iter().chain(app.selection.iter().flat_map(|it| &it.fallback)) {
                 self.has_new_claims |= claimed.insert((*address, record.node.clone()));
             }
         }
@@ -227,7 +234,9 @@ impl View {
             let failing = record.map(|record| record.failing.clone()).unwrap_or_default();
             let holding = record.map(|record| record.holding.clone()).unwrap_or_default();
             let sees_down = record.map(|record| record.sees_down.clone()).unwrap_or_default();
-            let member = Member { address, generation, state, apps, ready, handlers, failing, holding, sees_down };
+            let is_stopped = state == MemberState::Left && record.is_some_and(|record| record.keeps_vote);
+            let member =
+                Member { address, generation, state, is_stopped, apps, ready, handlers, failing, holding, sees_down };
             self.members.insert(fact.name.clone(), member);
         }
         events

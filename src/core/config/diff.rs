@@ -10,6 +10,7 @@ use std::mem::discriminant;
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::Selection;
 use crate::config::{Action, App, Cluster, Config, GovernorRules, Handler, ManagedFile, Node, Operator, SecretSource};
 use crate::types::name::{HandlerName, SecretName};
 
@@ -236,7 +237,18 @@ fn differing<const N: usize>(keys: [(&str, bool); N]) -> Vec<String> {
 
 /// The changed keys of `[node]` that need a restart: all but the tags, because peers, sockets and state depend on them.
 fn node_keys(old: &Node, new: &Node) -> Vec<String> {
-    let Node { name, bind, advertise, advertise_from, state_dir, admin_socket, drain, drain_on_term, tags: _ } = old;
+    let Node {
+        name,
+        bind,
+        advertise,
+        advertise_from,
+        state_dir,
+        admin_socket,
+        drain,
+        drain_on_term,
+        leave_on_stop,
+        tags: _,
+    } = old;
     differing([
         ("node.name", *name != new.name),
         ("node.bind", *bind != new.bind),
@@ -246,6 +258,7 @@ fn node_keys(old: &Node, new: &Node) -> Vec<String> {
         ("node.drain_timeout", drain.timeout != new.drain.timeout),
         ("node.drain_wait", drain.wait != new.drain.wait),
         ("node.drain_on_term", *drain_on_term != new.drain_on_term),
+        ("node.leave_on_stop", *leave_on_stop != new.leave_on_stop),
     ])
 }
 
@@ -303,13 +316,20 @@ fn app_keys(old: &App, new: &App) -> Vec<String> {
         observe,
         port,
         tags,
+        selection,
     } = old;
+    let Selection { priority, min_up, mode, fallback, fallback_after } = selection;
     differing([
         ("check", *check != new.check),
         ("fall", *fall != new.fall),
+        ("fallback", *fallback != new.selection.fallback),
+        ("fallback_after", *fallback_after != new.selection.fallback_after),
         ("interval", *interval != new.interval),
+        ("min_up", *min_up != new.selection.min_up),
+        ("mode", *mode != new.selection.mode),
         ("observe", *observe != new.observe),
         ("port", *port != new.port),
+        ("priority", *priority != new.selection.priority),
         ("publish", *publish != new.publish || *publish_from != new.publish_from),
         ("retry_interval", *retry_interval != new.retry_interval),
         ("rise", *rise != new.rise),

@@ -229,6 +229,7 @@ mod tests {
             observe: None,
             port: None,
             tags: Tags::new(),
+            selection: Default::default(),
         }
     }
 

@@ -57,9 +57,11 @@ impl Node {
             quorum: self.election.has_quorum(&self.known, self.known.seen.at),
             known_size: self.election.known_size(&self.known),
             unseen: self.unseen().into_iter().map(ToString::to_string).collect(),
+            missing_votes: self.election.missing_votes(&self.known).into_iter().map(ToString::to_string).collect(),
             leader: self.election.leader_status(&self.known),
             witness: self.local.witness_status(),
             holds: holds.collect(),
+            selections: self.publisher.selection_status(&self.known, self.election.leader(&self.known)),
             operator_holds: Local::operator_holds(&self.known),
             receipts: self.known.receipt_status(|receipt| self.dispatcher.receipt_records(&self.known, receipt)),
             dns: self.dispatcher.dns_status(&self.known),
@@ -100,6 +102,8 @@ impl Node {
         let check_failure = has_failed.then(|| own_failure.or_else(|| self.known.check_failure(app, member)));
         AppStatus {
             wanted: self.publisher.governor().published(app).any(|published| published == member),
+            standby: self.publisher.governor().is_standby(app, member),
+            priority: self.publisher.governor().policy(app).and_then(|it| it.priorities.get(member).copied()),
             check_failure: check_failure.flatten().map(str::to_owned),
             name: app.to_string(),
             state: seen.state.as_str().into(),

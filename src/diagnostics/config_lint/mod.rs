@@ -5,6 +5,7 @@
 //! about.
 
 mod addresses;
+mod fallback;
 mod managed;
 mod redirects;
 mod seeds;
@@ -55,6 +56,7 @@ pub(crate) fn without_asking(config: &Config, known: Option<usize>) -> Vec<Strin
         .map(str::to_owned)
         .into_iter()
         .chain(unreachable(config))
+        .chain(fallback::warnings(config))
         .chain(addresses::warnings(config, size))
         .chain(managed::warnings(config))
         .collect()
@@ -108,6 +110,7 @@ async fn witness(config: &Config) -> Option<String> {
         observe: None,
         port: None,
         tags: Tags::new(),
+        selection: Default::default(),
     };
     let prober = Prober::new(std::slice::from_ref(&app), Arc::default()).ok()?;
     let why = prober.reach(&app).await.err()?;
