@@ -561,6 +561,8 @@ impl Source {
         match self {
             // Hetzner takes up to 20 s to apply a change, and a run may have to wait for two in a row.
             Self::Builtin(name) if name == "dns-hetzner" => Duration::from_secs(60),
+            // They wait up to 45 s for the provider to move the address.
+            Self::Builtin(name) if name.starts_with("floating-") => Duration::from_secs(60),
             _ => Duration::from_secs(10),
         }
     }
