@@ -20,8 +20,10 @@
 //! - a panic floor: Envoy, gdnsd
 //! - a delay before a flapping server is published again: gdnsd
 //!
-//! Members are published and removed whole, with all their addresses. A [`Policy`] may keep healthy members on standby.
+//! Members are published and removed whole, with all their addresses. A [`Policy`] may keep healthy members on standby,
+//! and `family` may withdraw one address family.
 
+mod family;
 mod policy;
 mod standby;
 
@@ -389,6 +391,7 @@ impl Governed {
             let before = self.failures.get(&member).map_or(0.0, |failure| failure.weight(now));
             self.failures.insert(member, Failure { at: now, weight: before + 1.0, up_since: None, is_back: false });
         }
+        family::withdraw_unreached(&mut published, claims);
         self.take(published, delays, standing)
     }
 
