@@ -27,7 +27,8 @@ use crate::telemetry::log::add_line;
 ///
 /// With --json: one object with `version`, `pid`, `node`, `cluster`, `state`, `members` (each with its `apps`, and for
 /// each `wanted`, `check_failure` and `since`, when it came up or went down), `quorum`, `known_size`, `unseen` (servers
-/// that count but were not seen since this one started), `leader`, `witness`, `name_claim` (another live server with
+/// that count but were not seen since this one started), `missing_votes` (voters that do not answer), `leader`,
+/// `witness`, `name_claim` (another live server with
 /// this name), `renewed` (the others refused this server, and it has joined again), `holds`, `operator_holds`,
 /// `receipts` (what was written last, by which server, and the DNS `record`), `dns` (the `records` of each DNS handler,
 /// their `ttl`, and any `failure` or `warning`), `absent_handlers`, `problems` (each with `kind`, `since`, `text` and

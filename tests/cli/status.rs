@@ -129,6 +129,7 @@ fn status_json_has_everything() {
         "known_size",
         "leader",
         "members",
+        "missing_votes",
         "name_claim",
         "node",
         "operator_holds",

@@ -169,6 +169,8 @@ async fn a_node_leaves_on_sigterm() {
     assert!(!site.path("n3.sock").exists());
     for node in [&first, &second] {
         node.notices("member-left", "n3").await;
+        let counts = |status: &Status| (status.known_size == 3 && status.missing_votes == ["n3"]).then_some(());
+        node.shows("that n3 keeps its vote", counts).await;
     }
     // The death of another node takes as long to notice as that of n3 would have, so n3's would be known by now.
     second.signal(Signal::KILL);
@@ -181,4 +183,18 @@ async fn a_node_leaves_on_sigterm() {
     // The last node ends well although no other is left. SIGINT does the same.
     first.signal(Signal::INT);
     assert_eq!(first.end().await.status.code(), Some(0));
+}
+
+#[tokio::test]
+async fn leave_on_stop_makes_the_cluster_smaller() {
+    let site = Site::new();
+    let leaves = |mut setup: Setup| {
+        setup.node.push_str("leave_on_stop = true");
+        setup
+    };
+    let [first, _second, third] = three(&site, leaves).await;
+    third.signal(Signal::TERM);
+    assert_eq!(third.end().await.status.code(), Some(0));
+    let is_smaller = |status: &Status| (status.known_size == 2 && status.missing_votes.is_empty()).then_some(());
+    first.shows("that n3 counts no more", is_smaller).await;
 }

@@ -61,7 +61,7 @@ pub(crate) enum Trouble {
     NodeKilled,
     /// picored is suspended, and continues later.
     NodePaused,
-    /// picored gets SIGTERM, and leaves.
+    /// picored gets SIGTERM, and stops. It keeps its vote.
     NodeLeaves,
     /// picored is killed and restarted at once. This does not affect the site, and nor do the following ones.
     NodeRestarts,
@@ -300,7 +300,7 @@ impl Site {
         self.servers[server].trouble.is_none()
     }
 
-    /// Whether the site can bear this trouble of a healthy server. Most nodes that have not left must still see each
+    /// Whether the site can bear this trouble of a healthy server. Most nodes must still see each
     /// other, and one of them must reach the API. Otherwise no node writes the record.
     pub(crate) fn is_bearable(&self, server: usize, more: Trouble) -> bool {
         let trouble = |it: usize| if it == server { Some(more) } else { self.servers[it].trouble };
@@ -308,7 +308,7 @@ impl Site {
         let has_left = |it: &usize| trouble(*it) == Some(Trouble::NodeLeaves);
         let has_api = |it: &usize| !self.servers[*it].has_no_api && trouble(*it) != Some(Trouble::ApiHangs);
         let (silent, left) = ((0..SERVERS).filter(is_silent).count(), (0..SERVERS).filter(has_left).count());
-        silent * 2 < SERVERS - left && (0..SERVERS).any(|it| !is_silent(&it) && !has_left(&it) && has_api(&it))
+        (silent + left) * 2 < SERVERS && (0..SERVERS).any(|it| !is_silent(&it) && !has_left(&it) && has_api(&it))
     }
 
     /// The healthy servers.

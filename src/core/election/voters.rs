@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::{Election, Facts};
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
+use crate::membership::FORGET_AFTER;
 use crate::node::effect::{Effect, GivenUp};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::vote::{Agreed, Ballot, MAX_AGREED, MAX_VOTERS, Out, Voters};
@@ -87,8 +88,13 @@ impl Election {
             .map(|(name, it)| (name != &known.settings.name, it.is_stopped || is_dead(name), is_new(name), name))
             .collect();
         // A voter that this node has not seen since its start is like a dead one.
-        let unseen = self.size.unseen.iter().filter(|name| !is_new(name));
-        there.extend(unseen.map(|name| (true, true, false, name)));
+        let mut unseen: BTreeSet<_> = self.size.unseen.iter().filter(|name| !is_new(name)).collect();
+        if now.since(known.started) < FORGET_AFTER {
+            // Also if this node's disk is newer than the voter's last appearance.
+            let is_remembered = |name: &NodeName| known.settings.remembered.iter().any(|(it, _)| it == name);
+            unseen.extend(self.unseen_voters(known).filter(|name| !is_remembered(name)));
+        }
+        there.extend(unseen.into_iter().map(|name| (true, true, false, name)));
         there.sort();
         there.truncate(MAX_VOTERS);
         there.into_iter().map(|(.., name)| name.clone()).collect()

@@ -10,7 +10,6 @@ use crate::protocol::receipt::Members;
 use crate::protocol::vote::{MAX_OUT, Out};
 use crate::publisher::governor::{Past, Role};
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::Endpoint;
 use crate::types::time::{Now, Wall};
 
 /// Two nodes may differ by this many seconds about when a member was taken out.
@@ -73,13 +72,13 @@ impl Publisher {
         let is_told = !is_settled && facts.role != Role::Waits;
         let published: BTreeSet<_> = self.governor.published(app).cloned().collect();
         let kept = known.claims.get(app);
+        // A new address was never in the DNS record.
+        let has_old_address = |claim: &AppHealth| {
+            claim.endpoints.iter().any(|it| kept.into_iter().flatten().any(|(address, _)| *address == it.address))
+        };
         // Later than that, its address has been taken out.
         let found = self.found.get(app);
-        let was_there = |member: &NodeName, it: &Endpoint| {
-            known.awaits_returns
-                && found.is_none_or(|receipt| receipt.has_published(member))
-                && kept.into_iter().flatten().any(|(address, _)| *address == it.address)
-        };
+        let was_found = |member: &NodeName| known.awaits_returns && found.is_none_or(|it| it.has_published(member));
         let receipt = std::cell::LazyCell::new(|| known.newest_receipt(time, app));
         let is_listed = |member: &NodeName| {
             receipt.is_some_and(|(_, it)| matches!(it.published, Members::These(_)) && it.has_published(member))
@@ -101,12 +100,14 @@ impl Publisher {
             // This node may be wrong about a failure, and must not remove a member that the leader keeps.
             let is_kept = || claim.standing.has_failed() && is_listed(member);
             let is_in = published.contains(member) || is_told && (claim.standing == AppCondition::Up || is_kept());
+            // A member that returns stays in the record until its check fails. It may have stopped while nobody led.
+            let is_unchecked = claim.standing == AppCondition::Unknown;
+            let has_returned =
+                || (is_new && was_found(member) || is_unchecked && is_listed(member)) && has_old_address(claim);
 
             match Self::past(known, facts, time, app, member) {
                 Past::Published if is_told && must_answer(member) => Some(Past::Out),
-                // A new address was never in the DNS record.
-                Past::Published => (is_in || is_new && claim.endpoints.iter().any(|it| was_there(member, it)))
-                    .then_some(Past::Published),
+                Past::Published => (is_in || has_returned()).then_some(Past::Published),
                 out => Some(out),
             }
         };

@@ -169,9 +169,7 @@ impl Driver {
     /// Makes this node leave: at once, or when its visitors are gone.
     fn leave(&mut self, now: bool, reply: Reply<admin::Leaving>) {
         let kept = if now {
-            // The service manager is not response while the node drains: its time limit for a stop would start.
-            self.service.stopping();
-            self.node.handle(self.clock.now(), Input::Leave);
+            self.leave_now();
             Vec::new()
         } else {
             self.drain()
@@ -185,6 +183,13 @@ impl Driver {
         let _ = reply.send(Ok(leaving));
     }
 
+    fn leave_now(&mut self) {
+        // The service manager is not told while the node drains: its time limit for a stop would start.
+        self.service.stopping();
+        tracing::info!(target: "picored::node", "leaving for good");
+        self.node.handle(self.clock.now(), Input::Leave);
+    }
+
     /// Acts on SIGTERM.
     pub(super) fn stop(&mut self) {
         let (node, now) = (&self.reload.config().node, self.clock.now());
@@ -194,10 +199,11 @@ impl Driver {
                 tracing::info!(target: "picored::node", "draining");
                 self.node.drain_and_stop(now, node.drain);
             }
-            (false, leaves) => {
+            (false, true) => self.leave_now(),
+            (false, false) => {
                 self.service.stopping();
-                tracing::info!(target: "picored::node", for_good = leaves, "leaving");
-                self.node.handle(now, if leaves { Input::Leave } else { Input::Stop });
+                tracing::info!(target: "picored::node", "leaving");
+                self.node.handle(now, Input::Stop);
             }
         }
     }

@@ -1,6 +1,6 @@
 //! A stop takes the addresses out and keeps the vote.
 
-use super::net::{Net, address, names, node_name, published, seeds, www};
+use super::net::{Net, address, names, node_name, seeds, www};
 use crate::config::Profile;
 
 fn leaders(net: &Net) -> Vec<usize> {
@@ -124,7 +124,7 @@ fn a_server_that_does_not_return_from_a_power_cut_leaves_in_the_usual_time() {
     (0..2).for_each(|slot| net.start(slot));
     net.run_until("there is a leader", 30_000, |net| !leaders(net).is_empty());
     let is_removed = |net: &Net| {
-        net.runs().last().is_some_and(|(.., run)| run.snapshot.apps[&www()].claimed.contains(&published(address(2))))
+        net.runs().last().is_some_and(|(.., run)| run.snapshot.apps[&www()].claimed.contains(&[192, 0, 2, 3].into()))
     };
     net.trace.clear();
     watch(&mut net, 4, |net| assert!(!is_removed(net), "it may be a little late"));
