@@ -17,6 +17,7 @@ mod raw;
 mod reference;
 mod section;
 mod seeds;
+mod selection;
 mod validate;
 
 use std::collections::BTreeMap;
@@ -39,6 +40,7 @@ pub use operator::{NotDelegated, Operator};
 pub use pattern::{Pattern, matches};
 pub use reference::{Reference, ReferenceError, Registry, SignatureScheme, Signers};
 pub(crate) use seeds::one_way_each;
+pub use selection::{Mode, Selection};
 
 /// The maximum length of a config, in bytes.
 pub const MAX_TEXT_LEN: usize = 256 * 1024;
@@ -58,6 +60,8 @@ pub const MAX_GRANTS: usize = 32;
 pub const MAX_SECRETS: usize = 64;
 /// The maximum number of keys in a `[handler.config]`.
 pub const MAX_CONFIG_KEYS: usize = 64;
+/// The maximum number of names in a handler's `record`: as many as the report of a run holds.
+pub const MAX_RECORD_NAMES: usize = crate::types::dns_report::MAX_RECORDS;
 /// The maximum length of a value in `[handler.config]`, in bytes.
 pub const MAX_CONFIG_VALUE_LEN: usize = 8 * 1024;
 
@@ -283,6 +287,8 @@ pub struct App {
     pub port: Option<u16>,
     /// Its own tags, which override those of the node.
     pub tags: Tags,
+    /// Which of its healthy servers are published, and its fallback.
+    pub selection: Selection,
 }
 
 impl App {

@@ -11,9 +11,11 @@ mod exec_check;
 mod handler;
 mod managed;
 mod operator;
+mod record;
 mod registry;
 mod remedy;
 mod secret;
+mod selection;
 mod tags;
 mod value;
 
