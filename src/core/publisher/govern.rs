@@ -24,7 +24,8 @@ const HEARSAY_PROBES: u32 = 10;
 impl Publisher {
     /// Whether the published sets may change although nothing happened since the last look.
     pub(crate) fn govern_due(&self, known: &Known, now: Instant) -> bool {
-        self.has_news || self.govern_timeout(known).is_some_and(|due| due <= now)
+        let has_waited = !self.waiting.is_empty() && !known.awaits_returns;
+        self.has_news || has_waited || self.govern_timeout(known).is_some_and(|due| due <= now)
     }
 
     /// When to look at the published sets although nothing happened.
@@ -54,7 +55,9 @@ impl Publisher {
 
     /// Whether the published sets are decided, so that handlers can act on them.
     pub(crate) fn is_decided(&self, known: &Known, now: Instant) -> bool {
-        self.undecided_since.is_none_or(|since| now.since(since) >= Self::decided_within(known))
+        // Else a file would be written without the application whose only published member is awaited.
+        self.waiting.iter().all(|app| self.governor.wanted(app).is_some())
+            && self.undecided_since.is_none_or(|since| now.since(since) >= Self::decided_within(known))
     }
 
     /// When [`Self::is_decided`] may change by itself.

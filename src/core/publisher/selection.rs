@@ -101,7 +101,7 @@ impl Publisher {
                 }
             }
         }
-        let is_waiting = chosen.is_none() && receipt.is_some_and(|receipt| is_awaited(known, facts, receipt));
+        let is_waiting = chosen.is_none() && self.found.get(app).or(receipt).is_some_and(|it| is_awaited(known, it));
         self.governor.set_policy(app, Some(policy), is_waiting);
         self.governor.adopt_exactly(app, claims, |member| published.contains(member), is_fallback);
         if is_waiting {
@@ -153,7 +153,10 @@ impl Publisher {
     }
 }
 
-/// Whether `receipt` lists a member that has not returned since all nodes restarted, and is not given up yet.
-fn is_awaited(_known: &Known, _facts: &Facts<'_>, _receipt: &Receipt) -> bool {
-    false
+/// Whether `receipt` lists a member that has not returned since this node started, and still has time to.
+fn is_awaited(known: &Known, receipt: &Receipt) -> bool {
+    let Members::These(listed) = &receipt.published else { return false };
+    let is_back = |name: &NodeName| known.view.members().get(name).is_some_and(|member| member.handlers.is_some());
+    let settled = || known.node_states.iter().map(|it| &it.node).filter(|it| is_back(it) || known.is_forgotten(it));
+    known.awaits_returns && listed.iter().any(|tag| settled().all(|name| ShortDigest::of_node(name) != *tag))
 }

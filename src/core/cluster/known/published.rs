@@ -32,11 +32,12 @@ impl Known {
 
     /// Every address that a member ever claimed for `app`. Addresses from before this node's start are left out while
     /// their member may still return with them. They are also left out while nothing is up here, as they may be all
-    /// that is left.
+    /// that is left, unless there is a fallback.
     pub(crate) fn claimed(&self, app: &AppName) -> Vec<IpAddr> {
         let mut claimed: BTreeSet<_> = self.view.claimed(app).map(|(address, _)| *address).collect();
         let is_up = self.view.claims(app).values().any(|claim| claim.standing == AppCondition::Up);
-        if let Some(kept) = self.claims.get(app).filter(|_| is_up) {
+        let mut selections = self.node_states.iter().filter_map(|record| record.app(app)?.selection.as_deref());
+        if let Some(kept) = self.claims.get(app).filter(|_| is_up || selections.any(|it| !it.fallback.is_empty())) {
             // A member that is back has said what it publishes now, and nobody waits for one that was forgotten.
             let members = self.view.members();
             let is_back = |name: &NodeName| members.get(name).is_some_and(|member| member.handlers.is_some());
