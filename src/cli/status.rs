@@ -26,8 +26,9 @@ use crate::telemetry::log::add_line;
 /// server has failed or anything needs attention. A server on standby, or out of DNS for maintenance or a stop, is OK.
 ///
 /// With --json: one object with `version`, `pid`, `node`, `cluster`, `state`, `members` (each with its `apps`, and for
-/// each `wanted`, `standby`, `check_failure` and `since`, when it came up or went down), `quorum`, `known_size`, `unseen` (servers
-/// that count but were not seen since this one started), `leader`, `witness`, `name_claim` (another live server with
+/// each `wanted`, `standby`, `check_failure` and `since`, when it came up or went down), `quorum`, `known_size`,
+/// `unseen` (servers that count but were not seen since this one started), `missing_votes` (voters that do not answer),
+/// `leader`, `witness`, `name_claim` (another live server with
 /// this name), `renewed` (the others refused this server, and it has joined again), `holds`, `operator_holds`,
 /// `selections` (applications with backups, the single-server mode or a fallback),
 /// `receipts` (what was written last, by which server, and the DNS `record`), `dns` (the `records` of each DNS handler,

@@ -85,6 +85,7 @@ impl Template {
         let app = App {
             name: name("www"),
             publish: vec![published(0, 0)],
+            publish_from: Vec::new(),
             check: Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: 80 }),
             interval: Duration::from_secs(5),
             timeout: Duration::from_secs(2),
@@ -107,6 +108,7 @@ impl Template {
             timeout: RUN_TIMEOUT,
             config: BTreeMap::from([("record".into(), "www.example.org".into())]),
             http: Vec::new(),
+            dns: Vec::new(),
             tags: Vec::new(),
             values: Vec::new(),
             files: Vec::new(),

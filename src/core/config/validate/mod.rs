@@ -3,10 +3,12 @@
 //! Reading goes on after a mistake: each value is read on its own, and a section is built at the end if it is complete.
 //! Rules between values are only checked if those values are valid, so that each mistake is reported once.
 
+mod address_source;
 mod app;
 mod app_check;
 mod case;
 mod command;
+mod dns_grant;
 mod exec_check;
 mod handler;
 mod managed;
@@ -59,7 +61,7 @@ const MAX_SOCKET_PATH: usize = 107;
 /// Every section of a config with its keys. `app.check` is a table in `[[app]]`; in `secrets` the keys are those of each
 /// secret. The same holds for `file` and `action`. `tags`, `handler.config`, `app.check.headers` and `app.check.env`
 /// take any key and are not listed.
-pub const SECTIONS: [(&str, &[&str]); 17] = [
+pub const SECTIONS: [(&str, &[&str]); 19] = [
     ("node", &NODE_KEYS),
     ("cluster", &CLUSTER_KEYS),
     ("governor", &GOVERNOR_KEYS),
@@ -68,12 +70,14 @@ pub const SECTIONS: [(&str, &[&str]); 17] = [
     ("handler", &handler::KEYS),
     ("handler.http", &handler::GRANT_KEYS),
     ("handler.http.auth", &secret::AUTH_KEYS),
+    ("handler.dns", &dns_grant::KEYS),
     ("file", &managed::FILE_KEYS),
     ("action", &managed::ACTION_KEYS),
     ("registry", &registry::KEYS),
     ("operator", &operator::KEYS),
     ("operator.http", &handler::GRANT_KEYS),
     ("operator.http.auth", &secret::AUTH_KEYS),
+    ("operator.dns", &dns_grant::KEYS),
     ("metrics", &METRICS_KEYS),
     ("web", &WEB_KEYS),
     ("secrets", &secret::SOURCE_KEYS),
@@ -99,7 +103,10 @@ pub(super) fn config(
     let mut tags = TagReader::default();
     let node =
         node_table.as_ref().map_err(|reported| *reported).and_then(|table| node(table, host_name, &mut tags, findings));
-    let port = node.as_ref().map_or(DEFAULT_PORT, |node| usual_port(node.advertise.unwrap_or(node.bind)));
+    let port = node.as_ref().map_or(DEFAULT_PORT, |node| match &node.advertise_from {
+        Some((_, port)) => *port,
+        None => usual_port(node.advertise.unwrap_or(node.bind)),
+    });
     let cluster = cluster_table.as_ref().map_err(|reported| *reported).and_then(|table| cluster(table, port, findings));
     // If a key is unknown, a default may be in use where the operator meant to set a value.
     if let (Ok(node_table), Ok(node), Ok(cluster_table), Ok(cluster)) = (&node_table, &node, &cluster_table, &cluster)
@@ -267,8 +274,12 @@ fn node(
         Err(reported) => Err(reported),
     };
     let advertise = match table.text("advertise", findings) {
-        Ok(Some(text)) => dialable("advertise", &text, bind.map_or(DEFAULT_PORT, usual_port), findings).map(Some),
-        Ok(None) => Ok(None),
+        Ok(Some(text)) => match address_source::advertise(&text, bind, findings) {
+            Some(source) => source.map(|source| (None, Some(source))),
+            None => dialable("advertise", &text, bind.map_or(DEFAULT_PORT, usual_port), findings)
+                .map(|address| (Some(address), None)),
+        },
+        Ok(None) => Ok((None, None)),
         Err(reported) => Err(reported),
     };
     let state_dir = value::path(table, "state_dir", findings);
@@ -284,10 +295,12 @@ fn node(
     let drain_on_term = table.truth("drain_on_term", findings);
     let leave_on_stop = table.truth("leave_on_stop", findings);
     let tags = tags.read(table, findings);
+    let (advertise, advertise_from) = advertise?;
     Ok(Node {
         name: name?,
         bind: bind?,
-        advertise: advertise?,
+        advertise,
+        advertise_from,
         state_dir: state_dir?.unwrap_or_else(|| PathBuf::from("/var/lib/picored")),
         admin_socket: admin_socket?,
         drain: Drain { timeout: drain_timeout?, wait: Some(drain_wait?).filter(|_| table.get("drain_wait").is_some()) },
@@ -429,7 +442,7 @@ fn reachability(
     let bind = node.bind.ip();
     let bind_place = node_table.place_of("bind");
     match node.advertise {
-        None if bind.is_unspecified() => {
+        None if bind.is_unspecified() && node.advertise_from.is_none() => {
             let message = format!(
                 "`bind` is {}, which is every address of this server: other servers need one to connect to",
                 node.bind
