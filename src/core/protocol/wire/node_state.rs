@@ -16,6 +16,7 @@ use crate::protocol::keys::Fingerprints;
 use crate::protocol::node_state::{AppReport, AppState, HandlerTag, NodeState, Release, ShortDigest, Version};
 use crate::protocol::reasons::Reasons;
 use crate::protocol::values::Summary;
+use crate::types::maintenance::Term;
 use crate::types::name::{AppName, NodeName};
 use crate::types::tag::Tags;
 
@@ -61,6 +62,8 @@ struct Description {
     port: u16,
     publish: Vec<IpAddr>,
     observers: u8,
+    /// Here and not with its health, because only this list can be left out of a datagram.
+    maintenance: Option<Term>,
     tags: Tags,
     /// The node's tags, in its first application.
     node_tags: Tags,
@@ -72,7 +75,7 @@ fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
     optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote; later
 });
-fields!(growing Description { name, port, publish, observers; optional tags, node_tags, selection; later });
+fields!(growing Description { name, port, publish, observers; optional tags, node_tags, selection, maintenance; later });
 fields!(fixed Selection { priority, min_up, mode, fallback, fallback_after });
 kinds!(Mode { 0 All, 1 Single });
 fields!(fixed HandlerTag { name, config, component });
@@ -135,16 +138,18 @@ fn digest<T: Wire>(items: &Vec<T>) -> u64 {
 
 fn descriptions(record: &NodeState) -> Vec<Description> {
     let mut node_tags = record.tags.clone();
-    let describe = |AppReport { name, port, publish, observers, tags, selection, later, .. }| Description {
-        name,
-        port,
-        publish,
-        observers,
-        tags,
-        node_tags: std::mem::take(&mut node_tags),
-        selection,
-        later,
-    };
+    let describe =
+        |AppReport { name, port, publish, observers, maintenance, tags, selection, later, .. }| Description {
+            name,
+            port,
+            publish,
+            observers,
+            maintenance,
+            tags,
+            node_tags: std::mem::take(&mut node_tags),
+            selection,
+            later,
+        };
     record.apps.iter().cloned().map(describe).collect()
 }
 
@@ -214,8 +219,8 @@ impl Report {
         let handlers = self.handlers.complete(|| known.map(|known| known.handlers.clone()))?;
         let tags = apps.first().map_or(self.tags, |first| first.node_tags.clone());
         let apps = apps.into_iter().zip(self.health).map(|(app, (state, changed))| {
-            let Description { name, port, publish, observers, tags, selection, later, .. } = app;
-            AppReport { name, state, changed, port, publish, observers, tags, selection, later }
+            let Description { name, port, publish, observers, maintenance, tags, selection, later, .. } = app;
+            AppReport { name, state, changed, port, publish, observers, maintenance, tags, selection, later }
         });
         let apps = apps.collect();
         Some(NodeState {
