@@ -20,6 +20,7 @@ use crate::node::boundary::Output;
 use crate::node::effect::{Effect, Tick};
 use crate::protocol::identity::Place;
 use crate::types::name::NodeName;
+use crate::types::snapshot::MemberState;
 use crate::types::time::Instant;
 
 /// How often members that do not know yet are told again.
@@ -73,8 +74,12 @@ impl Local {
     }
 
     /// Lets the process end if all members know and it is not needed any more, or if the time is up.
-    pub(crate) fn end_leave(&mut self, now: Instant, is_needed: bool) {
+    pub(crate) fn end_leave(&mut self, known: &Known, now: Instant, is_needed: bool) {
         let Some(leaving) = &mut self.leaving else { return };
+        // A member that has stopped too will not answer.
+        leaving
+            .ignorant
+            .retain(|name, _| known.view.members().get(name).is_none_or(|it| it.state != MemberState::Left));
         if now >= leaving.until || (leaving.ignorant.is_empty() && !is_needed) {
             leaving.told = true;
             self.out.output(Output::Left);

@@ -132,6 +132,6 @@ impl Node {
         }
         let is_needed =
             runs || self.election.awaits_successor(&self.known) && self.election.can_be_replaced(&self.known);
-        self.local(now, |it, _| it.end_leave(now.at, is_needed));
+        self.local(now, |it, known| it.end_leave(known, now.at, is_needed));
     }
 }

@@ -505,7 +505,7 @@ www (www.example.org): 38 of 40 servers in DNS
         let members =
             vec![server(1, "alive", "up"), server(2, "left", "up"), server(3, "left", "up"), server(4, "left", "up")];
         let missing_votes = vec!["web2".into(), "web3".into()];
-        let status = Status { members, missing_votes, quorum: false, known_size: 3, ..with_dead_server() };
+        let status = Status { members, missing_votes, quorum: false, known_size: 3, ..site() };
         assert_eq!(
             cut_off(&status).unwrap(),
             "web1 sees 1 of 3 servers; changes nothing. Start the stopped servers. If they are gone for good, run \
