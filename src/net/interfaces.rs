@@ -10,7 +10,7 @@ use picored_core::config::{AddressSource, Reach};
 use picored_core::types::address::{Family, InterfaceAddress, Lifetime};
 use rustix::net::netlink::SocketAddrNetlink;
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netdevice};
-use tokio::io::unix::AsyncFd;
+use tokio::net::UdpSocket;
 
 /// A machine with more addresses has the rest ignored.
 const MAX_ADDRESSES: usize = 4096;
@@ -165,28 +165,26 @@ pub(crate) fn unreadable(error: &io::Error) -> String {
     format!("cannot read the network interfaces: {error}: a sandbox must allow AF_NETLINK sockets")
 }
 
-/// A subscription to changes of addresses.
+/// A subscription to changes of addresses. Only `recv` is called, which works on any datagram socket.
 #[derive(Debug)]
-pub(crate) struct Changes(AsyncFd<OwnedFd>);
+pub(crate) struct Changes(UdpSocket);
 
 impl Changes {
     pub(crate) fn subscribe() -> io::Result<Self> {
-        AsyncFd::new(open(RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR, SocketFlags::NONBLOCK)?).map(Self)
+        UdpSocket::from_std(open(RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR, SocketFlags::NONBLOCK)?.into()).map(Self)
     }
 
     /// Waits until an address may have changed, and discards the notifications: [`read`] has the whole list.
     pub(crate) async fn next(&self) -> io::Result<()> {
-        let mut ready = self.0.readable().await?;
+        self.0.readable().await?;
         loop {
-            match rustix::net::recv(self.0.get_ref(), &mut [0u8; 1][..], RecvFlags::empty()) {
+            match self.0.try_recv(&mut [0]) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
                 // An overflow only means that notifications were lost.
-                Ok(_) | Err(rustix::io::Errno::NOBUFS | rustix::io::Errno::INTR) => {}
-                Err(rustix::io::Errno::AGAIN) => break,
-                Err(error) => return Err(error.into()),
+                Err(error) if error.raw_os_error() != Some(libc::ENOBUFS) => return Err(error),
+                _ => {}
             }
         }
-        ready.clear_ready();
-        Ok(())
     }
 }
 

@@ -163,6 +163,7 @@ fn site() -> Status {
         published: (1..=3).map(|number| format!("web{number}")).collect(),
         record: Some("www.example.org.".into()),
         records: vec!["www.example.org.".into()],
+        fallback: false,
     };
     Status {
         node: "web1".into(),

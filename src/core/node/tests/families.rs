@@ -67,7 +67,7 @@ fn a_server_that_fails_as_a_whole_leaves_in_one_step() {
         let mut net = dual_stack(seed);
         net.dark = [2].into();
         net.run(60_000);
-        assert_eq!(net.record, names([0, 1]));
+        assert_eq!(missing(&net), [of(2, IPV4), of(2, IPV6)]);
         for (_, _, run) in net.runs() {
             assert!(run.snapshot.apps.values().all(|set| set.endpoints.len() % 2 == 0), "seed {seed}");
         }
