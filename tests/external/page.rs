@@ -155,6 +155,7 @@ fn server(number: usize) -> MemberStatus {
 /// Three servers, all in DNS.
 fn site() -> Status {
     let receipt = ReceiptStatus {
+        fallback: false,
         handler: Some("dns".into()),
         app: "www".into(),
         node: "web2".into(),
@@ -163,7 +164,6 @@ fn site() -> Status {
         published: (1..=3).map(|number| format!("web{number}")).collect(),
         record: Some("www.example.org.".into()),
         records: vec!["www.example.org.".into()],
-        fallback: false,
     };
     Status {
         node: "web1".into(),
