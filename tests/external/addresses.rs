@@ -12,14 +12,6 @@ use crate::website::Website;
 
 /// The test's own address on the public network.
 const HUB: &str = "203.0.113.254";
-/// A home router: it forwards the gossip port, and hides the server behind whatever address its `eth0` has.
-const ROUTER: &str = "ip address add 192.168.0.1/24 dev lan
-echo 1 > /proc/sys/net/ipv4/ip_forward
-nft 'add table ip nat
-add chain ip nat in { type nat hook prerouting priority -100; }
-add rule ip nat in iifname eth0 meta l4proto { tcp, udp } th dport 7946 dnat to 192.168.0.3
-add chain ip nat out { type nat hook postrouting priority 100; }
-add rule ip nat out oifname eth0 masquerade'";
 /// Addresses that must never be published, and a lasting IPv6 address from which the kernel derives a temporary one.
 const DISTRACTIONS: &str = "ip address add 10.0.0.2/24 dev eth0
 ip address add 169.254.0.2/16 dev eth0
@@ -28,6 +20,19 @@ ip address add 2001:db8:dead::2/64 dev eth0 preferred_lft 0
 echo 2 > /proc/sys/net/ipv6/conf/eth0/use_tempaddr
 ip address add 2001:db8::2/64 dev eth0 mngtmpaddr valid_lft 9000 preferred_lft 9000
 ip -6 address show temporary | grep inet6";
+
+/// Gives a router a new public address, which it translates to and from that of the server behind it.
+fn set_nat(router: &Namespace, public: &str) {
+    router.run(&format!(
+        "ip -4 address flush dev eth0; ip address add {public}/24 dev eth0
+         nft 'flush ruleset
+         add table ip nat
+         add chain ip nat in {{ type filter hook prerouting priority -300; }}
+         add rule ip nat in ip daddr {public} ip daddr set 192.168.0.3
+         add chain ip nat out {{ type filter hook postrouting priority 100; }}
+         add rule ip nat out ip saddr 192.168.0.3 ip saddr set {public}'"
+    ));
+}
 
 /// Makes PowerDNS's API, which listens on loopback, reachable at [`HUB`]. Returns its URL there.
 async fn expose_api(trio: &Trio) -> String {
@@ -67,7 +72,8 @@ async fn the_record_follows_an_interface_and_a_nat() {
         machine
     });
     let web3 = router.attach("lan", "192.168.0.3/24");
-    router.run(ROUTER);
+    router.run("ip address add 192.168.0.1/24 dev lan; echo 1 > /proc/sys/net/ipv4/ip_forward");
+    set_nat(&router, "203.0.113.3");
     web3.run("ip route add default via 192.168.0.1");
     web2.run(DISTRACTIONS);
 
@@ -84,7 +90,7 @@ async fn the_record_follows_an_interface_and_a_nat() {
     trio.until_record(&["203.0.113.1", "203.0.113.2", "203.0.113.3", "2001:db8::2"]).await;
 
     // Nothing changes on web3 itself.
-    router.run("ip address del 203.0.113.3/24 dev eth0; ip address add 203.0.113.33/24 dev eth0");
+    set_nat(&router, "203.0.113.33");
     trio.until_record(&["203.0.113.1", "203.0.113.2", "203.0.113.33", "2001:db8::2"]).await;
 
     web2.run(

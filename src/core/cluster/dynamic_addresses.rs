@@ -142,7 +142,9 @@ impl DynamicAddresses {
             let source = &key.1;
             for family in Family::ALL {
                 let chosen = source.interface.as_ref().and_then(|_| source.choose(family, &interfaces));
-                if let Some(address) = chosen {
+                // A private address replaces a public one only when that has stayed away.
+                let widest = slot.found.get(&family).map(|found| Reach::of(found.address));
+                if let Some(address) = chosen.filter(|it| widest.is_none_or(|widest| Reach::of(*it) <= widest)) {
                     self.changes.extend(slot.replace(key, family, Some((address, true))));
                 } else if let Some(found) = slot.found.get_mut(&family).filter(|found| found.is_local) {
                     found.lost_at = found.lost_at.or(Some(now)).filter(|_| !is_local(found.address, &interfaces));
@@ -184,7 +186,9 @@ impl DynamicAddresses {
         for (key, slot) in &mut self.slots {
             for family in Family::ALL {
                 if slot.found.get(&family).and_then(|found| found.lost_at).is_some_and(|at| at + GRACE <= now) {
-                    self.changes.extend(slot.replace(key, family, None));
+                    let interfaces = self.interfaces.iter().flatten().filter(|_| key.1.interface.is_some());
+                    let next = key.1.choose(family, interfaces).map(|address| (address, true));
+                    self.changes.extend(slot.replace(key, family, next));
                 }
             }
             if slot.gives_up_at(joined_at).is_some_and(|at| at <= now) {
@@ -327,6 +331,24 @@ fn elect(votes: &[IpAddr], current: Option<IpAddr>, has_evidence: impl Fn(IpAddr
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_private_address_does_not_fill_a_short_gap() {
+        let source = AddressSource { interface: Some("eth0".into()), family: None, allows_private: true };
+        let [private, public] = ["10.0.0.1", "203.0.113.1"].map(|address| InterfaceAddress {
+            interface: "eth0".into(),
+            address: address.parse().unwrap(),
+            lifetime: Lifetime::Static,
+        });
+        let (mut addresses, now) = (DynamicAddresses::default(), Instant::default());
+        addresses.configure(now, &[], Some(&source));
+        addresses.set_interfaces(now, vec![private.clone(), public.clone()]);
+        addresses.set_interfaces(now, vec![private.clone()]);
+        assert_eq!(addresses.advertised(public.address), Some(public.address));
+        assert_eq!(addresses.poll_timeout(None), Some(now + GRACE));
+        addresses.handle_timeout(now + GRACE, None);
+        assert_eq!(addresses.advertised(public.address), Some(private.address));
+    }
 
     #[test]
     fn one_member_alone_changes_no_address() {
