@@ -64,7 +64,7 @@ fn following(trio: &Trio, name: &str, source: &str, website: &Website, api: &str
 #[tokio::test]
 async fn the_record_follows_an_interface_and_a_nat() {
     let hub = Namespace::new();
-    hub.enter();
+    let _entered = hub.enter();
     hub.run(&format!("ip link add br0 type bridge; ip address add {HUB}/24 dev br0; ip link set br0 up"));
     let [web1, web2, router] = [1, 2, 3].map(|number| {
         let machine = hub.attach(&format!("p{number}"), &format!("203.0.113.{number}/24"));
@@ -154,7 +154,7 @@ fn check_explains_sources_that_yield_no_address() {
 async fn broken_ipv6_leaves_while_ipv4_stays() {
     const ALL: [&str; 6] = ["192.0.2.1", "192.0.2.2", "192.0.2.3", "2001:db8::1", "2001:db8::2", "2001:db8::3"];
     let network = Namespace::new();
-    network.enter();
+    let _entered = network.enter();
     let mut websites = Vec::new();
     for address in ALL {
         network.run(&format!("ip address add {address} dev lo"));

@@ -10,6 +10,19 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use crate::wait::{CEILING, until_done};
 
+/// Moves the thread back when it is dropped, because the next test may run on it.
+pub(crate) struct Entered(File);
+
+impl Drop for Entered {
+    fn drop(&mut self) {
+        move_into(&self.0);
+    }
+}
+
+fn move_into(namespace: &File) {
+    move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
+}
+
 pub(crate) struct Namespace(Child);
 
 impl Drop for Namespace {
@@ -34,9 +47,11 @@ impl Namespace {
     }
 
     /// Moves this thread here, with the sockets and processes that it creates from now on.
-    pub(crate) fn enter(&self) {
-        let file = File::open(format!("/proc/{}/ns/net", self.0.id())).unwrap();
-        move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
+    #[must_use]
+    pub(crate) fn enter(&self) -> Entered {
+        let before = File::open("/proc/thread-self/ns/net").unwrap();
+        move_into(&File::open(format!("/proc/{}/ns/net", self.0.id())).unwrap());
+        Entered(before)
     }
 
     /// A command that runs here.

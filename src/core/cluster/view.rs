@@ -16,6 +16,9 @@ use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::{Endpoint, MemberState};
 use crate::types::time::Wall;
 
+/// An application with more claims forgets the earlier addresses of its members, which pile up if they keep changing.
+const MAX_CLAIMS: usize = 4096;
+
 /// What is known about one member now.
 #[derive(Clone, Debug)]
 pub struct Fact<'a> {
