@@ -1,13 +1,15 @@
-//! Probes an application and returns one verdict. A probe is one connection (with one request for an HTTP check) or one
-//! run of a command.
+//! Probes an application and returns one verdict. A probe is one connection (with one request for an HTTP or gRPC check,
+//! and another for each redirect that it follows) or one run of a command.
 //!
 //! Each probe starts from scratch, has a single deadline, and reads no more of a response than it needs. An application
 //! that hangs, trickles or floods therefore has a bounded cost and fails like any other. The driver calls this when the
 //! core says a check is due, and the core interprets the verdict.
 
 pub(crate) mod account;
+mod credentials;
 mod exec;
 mod http;
+mod request;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -28,8 +30,11 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use self::credentials::Credentials;
 use self::exec::Runs;
-use crate::net::tls::{self, Section, Tls};
+use self::http::{Request, Transport};
+pub use self::request::Mistake;
+use crate::net::tls::{self, Tls};
 use crate::sys::small_file;
 
 /// The maximum number of concurrent DNS lookups per application. An unanswered lookup holds its slot for seconds, while
@@ -70,6 +75,14 @@ pub enum CheckError {
         /// The TLS library's error.
         why: String,
     },
+    /// A secret or the client certificate is unusable.
+    #[error("the check of app {app} cannot authenticate: {why}")]
+    Credentials {
+        /// The application's name.
+        app: String,
+        /// What is wrong with which file.
+        why: String,
+    },
     /// The program is missing or not executable.
     #[error("the exec check of app {app} has a program that cannot be run: {}: {why}", path.display())]
     Program {
@@ -98,6 +111,8 @@ pub struct Prober {
     platform: Arc<Tls>,
     /// The TLS config for each trust setting other than the platform's roots.
     trusted: Arc<BTreeMap<Trust, Arc<ClientConfig>>>,
+    /// The credentials of each check that has some.
+    credentials: Arc<BTreeMap<AppName, Credentials>>,
     /// The state of each exec check.
     commands: Arc<BTreeMap<AppName, Runs>>,
     /// The DNS lookup permits of each check that has resolved a name.
@@ -112,6 +127,7 @@ impl Prober {
     /// One error for each application whose check could never pass.
     pub fn new(apps: &[App], platform: Arc<Tls>) -> Result<Self, Vec<CheckError>> {
         let mut trusted = BTreeMap::new();
+        let mut credentials = BTreeMap::new();
         let mut commands = BTreeMap::new();
         let mut errors = Vec::new();
         for app in apps {
@@ -126,9 +142,13 @@ impl Prober {
                 }
                 Check::Tcp(_) | Check::Ttl(_) => continue,
             };
-            let Some(tls) = check.tls.as_ref().filter(|tls| !trusted.contains_key(&tls.trust)) else { continue };
             let name = || app.name.to_string();
-            let config = match &tls.trust {
+            match Credentials::read(&check.options) {
+                Ok(read) => credentials.extend(read.map(|read| (app.name.clone(), read))),
+                Err(why) => errors.push(CheckError::Credentials { app: name(), why }),
+            }
+            let Some(trust) = check.trust().filter(|trust| !trusted.contains_key(*trust)) else { continue };
+            let config = match trust {
                 Trust::Platform => continue,
                 Trust::Anyone => tls::trusting_anyone().map_err(|why| CheckError::Tls { app: name(), why }),
                 Trust::CaFile(path) => match small_file::read(path) {
@@ -141,14 +161,18 @@ impl Prober {
                 },
             };
             match config {
-                Ok(config) => drop(trusted.insert(tls.trust.clone(), tls::without_resumption(&config))),
+                Ok(config) => drop(trusted.insert(trust.clone(), tls::without_resumption(&config))),
                 Err(error) => errors.push(error),
             }
         }
         match errors.is_empty() {
-            true => {
-                Ok(Self { platform, trusted: Arc::new(trusted), commands: Arc::new(commands), lookups: Arc::default() })
-            }
+            true => Ok(Self {
+                platform,
+                trusted: Arc::new(trusted),
+                credentials: Arc::new(credentials),
+                commands: Arc::new(commands),
+                lookups: Arc::default(),
+            }),
             false => Err(errors),
         }
     }
@@ -162,12 +186,8 @@ impl Prober {
         let work = async {
             match &app.check {
                 Check::Http(check) => {
-                    let answer = self.ask(app, check, config, deadline, &mut doing).await?;
-                    if let Some(tls) = &check.tls {
-                        let (user, host) = (Section::App(app.name.to_string()), tls.server_name.to_string());
-                        self.platform.expiring.note(user, host, answer.end);
-                    }
-                    answer.verdict
+                    let verdict = self.request(app, check, config, deadline, &mut doing).await;
+                    verdict.map_err(|reason| self.redact(app, reason))
                 }
                 Check::Tcp(check) => {
                     let mut addresses = self.resolve(&app.name, &check.host, check.port, &mut doing).await?;
@@ -210,28 +230,9 @@ impl Prober {
         verdict.unwrap_or_else(|_| Err(format!("timed out after {:?} {doing}", app.timeout)))
     }
 
-    /// Returns the redirect target if the URL of an HTTP check responds with a redirect.
-    pub async fn redirect(&self, app: &App) -> Option<String> {
-        let Check::Http(check) = &app.check else { return None };
-        let config = self.tls(app).await.ok()?;
-        let deadline = Instant::now() + app.timeout;
-        let mut doing = "";
-        let answer = timeout_at(deadline, self.ask(app, check, config, deadline, &mut doing)).await;
-        answer.ok()?.ok()?.redirect
-    }
-
-    async fn ask(
-        &self,
-        app: &App,
-        check: &HttpCheck,
-        config: Option<Arc<ClientConfig>>,
-        deadline: Instant,
-        doing: &mut &'static str,
-    ) -> Result<http::Answer, String> {
-        let host = check.url.host_str().ok_or("the URL has no host")?.trim_matches(['[', ']']);
-        let addresses = self.resolve(&app.name, host, http::port(check)?, doing).await?;
-        let stream = connect(host, &addresses, deadline, doing).await?;
-        http::ask(check, config, stream, doing).await
+    /// Returns a warning for each secret or key of a check that every user can read.
+    pub fn warnings(&self) -> Vec<String> {
+        self.credentials.values().flat_map(Credentials::warnings).collect()
     }
 
     /// Like [`Self::probe`], but probes another server's application from outside, at any of its published addresses.
@@ -246,7 +247,8 @@ impl Prober {
                 let mut doing = "connecting";
                 let work = async {
                     let stream = TcpStream::connect(address).await.map_err(|error| io_reason(&error))?;
-                    http::ask(&check, config, stream, &mut doing).await?.verdict
+                    let transport = Transport::tcp(stream, &check.options).await?;
+                    http::ask(&Request { check: &check, secrets: &[] }, config, transport, &mut doing).await?.verdict
                 };
                 timeout(limit, work).await.unwrap_or_else(|_| Err(format!("timed out after {limit:?} {doing}")))
             });
@@ -269,6 +271,9 @@ impl Prober {
         port: u16,
         doing: &mut &'static str,
     ) -> Result<Vec<SocketAddr>, String> {
+        if let Ok(address) = host.parse() {
+            return Ok(vec![SocketAddr::new(address, port)]);
+        }
         let lookup = tokio::net::lookup_host((host.to_owned(), port));
         let found = in_turn(self.lookups_of(app), lookup, doing).await;
         found.map(Iterator::collect).map_err(|_| format!("cannot resolve {host}"))

@@ -1,67 +1,131 @@
 //! The HTTP part of a probe: sends one request over a new connection, plain or TLS, and evaluates the response.
 //!
-//! Redirects are evaluated like any other response and not followed. A response counts even if sending the request
-//! failed, because a server may respond and close before reading anything. Called by the prober, which enforces the
-//! timeout.
+//! A response counts even if sending the request failed, because a server may respond and close before reading
+//! anything. Called by the prober, which enforces the timeout and follows redirects.
 
+mod grpc;
+mod http2;
+mod redirect;
 mod response;
 mod search;
+mod transport;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
 
-use picored_core::config::{CheckMethod, HttpCheck, Trust};
+use picored_core::config::{CheckMethod, CheckProtocol, HttpCheck, Trust};
 use picored_core::types::time::Wall;
 use rustls::ClientConfig;
 use rustls::pki_types::{DnsName, ServerName};
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::io::AsyncWriteExt;
 use url::{Host, Position};
+use zeroize::Zeroizing;
 
-use self::response::Response;
+pub(super) use self::redirect::{Hop, Redirect, visible_url};
+use self::response::{Headers, Response};
 use self::search::Search;
-use crate::net::http::metered;
+use self::transport::Stream;
+pub(super) use self::transport::Transport;
+use super::credentials::SecretHeader;
 use crate::net::tls;
 use crate::telemetry::log;
 
 /// How much of a body is read, and how much of it is searched after decompression.
 pub(super) const MAX_BODY_BYTES: usize = 64 * 1024;
 
-/// The maximum number of bytes read in total, allowing for certificates and a body sent in small chunks.
-const MAX_READ_BYTES: usize = 512 * 1024;
-
 /// The port to connect to.
 pub(super) fn port(check: &HttpCheck) -> Result<u16, &'static str> {
     check.url.port_or_known_default().ok_or("the URL has no port")
 }
 
+/// The request of a check.
+pub(super) struct Request<'a> {
+    pub(super) check: &'a HttpCheck,
+    /// The headers that its `auth` stands for.
+    pub(super) secrets: &'a [SecretHeader],
+}
+
+impl Request<'_> {
+    /// All headers. Neither the config nor a secret can put a line break into one.
+    fn headers(&self) -> Vec<(&str, &str)> {
+        let check = self.check;
+        let mut headers = vec![
+            ("Host", &check.url[Position::BeforeHost..Position::AfterPort]),
+            ("User-Agent", concat!("picored/", env!("CARGO_PKG_VERSION"))),
+        ];
+        match check.options.protocol {
+            CheckProtocol::Http1 => headers.extend([("Accept", "*/*"), ("Connection", "close")]),
+            CheckProtocol::Http2 => headers.push(("Accept", "*/*")),
+            CheckProtocol::Grpc { .. } => headers.extend([("Content-Type", "application/grpc"), ("TE", "trailers")]),
+        }
+        if check.method == CheckMethod::Post && check.options.protocol == CheckProtocol::Http1 {
+            // Without a length many servers refuse a POST.
+            headers.push(("Content-Length", "0"));
+        }
+        let secrets = self.secrets.iter().map(|(name, value)| (name, &**value));
+        for (name, value) in check.headers.iter().map(|(name, value)| (name, value)).chain(secrets) {
+            match headers.iter_mut().find(|(default, _)| default.eq_ignore_ascii_case(name)) {
+                Some(default) => default.1 = value,
+                None => headers.push((name, value)),
+            }
+        }
+        headers
+    }
+
+    /// The request in HTTP/1.1.
+    fn text(&self) -> Zeroizing<String> {
+        let target = &self.check.url[Position::BeforePath..Position::AfterQuery];
+        let mut parts = vec![self.check.method.as_str(), " ", target, " HTTP/1.1\r\n"];
+        parts.extend(self.headers().into_iter().flat_map(|(name, value)| [name, ": ", value, "\r\n"]));
+        parts.push("\r\n");
+        Zeroizing::new(parts.concat())
+    }
+}
+
 /// The result of one request.
 pub(super) struct Answer {
-    /// The redirect target, if any.
-    pub(super) redirect: Option<String>,
+    /// Set if the response is a redirect.
+    pub(super) redirect: Option<Redirect>,
     /// The check's verdict.
     pub(super) verdict: Result<(), String>,
     /// When the server's certificate expires, if that is relevant and soon.
     pub(super) end: Option<Wall>,
 }
 
+/// The body of a response.
+trait Body {
+    /// Returns up to `max` of the next bytes, or `None` once the body is complete.
+    async fn next(&mut self, max: usize) -> Result<Option<Vec<u8>>, String>;
+}
+
 /// Sends the request on a new connection and evaluates the response. `config` is set for HTTPS.
 pub(super) async fn ask(
-    check: &HttpCheck,
+    request: &Request<'_>,
     config: Option<Arc<ClientConfig>>,
-    stream: TcpStream,
+    transport: Transport,
     doing: &mut &'static str,
 ) -> Result<Answer, String> {
-    let stream = metered(stream, Arc::new(AtomicUsize::new(MAX_READ_BYTES)));
-    match (&check.tls, config) {
+    let is_http2 = request.check.options.protocol != CheckProtocol::Http1;
+    // TLS and HTTP/2 have large futures. They are boxed so that a plain check does not pay for them.
+    let (stream, end): (Box<dyn Stream>, _) = match (&request.check.tls, config) {
         (Some(tls), Some(config)) => {
             *doing = "in the TLS handshake";
-            let stream = tls::handshake(config, server_name(&tls.server_name)?, stream).await?;
+            let name = server_name(&tls.server_name)?;
+            let stream = Box::pin(async { tls::handshake(config, name, transport).await.map(Box::new) }).await?;
+            if is_http2 && stream.get_ref().1.alpn_protocol() != Some(b"h2") {
+                return Err("the server does not offer HTTP/2".into());
+            }
             let end = tls::end_if_soon(&stream, log::now()).filter(|_| tls.trust != Trust::Anyone);
-            Ok(Answer { end, ..exchange(check, stream, doing).await? })
+            (stream, end)
         }
-        _ => exchange(check, stream, doing).await,
-    }
+        _ => (Box::new(transport), None),
+    };
+    *doing = "waiting for the response";
+    let answer = if is_http2 {
+        Box::pin(http2::exchange(request, stream, doing)).await
+    } else {
+        exchange(request, stream, doing).await
+    };
+    Ok(Answer { end, ..answer? })
 }
 
 fn server_name(host: &Host) -> Result<ServerName<'static>, String> {
@@ -76,67 +140,78 @@ fn server_name(host: &Host) -> Result<ServerName<'static>, String> {
 }
 
 async fn exchange(
-    check: &HttpCheck,
-    mut stream: impl AsyncRead + AsyncWrite + Unpin + Send,
+    request: &Request<'_>,
+    mut stream: Box<dyn Stream>,
     doing: &mut &'static str,
 ) -> Result<Answer, String> {
-    *doing = "waiting for the response";
     // The response or its absence decides the verdict, so write errors are ignored.
-    if stream.write_all(request(check).as_bytes()).await.is_ok() {
+    if stream.write_all(request.text().as_bytes()).await.is_ok() {
         let _ = stream.flush().await;
     }
-    let response = Response::read(&mut stream, check.method).await.map_err(|error| error.to_string())?;
-    let location = &response.headers.location;
-    let is_redirect = matches!(response.status, 301 | 302 | 303 | 307 | 308) && !location.is_empty();
-    let redirect = is_redirect.then(|| location.clone());
-    Ok(Answer { redirect, verdict: evaluate(check, response, doing).await, end: None })
+    let mut response = Response::read(&mut stream, request.check.method).await.map_err(|error| error.to_string())?;
+    let headers = std::mem::take(&mut response.headers);
+    Ok(evaluate(request.check, response.status, headers, response, doing).await)
 }
 
-/// The text of the request. The URL is percent-encoded, and the config allows no line breaks in headers.
-fn request(check: &HttpCheck) -> String {
-    let url = &check.url;
-    let defaults = [
-        ("Host", &url[Position::BeforeHost..Position::AfterPort]),
-        ("User-Agent", concat!("picored/", env!("CARGO_PKG_VERSION"))),
-        ("Accept", "*/*"),
-        ("Connection", "close"),
-    ];
-    // Without a length many servers refuse a POST.
-    let length = (check.method == CheckMethod::Post).then_some(("Content-Length", "0"));
-    let mut headers: Vec<(&str, &str)> = defaults.into_iter().chain(length).collect();
-    for (name, value) in &check.headers {
-        match headers.iter_mut().find(|(default, _)| default.eq_ignore_ascii_case(name)) {
-            Some(default) => default.1 = value,
-            None => headers.push((name, value)),
-        }
+impl Body for Response<'_> {
+    async fn next(&mut self, max: usize) -> Result<Option<Vec<u8>>, String> {
+        self.data(max).await.map_err(|error| error.to_string())
     }
-    let headers: String = headers.into_iter().flat_map(|(name, value)| [name, ": ", value, "\r\n"]).collect();
-    let target = &url[Position::BeforePath..Position::AfterQuery];
-    format!("{} {target} HTTP/1.1\r\n{headers}\r\n", check.method.as_str())
 }
 
-/// Checks the status, and reads the body until it is complete or [`MAX_BODY_BYTES`] have arrived. With `stream`, reads
-/// only until `expect_body` is found.
-async fn evaluate(check: &HttpCheck, mut response: Response<'_>, doing: &mut &'static str) -> Result<(), String> {
-    let status = response.status;
-    if !check.expect_status.iter().any(|&(low, high)| (low..=high).contains(&status)) {
-        return Err(format!("status {status}, expected {}", ranges(&check.expect_status)));
-    }
-    let needs_stream = !check.stream && response.headers.content_type.starts_with("text/event-stream");
+/// Evaluates a response. The body of a redirect that will be followed is not read.
+async fn evaluate(
+    check: &HttpCheck,
+    status: u16,
+    headers: Headers,
+    body: impl Body,
+    doing: &mut &'static str,
+) -> Answer {
+    let is_redirect = matches!(status, 301 | 302 | 303 | 307 | 308) && !headers.location.is_empty();
+    let verdict = if is_redirect && check.options.redirects.is_some() {
+        Ok(())
+    } else if check.expect_status.iter().any(|&(low, high)| (low..=high).contains(&status)) {
+        read_body(check, &headers, body, doing).await
+    } else {
+        Err(format!("status {status}, expected {}", ranges(&check.expect_status)))
+    };
+    Answer { redirect: is_redirect.then_some(Redirect { status, location: headers.location }), verdict, end: None }
+}
+
+/// Reads and searches the body until it is complete or [`MAX_BODY_BYTES`] have arrived. With `stream`, reads only until
+/// `expect_body` is found.
+async fn read_body(
+    check: &HttpCheck,
+    headers: &Headers,
+    mut body: impl Body,
+    doing: &mut &'static str,
+) -> Result<(), String> {
+    let needs_stream = !check.stream && headers.content_type.starts_with("text/event-stream");
     *doing = if needs_stream { "reading an event stream, which needs `stream = true`" } else { "reading the body" };
-    let expected = check.expect_body.as_deref().filter(|expected| !expected.is_empty());
-    let mut search = expected.map(|expected| Search::new(expected, response.headers.compression()));
+    let [mut expected, mut rejected] = [&check.expect_body, &check.options.reject_body].map(|text| {
+        text.as_deref().filter(|text| !text.is_empty()).map(|text| Search::new(text, headers.compression()))
+    });
     let mut room = MAX_BODY_BYTES;
-    while room > 0 && (search.is_some() || !check.stream) {
-        let Some(data) = response.data(room).await.map_err(|error| error.to_string())? else { break };
+    while room > 0 && (expected.is_some() || !check.stream) {
+        let Some(data) = body.next(room).await? else { break };
         room -= data.len();
-        if let Some(pending) = &mut search
-            && pending.feed(&data)?
+        if let Some(search) = &mut rejected
+            && search.feed(&data)?
         {
-            search = None;
+            return Err(search.found());
+        }
+        if let Some(search) = &mut expected {
+            if search.feed(&data)? {
+                expected = None;
+            } else if search.is_exhausted() {
+                return Err(search.not_found(false));
+            }
         }
     }
-    search.map_or(Ok(()), |search| Err(search.not_found(room > 0)))
+    match expected {
+        Some(search) => Err(search.not_found(room > 0)),
+        None => rejected.and_then(|search| search.obstacle()).map_or(Ok(()), Err),
+    }
 }
 
 fn ranges(ranges: &[(u16, u16)]) -> String {

@@ -12,7 +12,7 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 use crate::checks::io_reason;
 
 /// The maximum size of the header lines of a response, and of any other line, in bytes.
-const MAX_HEADER_BYTES: usize = 64 * 1024;
+pub(super) const MAX_HEADER_BYTES: usize = 64 * 1024;
 
 /// A plain or a TLS connection.
 type Connection<'c> = &'c mut (dyn AsyncRead + Unpin + Send);
@@ -43,6 +43,18 @@ pub(super) struct Headers {
 }
 
 impl Headers {
+    /// Picks them from the headers of an HTTP/2 response.
+    pub(super) fn of(all: &hyper::HeaderMap) -> Self {
+        let mut headers = Self::default();
+        for (name, text) in all {
+            if let Some(value) = headers.value_mut(name.as_str()) {
+                let separator = if value.is_empty() { "" } else { ", " };
+                value.extend([separator, String::from_utf8_lossy(text.as_bytes()).trim()]);
+            }
+        }
+        headers
+    }
+
     fn value_mut(&mut self, name: &str) -> Option<&mut String> {
         match name.trim_end().to_ascii_lowercase().as_str() {
             "content-encoding" => Some(&mut self.content_encoding),

@@ -1,4 +1,4 @@
-//! Searches a body for `expect_body` while it arrives, and decompresses gzip and deflate for that.
+//! Searches a body for `expect_body` or `reject_body` while it arrives, and decompresses gzip and deflate for that.
 //!
 //! Decompression stops at the first match or after [`MAX_BODY_BYTES`], so a small body that expands enormously is as
 //! cheap as any other. The body itself is not stored. Called by the HTTP probe.
@@ -9,7 +9,7 @@ use flate2::write::{DeflateDecoder, GzDecoder, ZlibDecoder};
 
 use super::MAX_BODY_BYTES;
 
-/// How much of `expect_body`, or of a compression's name, a reason quotes, in characters.
+/// How much of the searched text, or of a compression's name, a reason quotes, in characters.
 const MAX_QUOTED: usize = 40;
 
 /// The search in one body.
@@ -27,27 +27,42 @@ impl<'a> Search<'a> {
         Self { expected, compression, decoder: None }
     }
 
-    /// Searches the next bytes of the body, and returns whether the text was found. An error is the reason why it can
-    /// no longer be found.
+    /// Searches the next bytes of the body, and returns whether the text was found. An error says why the body
+    /// cannot be decoded.
     pub(super) fn feed(&mut self, data: &[u8]) -> Result<bool, String> {
-        let Some(&first) = data.first() else { return Ok(false) };
+        let Some(&first) = data.first().filter(|_| !self.is_exhausted()) else { return Ok(false) };
         let matcher = Matcher { expected: self.expected.as_bytes(), tail: Vec::new(), searched: 0, is_found: false };
         let decoder = self.decoder.get_or_insert_with(|| Box::new(Decoder::new(&self.compression, first, matcher)));
         let decoded = decoder.decode(data);
         match (decoder.matcher(), decoded) {
             (Matcher { is_found: true, .. }, _) => Ok(true),
-            (Matcher { searched: MAX_BODY_BYTES, .. }, _) => Err(self.not_found(false)),
-            (_, Ok(())) => Ok(false),
+            (Matcher { searched: MAX_BODY_BYTES, .. }, _) | (_, Ok(())) => Ok(false),
             (_, Err(_)) => Err(format!("the body is not valid {}", self.compression)),
         }
+    }
+
+    /// Whether [`MAX_BODY_BYTES`] have been searched.
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.decoder.as_ref().is_some_and(|decoder| decoder.matcher().searched == MAX_BODY_BYTES)
+    }
+
+    /// Why the body may contain the text although it was not found.
+    pub(super) fn obstacle(&self) -> Option<String> {
+        let is_unknown = matches!(self.decoder.as_deref(), Some(Decoder::Plain(_))) && !self.compression.is_empty();
+        let compression = is_unknown.then(|| shortened(&self.compression))?;
+        Some(format!("cannot search the body: its compression {compression:?} is neither gzip nor deflate"))
+    }
+
+    /// The reason for a body with the text.
+    pub(super) fn found(&self) -> String {
+        format!("body contains {:?}", shortened(self.expected))
     }
 
     /// The reason for a body without the text. `is_complete` says whether the whole body was searched.
     pub(super) fn not_found(&self, is_complete: bool) -> String {
         let expected = shortened(self.expected);
-        if matches!(self.decoder.as_deref(), Some(Decoder::Plain(_))) && !self.compression.is_empty() {
-            let compression = shortened(&self.compression);
-            format!("cannot search the body: its compression {compression:?} is neither gzip nor deflate")
+        if let Some(obstacle) = self.obstacle() {
+            obstacle
         } else if is_complete {
             format!("body does not contain {expected:?}")
         } else {

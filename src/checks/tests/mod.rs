@@ -32,7 +32,20 @@ pub(super) fn check(address: SocketAddr) -> HttpCheck {
         expect_body: None,
         stream: false,
         tls: None,
+        options: Box::default(),
     }
+}
+
+/// The check with these keys, in a config with these `secrets`.
+pub(super) fn configured(keys: &str, secrets: &str) -> HttpCheck {
+    let text = format!(
+        "[node]\nname = 'a'\nbind = '127.0.0.1:1'\n[cluster]\nname = 'b'\n[secrets]\n{secrets}\n\
+         [[app]]\nname = 'www'\npublish = ['192.0.2.1']\ncheck = {{ {keys} }}"
+    );
+    let Check::Http(check) = picored_core::config::Config::parse(&text).unwrap().apps.remove(0).check else {
+        panic!("not an HTTP check: {keys}")
+    };
+    check
 }
 
 async fn probe(check: &HttpCheck, limit: Duration) -> Result<(), String> {

@@ -39,10 +39,12 @@ pub(super) fn named_by(config: &Config, warnings: &mut Vec<String>) -> BTreeSet<
     for app in apps {
         let own = if let Check::Http(check) = &app.check { Some(check) } else { None };
         let checks = own.into_iter().chain(app.observe.iter().map(|observe| &observe.check));
-        paths.extend(checks.filter_map(|check| match &check.tls.as_ref()?.trust {
+        paths.extend(checks.filter_map(|check| match check.trust()? {
             Trust::CaFile(path) => Some(path),
             Trust::Platform | Trust::Anyone => None,
         }));
+        let client_cert = own.and_then(|check| check.options.client_cert.as_ref());
+        paths.extend(client_cert.into_iter().flat_map(|files| [&files.certificate, &files.key]));
     }
     for handler in handlers {
         paths.extend(handler.http.iter().filter_map(|grant| grant.ca_file.as_ref()));

@@ -6,6 +6,7 @@
 
 mod advice;
 pub mod case;
+mod check_options;
 pub mod diff;
 mod digest;
 mod error;
@@ -32,6 +33,7 @@ use crate::types::name::{
 use crate::types::tag::Tags;
 
 pub use self::validate::{CASE_SECTIONS, DEFAULT_ADMIN_SOCKET, MAX_FLAP_HOLD, SECTIONS, Spoken, parse_duration};
+pub use check_options::{AuthFormat, CheckAuth, CheckProtocol, ClientCert, HttpOptions, ProxyProtocol};
 pub use error::{ConfigError, ConfigErrors};
 pub use files::ConfigFile;
 pub use managed::{Action, Command, Content, MAX_ACTIONS, MAX_FILES, ManagedFile};
@@ -300,7 +302,8 @@ impl App {
     pub fn time_to_down(&self) -> Option<(Duration, Duration)> {
         let more = self.fall.saturating_sub(1);
         let (retry, timeout) = (self.retry_interval(), self.timeout);
-        (!matches!(self.check, Check::Ttl(_))).then(|| (retry * more, retry.max(timeout) * more + timeout))
+        let pace = if self.check.may_overlap() { retry } else { retry.max(timeout) };
+        (!matches!(self.check, Check::Ttl(_))).then(|| (retry * more, pace * more + timeout))
     }
 }
 
@@ -327,6 +330,11 @@ pub enum Check {
 }
 
 impl Check {
+    /// Whether the next check may start while an earlier one still waits for its response.
+    pub fn may_overlap(&self) -> bool {
+        matches!(self, Self::Http(check) if check.options.overlap)
+    }
+
     /// The port that the check connects to; 0 if there is none.
     pub fn port(&self) -> u16 {
         match self {
@@ -337,7 +345,7 @@ impl Check {
     }
 }
 
-/// An HTTP check: one request to a URL on this machine or near it. It follows no redirects.
+/// An HTTP or gRPC check: one request to a URL on this machine or near it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpCheck {
     /// `http://host[:port]/path` or `https://...`; no user information and no fragment.
@@ -355,6 +363,15 @@ pub struct HttpCheck {
     pub stream: bool,
     /// The TLS rules, for https only.
     pub tls: Option<CheckTls>,
+    /// Everything else.
+    pub options: Box<HttpOptions>,
+}
+
+impl HttpCheck {
+    /// Which certificates are trusted, if the check may use TLS.
+    pub fn trust(&self) -> Option<&Trust> {
+        self.tls.as_ref().map(|tls| &tls.trust).or(self.options.redirects.as_ref())
+    }
 }
 
 /// The method of an HTTP check. The request never has a body.

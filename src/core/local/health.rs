@@ -5,6 +5,10 @@
 //! after the start of the last one, or at its end if that is later. The default `retry_interval` is the `timeout`. So
 //! an application that hangs is down within `timeout * fall` of the first check that it did not answer.
 //!
+//! With `overlap`, an application that is up gets its next check while the last one still waits, so a hang is found sooner
+//! without a shorter timeout. These checks form a round. It has no more checks than are missing for `fall`, and passes
+//! if one of them passes, so the order of their results does not matter.
+//!
 //! An application with a `ttl` is not checked. It sends beats, which count as good checks. If a beat is late or reports
 //! a failure, the application is down at once.
 
@@ -29,8 +33,22 @@ pub struct Health {
     in_a_row: u32,
     last_was_good: Option<bool>,
     reason: String,
+    /// When the latest check started.
     started: Instant,
     turn: Turn,
+    /// The numbers of the running checks, and when each started.
+    running: Vec<(u64, Instant)>,
+    /// Set while checks may overlap.
+    overlap: Option<Overlap>,
+}
+
+/// How checks overlap.
+#[derive(Clone, Copy, Debug)]
+struct Overlap {
+    /// How long a check runs before the next one starts.
+    delay: Duration,
+    /// The application's `fall`.
+    fall: u32,
 }
 
 /// What happens next.
@@ -38,8 +56,10 @@ pub struct Health {
 enum Turn {
     /// The next check starts at this time.
     Due(Instant),
-    /// The check with this number is running.
-    Running(u64),
+    /// Checks are running, and another one starts at this time, if any.
+    Running(Option<Instant>),
+    /// A check has passed, and the results of those that are still running do not count.
+    Passed,
     /// The application must beat by this time, or is late.
     Beat(Instant),
     /// The same, after this node was asleep at the first deadline.
@@ -67,6 +87,8 @@ impl Health {
             reason: String::new(),
             started: now,
             turn: Turn::first(now, check),
+            running: Vec::new(),
+            overlap: None,
         }
     }
 
@@ -75,7 +97,7 @@ impl Health {
         Checked {
             config: fingerprint(app),
             is_up: (self.state != AppState::Unknown).then_some(self.state == AppState::Up),
-            failures: if self.last_was_good == Some(false) { self.in_a_row } else { 0 },
+            failures: self.failures(),
             reason: self.reason.clone(),
         }
     }
@@ -96,6 +118,7 @@ impl Health {
     /// count, even if one is still running.
     pub fn start_over(&mut self, now: Instant, check: &Check) {
         (self.in_a_row, self.last_was_good, self.turn) = (0, None, Turn::first(now, check));
+        (self.running, self.overlap) = (Vec::new(), None);
     }
 
     /// The application's state.
@@ -108,19 +131,18 @@ impl Health {
         &self.reason
     }
 
-    /// The number of the running check.
+    /// The number of the latest check that is still running.
     pub fn running(&self) -> Option<u64> {
-        match self.turn {
-            Turn::Running(number) => Some(number),
-            _ => None,
-        }
+        self.running.last().map(|(number, _)| *number)
     }
 
-    /// When the next check is due, or a beat will be late. `None` while a check runs, or when the beat is already late.
+    /// When the next check is due, or a beat will be late. `None` if a running check must end first, or when the beat is
+    /// already late.
     pub fn poll_timeout(&self) -> Option<Instant> {
         match self.turn {
             Turn::Due(next) | Turn::Beat(next) | Turn::LastCall(next) => Some(next),
-            Turn::Running(_) | Turn::Late => None,
+            Turn::Running(next) => next,
+            Turn::Passed | Turn::Late => None,
         }
     }
 
@@ -133,15 +155,18 @@ impl Health {
 
     /// Starts the due check as `number`, which must be new. Returns false if none is due.
     pub fn start_check(&mut self, now: Instant, number: u64) -> bool {
-        let due = matches!(self.turn, Turn::Due(next) if next <= now);
+        let due = matches!(self.turn, Turn::Due(next) | Turn::Running(Some(next)) if next <= now);
         if due {
-            self.turn = Turn::Running(number);
+            self.running.push((number, now));
             self.started = now;
+            let possible_failures = self.failures() as usize + self.running.len();
+            let overlap = self.overlap.filter(|overlap| possible_failures < overlap.fall as usize);
+            self.turn = Turn::Running(overlap.map(|overlap| now + overlap.delay));
         }
         due
     }
 
-    /// Takes in the result of check `number`, if that is the current one. Returns whether the state changed.
+    /// Takes in the result of check `number`, if it is running. Returns whether the state changed.
     pub fn finish_check(
         &mut self,
         now: Instant,
@@ -150,14 +175,28 @@ impl Health {
         result: &Result<(), String>,
         rng: &mut impl RngExt,
     ) -> bool {
-        if self.turn != Turn::Running(number) {
-            return false;
+        let Some(index) = self.running.iter().position(|(running, _)| *running == number) else { return false };
+        let (_, started) = self.running.remove(index);
+        let mut changed = false;
+        if self.turn != Turn::Passed {
+            changed = self.count(result, app.rise, app.fall);
+            if self.state != AppState::Up || !app.check.may_overlap() {
+                self.overlap = None;
+            } else if result.is_ok() {
+                // An application that is always slow must not get extra requests for that.
+                let delay = app.retry_interval().max(now.since(started) * 2);
+                (self.overlap, self.turn) = (Some(Overlap { delay, fall: app.fall }), Turn::Passed);
+            }
         }
-        let changed = self.count(result, app.rise, app.fall);
-        let says = if result.is_ok() { AppState::Up } else { AppState::Down };
-        let wait =
-            if self.state == says { app.interval.mul_f64(rng.random_range(0.9..=1.1)) } else { app.retry_interval() };
-        self.turn = Turn::Due(Instant::max(now, self.started + wait));
+        if self.running.is_empty() {
+            let says = if self.last_was_good == Some(true) { AppState::Up } else { AppState::Down };
+            let wait = if self.state == says {
+                app.interval.mul_f64(rng.random_range(0.9..=1.1))
+            } else {
+                app.retry_interval()
+            };
+            self.turn = Turn::Due(Instant::max(now, self.started + wait));
+        }
         changed
     }
 
@@ -184,6 +223,11 @@ impl Health {
         }
     }
 
+    /// The number of bad results since the last good one.
+    fn failures(&self) -> u32 {
+        if self.last_was_good == Some(false) { self.in_a_row } else { 0 }
+    }
+
     /// Counts one result. Returns whether the state changed.
     fn count(&mut self, result: &Result<(), String>, rise: u32, fall: u32) -> bool {
         let good = result.is_ok();
@@ -205,6 +249,9 @@ impl Health {
 fn fingerprint(app: &App) -> u64 {
     crate::protocol::wire::short_hash(format!("{:?}", (&app.name, &app.publish, &app.check)).as_bytes())
 }
+
+#[cfg(test)]
+mod overlap_tests;
 
 #[cfg(test)]
 mod tests {

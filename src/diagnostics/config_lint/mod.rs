@@ -4,8 +4,8 @@
 //! Warnings never prevent a config from being used, because the cluster may have things that this node does not know
 //! about.
 
+mod checks;
 mod managed;
-mod redirects;
 mod seeds;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,7 +31,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const APP_KEY: &str = "app";
 
 /// Returns the warnings about this node: a two-node cluster in which one node cannot decide alone, addresses that
-/// visitors cannot reach, doubtful files and actions, checks that only get a redirect, and an unreachable witness.
+/// visitors cannot reach, doubtful files and actions, doubtful checks, and an unreachable witness.
 /// `known` is the cluster's size, if a node knows it.
 pub(crate) async fn of_node(config: &Config, known: Option<usize>) -> Vec<String> {
     let size = match known {
@@ -39,8 +39,8 @@ pub(crate) async fn of_node(config: &Config, known: Option<usize>) -> Vec<String
         None => seeds::count(config).await,
     };
     let mut doubts = without_asking(config, Some(size));
-    let (redirects, witness) = tokio::join!(redirects::redirects(&config.apps), witness(config));
-    doubts.extend(redirects.into_iter().chain(witness));
+    let (checks, witness) = tokio::join!(checks::warnings(&config.apps), witness(config));
+    doubts.extend(checks.into_iter().chain(witness));
     doubts.iter().map(|doubt| without_passwords(doubt)).collect()
 }
 

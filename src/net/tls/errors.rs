@@ -38,7 +38,7 @@ fn words(error: &Error, name: &str) -> String {
         }
         Error::AlertReceived(alert) => match alert {
             AlertDescription::CertificateRequired => {
-                "the server wants a certificate from its client, and picored has none".into()
+                "the server wants a certificate from its client, and got none: a check sends `client_cert`".into()
             }
             AlertDescription::UnrecognisedName => format!("the server has no site with the name {name}"),
             AlertDescription::HandshakeFailure

@@ -112,7 +112,8 @@ struct Log<F> {
 
 impl<F: Fn(&str) -> usize + Send + Sync + 'static> Subscriber for Log<F> {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.is_event() && *metadata.level() <= self.level
+        // h2 logs the frames of health checks, which may contain secrets.
+        metadata.is_event() && *metadata.level() <= self.level && !metadata.target().starts_with("h2")
     }
 
     fn max_level_hint(&self) -> Option<LevelFilter> {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text};
 use super::super::{App, Check, MAX_PUBLISH_PER_APP, Observe};
+use super::secret::Secrets;
 use super::tags::TagReader;
 use super::value::{count, duration, name, not_dialable};
 use super::{app_check, at_most, remedy};
@@ -31,8 +32,13 @@ pub(super) const KEYS: [&str; 12] = [
 const MAX_OBSERVERS: u32 = 16;
 
 /// Reads all apps, and checks that the node can tell the others about them.
-pub(super) fn apps(tables: &[Table<'_>], tags: &mut TagReader, findings: &mut Findings) -> Result<Vec<App>, Reported> {
-    let apps = all(tables.iter().map(|table| app(table, tags, findings)))?;
+pub(super) fn apps(
+    tables: &[Table<'_>],
+    tags: &mut TagReader,
+    secrets: &Secrets<'_>,
+    findings: &mut Findings,
+) -> Result<Vec<App>, Reported> {
+    let apps = all(tables.iter().map(|table| app(table, tags, secrets, findings)))?;
     let mut total = 0;
     for (app, table) in apps.iter().zip(tables) {
         total += AppReport::new(app).size();
@@ -47,12 +53,17 @@ pub(super) fn apps(tables: &[Table<'_>], tags: &mut TagReader, findings: &mut Fi
     Ok(apps)
 }
 
-fn app(table: &Table<'_>, tags: &mut TagReader, findings: &mut Findings) -> Result<App, Reported> {
+fn app(
+    table: &Table<'_>,
+    tags: &mut TagReader,
+    secrets: &Secrets<'_>,
+    findings: &mut Findings,
+) -> Result<App, Reported> {
     let seconds = Duration::from_secs;
     let millis = Duration::from_millis;
     let name = name(table, "name", "\"www\"", findings);
     let publish = publish(table, findings);
-    let check = app_check::check(table, findings);
+    let check = app_check::check(table, secrets, findings);
     let interval = duration(table, "interval", seconds(5), millis(100)..=seconds(3600), findings);
     // The timeout may be longer than the interval: checks of one app never overlap, so the next one then starts late.
     let timeout = duration(table, "timeout", seconds(2), millis(50)..=seconds(60), findings);

@@ -1,5 +1,5 @@
 //! `check` of an `[[app]]`: an HTTP request and its expected answer, a TCP connection, or the `ttl` of beats.
-//! `exec_check` reads commands.
+//! `exec_check` reads commands, and `check_options` the connection and credentials of a request.
 //!
 //! A check can only send the request that was written down: it has no header that changes the framing of the message,
 //! no user information, and nothing after the host. Called by `app`.
@@ -13,14 +13,17 @@ use url::{Host, Url};
 use super::super::advice::{UrlParts, all_meant, did_you_mean, is_http, is_repeatable, literal, meant, respell};
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, as_text, wrong_type};
-use super::super::{Check, CheckMethod, CheckTls, HttpCheck, TcpCheck, Trust};
+use super::super::{Check, CheckMethod, CheckTls, HttpCheck, HttpOptions, TcpCheck, Trust};
+use super::check_options::{Request, options};
+use super::secret::Secrets;
 use super::value::{is_resolvable, not_dialable, path, required_duration};
 use super::{at_most, exec_check, remedy};
 use crate::permissions::policy::{is_header_name, port_slip, quoted, url_help};
 use crate::types::redact::has_password;
 
-pub(super) const KEYS: [&str; 13] = [
+pub(super) const KEYS: [&str; 24] = [
     "http",
+    "grpc",
     "tcp",
     "exec",
     "ttl",
@@ -28,25 +31,50 @@ pub(super) const KEYS: [&str; 13] = [
     "headers",
     "expect_status",
     "expect_body",
+    "reject_body",
     "stream",
+    "follow_redirects",
+    "http2",
+    "service",
+    "overlap",
+    "socket",
+    "proxy_protocol",
+    "auth",
     "ca_file",
     "tls_skip_verify",
+    "client_cert",
+    "client_key",
     "user",
     "env",
 ];
 /// A check has exactly one of these keys, its kind.
-const KINDS: [&str; 4] = ["http", "tcp", "exec", "ttl"];
-/// The other keys, and the kind that they belong to.
-const KEYS_OF: [(&str, &[&str]); 2] = [
-    ("http", &["method", "headers", "expect_status", "expect_body", "stream", "ca_file", "tls_skip_verify"]),
-    ("exec", &["user", "env"]),
+const KINDS: [&str; 5] = ["http", "grpc", "tcp", "exec", "ttl"];
+/// The other keys, after the kinds that they belong to.
+const KEYS_OF: [(&[&str], &[&str]); 4] = [
+    (&["http"], &["method", "expect_status", "expect_body", "reject_body", "stream", "follow_redirects", "http2"]),
+    (
+        &["http", "grpc"],
+        &[
+            "headers",
+            "overlap",
+            "socket",
+            "proxy_protocol",
+            "auth",
+            "ca_file",
+            "tls_skip_verify",
+            "client_cert",
+            "client_key",
+        ],
+    ),
+    (&["grpc"], &["service"]),
+    (&["exec"], &["user", "env"]),
 ];
 
 /// The range of `ttl`.
 const TTL_SHORTEST: Duration = Duration::from_secs(1);
 const TTL_LONGEST: Duration = Duration::from_secs(7 * 86_400);
 const TTL_EXAMPLE: Duration = Duration::from_secs(30);
-/// The maximum length of `expect_body`, in bytes.
+/// The maximum length of `expect_body` and `reject_body`, in bytes.
 const MAX_EXPECT_BODY: usize = 4096;
 /// The maximum number of ranges in `expect_status`.
 const MAX_STATUS_RANGES: usize = 16;
@@ -75,7 +103,7 @@ const OWN_HEADERS: [&str; 12] = [
 ];
 
 /// Reads and checks the `check` of `app`.
-pub(super) fn check(app: &Table<'_>, findings: &mut Findings) -> Result<Check, Reported> {
+pub(super) fn check(app: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings) -> Result<Check, Reported> {
     if let Some(value) = app.get("check")
         && let Some(text) = meant(value.get_ref()).filter(|text| text.contains(':') && !text.contains(' '))
     {
@@ -97,17 +125,22 @@ pub(super) fn check(app: &Table<'_>, findings: &mut Findings) -> Result<Check, R
         [] => {
             let help = "add your own, such as http = \"http://127.0.0.1:8080/health\", tcp = \"127.0.0.1:5432\", exec = [\"/usr/bin/...\"] \
                         or ttl = \"30s\"";
-            return Err(findings.report(table.place(), "`check` has none of `http`, `tcp`, `exec` and `ttl`", help));
+            return Err(findings.report(
+                table.place(),
+                "`check` has none of `http`, `grpc`, `tcp`, `exec` and `ttl`",
+                help,
+            ));
         }
     };
-    for (owner, keys) in KEYS_OF.into_iter().filter(|(owner, _)| *owner != kind) {
+    for (owners, keys) in KEYS_OF.into_iter().filter(|(owners, _)| !owners.contains(&kind)) {
         for key in keys.iter().filter(|key| table.get(key).is_some()) {
-            let message = format!("`{key}` is for {owner} checks, this one is {kind}");
+            let message = format!("`{key}` is for {} checks, this one is {kind}", owners.join(" and "));
             findings.report(table.place_of(key), message, "leave it out, or choose the other kind of check");
         }
     }
     match kind {
-        "http" => http(table, findings).map(Check::Http),
+        "http" => http(table, secrets, findings).map(Check::Http),
+        "grpc" => grpc(table, secrets, findings).map(Check::Http),
         "tcp" => target("tcp", &table.required("tcp", "\"127.0.0.1:5432\"", findings)?, findings).map(Check::Tcp),
         "exec" => exec_check::exec(table, findings).map(Check::Exec),
         _ => required_duration(table, "ttl", TTL_EXAMPLE, TTL_SHORTEST..=TTL_LONGEST, findings).map(Check::Ttl),
@@ -119,7 +152,7 @@ pub(super) fn target(key: &str, text: &Text<'_>, findings: &mut Findings) -> Res
     let written = *text.get_ref();
     // Only the operator knows the application's port.
     let usual_port = (key == "witness").then_some(443);
-    let socket = remedy::unix_socket(written).filter(|_| key == "tcp");
+    let socket = remedy::unix_socket(key, written).filter(|_| key != "witness");
     let form = &socket.unwrap_or_else(|| remedy::host_and_port(written, usual_port));
     let mut report = |what: &str, help: &str| {
         Err(findings.report(text.span(), format!("`{key}` {what}: \"{}\"", quoted(written)), help))
@@ -147,7 +180,7 @@ pub(super) fn target(key: &str, text: &Text<'_>, findings: &mut Findings) -> Res
     match address {
         Some(address) => match not_dialable(address, Some(port)) {
             None => Ok(TcpCheck { host: address.to_string(), port }),
-            Some((what, _)) if address.is_unspecified() && key == "tcp" => {
+            Some((what, _)) if address.is_unspecified() && key != "witness" => {
                 let loopback = if address.is_ipv4() { "127.0.0.1" } else { "[::1]" };
                 report(&format!("has {what}"), &format!("write \"{loopback}:{port}\""))
             }
@@ -158,7 +191,7 @@ pub(super) fn target(key: &str, text: &Text<'_>, findings: &mut Findings) -> Res
     }
 }
 
-fn http(table: &Table<'_>, findings: &mut Findings) -> Result<HttpCheck, Reported> {
+fn http(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings) -> Result<HttpCheck, Reported> {
     let url = table.required("http", "\"http://127.0.0.1:8080/health\"", findings);
     let url = url.and_then(|text| url_of("http", &text, findings));
     let method = match table.text("method", findings) {
@@ -166,52 +199,97 @@ fn http(table: &Table<'_>, findings: &mut Findings) -> Result<HttpCheck, Reporte
         Ok(None) => Ok(CheckMethod::default()),
         Err(reported) => Err(reported),
     };
-    let headers = headers(table, "headers", findings);
     let expect_status = expect_status(table, findings);
-    let expect_body = match table.text("expect_body", findings) {
-        Ok(Some(text)) => body(&text, findings).map(Some),
-        Ok(None) => Ok(None),
-        Err(reported) => Err(reported),
-    };
-    if let (Ok(CheckMethod::Head), Ok(Some(_))) = (&method, &expect_body) {
-        let message = "`expect_body` needs a body, but answers to HEAD have none";
-        findings.report(table.place_of("expect_body"), message, "use method = \"GET\", or leave expect_body out");
+    let (expect_body, reject_body) = (body(table, "expect_body", findings), body(table, "reject_body", findings));
+    for key in ["expect_body", "reject_body"] {
+        if matches!(method, Ok(CheckMethod::Head)) && table.get(key).is_some() {
+            let message = format!("`{key}` needs a body, but answers to HEAD have none");
+            findings.report(table.place_of(key), message, format!("use method = \"GET\", or leave {key} out"));
+        }
     }
     let stream = table.truth("stream", findings);
+    let check = request(table, url, secrets, findings);
+    let (expect_body, reject_body, stream) = (expect_body?, reject_body?, stream?.unwrap_or(false));
+    if let Some(rejected) = &reject_body {
+        let place = table.place_of("reject_body");
+        if stream {
+            let message = "`reject_body` needs the whole body, but `stream` does not wait for it";
+            findings.report(place, message, "leave one of them out");
+        } else if expect_body.as_ref().is_some_and(|expected| expected.contains(rejected)) {
+            let message = "`expect_body` contains `reject_body`, so the check can never pass";
+            findings.report(place, message, "choose a text that only the error page has");
+        }
+    }
+    let mut check = check?;
+    check.options.reject_body = reject_body;
+    Ok(HttpCheck { method: method?, expect_status: expect_status?, expect_body, stream, ..check })
+}
+
+/// `grpc` is `host:port`, or a URL without a path.
+fn grpc(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings) -> Result<HttpCheck, Reported> {
+    let url = table.required("grpc", "\"127.0.0.1:50051\"", findings).and_then(|text| {
+        let written = *text.get_ref();
+        let mut url = if written.contains("://") {
+            url_of("grpc", &text, findings)?
+        } else {
+            target("grpc", &text, findings)?;
+            url_of("grpc", &Text::new(text.span(), &format!("http://{written}")), findings)?
+        };
+        if url.path() != "/" || url.query().is_some() {
+            let help = "leave it out; to ask about one service, add service = \"NAME\"";
+            return Err(findings.report(text.span(), "`grpc` has a path", help));
+        }
+        url.set_path("/grpc.health.v1.Health/Check");
+        Ok(url)
+    });
+    Ok(HttpCheck { method: CheckMethod::Post, ..request(table, url, secrets, findings)? })
+}
+
+/// Reads the keys that `http` and `grpc` share.
+fn request(
+    table: &Table<'_>,
+    url: Result<Url, Reported>,
+    secrets: &Secrets<'_>,
+    findings: &mut Findings,
+) -> Result<HttpCheck, Reported> {
+    let headers = headers(table, "headers", findings);
     let trust = trust(table, url.as_ref().ok(), findings);
     let (url, headers, trust) = (url?, headers?, trust?);
-    let tls = trust.map(|trust| CheckTls { server_name: server_name(&url, &headers), trust });
-    Ok(HttpCheck {
+    let options = options(table, &Request { url: &url, headers: &headers, trust: &trust }, secrets, findings)?;
+    Ok(get(url, headers, trust, options))
+}
+
+/// A GET request that expects the default statuses.
+fn get(url: Url, headers: Vec<(String, String)>, trust: Trust, options: HttpOptions) -> HttpCheck {
+    HttpCheck {
+        tls: (url.scheme() == "https").then(|| CheckTls { server_name: server_name(&url, &headers), trust }),
         url,
-        method: method?,
+        method: CheckMethod::Get,
         headers,
-        expect_status: expect_status?,
-        expect_body: expect_body?,
-        stream: stream?.unwrap_or(false),
-        tls,
-    })
+        expect_status: vec![GOOD_STATUS],
+        expect_body: None,
+        stream: false,
+        options: Box::new(options),
+    }
 }
 
 /// The URL with which other nodes observe an application. The request is that of a check with only a URL.
 pub(super) fn observe(text: &Text<'_>, stream: bool, findings: &mut Findings) -> Result<HttpCheck, Reported> {
     let url = url_of("observe", text, findings)?;
-    let tls =
-        (url.scheme() == "https").then(|| CheckTls { server_name: server_name(&url, &[]), trust: Trust::Platform });
-    let (method, expect_status) = (CheckMethod::default(), vec![GOOD_STATUS]);
-    Ok(HttpCheck { url, method, headers: Vec::new(), expect_status, expect_body: None, stream, tls })
+    Ok(HttpCheck { stream, ..get(url, Vec::new(), Trust::Platform, HttpOptions::default()) })
 }
 
 fn url_of(key: &str, text: &Text<'_>, findings: &mut Findings) -> Result<Url, Reported> {
     const USER: &str = "has user information, which is not sent";
     let written = *text.get_ref();
-    let socket = remedy::unix_socket(written).filter(|_| key == "http");
+    let socket = remedy::unix_socket(key, written).filter(|_| key != "observe");
     let form = &socket.clone().unwrap_or_else(|| remedy::check_url(key, written));
     let login = match key {
-        "http" => {
-            "leave out the text up to `@`, and send it in headers = { Authorization = \"Basic BASE64\" }; \
-                   `printf %s USER:PASSWORD | base64` prints that text"
+        "observe" => "observers cannot log in: write a URL that needs no password",
+        _ => {
+            "leave out the text up to `@`, put the password into [secrets], and add \
+             auth = { scheme = \"basic\", user = \"USER\", secret = \"NAME\" }"
         }
-        _ => "observers cannot log in: write a URL that needs no password",
     };
     let mut report = |what: &str, help: &str| {
         Err(findings.report(text.span(), format!("`{key}` {what}: {}", quoted(written)), help))
@@ -291,10 +369,13 @@ fn header(
         return Err(findings.report(name.span(), message, help));
     }
     let lower = written.to_ascii_lowercase();
-    // CGI programs behind a server cannot tell `_` from `-`.
-    if OWN_HEADERS.contains(&lower.replace('_', "-").as_str()) {
+    if is_own_header(&lower) {
         let message = format!("`headers` has `{lower}`, which is about the connection and cannot be set here");
         return Err(findings.report(name.span(), message, "leave it out"));
+    }
+    if value.get_ref().as_table().is_some_and(|table| table.keys().any(|key| key.get_ref() == "secret")) {
+        let help = format!("send the secret with auth = {{ header = {}, secret = \"NAME\" }}", literal(written));
+        return Err(wrong_type(written, value, "text", &help, findings));
     }
     let text = as_text(written, value, findings)?;
     let content = *text.get_ref();
@@ -316,6 +397,12 @@ fn header(
     Ok((lower, content.to_owned()))
 }
 
+/// Whether the header `name`, in lower case, is one of [`OWN_HEADERS`].
+pub(super) fn is_own_header(name: &str) -> bool {
+    // CGI programs behind a server cannot tell `_` from `-`.
+    OWN_HEADERS.contains(&name.replace('_', "-").as_str())
+}
+
 /// The host of `host[:port]`, if the text has nothing else.
 fn host_of(authority: &str) -> Option<Host> {
     let bare = |byte: u8| byte.is_ascii_graphic() && !b"/\\?#@%".contains(&byte);
@@ -332,16 +419,18 @@ fn server_name(url: &Url, headers: &[(String, String)]) -> Host {
     header.unwrap_or_else(|| url.host().expect("a URL of http has a host").to_owned())
 }
 
-/// Which certificates are trusted; `None` for plain HTTP. Without a valid URL only the types are checked.
-fn trust(table: &Table<'_>, url: Option<&Url>, findings: &mut Findings) -> Result<Option<Trust>, Reported> {
+/// Which certificates are trusted. Without a valid URL only the types are checked.
+fn trust(table: &Table<'_>, url: Option<&Url>, findings: &mut Findings) -> Result<Trust, Reported> {
     let ca_file = path(table, "ca_file", findings);
     let skip = table.truth("tls_skip_verify", findings);
     let (ca_file, skip) = (ca_file?, skip?);
-    if url.is_some_and(|url| url.scheme() == "http") {
-        let mut outcome = Ok(None);
+    let may_redirect = table.get("follow_redirects").is_some_and(|value| value.get_ref().as_bool() != Some(false));
+    if url.is_some_and(|url| url.scheme() == "http") && !may_redirect {
+        let kind = if table.get("grpc").is_some() { "grpc" } else { "http" };
+        let mut outcome = Ok(Trust::Platform);
         for key in ["ca_file", "tls_skip_verify"].into_iter().filter(|key| table.get(key).is_some()) {
-            let help = "leave it out, or use https:// in `http` if the application speaks TLS";
-            let message = format!("`{key}` is for https, and `http` is not");
+            let help = format!("leave it out, or use https:// in `{kind}` if the application speaks TLS");
+            let message = format!("`{key}` is for https, and `{kind}` is not");
             outcome = Err(findings.report(table.place_of(key), message, help));
         }
         return outcome;
@@ -351,9 +440,9 @@ fn trust(table: &Table<'_>, url: Option<&Url>, findings: &mut Findings) -> Resul
             let message = "`tls_skip_verify` accepts any certificate, so `ca_file` has no effect";
             Err(findings.report(table.place_of("tls_skip_verify"), message, "keep ca_file, which is the safe one"))
         }
-        (Some(path), false) => Ok(Some(Trust::CaFile(path))),
-        (None, true) => Ok(Some(Trust::Anyone)),
-        (None, false) => Ok(Some(Trust::Platform)),
+        (Some(path), false) => Ok(Trust::CaFile(path)),
+        (None, true) => Ok(Trust::Anyone),
+        (None, false) => Ok(Trust::Platform),
     }
 }
 
@@ -385,15 +474,17 @@ fn statuses(text: &str) -> Option<Vec<(u16, u16)>> {
     ranges.filter(|ranges| ranges.len() <= MAX_STATUS_RANGES)
 }
 
-fn body(text: &Text<'_>, findings: &mut Findings) -> Result<String, Reported> {
+/// Reads `expect_body` or `reject_body`.
+fn body(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Option<String>, Reported> {
+    let Some(text) = table.text(key, findings)? else { return Ok(None) };
     let length = text.get_ref().len();
     if length == 0 {
         let help = "leave it out if any body is good";
-        return Err(findings.report(text.span(), "`expect_body` is empty, which every body contains", help));
+        return Err(findings.report(text.span(), format!("`{key}` is empty, which every body contains"), help));
     }
     if length > MAX_EXPECT_BODY {
-        let message = format!("`expect_body` has {length} bytes, the limit is {MAX_EXPECT_BODY}");
+        let message = format!("`{key}` has {length} bytes, the limit is {MAX_EXPECT_BODY}");
         return Err(findings.report(text.span(), message, "choose a shorter piece of the body"));
     }
-    Ok((*text.get_ref()).to_owned())
+    Ok(Some((*text.get_ref()).to_owned()))
 }

@@ -6,6 +6,7 @@
 mod app;
 mod app_check;
 mod case;
+mod check_options;
 mod command;
 mod exec_check;
 mod handler;
@@ -57,12 +58,13 @@ const MAX_SOCKET_PATH: usize = 107;
 /// Every section of a config with its keys. `app.check` is a table in `[[app]]`; in `secrets` the keys are those of each
 /// secret. The same holds for `file` and `action`. `tags`, `handler.config`, `app.check.headers` and `app.check.env`
 /// take any key and are not listed.
-pub const SECTIONS: [(&str, &[&str]); 17] = [
+pub const SECTIONS: [(&str, &[&str]); 18] = [
     ("node", &NODE_KEYS),
     ("cluster", &CLUSTER_KEYS),
     ("governor", &GOVERNOR_KEYS),
     ("app", &app::KEYS),
     ("app.check", &app_check::KEYS),
+    ("app.check.auth", &check_options::AUTH_KEYS),
     ("handler", &handler::KEYS),
     ("handler.http", &handler::GRANT_KEYS),
     ("handler.http.auth", &secret::AUTH_KEYS),
@@ -108,12 +110,12 @@ pub(super) fn config(
     }
 
     let handlers = root.tables("handler", "[[handler]]", &handler::KEYS, findings);
+    let secrets = secret::secrets(&root, findings);
     let apps = root.tables("app", "[[app]]", &app::KEYS, findings).and_then(|tables| {
         at_most(MAX_APPS, "[[app]]", tables.iter().map(Table::place), findings)?;
         unique("apps", &tables, findings);
-        app::apps(&tables, &mut tags, findings)
+        app::apps(&tables, &mut tags, &secrets, findings)
     });
-    let secrets = secret::secrets(&root, findings);
     let (files, actions) = (managed::files(&root, findings), managed::actions(&root, findings));
     let defined =
         handler::Defined { secrets: &secrets, files: files.names.as_deref(), actions: actions.names.as_deref() };

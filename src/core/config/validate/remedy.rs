@@ -110,18 +110,17 @@ pub(super) fn ip_address(written: &str) -> String {
         .unwrap_or_else(|| "write each IP address as its own entry; names are not looked up".to_owned())
 }
 
-/// For a check of a Unix socket, which neither `http` nor `tcp` can reach. `None` if `written` is something else.
-pub(super) fn unix_socket(written: &str) -> Option<String> {
+/// For a Unix socket that is written in place of the address of the check `kind`. `None` if `written` is something else.
+pub(super) fn unix_socket(kind: &str, written: &str) -> Option<String> {
     let bare = written.strip_prefix("http://").unwrap_or(written);
     let after_scheme = bare.split_once("unix:").filter(|(front, _)| ["", "http+"].contains(front));
     let place = after_scheme.map(|(_, place)| place).filter(|place| place.starts_with('/'));
     let place = place.or_else(|| Some(bare).filter(|bare| bare.starts_with('/') && bare.contains(".sock")))?;
     let (socket, path) = place.split_once(':').unwrap_or((place, "/"));
     let (socket, url) = (format!("/{}", socket.trim_start_matches('/')), format!("http://localhost{path}"));
-    let mut help = "only a command can check a Unix socket".to_owned();
-    if is_repeatable(written) {
-        help += &format!(". For HTTP: exec = {}", list(["/usr/bin/curl", "-fsS", "--unix-socket", &socket, &url]));
-    }
+    let (socket, url) = if is_repeatable(written) { (&*socket, &*url) } else { ("/PATH", "http://localhost/") };
+    let kind = if kind == "grpc" { kind } else { "http" };
+    let help = format!("a Unix socket has a key of its own: {kind} = {}, socket = {}", literal(url), literal(socket));
     Some(help)
 }
 

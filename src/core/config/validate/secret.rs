@@ -166,7 +166,11 @@ pub(super) fn auth(
     Ok(Some(Auth { scheme, secret: secret? }))
 }
 
-fn secret(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings) -> Result<SecretName, Reported> {
+pub(super) fn secret(
+    table: &Table<'_>,
+    secrets: &Secrets<'_>,
+    findings: &mut Findings,
+) -> Result<SecretName, Reported> {
     let text = table.required("secret", "\"NAME\"", findings)?;
     let name = parse_name("secret", &text, findings)?;
     if let Some(known) = secrets.known.as_ref().filter(|known| !known.contains(text.get_ref())) {
@@ -235,7 +239,7 @@ fn scheme(table: &Table<'_>, findings: &mut Findings) -> Result<AuthScheme, Repo
 }
 
 /// The `user` of a pair of user and password.
-fn user(table: &Table<'_>, findings: &mut Findings) -> Result<String, Reported> {
+pub(super) fn user(table: &Table<'_>, findings: &mut Findings) -> Result<String, Reported> {
     let text = table.required("user", "\"NAME\"", findings)?;
     let user = (*text.get_ref()).to_owned();
     if user.contains(|c: char| c == ':' || c.is_control()) || user.len() > MAX_USER_LEN {

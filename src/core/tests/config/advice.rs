@@ -25,7 +25,9 @@ const SECTIONS: [(&str, &[&str]); 14] = [
 fn config_with(section: &str, lines: &str) -> String {
     assert!(SECTIONS.iter().any(|(header, _)| *header == section), "{section}");
     // A check has only one of these keys.
-    let key = |line: &str| line.split(" = ").next().unwrap().replace("tcp", "http").replace("exec", "http");
+    let key = |line: &str| {
+        line.split(" = ").next().unwrap().replace("tcp", "http").replace("exec", "http").replace("grpc", "http")
+    };
     let mut text = Vec::new();
     for (header, usual) in SECTIONS {
         let own: Vec<&str> = lines.lines().filter(|_| header == section).collect();
@@ -132,8 +134,11 @@ http = ":81/up" => http = "http://127.0.0.1:81/up"
 http = "https:/example.net/up" => http = "https://example.net/up"
 http = "htps://example.net/up" => http = "https://example.net/up"
 http = "redis://127.0.0.1:6379" => tcp = "127.0.0.1:6379"
-http = "unix:/run/a.sock" => exec = ["/usr/bin/curl", "-fsS", "--unix-socket", "/run/a.sock", "http://localhost/"]
-http = "http://unix:/run/a.sock:/up" => exec = ["/usr/bin/curl", "-fsS", "--unix-socket", "/run/a.sock", "http://localhost/up"]
+http = "unix:/run/a.sock" => http = "http://localhost/" && socket = "/run/a.sock"
+http = "http://unix:/run/a.sock:/up" => http = "http://localhost/up" && socket = "/run/a.sock"
+grpc = "unix:///run/a.sock" => grpc = "http://localhost/" && socket = "/run/a.sock"
+grpc = "0.0.0.0:50051" => grpc = "127.0.0.1:50051"
+proxy_protocol = 2 => proxy_protocol = "v2"
 tcp = 6379 => tcp = "127.0.0.1:6379"
 tcp = "0.0.0.0:6379" => tcp = "127.0.0.1:6379"
 tcp = "postgres://me:secret@db:5433/shop" => tcp = "db:5433"

@@ -91,6 +91,7 @@ pub(crate) fn with_observers() -> Template {
         expect_body: None,
         stream: false,
         tls: None,
+        options: Box::default(),
     };
     template.apps[0].observe = Some(Observe { observers: 3, check });
     template

@@ -41,6 +41,7 @@ fn observe(observers: u8) -> Observe {
         expect_body: None,
         stream: false,
         tls: None,
+        options: Box::default(),
     };
     Observe { observers, check }
 }

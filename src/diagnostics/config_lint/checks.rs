@@ -1,30 +1,38 @@
-//! Warns about checks that only get a redirect, and suggests the check to use instead.
+//! Warns about checks that only get a redirect, speak the wrong protocol or cannot reach their socket, and suggests the
+//! check to use instead.
 
+use std::os::unix::fs::FileTypeExt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use picored_core::config::{App, Check, HttpCheck};
+use rustix::fs::{Access, access};
 use tokio::task::JoinSet;
 use url::Url;
 
-use crate::checks::Prober;
+use crate::checks::{Mistake, Prober};
 use crate::telemetry::log::printable;
 
 /// The timeout for all URLs together.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Finds checks whose URL only redirects, since a web server may redirect even when its application is down. Each URL
-/// is requested once, as the daemon would. URLs that do not respond are ignored here.
-pub(super) async fn redirects(apps: &[App]) -> Vec<String> {
+/// Requests each URL as the daemon would. URLs that do not respond are ignored here. A redirect is doubtful, since a web
+/// server may redirect even when its application is down.
+pub(super) async fn warnings(apps: &[App]) -> Vec<String> {
     let asked = apps.iter().filter(|app| matches!(&app.check, Check::Http(check) if !wants(check)));
     let Ok(prober) = Prober::new(apps, Arc::default()) else { return Vec::new() };
     let mut asking = JoinSet::new();
     for (place, app) in asked.enumerate() {
         let (prober, app) = (prober.clone(), app.clone());
         asking.spawn(async move {
-            let to = prober.redirect(&app).await?;
             let Check::Http(check) = &app.check else { return None };
-            Some((place, redirected(app.name.as_str(), check, &to)))
+            let warning = match prober.diagnose(&app).await? {
+                Mistake::Redirect(to) => redirected(app.name.as_str(), check, &to),
+                Mistake::Setting { reason, remedy } => {
+                    format!("the check of app {} fails ({reason}), but passes if you {remedy}", app.name)
+                }
+            };
+            Some((place, warning))
         });
     }
     let mut found = Vec::new();
@@ -35,7 +43,33 @@ pub(super) async fn redirects(apps: &[App]) -> Vec<String> {
     };
     let _ = tokio::time::timeout(TIMEOUT, all).await;
     found.sort();
-    found.into_iter().map(|(_, warning)| warning).collect()
+    let found = found.into_iter().map(|(_, warning)| warning);
+    found.chain(apps.iter().filter_map(socket)).chain(prober.warnings()).collect()
+}
+
+/// Warns about a Unix socket that the daemon cannot connect to.
+fn socket(app: &App) -> Option<String> {
+    let Check::Http(check) = &app.check else { return None };
+    let path = check.options.socket.as_ref()?;
+    let problem = match (path.metadata(), access(path, Access::WRITE_OK)) {
+        (Ok(found), _) if !found.file_type().is_socket() => "is not a socket",
+        (_, Err(rustix::io::Errno::ACCESS)) => {
+            "is not writable for this user: add picored's user to the socket's group"
+        }
+        (Err(_), _) => "does not exist: is the application running?",
+        _ if has_private_tmp() && (path.starts_with("/tmp") || path.starts_with("/var/tmp")) => {
+            "is hidden from picored's service by PrivateTmp: move it to /run"
+        }
+        _ => return None,
+    };
+    Some(format!("the socket {} of app {} {problem}", path.display(), app.name))
+}
+
+/// Whether picored's systemd unit is installed, which gives the daemon a `/tmp` of its own.
+fn has_private_tmp() -> bool {
+    ["/etc", "/usr/lib", "/lib"]
+        .iter()
+        .any(|root| std::path::Path::new(root).join("systemd/system/picored.service").exists())
 }
 
 /// Whether the check explicitly expects only a redirect.

@@ -1,0 +1,164 @@
+//! The course of an HTTP or gRPC probe: connects, asks, and follows redirects if the check wants that. Also explains to
+//! `picored check` why a probe goes wrong.
+
+use std::sync::Arc;
+
+use picored_core::config::{App, Check, CheckProtocol, HttpCheck, HttpOptions, ProxyProtocol};
+use rustls::ClientConfig;
+use rustls::sign::SingleCertAndKey;
+use tokio::time::{Instant, timeout_at};
+
+use super::http::{self, Answer, Hop, Request, Transport, visible_url};
+use super::{Prober, connect};
+use crate::net::tls::Section;
+
+/// The maximum number of redirects that a probe follows.
+const MAX_REDIRECTS: usize = 5;
+
+/// A likely mistake in a check.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Mistake {
+    /// The URL only redirects, to this target.
+    Redirect(String),
+    /// The check fails, but would pass after a change.
+    Setting {
+        /// Why it fails.
+        reason: String,
+        /// The change.
+        remedy: &'static str,
+    },
+}
+
+impl Prober {
+    /// Probes `check`, the check of `app`. `config` is set for HTTPS.
+    pub(super) async fn request(
+        &self,
+        app: &App,
+        check: &HttpCheck,
+        mut config: Option<Arc<ClientConfig>>,
+        deadline: Instant,
+        doing: &mut &'static str,
+    ) -> Result<(), String> {
+        let mut hop: Option<Box<Hop>> = None;
+        for _ in 0..=MAX_REDIRECTS {
+            let current = hop.as_ref().map_or(check, |hop| &hop.check);
+            let explain = |reason: String| match hop.as_ref().map(|hop| &hop.other_origin) {
+                None => reason,
+                Some(None) => format!("after a redirect: {reason}"),
+                Some(Some(origin)) if check.options.auth.is_empty() => {
+                    format!("after a redirect to {origin}: {reason}")
+                }
+                Some(Some(origin)) => format!("after a redirect to {origin}, which gets no secrets: {reason}"),
+            };
+            let answer = self.ask(app, current, config, deadline, doing).await.map_err(explain)?;
+            // Only the check's own name is recorded, since a server can redirect to any number of others.
+            if let Some(tls) = &current.tls
+                && visible_url(current).host() == visible_url(check).host()
+            {
+                self.platform.expiring.note(
+                    Section::App(app.name.to_string()),
+                    tls.server_name.to_string(),
+                    answer.end,
+                );
+            }
+            let Some(redirect) = answer.redirect.filter(|_| check.options.redirects.is_some()) else {
+                return answer.verdict.map_err(explain);
+            };
+            let next = Box::new(redirect.follow(check, current)?);
+            config = match &next.check.tls {
+                Some(tls) => Some(self.config(&tls.trust).await?),
+                None => None,
+            };
+            hop = Some(next);
+        }
+        Err(format!("more than {MAX_REDIRECTS} redirects"))
+    }
+
+    /// Sends the request of `app` once. If the server does not understand it, tries the other protocols.
+    pub async fn diagnose(&self, app: &App) -> Option<Mistake> {
+        let Check::Http(check) = &app.check else { return None };
+        let config = self.tls(app).await.ok()?;
+        let deadline = Instant::now() + app.timeout;
+        let ask = async |check: HttpCheck| {
+            let mut doing = "";
+            timeout_at(deadline, self.ask(app, &check, config.clone(), deadline, &mut doing)).await.ok()
+        };
+        let reason = match ask(check.clone()).await? {
+            Ok(Answer { redirect: Some(redirect), .. }) => {
+                return check
+                    .options
+                    .redirects
+                    .is_none()
+                    .then(|| Mistake::Redirect(self.redact(app, redirect.location)));
+            }
+            // A server that expects no PROXY header takes it for a bad request.
+            Ok(answer) => answer.verdict.err().filter(|_| check.options.proxy_protocol.is_some())?,
+            Err(reason) => reason,
+        };
+        for (options, remedy) in alternatives(&check.options) {
+            let answer = ask(HttpCheck { options: Box::new(options), ..check.clone() }).await?;
+            if answer.is_ok_and(|answer| answer.verdict.is_ok()) {
+                return Some(Mistake::Setting { reason: self.redact(app, reason), remedy });
+            }
+        }
+        None
+    }
+
+    /// Sends one request on a new connection.
+    async fn ask(
+        &self,
+        app: &App,
+        check: &HttpCheck,
+        mut config: Option<Arc<ClientConfig>>,
+        deadline: Instant,
+        doing: &mut &'static str,
+    ) -> Result<Answer, String> {
+        let (options, credentials) = (&*check.options, self.credentials.get(&app.name));
+        let secrets = options.auth.iter().map(|auth| credentials?.header(auth)).collect::<Option<Vec<_>>>();
+        let secrets = secrets.ok_or("the secret is not part of the loaded config")?;
+        if let Some(config) = &mut config {
+            if let Some(key) = options.client_cert.as_ref().and_then(|_| credentials?.certificate()) {
+                Arc::make_mut(config).client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(key));
+            }
+            if options.protocol != CheckProtocol::Http1 {
+                // With both on offer, a server without HTTP/2 completes the handshake, and the reason can say so.
+                Arc::make_mut(config).alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+            }
+        }
+        let transport = match &options.socket {
+            Some(path) => {
+                *doing = "connecting";
+                Transport::unix(path, options).await?
+            }
+            None => {
+                let host = check.url.host_str().ok_or("the URL has no host")?.trim_matches(['[', ']']);
+                let addresses = self.resolve(&app.name, host, http::port(check)?, doing).await?;
+                Transport::tcp(connect(host, &addresses, deadline, doing).await?, options).await?
+            }
+        };
+        http::ask(&Request { check, secrets: &secrets }, config, transport, doing).await
+    }
+
+    /// Redacts the secrets of `app` from a text that may quote its server.
+    pub(super) fn redact(&self, app: &App, text: String) -> String {
+        match self.credentials.get(&app.name) {
+            Some(credentials) => credentials.redact(&text),
+            None => text,
+        }
+    }
+}
+
+/// The options with another protocol, each with the change that leads to them.
+fn alternatives(options: &HttpOptions) -> Vec<(HttpOptions, &'static str)> {
+    let proxy = match options.proxy_protocol {
+        None => (Some(ProxyProtocol::V1), "add proxy_protocol = \"v1\""),
+        Some(_) => (None, "leave out `proxy_protocol`"),
+    };
+    let protocol = match options.protocol {
+        CheckProtocol::Http1 => Some((CheckProtocol::Http2, "add http2 = true")),
+        CheckProtocol::Http2 => Some((CheckProtocol::Http1, "leave out `http2`")),
+        CheckProtocol::Grpc { .. } => None,
+    };
+    let protocol = protocol.map(|(protocol, remedy)| (HttpOptions { protocol, ..options.clone() }, remedy));
+    [(HttpOptions { proxy_protocol: proxy.0, ..options.clone() }, proxy.1)].into_iter().chain(protocol).collect()
+}
