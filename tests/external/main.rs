@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails at an unexpected value")]
 
 mod alerts;
+mod checks;
 mod dns_powerdns;
 mod generated;
 mod init;

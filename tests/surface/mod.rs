@@ -71,7 +71,7 @@ pub(crate) fn metrics() -> BTreeSet<String> {
 /// A sound config with a section of each kind, in which the section `section` also has `lines`: `key = value`, with `; `
 /// between several.
 pub(crate) fn config_with(section: &str, lines: &str) -> Result<Config, String> {
-    const BASE: [(&str, &str, &str); 17] = [
+    const BASE: [(&str, &str, &str); 18] = [
         ("node", "[node]", "name = \"web1\"\nadvertise = \"203.0.113.5:7946\""),
         ("cluster", "[cluster]", "name = \"example\"\nkey_file = \"key\""),
         ("governor", "[governor]", ""),
@@ -83,6 +83,7 @@ pub(crate) fn config_with(section: &str, lines: &str) -> Result<Config, String> 
         ("action", "[action.deploy]", "command = [\"/bin/true\"]"),
         ("app", "[[app]]", "name = \"www\"\npublish = [\"203.0.113.5\"]"),
         ("app.check", "[app.check]", "http = \"https://127.0.0.1/\""),
+        ("app.check.auth", "[app.check.auth]", "header = \"X-API-Key\"\nsecret = \"key\""),
         ("handler", "[[handler]]", "name = \"dns\"\nsource = \"file:dns.wasm\""),
         ("handler.http", "[[handler.http]]", "allow = \"https://api.example.org\""),
         ("handler.http.auth", "[handler.http.auth]", "header = \"X-API-Key\"\nsecret = \"key\""),
@@ -91,7 +92,7 @@ pub(crate) fn config_with(section: &str, lines: &str) -> Result<Config, String> 
         ("operator.http.auth", "[operator.http.auth]", "header = \"X-API-Key\"\nsecret = \"key\""),
     ];
     /// Of these an application's check has one.
-    const KINDS: [&str; 4] = ["http", "tcp", "exec", "ttl"];
+    const KINDS: [&str; 5] = ["http", "grpc", "tcp", "exec", "ttl"];
     let lines: Vec<&str> = lines.split("; ").filter(|line| !line.is_empty()).collect();
     let key = |line: &str| line.split(" = ").next().unwrap_or_default().to_owned();
     let keys: Vec<String> = lines.iter().map(|line| key(line)).collect();
