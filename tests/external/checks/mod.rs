@@ -268,12 +268,9 @@ async fn three_nodes_follow_their_checks_into_powerdns_and_show_no_secret() {
     ];
     let secret = write_private(site, "secret", SECRET);
     let start = |(index, check): (usize, &String)| {
-        let mut setup = trio.bare(index);
-        setup.rest +=
-            &format!("[[app]]\nname = 'www'\npublish = ['192.0.2.{}']\ncheck = {{ {check} }}\n{QUICK}\n", index + 1);
-        let mut setup = trio.with_dns(setup, "'www'");
-        setup.rest += &format!("[secrets.key]\nfile = {secret:?}\n");
-        site.start(&setup)
+        let app = format!("[[app]]\nname = 'www'\npublish = ['192.0.2.{}']\ncheck = {{ {check} }}\n{QUICK}", index + 1);
+        let setup = trio.bare(index).in_cluster(&format!("[secrets.key]\nfile = {secret:?}\n{app}"));
+        site.start(&trio.with_dns(setup, "'www'"))
     };
     let nodes: Vec<_> = checks.iter().enumerate().map(start).collect();
     trio.until_record(&["192.0.2.1", "192.0.2.2", "192.0.2.3"]).await;
