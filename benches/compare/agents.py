@@ -1,7 +1,8 @@
 """How to start picored and serf, query their members and read their logs.
 
 Both encrypt their gossip and run a handler on every node when a member fails. picored
-also runs two health checks and has two more handlers loaded, as on a real server.
+also runs two health checks, one at the pace that `picored init` writes, and has two more handlers loaded, as on
+a real server.
 """
 
 import base64
@@ -33,8 +34,9 @@ profile = "{profile}"
 [[app]]
 name = "www"
 publish = ["{address}"]
-check = {{ http = "http://127.0.0.1:8080/health", expect_body = "OK" }}
-interval = "10s"
+check = {{ http = "http://127.0.0.1:8080/health", expect_body = "OK", overlap = true }}
+interval = "1s"
+retry_interval = "500ms"
 
 [[app]]
 name = "port"

@@ -4,10 +4,14 @@ The namespaces are anonymous: the kernel removes each one when its last process 
 """
 
 import contextlib
+import ctypes
+import os
 import subprocess
 from collections.abc import Iterator
 
 MAX_NODES = 250
+CLONE_NEWNET = 0x40000000
+LIBC = ctypes.CDLL(None, use_errno=True)
 
 
 def address(node: int) -> str:
@@ -16,6 +20,12 @@ def address(node: int) -> str:
 
 def mac(node: int) -> str:
     return f"02:77:00:00:00:{node:02x}"
+
+
+def enter(descriptor: int) -> None:
+    # Python has os.setns only from 3.12 on.
+    if LIBC.setns(descriptor, CLONE_NEWNET):
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
 class Namespace:
@@ -27,6 +37,20 @@ class Namespace:
     def wrap(self, *command: str) -> list[str]:
         """Returns a command line that runs `command` here, and is killed if this script dies."""
         return ["nsenter", "--net", "--target", str(self.pid), "setpriv", "--pdeathsig", "KILL", *command]
+
+    @contextlib.contextmanager
+    def entered(self) -> Iterator[None]:
+        """Moves the calling thread here for a while. Sockets that it creates meanwhile stay here."""
+        with open("/proc/thread-self/ns/net") as before, open(f"/proc/{self.pid}/ns/net") as here:
+            enter(here.fileno())
+            try:
+                yield
+            finally:
+                enter(before.fileno())
+
+    def cut(self, node: int) -> None:
+        """Silently loses all packets from here to `node`, by sending them to a MAC address that no host has."""
+        self.ip(f"neigh replace {address(node)} lladdr {mac(0)} dev eth0 nud permanent")
 
     def ip(self, *lines: str) -> None:
         subprocess.run(self.wrap("ip", "-batch", "-"), input="\n".join(lines) + "\n", text=True, check=True)

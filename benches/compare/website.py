@@ -1,0 +1,51 @@
+"""A website in a network namespace that fails on demand."""
+
+import contextlib
+import socket
+import threading
+
+from network import Namespace
+
+PORT = 80
+
+
+class Website:
+    """Answers every request with 200, until it is told otherwise."""
+
+    def __init__(self, host: Namespace) -> None:
+        self.host = host
+        self.responsive = threading.Event()
+        # Each of these client addresses gets one 503.
+        self.fail_once_for: set[str] = set()
+        self.listener: socket.socket | None = None
+        self.recover()
+
+    def recover(self) -> None:
+        self.responsive.set()
+        if self.listener is None:
+            with self.host.entered():
+                self.listener = socket.create_server(("", PORT))
+            threading.Thread(target=self._accept, args=(self.listener,), daemon=True).start()
+
+    def refuse(self) -> None:
+        if self.listener is not None:
+            # Closing alone would not end the thread's accept().
+            self.listener.shutdown(socket.SHUT_RDWR)
+            self.listener = None
+
+    def hang(self) -> None:
+        self.responsive.clear()
+
+    def _accept(self, listener: socket.socket) -> None:
+        with listener, contextlib.suppress(OSError):
+            while True:
+                connection, (client, _) = listener.accept()
+                threading.Thread(target=self._serve, args=(connection, client), daemon=True).start()
+
+    def _serve(self, connection: socket.socket, client: str) -> None:
+        with connection, contextlib.suppress(OSError):
+            connection.recv(4096)
+            self.responsive.wait()
+            status = "503 Service Unavailable" if client in self.fail_once_for else "200 OK"
+            self.fail_once_for.discard(client)
+            connection.sendall(f"HTTP/1.1 {status}\r\nContent-Length: 2\r\nConnection: close\r\n\r\nhi".encode())
