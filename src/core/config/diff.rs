@@ -237,11 +237,22 @@ fn differing<const N: usize>(keys: [(&str, bool); N]) -> Vec<String> {
 
 /// The changed keys of `[node]` that need a restart: all but the tags, because peers, sockets and state depend on them.
 fn node_keys(old: &Node, new: &Node) -> Vec<String> {
-    let Node { name, bind, advertise, state_dir, admin_socket, drain, drain_on_term, leave_on_stop, tags: _ } = old;
+    let Node {
+        name,
+        bind,
+        advertise,
+        advertise_from,
+        state_dir,
+        admin_socket,
+        drain,
+        drain_on_term,
+        leave_on_stop,
+        tags: _,
+    } = old;
     differing([
         ("node.name", *name != new.name),
         ("node.bind", *bind != new.bind),
-        ("node.advertise", *advertise != new.advertise),
+        ("node.advertise", *advertise != new.advertise || *advertise_from != new.advertise_from),
         ("node.state_dir", *state_dir != new.state_dir),
         ("node.admin_socket", *admin_socket != new.admin_socket),
         ("node.drain_timeout", drain.timeout != new.drain.timeout),
@@ -278,10 +289,11 @@ fn governor_keys(old: &GovernorRules, new: &GovernorRules) -> Vec<String> {
 }
 
 fn operator_keys(old: &Operator, new: &Operator, has_other_registries: bool) -> Vec<String> {
-    let Operator { keys, cluster_id, http, files, actions, unsigned_components, signed_values } = old;
+    let Operator { keys, cluster_id, http, dns, files, actions, unsigned_components, signed_values } = old;
     differing([
         ("actions", *actions != new.actions),
         ("cluster_id", *cluster_id != new.cluster_id),
+        ("dns", *dns != new.dns),
         ("files", *files != new.files),
         ("http", *http != new.http),
         ("keys", *keys != new.keys),
@@ -292,8 +304,21 @@ fn operator_keys(old: &Operator, new: &Operator, has_other_registries: bool) -> 
 }
 
 fn app_keys(old: &App, new: &App) -> Vec<String> {
-    let App { name: _, publish, check, interval, timeout, retry_interval, rise, fall, observe, port, tags, selection } =
-        old;
+    let App {
+        name: _,
+        publish,
+        publish_from,
+        check,
+        interval,
+        timeout,
+        retry_interval,
+        rise,
+        fall,
+        observe,
+        port,
+        tags,
+        selection,
+    } = old;
     let Selection { priority, min_up, mode, fallback, fallback_after } = selection;
     differing([
         ("check", *check != new.check),
@@ -306,7 +331,7 @@ fn app_keys(old: &App, new: &App) -> Vec<String> {
         ("observe", *observe != new.observe),
         ("port", *port != new.port),
         ("priority", *priority != new.selection.priority),
-        ("publish", *publish != new.publish),
+        ("publish", *publish != new.publish || *publish_from != new.publish_from),
         ("retry_interval", *retry_interval != new.retry_interval),
         ("rise", *rise != new.rise),
         ("tags", *tags != new.tags),
@@ -356,6 +381,7 @@ fn handler_keys(old: &Handler, new: &Handler, has_other_bytes: bool) -> Vec<Stri
         timeout,
         config,
         http,
+        dns,
         tags,
         values,
         files,
@@ -368,6 +394,7 @@ fn handler_keys(old: &Handler, new: &Handler, has_other_bytes: bool) -> Vec<Stri
         ("actions", *actions != new.actions),
         ("apps", *apps != new.apps),
         ("component", *source == new.source && has_other_bytes),
+        ("dns", *dns != new.dns),
         ("files", *files != new.files),
         ("http", *http != new.http),
         ("on", *on != new.on),
