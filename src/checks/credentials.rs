@@ -56,9 +56,9 @@ impl Credentials {
         let secret = self.secrets.expose(&auth.secret)?;
         let secret = std::str::from_utf8(&secret).ok()?;
         let value = match &auth.format {
-            AuthFormat::Prefixed(prefix) => [prefix, secret].concat(),
+            AuthFormat::Prefixed(prefix) => [*prefix, secret].concat(),
             AuthFormat::Basic(user) => {
-                let pair = Zeroizing::new([user, ":", secret].concat());
+                let pair = Zeroizing::new([user.as_str(), ":", secret].concat());
                 ["Basic ", &Zeroizing::new(BASE64_STANDARD.encode(&*pair))].concat()
             }
         };

@@ -79,9 +79,9 @@ impl Prober {
         let Check::Http(check) = &app.check else { return None };
         let config = self.tls(app).await.ok()?;
         let deadline = Instant::now() + app.timeout;
-        let ask = async |check: HttpCheck| {
-            let mut doing = "";
-            timeout_at(deadline, self.ask(app, &check, config.clone(), deadline, &mut doing)).await.ok()
+        let ask = |check: HttpCheck| {
+            let config = config.clone();
+            async move { timeout_at(deadline, self.ask(app, &check, config, deadline, &mut "")).await.ok() }
         };
         let reason = match ask(check.clone()).await? {
             Ok(Answer { redirect: Some(redirect), .. }) => {
