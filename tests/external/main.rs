@@ -6,6 +6,7 @@
 
 mod addresses;
 mod alerts;
+mod checks;
 mod dns_powerdns;
 mod generated;
 mod init;
