@@ -27,7 +27,7 @@ use crate::cluster::known::Known;
 use crate::node::boundary::{Notice, Output};
 use crate::node::effect::Effect;
 use crate::protocol::envelope::{self, Refusal, Sealer};
-use crate::protocol::identity::Identity;
+use crate::protocol::identity::{ABSURD, Identity};
 use crate::protocol::message::Message;
 use crate::protocol::node_state::RENEWALS;
 use crate::protocol::replay::Boot;
@@ -58,8 +58,6 @@ const SHOW_CLAIM: Duration = Duration::from_secs(600);
 /// A node raises its boot by at most this many milliseconds at a time, which is the span of all 32-bit clocks. With the
 /// pause between two raises, a broken or hostile peer would need years to use up all boots.
 const FARTHEST: u64 = 1 << 42;
-/// No honest node has reached this boot.
-const ABSURD: u64 = 1 << 61;
 /// The pause between two new boots: the first pause, which doubles with each new boot that follows soon, and the
 /// longest.
 const PAUSE: Duration = Duration::from_secs(1);

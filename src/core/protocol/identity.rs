@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::name::NodeName;
 
+/// No honest node has reached this generation.
+pub(crate) const ABSURD: u64 = 1 << 61;
+
 /// A member and its last known address.
 pub type Place = (NodeName, SocketAddr);
 
@@ -43,7 +46,9 @@ impl foca::Identity for Identity {
     }
 
     fn win_addr_conflict(&self, adversary: &Self) -> bool {
-        (self.generation, self.address) > (adversary.generation, adversary.address)
+        // A node cannot exceed a forged generation, and would try for ever if that one won.
+        let rank = |identity: &Self| (identity.generation < ABSURD, identity.generation, identity.address);
+        rank(self) > rank(adversary)
     }
 }
 
@@ -62,6 +67,12 @@ mod tests {
         assert!(new.win_addr_conflict(&old));
         assert!(!old.win_addr_conflict(&new));
         assert_eq!(old.addr(), new.addr());
+    }
+
+    #[test]
+    fn a_forged_generation_loses() {
+        let (honest, forged) = (identity(1, "127.0.0.1:1"), identity(u64::MAX, "127.0.0.1:1"));
+        assert!(honest.win_addr_conflict(&forged) && !forged.win_addr_conflict(&honest));
     }
 
     #[test]
