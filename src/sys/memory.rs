@@ -352,9 +352,28 @@ mod tests {
         assert_eq!(stack_end("7ffd00000000-7ffd00002000 r-xp 00000000 00:00 0    [vdso]\n"), None);
     }
 
+    /// Whether this process runs only the calling test. If not, runs that test in a new process, because other tests
+    /// allocate and free memory at any time.
+    #[cfg(target_os = "linux")]
+    fn is_alone() -> bool {
+        const VARIABLE: &str = "PICORED_TEST_IS_ALONE";
+        if std::env::var_os(VARIABLE).is_some() {
+            return true;
+        }
+        let mut test = std::process::Command::new("/proc/self/exe");
+        test.args(["--exact", std::thread::current().name().unwrap()]).env(VARIABLE, "1");
+        let output = test.output().unwrap();
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.success() && text.contains(" 1 passed"), "{text}");
+        false
+    }
+
     #[cfg(target_os = "linux")]
     #[test]
     fn estimate_is_close_to_the_exact_figure() {
+        if !is_alone() {
+            return;
+        }
         let ((resident, anonymous), exact) = (estimate().unwrap(), current());
         for (cheap, exact) in [(resident, exact.resident_bytes), (anonymous, exact.anonymous_bytes)] {
             assert!(cheap.abs_diff(exact.unwrap()) < 64 << 20, "{cheap} and {exact:?}");
@@ -365,6 +384,9 @@ mod tests {
     #[cfg(target_os = "linux")]
     #[test]
     fn anonymous_memory_grows_with_what_is_written() {
+        if !is_alone() {
+            return;
+        }
         let before = current();
         let written = vec![1_u8; 32 << 20];
         let after = current();

@@ -40,11 +40,12 @@ async fn broken_handlers_are_reported_and_disturb_no_others() {
     fs::write(&broken, "#!/bin/sh\n").unwrap();
     // A component that exports nothing.
     fs::write(&hollow, b"\0asm\x0d\0\x01\0").unwrap();
-    let setup = ["spin", "trap", "ok"].iter().fold(
-        site.setup("n1", "127.0.0.1:0").seed(other.address().await).app(&website, "192.0.2.1", APP),
-        |setup, name| setup.handler(name, &fixture(name), APP_EVENTS_OR_LOOK),
-    );
+    let setup = site.setup("n1", "127.0.0.1:0").seed(other.address().await).app(&website, "192.0.2.1", APP);
     let setup = setup
+        // On a busy machine the default timeout would end the run before it has used up its processor time.
+        .handler("spin", &fixture("spin"), &format!("{APP_EVENTS_OR_LOOK}\ntimeout = \"3m\""))
+        .handler("trap", &fixture("trap"), APP_EVENTS_OR_LOOK)
+        .handler("ok", &fixture("ok"), APP_EVENTS_OR_LOOK)
         .handler("broken", &broken, APP_EVENTS_OR_LOOK)
         .handler("hollow", &hollow, APP_EVENTS_OR_LOOK)
         .handler("absent", &site.path("absent.wasm"), APP_EVENTS_OR_LOOK);

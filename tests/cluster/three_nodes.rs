@@ -10,15 +10,12 @@ use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
-use std::time::Duration;
 
 use crate::ports;
+use crate::wait::CEILING;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/three-nodes");
 const HOSTS: [&str; 4] = ["127.0.0.1", "127.0.0.11", "127.0.0.12", "127.0.0.13"];
-
-/// The longest wait for a change of the record, which takes seconds.
-const CEILING: Duration = Duration::from_secs(60);
 
 /// A process that ends with the test, whatever its result.
 struct Running(Child);
