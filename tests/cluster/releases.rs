@@ -1,13 +1,20 @@
-//! Three servers are upgraded one after the other while the others run, and go back in the same way.
+//! Servers are upgraded one after the other while the others run, and go back in the same way.
 
+use std::net::SocketAddr;
 use std::process::Command;
+use std::sync::atomic::Ordering;
 
+use picored::demo::zone::absolute;
+use picored::demo::{client, dns};
 use picored_core::types::status::Status;
 use rustix::process::Signal;
 
 use crate::node::{alive, program};
-use crate::site::Site;
+use crate::record::{APP, KEY, RECORD, provider, secret};
+use crate::site::{Site, free_address};
 use crate::upgrade::stop;
+use crate::wait::found;
+use crate::website::Website;
 
 #[tokio::test]
 async fn releases_run_side_by_side() {
@@ -49,5 +56,71 @@ async fn releases_run_side_by_side() {
     }
     for node in nodes {
         stop(node).await;
+    }
+}
+
+/// `PICORED_OLD` names the program of an earlier release, as `.ci/long upgrade` does. Without it, both are this build.
+#[tokio::test]
+async fn no_address_leaves_dns_during_an_upgrade_and_a_rollback() {
+    const NAMES: [&str; 5] = ["n1", "n2", "n3", "n4", "n5"];
+    let (old, new) = (std::env::var_os("PICORED_OLD").unwrap_or_else(program), program());
+    let (site, (zone, api)) = (Site::new(), provider().await);
+    let server = dns::Server::bind(SocketAddr::from(([127, 0, 0, 1], 0))).await.unwrap();
+    let (resolver, name) = (server.address(), absolute(RECORD).unwrap());
+    tokio::spawn(server.serve(zone.clone()));
+    let section = format!(
+        "config = {{ api = \"{api}\", zone = \"example.org.\", record = \"{RECORD}\" }}\n\
+         [[handler.http]]\nallow = \"{api}\"\nmethods = [\"GET\", \"PATCH\"]\nallow_private = [\"127.0.0.1/32\"]\n\
+         auth = {{ header = \"X-API-Key\", secret = \"pdns\" }}\n[secrets]\npdns = {{ file = {:?} }}\n\
+         [governor]\nflap_hold = \"0s\"\n",
+        secret(&site, "pdns.key", KEY)
+    );
+    let ((website, _is_up), (last_website, is_last_up)) = (Website::switched().await, Website::switched().await);
+    let addresses = NAMES.map(|_| free_address("127.0.0.1"));
+    let setups = [0, 1, 2, 3, 4].map(|index| {
+        let setup = site.setup(NAMES[index], addresses[index]).seed(addresses[0]).seed(addresses[1]);
+        let setup = setup.app(if index < 4 { &website } else { &last_website }, &format!("192.0.2.{}", index + 1), APP);
+        setup.handler_from("dns", "builtin:dns-powerdns", &section)
+    });
+    let mut nodes: Vec<_> = setups.iter().map(|setup| site.start_by(Command::new(&old), setup)).collect();
+    let count = async || client::resolve(resolver, &name).await.ok().map(|addresses| addresses.len());
+    let has = async |wanted: usize| {
+        let is_so = async || count().await.filter(|count| *count == wanted);
+        site.until(&format!("DNS has {wanted} addresses"), found(is_so)).await;
+    };
+    has(5).await;
+
+    for release in [&new, &old] {
+        let replace = async {
+            for (index, setup) in setups.iter().enumerate() {
+                nodes[index].sees(&NAMES).await;
+                nodes[index].signal(Signal::USR1);
+                assert_eq!(nodes.remove(index).end().await.status.code(), Some(0));
+                nodes.insert(index, site.start_by(Command::new(release), setup));
+                nodes[index].shows_handler("dns", "that it is ready", |shown| shown.state == "ready").await;
+                let generation = nodes[index].generation().await;
+                let is_back =
+                    |status: &Status| alive(status, NAMES[index]).filter(|it| status.quorum && *it >= generation);
+                for node in &nodes {
+                    node.shows("the new process, and a leader", is_back).await;
+                }
+            }
+        };
+        // The client may miss a short gap, so every change of the zone is checked too.
+        let mut changes = zone.subscribe();
+        tokio::select! {
+            () = replace => {}
+            count = found(async || count().await.filter(|count| *count != 5)) => {
+                panic!("DNS answered with {count} addresses{}", site.last_lines())
+            }
+            _ = changes.wait_for(|zone| zone.addresses(&name).len() != 5) => {
+                panic!("the record changed{}", site.last_lines())
+            }
+        }
+        // The record did not stay just because nobody could write it.
+        for (is_up, wanted) in [(false, 4), (true, 5)] {
+            is_last_up.store(is_up, Ordering::SeqCst);
+            has(wanted).await;
+        }
     }
 }
