@@ -103,14 +103,14 @@ impl Api {
     }
 
     /// Applies a batch, and verifies that the response has the records that were sent.
-    pub(crate) fn write(&self, record: &str, batch: &Batch) -> Result<(), Failed> {
+    pub(crate) fn write(&self, names: &[&str], batch: &Batch) -> Result<(), Failed> {
         let answer = send(Request::new("POST", &format!("{}/batch", self.records)).json(batch)?)?;
         if answer.is_silent() {
             return Ok(());
         }
         let (written, _) = read::<Written>(&answer.body)?;
         let written: Vec<_> = written.patches.into_iter().chain(written.posts).flatten().collect();
-        if let Some(astray) = written.iter().find(|entry| canonical(&entry.name) != record) {
+        if let Some(astray) = written.iter().find(|entry| !names.contains(&canonical(&entry.name).as_str())) {
             let problem = format!("is not the id of this record's zone: Cloudflare wrote `{}` into it", astray.name);
             return Err(config::invalid("zone_id", problem).into());
         }

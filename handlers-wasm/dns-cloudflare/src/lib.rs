@@ -1,6 +1,6 @@
-//! The handler `dns-cloudflare`: keeps the A and AAAA records of one name at Cloudflare equal to the healthy addresses.
+//! The handler `dns-cloudflare`: keeps the A and AAAA records of some names at Cloudflare equal to the healthy addresses.
 //!
-//! Every run lists the name's records and writes all differences in one atomic batch, whatever the event was. `api`
+//! Every run lists the names' records and writes all differences in one atomic batch, whatever the event was. `api`
 //! sends the requests, `records` builds the batch, and `picored_handler::record` computes the new values. The host adds
 //! the token.
 
@@ -9,15 +9,22 @@ mod records;
 
 use std::ops::RangeInclusive;
 
-use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, config, name, record, write};
+use picored_handler::http::Failed;
+use picored_handler::rrset::Target;
+use picored_handler::write::{Extent, Step};
+use picored_handler::zone::{Batches, WANTS, Zone};
+use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, config, record};
 
 use crate::api::Api;
-use crate::records::{Entry, Settings};
+use crate::records::{Batch, Entry, Settings};
 
 /// The TTLs that Cloudflare accepts on every plan, in seconds.
 const TTLS: RangeInclusive<u32> = 60..=86_400;
 
-struct Cloudflare;
+struct Cloudflare {
+    api: Api,
+    proxied: Option<bool>,
+}
 
 picored_handler::export!(Cloudflare);
 
@@ -35,8 +42,6 @@ impl Handler for Cloudflare {
                 "Writes those that differ, all at once",
             ),
             ("secret", "bearer", "An API token that may edit the DNS of this zone alone"),
-            ("config", "zone", "The zone, such as example.org"),
-            ("config", "record", "The full name in it, such as www.example.org"),
             (
                 "config",
                 "zone_id",
@@ -53,7 +58,7 @@ impl Handler for Cloudflare {
             ("config", "api", "Optional: another address of the API than https://api.cloudflare.com/client/v4"),
         ];
         // With 1, Cloudflare chooses the TTL.
-        picored_handler::describe!(record::ASKS.into_iter().chain(wants)).with_usual("ttl", &[1..=1, TTLS])
+        picored_handler::describe!(record::ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &[1..=1, TTLS])
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {
@@ -63,18 +68,32 @@ impl Handler for Cloudflare {
 
 /// Updates the records that differ from the published addresses of `app`.
 fn publish(app: &str) -> Result<Outcome, Failure> {
-    let (zone, record) = name::configured()?;
-    let settings = Settings { ttl: config::ttl(60, TTLS)?, proxied: config::boolean("proxied")? };
-    let wanted = cluster::wanted(app)?;
+    let (zone, proxied) = (Zone::configured(app, 60, TTLS)?, config::boolean("proxied")?);
+    zone.write_batches(&mut Cloudflare { api: Api::new(&zone.name)?, proxied })
+}
 
-    let api = Api::new(&zone)?;
-    let found = api.list(&record)?;
-    let step = |extent| records::compare(&record, &found, &wanted, settings, extent);
-    let mut ttl = records::max_ttl(&found, &wanted);
-    let outcome = write::write("Cloudflare", step, |batch| {
-        api.write(&record, batch)?;
-        ttl = ttl.max(batch.max_ttl());
-        Ok(())
-    })?;
-    Ok(outcome.with_dns_record(&record, wanted.foreign(found.iter().filter_map(Entry::address))).with_dns_ttl(ttl))
+impl Batches for Cloudflare {
+    const NAME: &'static str = "Cloudflare";
+    type Found = Vec<Entry>;
+    type Change = Batch;
+
+    fn read(&mut self, target: &Target) -> Result<Vec<Entry>, Failure> {
+        self.api.list(&target.record)
+    }
+
+    fn compare(&self, target: &Target, found: &Vec<Entry>, extent: Extent) -> Result<Step<Batch>, Failure> {
+        let settings = Settings { ttl: target.ttl, proxied: self.proxied };
+        records::compare(&target.record, found, &target.wanted, settings, extent)
+    }
+
+    fn write(&mut self, changes: &[(&Target, &Batch)]) -> Result<(), Failed> {
+        let names: Vec<_> = changes.iter().map(|(target, _)| target.record.as_str()).collect();
+        self.api.write(&names, &Batch::merge(changes.iter().map(|(_, batch)| *batch)))
+    }
+
+    fn report(&self, target: &Target, found: &Vec<Entry>, written: &[Batch], outcome: Outcome) -> Result<Outcome, Failure> {
+        let ttl = written.iter().map(Batch::max_ttl).fold(records::max_ttl(found, &target.wanted), u32::max);
+        let foreign = target.wanted.foreign(found.iter().filter_map(Entry::address));
+        Ok(outcome.with_dns_record(&target.record, foreign).with_dns_ttl(ttl))
+    }
 }

@@ -38,7 +38,7 @@ pub(crate) struct Settings {
 }
 
 /// Changes that are applied atomically, in this order.
-#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Batch {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     deletes: Vec<Delete>,
@@ -48,13 +48,13 @@ pub(crate) struct Batch {
     posts: Vec<Post>,
 }
 
-#[derive(Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct Delete {
     id: String,
 }
 
 /// Omitted fields keep their values.
-#[derive(Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct Patch {
     id: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -65,7 +65,7 @@ struct Patch {
     proxied: Option<bool>,
 }
 
-#[derive(Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct Post {
     name: String,
     r#type: &'static str,
@@ -93,6 +93,16 @@ impl Settings {
 }
 
 impl Batch {
+    /// One batch with the changes of all.
+    pub(crate) fn merge<'a>(batches: impl Iterator<Item = &'a Self>) -> Self {
+        batches.fold(Self::default(), |mut all, batch| {
+            all.deletes.extend_from_slice(&batch.deletes);
+            all.patches.extend_from_slice(&batch.patches);
+            all.posts.extend_from_slice(&batch.posts);
+            all
+        })
+    }
+
     /// The addresses that it writes.
     pub(crate) fn addresses(&self) -> impl Iterator<Item = IpAddr> {
         let patched = self.patches.iter().filter_map(|patch| patch.content);

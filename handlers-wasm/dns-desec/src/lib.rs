@@ -1,6 +1,6 @@
-//! The handler `dns-desec`: keeps the A and AAAA records of one name at deSEC equal to the healthy addresses.
+//! The handler `dns-desec`: keeps the A and AAAA records of some names at deSEC equal to the healthy addresses.
 //!
-//! Every run reads the name's record sets and writes all differences in one atomic request, whatever the event was.
+//! Every run reads the names' record sets and writes all differences in one atomic request, whatever the event was.
 //! `rrsets` has the API's formats, and `picored_handler::record` computes the new values. The host adds the token.
 
 mod rrsets;
@@ -9,9 +9,11 @@ use std::ops::RangeInclusive;
 use std::thread::sleep;
 use std::time::Duration;
 
-use picored_handler::http::{Failed, Request, Response, encoded, json};
-use picored_handler::rrset::Target;
-use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, config, record};
+use picored_handler::http::{Failed, encoded};
+use picored_handler::record::Plan;
+use picored_handler::rrset::{Found, Target};
+use picored_handler::zone::{Api, RecordSets, WANTS, Zone};
+use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, record};
 
 use crate::rrsets::Rrset;
 
@@ -22,7 +24,11 @@ const PAUSE: Duration = Duration::from_millis(600);
 /// The TTLs that deSEC accepts by default, in seconds.
 const TTLS: RangeInclusive<u32> = 3600..=86_400;
 
-struct Desec;
+struct Desec {
+    api: Api,
+    /// The delay before the next write.
+    pause: Duration,
+}
 
 picored_handler::export!(Desec);
 
@@ -35,9 +41,7 @@ impl Handler for Desec {
                 "PATCH {api=https://desec.io/api/v1}/domains/{zone}/rrsets",
                 "Writes those that differ, all at once",
             ),
-            ("secret", "token", "A token whose policies let it write the A and AAAA records of this name alone"),
-            ("config", "zone", "The domain at deSEC, such as example.org"),
-            ("config", "record", "The full name in it, such as www.example.org"),
+            ("secret", "token", "A token whose policies let it write the A and AAAA records of these names alone"),
             (
                 "config",
                 "ttl",
@@ -46,7 +50,7 @@ impl Handler for Desec {
             ),
             ("config", "api", "Optional: another address of the API than https://desec.io/api/v1"),
         ];
-        picored_handler::describe!(record::ASKS.into_iter().chain(wants)).with_usual("ttl", &[TTLS])
+        picored_handler::describe!(record::ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &[TTLS])
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {
@@ -56,21 +60,22 @@ impl Handler for Desec {
 
 /// Updates the records that differ from the published addresses of `app`.
 fn publish(app: &str) -> Result<Outcome, Failure> {
-    let target = Target::configured(app, 3600, TTLS)?;
-    let api = config::optional("api")?.unwrap_or_else(|| DEFAULT.to_string());
-    let zone = encoded(target.zone.trim_end_matches('.'));
-    let url = format!("{}/domains/{zone}/rrsets/", api.trim_end_matches('/'));
-
-    let query = format!("{url}?subname={}", encoded(rrsets::subname(&target)));
-    let found: Vec<Rrset> = json(&send(Request::new("GET", &query))?.body, "deSEC")?;
-    let mut pause = Duration::ZERO;
-    target.write("deSEC", &rrsets::read(&target, &found)?, |plans| {
-        sleep(pause);
-        pause = PAUSE;
-        send(Request::new("PATCH", &url).json(&rrsets::changes(&target, plans))?).map(drop)
-    })
+    let zone = Zone::configured(app, 3600, TTLS)?;
+    let path = format!("/domains/{}/rrsets/", encoded(zone.label()));
+    let api = Api::configured(Desec::NAME, DEFAULT, &path, rrsets::explain)?;
+    zone.write_sets(&mut Desec { api, pause: Duration::ZERO })
 }
 
-fn send(request: Request) -> Result<Response, Failed> {
-    request.header("accept", "application/json").explained_by(rrsets::explain).send()
+impl RecordSets for Desec {
+    const NAME: &'static str = "deSEC";
+
+    fn read(&mut self, target: &Target) -> Result<Found, Failure> {
+        let found: Vec<Rrset> = self.api.get(&format!("?subname={}", encoded(target.relative())))?;
+        rrsets::read(target, &found)
+    }
+
+    fn write(&mut self, changes: &[(&Target, &Plan)]) -> Result<(), Failed> {
+        sleep(std::mem::replace(&mut self.pause, PAUSE));
+        self.api.request("PATCH", "").json(&rrsets::changes(changes))?.send().map(drop)
+    }
 }

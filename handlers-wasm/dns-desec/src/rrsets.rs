@@ -4,7 +4,6 @@ use std::net::IpAddr;
 
 use picored_handler::Failure;
 use picored_handler::http::Explained;
-use picored_handler::name::below;
 use picored_handler::record::Plan;
 use picored_handler::rrset::{Found, Target};
 use serde::{Deserialize, Serialize};
@@ -28,21 +27,16 @@ pub(crate) struct Change<'a> {
     records: Vec<IpAddr>,
 }
 
-/// The name relative to the domain; empty for the apex.
-pub(crate) fn subname(target: &Target) -> &str {
-    below(&target.zone, &target.record)
-}
-
 /// The addresses among the sets that were listed.
 pub(crate) fn read(target: &Target, found: &[Rrset]) -> Result<Found, Failure> {
-    let own = found.iter().filter(|set| set.subname == subname(target));
+    let own = found.iter().filter(|set| set.subname == target.relative());
     target.find("deSEC", own.map(|set| (set.r#type.as_str(), set.ttl, set.records.iter().map(String::as_str))))
 }
 
 /// The request body for the sets that differ.
-pub(crate) fn changes<'a>(target: &'a Target, plans: &[Plan]) -> Vec<Change<'a>> {
-    let change = |plan: &Plan| Change {
-        subname: subname(target),
+pub(crate) fn changes<'a>(plans: &[(&'a Target, &Plan)]) -> Vec<Change<'a>> {
+    let change = |&(target, plan): &(&'a Target, &Plan)| Change {
+        subname: target.relative(),
         r#type: plan.family.name(),
         ttl: plan.ttl,
         records: plan.values.iter().copied().collect(),

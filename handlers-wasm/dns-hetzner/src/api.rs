@@ -20,11 +20,10 @@ const MAX_PAGES: u32 = 20;
 /// Error codes that are transient, although their status blames the request.
 const TRANSIENT: [&str; 5] = ["conflict", "locked", "maintenance", "resource_unavailable", "uniqueness_error"];
 
-/// The records of one name.
+/// The records of one zone.
 pub(crate) struct Api {
     zones: String,
     rrsets: String,
-    name: String,
 }
 
 #[derive(Deserialize)]
@@ -71,19 +70,19 @@ impl Display for Complaint {
 }
 
 impl Api {
-    pub(crate) fn new(target: &Target) -> Result<Self, Failure> {
+    pub(crate) fn new(zone: &str) -> Result<Self, Failure> {
         let api = config::optional("api")?.unwrap_or_else(|| DEFAULT.to_string());
         let zones = format!("{}/zones", api.trim_end_matches('/'));
-        let rrsets = format!("{zones}/{}/rrsets", encoded(target.zone.trim_end_matches('.')));
-        Ok(Self { zones, rrsets, name: encoded(relative(target)) })
+        let rrsets = format!("{zones}/{}/rrsets", encoded(zone));
+        Ok(Self { zones, rrsets })
     }
 
     /// All sets of the name, of any type.
-    pub(crate) fn list(&self) -> Result<Vec<Rrset>, Failure> {
+    pub(crate) fn list(&self, target: &Target) -> Result<Vec<Rrset>, Failure> {
         let mut found = Vec::new();
         let mut page = 1;
         while page <= MAX_PAGES {
-            let url = format!("{}?name={}&page={page}&per_page={PER_PAGE}", self.rrsets, self.name);
+            let url = format!("{}?name={}&page={page}&per_page={PER_PAGE}", self.rrsets, encoded(relative(target)));
             let Page { rrsets, meta } = call(Request::new("GET", &url))?;
             found.extend(rrsets);
             match meta.pagination.next_page {

@@ -1,4 +1,4 @@
-//! The handler `dns-powerdns`: keeps the A and AAAA records of one name in PowerDNS equal to the healthy addresses.
+//! The handler `dns-powerdns`: keeps the A and AAAA records of some names in PowerDNS equal to the healthy addresses.
 //!
 //! Every run reads the records and writes all differences in one request, whatever the event was. `zone` has the API's
 //! formats, and `picored_handler::record` computes the new values.
@@ -8,7 +8,9 @@ mod zone;
 use std::ops::RangeInclusive;
 
 use picored_handler::http::{Failed, Request, encoded};
-use picored_handler::write::{self, Extent};
+use picored_handler::rrset;
+use picored_handler::write::{Extent, Step};
+use picored_handler::zone::{Batches, WANTS, Zone};
 use picored_handler::{Delay, Description, Event, Failure, Handler, Outcome, cluster, config, log, record};
 
 use crate::zone::{Found, Patch, Target};
@@ -19,7 +21,19 @@ const MAX_HITS: usize = 1000;
 /// The usual TTLs in seconds. PowerDNS accepts any.
 const TTLS: RangeInclusive<u32> = 1..=86_400;
 
-struct Powerdns;
+struct Powerdns {
+    /// The URLs of the server and of the zone.
+    server: String,
+    url: String,
+    has_several_names: bool,
+    /// The whole zone once it was requested; `None` inside if it is too large.
+    whole: Option<Option<Vec<u8>>>,
+    /// The zone's settings, as in [`Found`].
+    is_primary: bool,
+    soa_edit_api: Option<String>,
+    /// After a write: whether it has raised the zone's serial.
+    is_serial_new: Option<bool>,
+}
 
 picored_handler::export!(Powerdns);
 
@@ -38,14 +52,12 @@ impl Handler for Powerdns {
                 "GET {api}/api/v1/servers/{server=localhost}/search-data",
                 "Optional: finds the records in a zone of more than 1 MiB on PowerDNS before 4.6",
             ),
-            ("secret", "header", "PowerDNS's API key, as X-API-Key"),
+            ("secret", "header:X-API-Key", "PowerDNS's API key"),
             ("config", "api", "PowerDNS's address, such as http://127.0.0.1:8081"),
-            ("config", "zone", "The zone, such as example.org."),
-            ("config", "record", "The full name in it, such as www.example.org."),
             ("config", "ttl", "Optional: seconds that resolvers may keep the record, 1 to 86400; default 60"),
             ("config", "server", "Optional: PowerDNS's name for its server; default localhost"),
         ];
-        picored_handler::describe!(record::ASKS.into_iter().chain(wants)).with_usual("ttl", &[TTLS])
+        picored_handler::describe!(record::ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &[TTLS])
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {
@@ -55,57 +67,97 @@ impl Handler for Powerdns {
 
 /// Updates the records that differ from the published addresses of `app`.
 fn publish(app: &str) -> Result<Outcome, Failure> {
-    let target = Target::new(&config::domain("zone")?, &config::domain("record")?)?;
-    let ttl = config::ttl(60, TTLS)?;
-    let server = server()?;
-    let url = format!("{server}/zones/{}", encoded(target.zone()));
-    let wanted = cluster::wanted(app)?;
-
-    let query = format!("{url}?rrset_name={}", encoded(target.record()));
-    let found = match request("GET", &query).send() {
-        Ok(answer) => {
-            let found = target.read(&answer.body)?;
-            match target.compare(&found, &wanted, ttl, Extent::Whole).change {
-                Some(_) => whole(&target, &url)?.unwrap_or(found),
-                None => found,
-            }
-        }
-        Err(failed) if failed.kind == "too-large" => searched(&target, &server)?,
-        Err(failed) => return Err(failed.into()),
+    let (zone, server) = (Zone::configured(app, 60, TTLS)?, server()?);
+    let url = format!("{server}/zones/{}", encoded(&zone.name));
+    let has_several_names = zone.targets.len() > 1;
+    let mut api = Powerdns {
+        server,
+        url,
+        has_several_names,
+        whole: None,
+        is_primary: false,
+        soa_edit_api: None,
+        is_serial_new: None,
     };
+    let written = zone.write_batches(&mut api);
 
-    let (mut is_serial_new, mut max_ttl) = (false, found.max_ttl(&wanted));
-    let step = |extent| Ok(target.compare(&found, &wanted, ttl, extent));
-    let mut outcome = write::write("PowerDNS", step, |patch: &Patch<'_>| {
-        let answer = request("PATCH", &url).json(patch)?.send()?;
-        is_serial_new = answer.header("x-pdns-new-serial").is_some();
-        max_ttl = max_ttl.max(patch.max_ttl());
-        Ok(())
-    })?;
-    outcome = outcome.with_dns_record(target.record(), wanted.foreign(found.addresses())).with_dns_ttl(max_ttl);
+    // If one name has failed, the secondaries must still get the others.
+    let must_notify = api.is_primary && api.is_serial_new.is_some();
+    let notified = if must_notify { notify_secondaries(&api.url) } else { String::new() };
+    let mut outcome = written?;
     // Old servers do not list the setting, so only a write shows that the serial stays.
-    let is_serial_fixed = found.soa_edit_api.as_ref().map_or(found.is_primary && outcome.changed, String::is_empty);
-    if is_serial_fixed && !is_serial_new {
-        outcome = warn_of_serial(&target, outcome);
+    let is_serial_fixed = api.soa_edit_api.map_or(must_notify, |setting| setting.is_empty());
+    if is_serial_fixed && api.is_serial_new != Some(true) {
+        outcome = warn_of_serial(zone.label(), outcome);
     }
-    if outcome.changed && found.is_primary {
-        outcome.text += &notify_secondaries(&url);
-    }
-    Ok(outcome.with_dns_missing(found.withheld(&wanted)?))
+    outcome.text += &notified;
+    Ok(outcome)
 }
 
-/// Reads the zone without a filter. PowerDNS before 5.0 omits disabled records from a filtered answer, and a write
-/// without them would delete them. Returns `None` if the zone is too large, so that a dead address is still removed.
-fn whole(target: &Target, url: &str) -> Result<Option<Found>, Failure> {
-    match request("GET", url).send() {
-        Ok(response) => target.read(&response.body).map(Some),
-        Err(failed) if failed.kind == "too-large" => {
-            log::warn(
-                "the zone is too large to look for disabled records of this name: any such records will be deleted",
-            );
-            Ok(None)
+impl Batches for Powerdns {
+    const NAME: &'static str = "PowerDNS";
+    type Found = (Target, Found);
+    type Change = Patch;
+
+    fn read(&mut self, name: &rrset::Target) -> Result<Self::Found, Failure> {
+        let target = Target::new(&name.zone, &name.record)?;
+        let found = self.find(name, &target)?;
+        self.is_primary |= found.is_primary;
+        self.soa_edit_api = self.soa_edit_api.take().or_else(|| found.soa_edit_api.clone());
+        Ok((target, found))
+    }
+
+    fn compare(&self, name: &rrset::Target, (target, found): &Self::Found, extent: Extent) -> Result<Step<Patch>, Failure> {
+        Ok(target.compare(found, &name.wanted, name.ttl, extent))
+    }
+
+    fn write(&mut self, changes: &[(&rrset::Target, &Patch)]) -> Result<(), Failed> {
+        let patch = Patch::merge(changes.iter().map(|(_, patch)| *patch));
+        let answer = request("PATCH", &self.url).json(&patch)?.send()?;
+        self.is_serial_new = Some(answer.header("x-pdns-new-serial").is_some());
+        Ok(())
+    }
+
+    fn report(&self, name: &rrset::Target, (_, found): &Self::Found, written: &[Patch], outcome: Outcome) -> Result<Outcome, Failure> {
+        let ttl = written.iter().map(Patch::max_ttl).fold(found.max_ttl(&name.wanted), u32::max);
+        let outcome = outcome.with_dns_record(&name.record, name.wanted.foreign(found.addresses())).with_dns_ttl(ttl);
+        Ok(outcome.with_dns_missing(found.withheld(&name.wanted)?))
+    }
+}
+
+impl Powerdns {
+    /// Reads the records of one name. PowerDNS before 5.0 omits disabled records from a filtered answer, and a write
+    /// without them would delete them. So a write is based on the whole zone, unless that is too large.
+    fn find(&mut self, name: &rrset::Target, target: &Target) -> Result<Found, Failure> {
+        if self.has_several_names && let Some(zone) = self.whole()? {
+            return target.read(zone);
         }
-        Err(failed) => Err(failed.into()),
+        let query = format!("{}?rrset_name={}", self.url, encoded(target.record()));
+        let found = match request("GET", &query).send() {
+            Ok(answer) => target.read(&answer.body)?,
+            Err(failed) if failed.kind == "too-large" => return searched(target, &self.server),
+            Err(failed) => return Err(failed.into()),
+        };
+        if target.compare(&found, &name.wanted, name.ttl, Extent::Whole).change.is_none() {
+            return Ok(found);
+        }
+        let Some(zone) = self.whole()? else {
+            log::warn("the zone is too large to look for disabled records of this name: any such records will be deleted");
+            return Ok(found);
+        };
+        target.read(zone)
+    }
+
+    /// The zone without a filter, or `None` if it is too large.
+    fn whole(&mut self) -> Result<Option<&[u8]>, Failure> {
+        if self.whole.is_none() {
+            self.whole = Some(match request("GET", &self.url).send() {
+                Ok(response) => Some(response.body),
+                Err(failed) if failed.kind == "too-large" => None,
+                Err(failed) => return Err(failed.into()),
+            });
+        }
+        Ok(self.whole.as_ref().and_then(Option::as_deref))
     }
 }
 
@@ -132,8 +184,7 @@ fn searched(target: &Target, server: &str) -> Result<Found, Failure> {
 }
 
 /// Adds the warning that changes do not raise the zone's serial.
-fn warn_of_serial(target: &Target, mut outcome: Outcome) -> Outcome {
-    let zone = target.zone().trim_end_matches('.');
+fn warn_of_serial(zone: &str, mut outcome: Outcome) -> Outcome {
     let warning = format!(
         "the zone's serial does not move, so that secondaries keep the old record: run `pdnsutil set-meta {zone} \
          SOA-EDIT-API DEFAULT` on the PowerDNS server"

@@ -72,22 +72,27 @@ struct Entry {
 }
 
 /// The body of a PATCH.
-#[derive(Debug, PartialEq, Serialize)]
-pub(crate) struct Patch<'a> {
-    rrsets: Vec<RrsetChange<'a>>,
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub(crate) struct Patch {
+    rrsets: Vec<RrsetChange>,
 }
 
-#[derive(Debug, PartialEq, Serialize)]
-struct RrsetChange<'a> {
-    name: &'a str,
-    r#type: &'a str,
-    changetype: &'a str,
+#[derive(Clone, Debug, PartialEq, Serialize)]
+struct RrsetChange {
+    name: String,
+    r#type: &'static str,
+    changetype: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     ttl: Option<u32>,
     records: Vec<Entry>,
 }
 
-impl Patch<'_> {
+impl Patch {
+    /// One patch with the changes of all.
+    pub(crate) fn merge<'a>(patches: impl Iterator<Item = &'a Self>) -> Self {
+        Self { rrsets: patches.flat_map(|patch| &patch.rrsets).cloned().collect() }
+    }
+
     /// The largest TTL that it writes.
     pub(crate) fn max_ttl(&self) -> u32 {
         self.rrsets.iter().filter_map(|rrset| rrset.ttl).fold(0, u32::max)
@@ -150,10 +155,6 @@ impl Target {
         Ok(Self { zone, record })
     }
 
-    pub(crate) fn zone(&self) -> &str {
-        &self.zone
-    }
-
     pub(crate) fn record(&self) -> &str {
         &self.record
     }
@@ -198,7 +199,7 @@ impl Target {
     }
 
     /// Compares the current records with the wanted ones, and returns the change for `extent`.
-    pub(crate) fn compare(&self, found: &Found, wanted: &Wanted, ttl: u32, extent: Extent) -> Step<Patch<'_>> {
+    pub(crate) fn compare(&self, found: &Found, wanted: &Wanted, ttl: u32, extent: Extent) -> Step<Patch> {
         let none = Set::default();
         let (mut rrsets, mut words) = (Vec::new(), Vec::new());
         let set_of = |family| found.sets.iter().find(|(of, _)| *of == family).map_or(&none, |(_, set)| set);
@@ -223,7 +224,7 @@ impl Target {
         Step { change, text: format!("{} {}", self.record, words.join(", ")) }
     }
 
-    fn change<'a>(&'a self, plan: &Plan, set: &Set) -> Option<RrsetChange<'a>> {
+    fn change(&self, plan: &Plan, set: &Set) -> Option<RrsetChange> {
         let live = plan.values.iter().map(|address| Entry { content: address.to_string(), disabled: false });
         let records: Vec<_> = live.chain(set.disabled.iter().cloned()).collect();
         let (changetype, ttl) = match plan.change {
@@ -231,7 +232,7 @@ impl Target {
             Change::Delete if records.is_empty() => ("DELETE", None),
             Change::Delete | Change::Replace => ("REPLACE", Some(plan.ttl)),
         };
-        Some(RrsetChange { name: &self.record, r#type: plan.family.name(), changetype, ttl, records })
+        Some(RrsetChange { name: self.record.clone(), r#type: plan.family.name(), changetype, ttl, records })
     }
 }
 

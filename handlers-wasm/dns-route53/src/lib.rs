@@ -1,7 +1,7 @@
-//! The handler `dns-route53`: keeps the A and AAAA records of one name at Amazon Route 53 equal to the healthy
+//! The handler `dns-route53`: keeps the A and AAAA records of some names at Amazon Route 53 equal to the healthy
 //! addresses.
 //!
-//! Every run reads the name's record sets and writes all differences in one atomic batch. The batch deletes each set as
+//! Every run reads the names' record sets and writes all differences in one atomic batch. The batch deletes each set as
 //! it was read and creates the new one, so a concurrent change causes a retry and is not overwritten. `api` sends the
 //! requests, `rrsets` has the XML formats, and `picored_handler::record` computes the new values. The host signs the
 //! requests.
@@ -11,15 +11,23 @@ mod rrsets;
 
 use std::ops::RangeInclusive;
 
-use picored_handler::rrset::Target;
+use picored_handler::http::Failed;
+use picored_handler::record::Plan;
+use picored_handler::rrset::{Found, Target};
+use picored_handler::zone::{RecordSets, WANTS, Zone};
 use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, record};
 
 use crate::api::Api;
+use crate::rrsets::Rrset;
 
 /// The TTLs that Route 53 accepts, in seconds.
 const TTLS: RangeInclusive<u32> = 0..=i32::MAX as u32;
 
-struct Route53;
+struct Route53 {
+    api: Api,
+    /// The sets of all names, as they were read.
+    sets: Vec<Rrset>,
+}
 
 picored_handler::export!(Route53);
 
@@ -38,16 +46,14 @@ impl Handler for Route53 {
             ),
             (
                 "secret",
-                "sigv4",
-                "The access key of a user that may list this zone's records and change those of this name",
+                "sigv4:us-east-1:route53",
+                "The access key of a user that may list this zone's records and change those of these names",
             ),
-            ("config", "zone", "The zone, such as example.org"),
             ("config", "zone_id", "The hosted zone's id, such as Z1D633PJN98FT9 or /hostedzone/Z1D633PJN98FT9"),
-            ("config", "record", "The full name in it, such as www.example.org"),
             ("config", "ttl", "Optional: seconds that resolvers may keep the records, 0 to 2147483647; default 60"),
             ("config", "api", "Optional: another address of the API than https://route53.amazonaws.com"),
         ];
-        picored_handler::describe!(record::ASKS.into_iter().chain(wants)).with_usual("ttl", &[TTLS])
+        picored_handler::describe!(record::ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &[TTLS])
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {
@@ -57,8 +63,20 @@ impl Handler for Route53 {
 
 /// Updates the records that differ from the published addresses of `app`.
 fn publish(app: &str) -> Result<Outcome, Failure> {
-    let target = Target::configured(app, 60, TTLS)?;
-    let api = Api::new()?;
-    let sets = api.list(&target)?;
-    target.write("Route 53", &rrsets::read(&target, &sets)?, |plans| api.write(&rrsets::batch(&target, &sets, plans)))
+    Zone::configured(app, 60, TTLS)?.write_sets(&mut Route53 { api: Api::new()?, sets: Vec::new() })
+}
+
+impl RecordSets for Route53 {
+    const NAME: &'static str = "Route 53";
+
+    fn read(&mut self, target: &Target) -> Result<Found, Failure> {
+        let sets = self.api.list(target)?;
+        let found = rrsets::read(target, &sets)?;
+        self.sets.extend(sets);
+        Ok(found)
+    }
+
+    fn write(&mut self, changes: &[(&Target, &Plan)]) -> Result<(), Failed> {
+        self.api.write(&rrsets::batch(&self.sets, changes))
+    }
 }

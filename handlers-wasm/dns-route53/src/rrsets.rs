@@ -121,11 +121,11 @@ pub(crate) fn read(target: &Target, sets: &[Rrset]) -> Result<Found, Failure> {
 
 /// The batch for the sets that differ. A deletion repeats the set's values, so the whole batch fails if they have
 /// changed.
-pub(crate) fn batch(target: &Target, sets: &[Rrset], plans: &[Plan]) -> String {
+pub(crate) fn batch(sets: &[Rrset], plans: &[(&Target, &Plan)]) -> String {
     let mut changes = String::new();
-    for plan in plans {
+    for (target, plan) in plans {
         let kind = plan.family.name();
-        if let Some(old) = sets.iter().find(|set| set.kind == kind) {
+        if let Some(old) = sets.iter().find(|set| set.kind == kind && is_own(target, &set.name)) {
             push(&mut changes, "DELETE", &target.record, kind, old.ttl, &old.values);
         }
         if plan.change != Change::Delete {

@@ -37,7 +37,7 @@ fn alias(kind: &str) -> String {
 fn changes(target: &Target, sets: &str) -> String {
     let sets = page(sets).unwrap().sets;
     let update = target.compare(&read(target, &sets).unwrap());
-    let batch = batch(target, &sets, &update.changes);
+    let batch = batch(&sets, &update.changes.iter().map(|plan| (target, plan)).collect::<Vec<_>>());
     let changes = batch.split_once("<Changes>").unwrap().1.split_once("</Changes>").unwrap().0;
     changes.to_string()
 }

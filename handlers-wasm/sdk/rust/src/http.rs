@@ -148,6 +148,13 @@ pub struct Failed {
     pub failure: Failure,
 }
 
+impl Failed {
+    /// Whether the server has answered, and would refuse the same request again.
+    pub fn is_refusal(&self) -> bool {
+        self.kind == "status" && matches!(self.failure, Failure::Permanent(_))
+    }
+}
+
 impl From<Failed> for Failure {
     fn from(failed: Failed) -> Self {
         failed.failure

@@ -1,6 +1,6 @@
 //! The Rust SDK for picored handlers: the types of the contract in `wit/handler.wit`, config, logging, an HTTP client
-//! whose errors convert to failures, files and actions ([`local`]), cluster-wide [`values`], and the computation of DNS
-//! changes ([`record`]).
+//! whose errors convert to failures, files and actions ([`local`]), cluster-wide [`values`], and what DNS handlers
+//! share ([`zone`]).
 //!
 //! A handler implements [`Handler`] and names its type in [`export!`].
 
@@ -14,6 +14,7 @@ pub mod record;
 pub mod rrset;
 pub mod values;
 pub mod write;
+pub mod zone;
 
 use std::net::IpAddr;
 use std::ops::RangeInclusive;

@@ -42,6 +42,11 @@ impl Family {
         }
     }
 
+    /// The type that holds `address`.
+    pub fn of(address: IpAddr) -> Self {
+        if address.is_ipv4() { Self::A } else { Self::Aaaa }
+    }
+
     /// The other type.
     pub fn other(self) -> Self {
         match self {
@@ -191,6 +196,12 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// The record that the plan was made from.
+    pub fn current(&self) -> Record {
+        let values = &(&self.values - &self.added) | &self.removed;
+        Record { ttl: if values.is_empty() { 0 } else { self.old_ttl.unwrap_or(self.ttl) }, values }
+    }
+
     /// Whether the values change, and not just the TTL.
     pub fn changes_values(&self) -> bool {
         !self.added.is_empty() || !self.removed.is_empty()
@@ -318,6 +329,7 @@ mod tests {
         let wanted = wanted(&["192.0.2.1"], &[]);
         let changes = |current: &Record| {
             let plan = wanted.plan(Family::A, current, 60).unwrap();
+            assert_eq!(plan.current(), *current);
             (plan.changes_values(), plan.changes_ttl())
         };
         assert_eq!(changes(&record(&["192.0.2.1"], 60)), (false, false));

@@ -1,5 +1,5 @@
 //! Support for providers that store record sets: for each name and type, a TTL and a list of values that are written
-//! together. The handlers for Hetzner, deSEC and Route 53 use it.
+//! together. [`zone`](crate::zone) uses it for each name.
 //!
 //! It finds the sets in a provider's listing and selects those to write; `record` computes their values. It sends
 //! nothing.
@@ -79,19 +79,27 @@ impl Target {
         found: &Found,
         mut send: impl FnMut(&[Plan]) -> Result<(), Failed>,
     ) -> Result<Outcome, Failure> {
-        let step = |extent| {
-            let Update { changes, text } = self.compare_for(extent, found);
-            Ok(Step { change: (!changes.is_empty()).then_some(changes), text })
-        };
-        let used = Family::ALL.into_iter().filter(|family| self.wanted.concerns(*family));
-        let mut ttl = used.map(|family| found.0[family as usize].ttl).fold(0, u32::max);
+        let mut ttl = 0;
+        let step = |extent| Ok(self.step(found, extent));
         let outcome = write(provider, step, |changes: &Vec<Plan>| {
             send(changes)?;
             ttl = changes.iter().map(|plan| plan.ttl).fold(ttl, u32::max);
             Ok(())
         })?;
+        Ok(self.report(found, outcome).with_dns_ttl(ttl))
+    }
+
+    pub(crate) fn step(&self, found: &Found, extent: Extent) -> Step<Vec<Plan>> {
+        let Update { changes, text } = self.compare_for(extent, found);
+        Step { change: (!changes.is_empty()).then_some(changes), text }
+    }
+
+    /// Adds the DNS attributes of what was `found`.
+    pub(crate) fn report(&self, found: &Found, outcome: Outcome) -> Outcome {
+        let used = Family::ALL.into_iter().filter(|family| self.wanted.concerns(*family));
+        let ttl = used.map(|family| found.0[family as usize].ttl).fold(0, u32::max);
         let values = found.0.iter().flat_map(|record| record.values.iter().copied());
-        Ok(outcome.with_dns_record(&self.record, self.wanted.foreign(values)).with_dns_ttl(ttl))
+        outcome.with_dns_record(&self.record, self.wanted.foreign(values)).with_dns_ttl(ttl)
     }
 
     fn compare_for(&self, extent: Extent, Found([a, aaaa]): &Found) -> Update {
@@ -108,6 +116,21 @@ impl Target {
     /// The name without the final dot.
     pub fn label(&self) -> &str {
         self.record.trim_end_matches('.')
+    }
+
+    /// The name relative to the zone; empty for the apex.
+    pub fn relative(&self) -> &str {
+        name::below(&self.zone, &self.record)
+    }
+
+    /// The name relative to the zone; `@` for the apex.
+    pub fn relative_or_at(&self) -> &str {
+        Some(self.relative()).filter(|name| !name.is_empty()).unwrap_or("@")
+    }
+
+    /// Whether `relative` is this name in either relative form, in any case.
+    pub fn is_named(&self, relative: &str) -> bool {
+        [self.relative(), self.relative_or_at()].iter().any(|name| name.eq_ignore_ascii_case(relative))
     }
 }
 

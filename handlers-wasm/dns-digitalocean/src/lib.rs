@@ -1,0 +1,114 @@
+//! The handler `dns-digitalocean`: keeps A and AAAA records at DigitalOcean equal to the healthy addresses.
+//!
+//! Each address is a record with an id. `picored_handler::zone` decides what to write, and the host adds the token.
+
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
+
+use picored_handler::http::{Explained, Failed, encoded};
+use picored_handler::record::{ASKS, Family};
+use picored_handler::rrset::Target;
+use picored_handler::zone::{Api, Entry, Records, WANTS, Zone, pages};
+use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster};
+use serde::Deserialize;
+use serde_json::json;
+
+const API: &str = "https://api.digitalocean.com/v2";
+/// The TTLs that DigitalOcean accepts, in seconds.
+const TTLS: RangeInclusive<u32> = 30..=i32::MAX as u32;
+/// The TTL of a zone, which a record without its own has.
+const ZONE_TTL: u32 = 1800;
+
+struct DigitalOcean(Api);
+
+picored_handler::export!(DigitalOcean);
+
+impl Handler for DigitalOcean {
+    fn describe() -> Description {
+        let wants = [
+            ("http", "GET {api=https://api.digitalocean.com/v2}/domains/{zone}/records", "Lists the records"),
+            ("http", "POST {api=https://api.digitalocean.com/v2}/domains/{zone}/records", "Adds an address"),
+            ("http", "PATCH {api=https://api.digitalocean.com/v2}/domains/{zone}/records", "Corrects a TTL"),
+            ("http", "DELETE {api=https://api.digitalocean.com/v2}/domains/{zone}/records", "Removes an address"),
+            ("secret", "bearer", "A personal access token with the four `domain` scopes"),
+            ("config", "ttl", "Optional: seconds that resolvers may keep the records, 30 or more; default 60"),
+            ("config", "api", "Optional: another address of the API than https://api.digitalocean.com/v2"),
+        ];
+        picored_handler::describe!(ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &[TTLS])
+    }
+
+    fn handle(event: Event) -> Result<Outcome, Failure> {
+        cluster::publish("app", &event, |app| {
+            let zone = Zone::configured(app, 60, TTLS)?;
+            let path = format!("/domains/{}/records", encoded(zone.label()));
+            zone.write_records(&mut Self(Api::configured(Self::NAME, API, &path, explain)?))
+        })
+    }
+}
+
+impl Records for DigitalOcean {
+    const NAME: &'static str = "DigitalOcean";
+
+    fn list(&mut self, _: &Zone) -> Result<Vec<Entry>, Failure> {
+        pages(1, |page| {
+            let Page { domain_records, links } = self.0.get(&format!("?page={page}&per_page=200"))?;
+            let entries = domain_records.into_iter().map(|Record { id, name, r#type, data, ttl }| Entry {
+                id: id.to_string(),
+                name,
+                kind: r#type,
+                value: data,
+                ttl: ttl.unwrap_or(ZONE_TTL),
+            });
+            Ok((entries.collect(), links.and_then(|links| links.pages?.next).map(|_| page + 1)))
+        })
+    }
+
+    fn add(&mut self, target: &Target, address: IpAddr, ttl: u32) -> Result<(), Failed> {
+        let record = json!({ "type": Family::of(address).name(), "name": target.relative_or_at(), "data": address, "ttl": ttl });
+        self.0.request("POST", "").json(&record)?.send().map(drop)
+    }
+
+    fn delete(&mut self, entry: &Entry) -> Result<(), Failed> {
+        self.0.request("DELETE", &format!("/{}", entry.id)).retry_on(404).send().map(drop)
+    }
+
+    fn set_ttl(&mut self, entry: &Entry, ttl: u32) -> Result<(), Failed> {
+        let change = json!({ "type": entry.kind, "ttl": ttl });
+        self.0.request("PATCH", &format!("/{}", entry.id)).json(&change)?.retry_on(404).send().map(drop)
+    }
+}
+
+#[derive(Deserialize)]
+struct Page {
+    domain_records: Vec<Record>,
+    links: Option<Links>,
+}
+
+#[derive(Deserialize)]
+struct Links {
+    pages: Option<PageLinks>,
+}
+
+#[derive(Deserialize)]
+struct PageLinks {
+    next: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Record {
+    id: u64,
+    name: String,
+    r#type: String,
+    data: String,
+    ttl: Option<u32>,
+}
+
+#[derive(Deserialize)]
+struct Refusal {
+    message: String,
+}
+
+fn explain(answer: &[u8]) -> Option<Explained> {
+    let Refusal { message } = serde_json::from_slice(answer).ok()?;
+    Some(Explained { text: message, passing: false })
+}

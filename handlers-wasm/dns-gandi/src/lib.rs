@@ -1,0 +1,102 @@
+//! The handler `dns-gandi`: keeps A and AAAA records at Gandi's LiveDNS equal to the healthy addresses.
+//!
+//! Each request replaces one record set: the API's larger writes would also replace the sets of other types.
+//! `picored_handler::zone` decides what to write, and the host adds the token.
+
+use std::ops::RangeInclusive;
+
+use picored_handler::http::{Explained, Failed, encoded, json};
+use picored_handler::record::{ASKS, Change, Plan};
+use picored_handler::rrset::Target;
+use picored_handler::zone::{Api, WANTS, Zone, pages};
+use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster};
+use serde::Deserialize;
+use serde_json::json;
+
+const NAME: &str = "Gandi";
+const API: &str = "https://api.gandi.net/v5/livedns";
+/// The TTLs that Gandi accepts, in seconds.
+const TTLS: RangeInclusive<u32> = 300..=2_592_000;
+/// The TTL of a set without its own.
+const DEFAULT_TTL: u32 = 10_800;
+
+struct Gandi;
+
+picored_handler::export!(Gandi);
+
+impl Handler for Gandi {
+    fn describe() -> Description {
+        let wants = [
+            ("http", "GET {api=https://api.gandi.net/v5/livedns}/domains/{zone}/records", "Lists the records"),
+            ("http", "PUT {api=https://api.gandi.net/v5/livedns}/domains/{zone}/records", "Replaces those that differ"),
+            ("http", "DELETE {api=https://api.gandi.net/v5/livedns}/domains/{zone}/records", "Deletes a record type that has no healthy address"),
+            ("secret", "bearer", "A personal access token that may manage the technical configuration of this domain"),
+            ("config", "ttl", "Optional: seconds that resolvers may keep the records, 300 to 2592000; default 300"),
+            ("config", "api", "Optional: another address of the API than https://api.gandi.net/v5/livedns"),
+        ];
+        picored_handler::describe!(ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &[TTLS])
+    }
+
+    fn handle(event: Event) -> Result<Outcome, Failure> {
+        cluster::publish("app", &event, |app| {
+            let zone = Zone::configured(app, 300, TTLS)?;
+            let api = Api::configured(NAME, API, &format!("/domains/{}/records", encoded(zone.label())), explain)?;
+            let sets = list(&api)?;
+            let read = |target: &Target| {
+                let own = sets.iter().filter(|set| target.is_named(&set.rrset_name)).map(|set| {
+                    let values = set.rrset_values.iter().map(String::as_str);
+                    (set.rrset_type.as_str(), set.rrset_ttl.unwrap_or(DEFAULT_TTL), values)
+                });
+                target.find(NAME, own)
+            };
+            zone.write_each_set(NAME, read, |target, plan| write(&api, target, plan))
+        })
+    }
+}
+
+fn list(api: &Api) -> Result<Vec<Rrset>, Failure> {
+    pages(1, |page| {
+        let answer = api.request("GET", &format!("?page={page}&per_page=500")).send()?;
+        let mut links = answer.headers.iter().filter(|(name, _)| name == "link");
+        let has_next = links.any(|(_, links)| links.replace('"', "").contains("rel=next"));
+        Ok((json(&answer.body, NAME)?, has_next.then_some(page + 1)))
+    })
+}
+
+fn write(api: &Api, target: &Target, plan: &Plan) -> Result<(), Failed> {
+    let path = format!("/{}/{}", encoded(target.relative_or_at()), plan.family.name());
+    let request = match plan.change {
+        Change::Delete => api.request("DELETE", &path).retry_on(404),
+        _ => api.request("PUT", &path).json(&json!({ "rrset_values": plan.values, "rrset_ttl": plan.ttl }))?,
+    };
+    request.send().map(drop)
+}
+
+#[derive(Deserialize)]
+struct Rrset {
+    rrset_name: String,
+    rrset_type: String,
+    rrset_ttl: Option<u32>,
+    rrset_values: Vec<String>,
+}
+
+/// An error has a message, or a list of invalid fields.
+#[derive(Deserialize)]
+struct Refusal {
+    message: Option<String>,
+    #[serde(default)]
+    errors: Vec<Invalid>,
+}
+
+#[derive(Deserialize)]
+struct Invalid {
+    name: String,
+    description: String,
+}
+
+fn explain(answer: &[u8]) -> Option<Explained> {
+    let Refusal { message, errors } = serde_json::from_slice(answer).ok()?;
+    let fields = errors.into_iter().map(|Invalid { name, description }| format!("{name}: {description}"));
+    let text = message.into_iter().chain(fields).collect::<Vec<_>>().join("; ");
+    (!text.is_empty()).then_some(Explained { text, passing: false })
+}

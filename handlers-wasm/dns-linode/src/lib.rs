@@ -1,0 +1,148 @@
+//! The handler `dns-linode`: keeps A and AAAA records at Linode (Akamai Cloud) equal to the healthy addresses.
+//!
+//! Each address is a record with an id. `picored_handler::zone` decides what to write, and the host adds the token.
+
+use std::net::IpAddr;
+
+use picored_handler::http::{Explained, Failed, json};
+use picored_handler::name::canonical;
+use picored_handler::record::{ASKS, Family};
+use picored_handler::rrset::Target;
+use picored_handler::zone::{Api, Entry, Records, WANTS, Zone, pages};
+use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, config};
+use serde::Deserialize;
+use serde_json::json;
+
+const API: &str = "https://api.linode.com/v4";
+const MAX_TTL: u32 = 2_419_200;
+/// The TTLs that Linode stores, in seconds. It rounds any other up to the next of these.
+const TTLS: [u32; 14] =
+    [30, 120, 300, 3600, 7200, 14_400, 28_800, 57_600, 86_400, 172_800, 345_600, 604_800, 1_209_600, MAX_TTL];
+/// The TTL of a record if neither it nor its zone has one.
+const DEFAULT_TTL: u32 = 86_400;
+
+struct Linode(Api);
+
+picored_handler::export!(Linode);
+
+impl Handler for Linode {
+    fn describe() -> Description {
+        let wants = [
+            ("http", "GET {api=https://api.linode.com/v4}/domains/{zone_id}", "Reads the zone and its records"),
+            ("http", "POST {api=https://api.linode.com/v4}/domains/{zone_id}/records", "Adds an address"),
+            ("http", "PUT {api=https://api.linode.com/v4}/domains/{zone_id}/records", "Corrects a TTL"),
+            ("http", "DELETE {api=https://api.linode.com/v4}/domains/{zone_id}/records", "Removes an address"),
+            ("secret", "bearer", "A personal access token with Read/Write for Domains alone"),
+            ("config", "zone_id", "The number at the end of the address of the domain's page in Cloud Manager"),
+            ("config", "ttl", "Optional: seconds that resolvers may keep the records: 30, 120, 300, 3600 ...; default 30"),
+            ("config", "api", "Optional: another address of the API than https://api.linode.com/v4"),
+        ];
+        picored_handler::describe!(ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &TTLS.map(|ttl| ttl..=ttl))
+    }
+
+    fn handle(event: Event) -> Result<Outcome, Failure> {
+        cluster::publish("app", &event, |app| {
+            let round = |ttl| TTLS.into_iter().find(|step| *step >= ttl).unwrap_or(MAX_TTL);
+            let zone = Zone::configured(app, 30, 30..=MAX_TTL)?.round_ttl(round);
+            let id = config::required("zone_id")?;
+            let not_a_number = |_| config::invalid("zone_id", format_args!("`{id}` is not a number such as 1234567"));
+            let path = format!("/domains/{}", id.trim().parse::<u64>().map_err(not_a_number)?);
+            zone.write_records(&mut Self(Api::configured(Self::NAME, API, &path, explain)?))
+        })
+    }
+}
+
+impl Records for Linode {
+    const NAME: &'static str = "Linode";
+
+    fn list(&mut self, zone: &Zone) -> Result<Vec<Entry>, Failure> {
+        // Records have relative names, so nothing else would show that the id belongs to another zone.
+        let Domain { domain, ttl_sec: zone_ttl } = self.0.get("")?;
+        if canonical(&domain) != zone.name {
+            return Err(config::invalid("zone_id", format_args!("is the id of `{domain}`, not of `{}`", zone.label())));
+        }
+        pages(1, |page| {
+            let Page { data, pages } = self.0.get(&format!("/records?page={page}&page_size=500"))?;
+            let entries = data.into_iter().map(|Record { id, name, r#type, target, ttl_sec }| Entry {
+                id: id.to_string(),
+                name,
+                kind: r#type,
+                value: target,
+                ttl: [ttl_sec, zone_ttl].into_iter().find(|ttl| *ttl > 0).unwrap_or(DEFAULT_TTL),
+            });
+            Ok((entries.collect(), (page < pages).then_some(page + 1)))
+        })
+    }
+
+    fn add(&mut self, target: &Target, address: IpAddr, ttl: u32) -> Result<(), Failed> {
+        let record = json!({ "type": Family::of(address).name(), "name": target.relative(), "target": address, "ttl_sec": ttl });
+        let answer = self.0.request("POST", "/records").json(&record)?.send()?;
+        if answer.is_silent() {
+            return Ok(());
+        }
+        // Linode has been seen to drop the TTL of a new record, which resolvers would then keep for a day.
+        let Created { id, ttl_sec } = json(&answer.body, Self::NAME)?;
+        if ttl_sec == 0 { self.put_ttl(&id.to_string(), ttl) } else { Ok(()) }
+    }
+
+    fn delete(&mut self, entry: &Entry) -> Result<(), Failed> {
+        self.0.request("DELETE", &format!("/records/{}", entry.id)).retry_on(404).send().map(drop)
+    }
+
+    fn set_ttl(&mut self, entry: &Entry, ttl: u32) -> Result<(), Failed> {
+        self.put_ttl(&entry.id, ttl)
+    }
+}
+
+impl Linode {
+    fn put_ttl(&self, id: &str, ttl: u32) -> Result<(), Failed> {
+        self.0.request("PUT", &format!("/records/{id}")).json(&json!({ "ttl_sec": ttl }))?.retry_on(404).send().map(drop)
+    }
+}
+
+#[derive(Deserialize)]
+struct Domain {
+    domain: String,
+    ttl_sec: u32,
+}
+
+#[derive(Deserialize)]
+struct Page {
+    data: Vec<Record>,
+    pages: u32,
+}
+
+#[derive(Deserialize)]
+struct Record {
+    id: u64,
+    name: String,
+    r#type: String,
+    target: String,
+    ttl_sec: u32,
+}
+
+#[derive(Deserialize)]
+struct Created {
+    id: u64,
+    ttl_sec: u32,
+}
+
+#[derive(Deserialize)]
+struct Refusal {
+    errors: Vec<Reason>,
+}
+
+#[derive(Deserialize)]
+struct Reason {
+    field: Option<String>,
+    reason: String,
+}
+
+fn explain(answer: &[u8]) -> Option<Explained> {
+    let Refusal { errors } = serde_json::from_slice(answer).ok()?;
+    let words = errors.into_iter().map(|Reason { field, reason }| match field {
+        Some(field) => format!("{field}: {reason}"),
+        None => reason,
+    });
+    Some(Explained { text: words.collect::<Vec<_>>().join("; "), passing: false })
+}

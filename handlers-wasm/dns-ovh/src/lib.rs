@@ -1,0 +1,128 @@
+//! The handler `dns-ovh`: keeps A and AAAA records at OVHcloud equal to the healthy addresses.
+//!
+//! Each address is a record with an id. `picored_handler::zone` decides what to write, and the host signs the requests.
+//! Changes reach the name servers only after a refresh of the zone. Every run ends with one, because the API does not
+//! show whether an interrupted run, perhaps on another server, has left changes behind.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
+
+use picored_handler::http::{Explained, Failed, encoded, json, send_all};
+use picored_handler::record::{ASKS, Family};
+use picored_handler::rrset::Target;
+use picored_handler::zone::{Api, Entry, Records, WANTS, Zone};
+use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+
+const API: &str = "https://eu.api.ovh.com/1.0";
+/// The TTLs that OVHcloud accepts, in seconds. 0 stands for the zone's.
+const TTLS: RangeInclusive<u32> = 60..=i32::MAX as u32;
+/// The TTL of a new zone. It stands in for the zone's real one, which the handler may not read.
+const ZONE_TTL: u32 = 3600;
+
+struct Ovh {
+    api: Api,
+    has_listed: bool,
+}
+
+picored_handler::export!(Ovh);
+
+impl Handler for Ovh {
+    fn describe() -> Description {
+        let wants = [
+            ("http", "GET {api=https://eu.api.ovh.com/1.0}/domain/zone/{zone}/record", "Reads the records"),
+            ("http", "POST {api=https://eu.api.ovh.com/1.0}/domain/zone/{zone}/record", "Adds an address"),
+            ("http", "PUT {api=https://eu.api.ovh.com/1.0}/domain/zone/{zone}/record", "Corrects a TTL"),
+            ("http", "DELETE {api=https://eu.api.ovh.com/1.0}/domain/zone/{zone}/record", "Removes an address"),
+            ("http", "POST {api=https://eu.api.ovh.com/1.0}/domain/zone/{zone}/refresh", "Applies the changes"),
+            ("secret", "ovh", "API keys with rights to the records of this zone alone"),
+            ("config", "ttl", "Optional: seconds that resolvers may keep the records, 60 or more; default 60"),
+            ("config", "api", "Optional: the API of the account's region; default https://eu.api.ovh.com/1.0"),
+        ];
+        picored_handler::describe!(ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &[TTLS])
+    }
+
+    fn handle(event: Event) -> Result<Outcome, Failure> {
+        cluster::publish("app", &event, |app| {
+            let zone = Zone::configured(app, 60, TTLS)?.round_ttl(|ttl| if ttl == 0 { ZONE_TTL } else { ttl });
+            let path = format!("/domain/zone/{}", encoded(zone.label()));
+            let mut ovh = Self { api: Api::configured(Self::NAME, API, &path, explain)?, has_listed: false };
+            let written = zone.write_records(&mut ovh);
+            // Also after a failure, because other names may have been written.
+            if ovh.has_listed && !matches!(written, Err(Failure::RetryAfter(_))) {
+                ovh.api.request("POST", "/refresh").send()?;
+            }
+            written
+        })
+    }
+}
+
+impl Records for Ovh {
+    const NAME: &'static str = "OVHcloud";
+
+    /// A listing has only ids, so each record takes a request. The filter is a pattern and may match other names too.
+    fn list(&mut self, zone: &Zone) -> Result<Vec<Entry>, Failure> {
+        let queries = zone.targets.iter().flat_map(|target| {
+            let families = Family::ALL.into_iter().filter(|family| target.wanted.concerns(*family));
+            families.map(|family| format!("?fieldType={}&subDomain={}", family.name(), encoded(target.relative())))
+        });
+        let ids: BTreeSet<u64> = self.get_all::<Vec<u64>>(queries, false)?.into_iter().flatten().collect();
+        let records = self.get_all(ids.iter().map(|id| format!("/{id}")), true)?;
+        self.has_listed = true;
+        let entries = ids.iter().zip(records).map(|(id, Record { sub_domain, field_type, target, ttl })| Entry {
+            id: id.to_string(),
+            name: sub_domain.unwrap_or_default(),
+            kind: field_type,
+            value: target,
+            ttl: ttl.filter(|ttl| *ttl > 0).unwrap_or(ZONE_TTL),
+        });
+        Ok(entries.collect())
+    }
+
+    fn add(&mut self, target: &Target, address: IpAddr, ttl: u32) -> Result<(), Failed> {
+        let record = json!({ "fieldType": Family::of(address).name(), "subDomain": target.relative(), "target": address, "ttl": ttl });
+        self.api.request("POST", "/record").json(&record)?.send().map(drop)
+    }
+
+    fn delete(&mut self, entry: &Entry) -> Result<(), Failed> {
+        self.api.request("DELETE", &format!("/record/{}", entry.id)).retry_on(404).send().map(drop)
+    }
+
+    fn set_ttl(&mut self, entry: &Entry, ttl: u32) -> Result<(), Failed> {
+        let record = json!({ "subDomain": entry.name, "target": entry.value, "ttl": ttl });
+        self.api.request("PUT", &format!("/record/{}", entry.id)).json(&record)?.retry_on(404).send().map(drop)
+    }
+}
+
+impl Ovh {
+    /// Reads paths below the zone's records in parallel. If they `were_listed`, a missing one was just deleted.
+    fn get_all<T: DeserializeOwned>(&self, paths: impl Iterator<Item = String>, were_listed: bool) -> Result<Vec<T>, Failure> {
+        let requests = paths.map(|path| self.api.request("GET", &format!("/record{path}")));
+        let answers = send_all(requests.map(|request| if were_listed { request.retry_on(404) } else { request }));
+        answers.into_iter().map(|answer| json(&answer?.body, Self::NAME)).collect()
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Record {
+    /// It may be null, but if it were missing, every record would pass for the apex.
+    #[serde(deserialize_with = "Option::deserialize")]
+    sub_domain: Option<String>,
+    field_type: String,
+    target: String,
+    ttl: Option<u32>,
+}
+
+#[derive(Deserialize)]
+struct Refusal {
+    message: String,
+}
+
+fn explain(answer: &[u8]) -> Option<Explained> {
+    let Refusal { message } = serde_json::from_slice(answer).ok()?;
+    Some(Explained { text: message, passing: false })
+}

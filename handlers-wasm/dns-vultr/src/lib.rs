@@ -1,0 +1,110 @@
+//! The handler `dns-vultr`: keeps A and AAAA records at Vultr equal to the healthy addresses.
+//!
+//! Each address is a record with an id. `picored_handler::zone` decides what to write, and the host adds the API key.
+
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
+
+use picored_handler::http::{Explained, Failed, encoded};
+use picored_handler::record::{ASKS, Family};
+use picored_handler::rrset::Target;
+use picored_handler::zone::{Api, Entry, Records, WANTS, Zone, pages};
+use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster};
+use serde::Deserialize;
+use serde_json::json;
+
+const API: &str = "https://api.vultr.com/v2";
+/// The usual TTLs in seconds. Vultr documents no range.
+const TTLS: RangeInclusive<u32> = 60..=i32::MAX as u32;
+
+struct Vultr(Api);
+
+picored_handler::export!(Vultr);
+
+impl Handler for Vultr {
+    fn describe() -> Description {
+        let wants = [
+            ("http", "GET {api=https://api.vultr.com/v2}/domains/{zone}/records", "Lists the records"),
+            ("http", "POST {api=https://api.vultr.com/v2}/domains/{zone}/records", "Adds an address"),
+            ("http", "PATCH {api=https://api.vultr.com/v2}/domains/{zone}/records", "Corrects a TTL"),
+            ("http", "DELETE {api=https://api.vultr.com/v2}/domains/{zone}/records", "Removes an address"),
+            ("secret", "bearer", "The API key of a user that may only manage DNS"),
+            ("config", "ttl", "Optional: seconds that resolvers may keep the records, 60 or more; default 60"),
+            ("config", "api", "Optional: another address of the API than https://api.vultr.com/v2"),
+        ];
+        picored_handler::describe!(ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &[TTLS])
+    }
+
+    fn handle(event: Event) -> Result<Outcome, Failure> {
+        cluster::publish("app", &event, |app| {
+            let zone = Zone::configured(app, 60, TTLS)?;
+            let path = format!("/domains/{}/records", encoded(zone.label()));
+            zone.write_records(&mut Self(Api::configured(Self::NAME, API, &path, explain)?))
+        })
+    }
+}
+
+impl Records for Vultr {
+    const NAME: &'static str = "Vultr";
+
+    fn list(&mut self, _: &Zone) -> Result<Vec<Entry>, Failure> {
+        pages(String::new(), |cursor| {
+            let Page { records, meta } = self.0.get(&format!("?per_page=500{cursor}"))?;
+            let entry = |Record { id, name, r#type, data, ttl }| Entry { id, name, kind: r#type, value: data, ttl };
+            let next = Some(meta.links.next).filter(|next| !next.is_empty());
+            Ok((records.into_iter().map(entry).collect(), next.map(|next| format!("&cursor={}", encoded(&next)))))
+        })
+    }
+
+    fn add(&mut self, target: &Target, address: IpAddr, ttl: u32) -> Result<(), Failed> {
+        let record = json!({ "type": Family::of(address).name(), "name": target.relative(), "data": address, "ttl": ttl });
+        self.0.request("POST", "").json(&record)?.send().map(drop)
+    }
+
+    fn delete(&mut self, entry: &Entry) -> Result<(), Failed> {
+        self.0.request("DELETE", &format!("/{}", encoded(&entry.id))).retry_on(404).send().map(drop)
+    }
+
+    fn set_ttl(&mut self, entry: &Entry, ttl: u32) -> Result<(), Failed> {
+        // Vultr's own client always repeats the name, and an empty one is the apex.
+        let change = json!({ "name": entry.name, "ttl": ttl });
+        self.0.request("PATCH", &format!("/{}", encoded(&entry.id))).json(&change)?.retry_on(404).send().map(drop)
+    }
+}
+
+#[derive(Deserialize)]
+struct Page {
+    records: Vec<Record>,
+    meta: Meta,
+}
+
+#[derive(Deserialize)]
+struct Meta {
+    links: Links,
+}
+
+#[derive(Deserialize)]
+struct Links {
+    /// The cursor of the next page; empty on the last.
+    next: String,
+}
+
+#[derive(Deserialize)]
+struct Record {
+    id: String,
+    name: String,
+    r#type: String,
+    data: String,
+    ttl: u32,
+}
+
+#[derive(Deserialize)]
+struct Refusal {
+    error: String,
+}
+
+fn explain(answer: &[u8]) -> Option<Explained> {
+    let Refusal { error } = serde_json::from_slice(answer).ok()?;
+    // Another run has added the same address since the listing.
+    Some(Explained { passing: error.contains("Duplicate"), text: error })
+}
