@@ -91,7 +91,13 @@ impl Batches for Cloudflare {
         self.api.write(&names, &Batch::merge(changes.iter().map(|(_, batch)| *batch)))
     }
 
-    fn report(&self, target: &Target, found: &Vec<Entry>, written: &[Batch], outcome: Outcome) -> Result<Outcome, Failure> {
+    fn report(
+        &self,
+        target: &Target,
+        found: &Vec<Entry>,
+        written: &[Batch],
+        outcome: Outcome,
+    ) -> Result<Outcome, Failure> {
         let ttl = written.iter().map(Batch::max_ttl).fold(records::max_ttl(found, &target.wanted), u32::max);
         let foreign = target.wanted.foreign(found.iter().filter_map(Entry::address));
         Ok(outcome.with_dns_record(&target.record, foreign).with_dns_ttl(ttl))

@@ -29,7 +29,11 @@ impl Handler for Gandi {
         let wants = [
             ("http", "GET {api=https://api.gandi.net/v5/livedns}/domains/{zone}/records", "Lists the records"),
             ("http", "PUT {api=https://api.gandi.net/v5/livedns}/domains/{zone}/records", "Replaces those that differ"),
-            ("http", "DELETE {api=https://api.gandi.net/v5/livedns}/domains/{zone}/records", "Deletes a record type that has no healthy address"),
+            (
+                "http",
+                "DELETE {api=https://api.gandi.net/v5/livedns}/domains/{zone}/records",
+                "Deletes a record type that has no healthy address",
+            ),
             ("secret", "bearer", "A personal access token that may manage the technical configuration of this domain"),
             ("config", "ttl", "Optional: seconds that resolvers may keep the records, 300 to 2592000; default 300"),
             ("config", "api", "Optional: another address of the API than https://api.gandi.net/v5/livedns"),

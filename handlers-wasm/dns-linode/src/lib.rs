@@ -34,10 +34,15 @@ impl Handler for Linode {
             ("http", "DELETE {api=https://api.linode.com/v4}/domains/{zone_id}/records", "Removes an address"),
             ("secret", "bearer", "A personal access token with Read/Write for Domains alone"),
             ("config", "zone_id", "The number at the end of the address of the domain's page in Cloud Manager"),
-            ("config", "ttl", "Optional: seconds that resolvers may keep the records: 30, 120, 300, 3600 ...; default 30"),
+            (
+                "config",
+                "ttl",
+                "Optional: seconds that resolvers may keep the records: 30, 120, 300, 3600 ...; default 30",
+            ),
             ("config", "api", "Optional: another address of the API than https://api.linode.com/v4"),
         ];
-        picored_handler::describe!(ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &TTLS.map(|ttl| ttl..=ttl))
+        picored_handler::describe!(ASKS.into_iter().chain(WANTS).chain(wants))
+            .with_usual("ttl", &TTLS.map(|ttl| ttl..=ttl))
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {
@@ -75,7 +80,8 @@ impl Records for Linode {
     }
 
     fn add(&mut self, target: &Target, address: IpAddr, ttl: u32) -> Result<(), Failed> {
-        let record = json!({ "type": Family::of(address).name(), "name": target.relative(), "target": address, "ttl_sec": ttl });
+        let record =
+            json!({ "type": Family::of(address).name(), "name": target.relative(), "target": address, "ttl_sec": ttl });
         let answer = self.0.request("POST", "/records").json(&record)?.send()?;
         if answer.is_silent() {
             return Ok(());
@@ -96,7 +102,12 @@ impl Records for Linode {
 
 impl Linode {
     fn put_ttl(&self, id: &str, ttl: u32) -> Result<(), Failed> {
-        self.0.request("PUT", &format!("/records/{id}")).json(&json!({ "ttl_sec": ttl }))?.retry_on(404).send().map(drop)
+        self.0
+            .request("PUT", &format!("/records/{id}"))
+            .json(&json!({ "ttl_sec": ttl }))?
+            .retry_on(404)
+            .send()
+            .map(drop)
     }
 }
 

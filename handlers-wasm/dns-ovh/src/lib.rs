@@ -99,7 +99,11 @@ impl Records for Ovh {
 
 impl Ovh {
     /// Reads paths below the zone's records in parallel. If they `were_listed`, a missing one was just deleted.
-    fn get_all<T: DeserializeOwned>(&self, paths: impl Iterator<Item = String>, were_listed: bool) -> Result<Vec<T>, Failure> {
+    fn get_all<T: DeserializeOwned>(
+        &self,
+        paths: impl Iterator<Item = String>,
+        were_listed: bool,
+    ) -> Result<Vec<T>, Failure> {
         let requests = paths.map(|path| self.api.request("GET", &format!("/record{path}")));
         let answers = send_all(requests.map(|request| if were_listed { request.retry_on(404) } else { request }));
         answers.into_iter().map(|answer| json(&answer?.body, Self::NAME)).collect()

@@ -78,7 +78,8 @@ impl Records for Porkbun {
     }
 
     fn add(&mut self, target: &Target, address: IpAddr, ttl: u32) -> Result<(), Failed> {
-        let record = json!({ "type": Family::of(address).name(), "name": target.relative(), "content": address, "ttl": ttl });
+        let record =
+            json!({ "type": Family::of(address).name(), "name": target.relative(), "content": address, "ttl": ttl });
         self.post(&format!("/create/{}", self.zone), &record)
     }
 
@@ -104,7 +105,8 @@ impl Porkbun {
         if answer.is_silent() || json::<Status>(&answer.body, Self::NAME)?.status == "SUCCESS" {
             return Ok(answer.body);
         }
-        let Explained { text, passing } = explain(&answer.body).ok_or_else(|| unlike(Self::NAME, "it has no message"))?;
+        let Explained { text, passing } =
+            explain(&answer.body).ok_or_else(|| unlike(Self::NAME, "it has no message"))?;
         let reason = format!("Porkbun refused the request: {text}");
         let failure = if passing { Failure::Retry(reason) } else { Failure::Permanent(reason) };
         Err(Failed { kind: "status".to_string(), failure })

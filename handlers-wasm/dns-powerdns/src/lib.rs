@@ -107,7 +107,12 @@ impl Batches for Powerdns {
         Ok((target, found))
     }
 
-    fn compare(&self, name: &rrset::Target, (target, found): &Self::Found, extent: Extent) -> Result<Step<Patch>, Failure> {
+    fn compare(
+        &self,
+        name: &rrset::Target,
+        (target, found): &Self::Found,
+        extent: Extent,
+    ) -> Result<Step<Patch>, Failure> {
         Ok(target.compare(found, &name.wanted, name.ttl, extent))
     }
 
@@ -118,7 +123,13 @@ impl Batches for Powerdns {
         Ok(())
     }
 
-    fn report(&self, name: &rrset::Target, (_, found): &Self::Found, written: &[Patch], outcome: Outcome) -> Result<Outcome, Failure> {
+    fn report(
+        &self,
+        name: &rrset::Target,
+        (_, found): &Self::Found,
+        written: &[Patch],
+        outcome: Outcome,
+    ) -> Result<Outcome, Failure> {
         let ttl = written.iter().map(Patch::max_ttl).fold(found.max_ttl(&name.wanted), u32::max);
         let outcome = outcome.with_dns_record(&name.record, name.wanted.foreign(found.addresses())).with_dns_ttl(ttl);
         Ok(outcome.with_dns_missing(found.withheld(&name.wanted)?))
@@ -129,7 +140,9 @@ impl Powerdns {
     /// Reads the records of one name. PowerDNS before 5.0 omits disabled records from a filtered answer, and a write
     /// without them would delete them. So a write is based on the whole zone, unless that is too large.
     fn find(&mut self, name: &rrset::Target, target: &Target) -> Result<Found, Failure> {
-        if self.has_several_names && let Some(zone) = self.whole()? {
+        if self.has_several_names
+            && let Some(zone) = self.whole()?
+        {
             return target.read(zone);
         }
         let query = format!("{}?rrset_name={}", self.url, encoded(target.record()));
@@ -142,7 +155,9 @@ impl Powerdns {
             return Ok(found);
         }
         let Some(zone) = self.whole()? else {
-            log::warn("the zone is too large to look for disabled records of this name: any such records will be deleted");
+            log::warn(
+                "the zone is too large to look for disabled records of this name: any such records will be deleted",
+            );
             return Ok(found);
         };
         target.read(zone)

@@ -57,7 +57,8 @@ impl Records for Vultr {
     }
 
     fn add(&mut self, target: &Target, address: IpAddr, ttl: u32) -> Result<(), Failed> {
-        let record = json!({ "type": Family::of(address).name(), "name": target.relative(), "data": address, "ttl": ttl });
+        let record =
+            json!({ "type": Family::of(address).name(), "name": target.relative(), "data": address, "ttl": ttl });
         self.0.request("POST", "").json(&record)?.send().map(drop)
     }
 

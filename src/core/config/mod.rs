@@ -543,6 +543,15 @@ impl Source {
         match self {
             // Hetzner takes up to 20 s to apply a change, and a run may have to wait for two in a row.
             Self::Builtin(name) if name == "dns-hetzner" => Duration::from_secs(60),
+            // These take one request for each address or record type of each name.
+            Self::Builtin(name)
+                if matches!(
+                    name.strip_prefix("dns-"),
+                    Some("digitalocean" | "gandi" | "linode" | "ovh" | "porkbun" | "vultr")
+                ) =>
+            {
+                Duration::from_secs(30)
+            }
             _ => Duration::from_secs(10),
         }
     }

@@ -6,7 +6,7 @@
 use crate::config::Source;
 use crate::protocol::node_state::ShortDigest;
 
-const RELEASED: [(&str, u32); 7] = [
+const RELEASED: &[(&str, u32)] = &[
     ("dns-cloudflare", 0x0ab4_bda6),
     ("dns-desec", 0xaa5c_47d2),
     ("dns-hetzner", 0x994d_eca3),
@@ -14,6 +14,13 @@ const RELEASED: [(&str, u32); 7] = [
     ("dns-route53", 0xf85d_a4e9),
     ("notify", 0x4fa3_8111),
     ("webhook", 0x7830_6556),
+    // Later handlers have the start of the SHA-256 of their name.
+    ("dns-digitalocean", 0xe581_75d1),
+    ("dns-gandi", 0xb556_2cee),
+    ("dns-linode", 0xa4bd_a573),
+    ("dns-ovh", 0x2613_c8a9),
+    ("dns-porkbun", 0x0fe0_679c),
+    ("dns-vultr", 0xb8a5_71ef),
 ];
 
 /// The digest that stands for every build of the stock handler at `source`.

@@ -91,11 +91,11 @@ fn write_together<P: Batches>(
         let changes = all.iter().filter_map(|(target, found)| Some((*target, change(target, found.as_ref().ok()?)?)));
         changes.collect::<Vec<_>>()
     });
-    let mut send = |changes: &[(&Target, P::Change)]| {
-        match provider.write(&changes.iter().map(|(target, change)| (*target, change)).collect::<Vec<_>>()) {
-            Err(failed) if is_rate_limit(&failed.failure) => Err(failed.failure),
-            sent => Ok(sent),
-        }
+    let mut send = |changes: &[(&Target, P::Change)]| match provider
+        .write(&changes.iter().map(|(target, change)| (*target, change)).collect::<Vec<_>>())
+    {
+        Err(failed) if is_rate_limit(&failed.failure) => Err(failed.failure),
+        sent => Ok(sent),
     };
     if whole.len() < 2 {
         return Ok(Together::No);

@@ -65,7 +65,8 @@ impl Zone {
         entries.dedup_by(|a, b| a.id == b.id);
         self.each(|target| {
             let sets = find(P::NAME, target, &entries)?;
-            let mut sequence = Sequence::new(|a, b| matches!((a, b), (Write::Add(a, _), Write::Add(b, _)) if a == b) || a == b);
+            let mut sequence =
+                Sequence::new(|a, b| matches!((a, b), (Write::Add(a, _), Write::Add(b, _)) if a == b) || a == b);
             let step = |extent| Ok(compare(target, &sets, extent));
             let outcome = write(P::NAME, step, |writes| {
                 sequence.send(writes.iter().copied(), |write| match *write {

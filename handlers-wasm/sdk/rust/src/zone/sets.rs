@@ -64,7 +64,13 @@ impl<P: RecordSets> Batches for Sets<'_, P> {
         self.0.write(&sets.collect::<Vec<_>>())
     }
 
-    fn report(&self, target: &Target, found: &Found, written: &[Vec<Plan>], outcome: Outcome) -> Result<Outcome, Failure> {
+    fn report(
+        &self,
+        target: &Target,
+        found: &Found,
+        written: &[Vec<Plan>],
+        outcome: Outcome,
+    ) -> Result<Outcome, Failure> {
         let ttl = written.iter().flatten().map(|plan| plan.ttl).fold(0, u32::max);
         Ok(target.report(found, outcome).with_dns_ttl(ttl))
     }
