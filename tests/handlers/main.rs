@@ -8,6 +8,7 @@ mod cloudflare;
 #[path = "../debian_powerdns/mod.rs"]
 mod debian_powerdns;
 mod dns_cloudflare;
+mod dns_contract;
 mod dns_hetzner;
 mod dns_powerdns;
 mod fit;

@@ -102,11 +102,26 @@ impl Server {
 
     /// Replaces the records of one type of the name. A record is its content, and whether it is disabled.
     pub(crate) async fn put(&self, kind: &str, ttl: u32, records: &[(&str, bool)]) {
+        self.put_at(NAME, kind, ttl, records).await;
+    }
+
+    /// The same for another name, which has the final dot.
+    pub(crate) async fn put_at(&self, name: &str, kind: &str, ttl: u32, records: &[(&str, bool)]) {
         let records: Vec<_> =
             records.iter().map(|(content, off)| json!({ "content": content, "disabled": off })).collect();
-        let set = json!({ "name": NAME, "type": kind, "changetype": "REPLACE", "ttl": ttl, "records": records });
+        let set = json!({ "name": name, "type": kind, "changetype": "REPLACE", "ttl": ttl, "records": records });
         let (status, said) =
             self.exchange(Method::PATCH, &format!("{ZONES}/example.org."), &json!({ "rrsets": [set] })).await;
+        assert_eq!(status, 204, "{said}");
+    }
+
+    /// Replaces the A record of a name by a CNAME in one request, so that no handler can write in between.
+    pub(crate) async fn replace_by_cname(&self, name: &str, target: &str) {
+        let delete = json!({ "name": name, "type": "A", "changetype": "DELETE" });
+        let records = json!([{ "content": target, "disabled": false }]);
+        let add = json!({ "name": name, "type": "CNAME", "changetype": "REPLACE", "ttl": 60, "records": records });
+        let (status, said) =
+            self.exchange(Method::PATCH, &format!("{ZONES}/example.org."), &json!({ "rrsets": [delete, add] })).await;
         assert_eq!(status, 204, "{said}");
     }
 
@@ -118,9 +133,14 @@ impl Server {
 
     /// The records of the name by type, each with its TTL, its content and whether it is disabled; in order.
     pub(crate) async fn records(&self) -> Vec<(String, u64, String, bool)> {
+        self.records_at(NAME).await
+    }
+
+    /// The same for another name, which has the final dot.
+    pub(crate) async fn records_at(&self, name: &str) -> Vec<(String, u64, String, bool)> {
         let mut found = Vec::new();
         for set in self.zone().await["rrsets"].as_array().unwrap() {
-            for record in set["records"].as_array().unwrap().iter().filter(|_| set["name"] == NAME) {
+            for record in set["records"].as_array().unwrap().iter().filter(|_| set["name"] == name) {
                 let text = |value: &Value| value.as_str().unwrap().to_owned();
                 let (ttl, off) = (set["ttl"].as_u64().unwrap(), record["disabled"].as_bool().unwrap());
                 found.push((text(&set["type"]), ttl, text(&record["content"]), off));

@@ -5,8 +5,6 @@
 
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
-use std::thread::sleep;
-use std::time::Duration;
 
 use picored_handler::http::{Explained, Failed, Request, encoded, json, unlike};
 use picored_handler::name::{below, canonical};
@@ -20,8 +18,6 @@ use serde_json::{Value, json};
 const API: &str = "https://api.porkbun.com/api/json/v3";
 /// The TTLs that Porkbun stores, in seconds. It raises a shorter one without an error.
 const TTLS: RangeInclusive<u32> = 600..=i32::MAX as u32;
-/// The delay between writes. Porkbun answers bursts with 503.
-const PAUSE: Duration = Duration::from_millis(300);
 /// Error codes that mean the records changed after they were read.
 const CHANGED_MEANWHILE: [&str; 2] = ["DUPLICATE_RECORD", "INVALID_RECORD_ID"];
 
@@ -30,8 +26,6 @@ struct Porkbun {
     api_key: String,
     /// The zone as a path segment.
     zone: String,
-    /// The delay before the next write.
-    pause: Duration,
 }
 
 picored_handler::export!(Porkbun);
@@ -59,7 +53,7 @@ impl Handler for Porkbun {
                 return Err(config::invalid("api_key", "is the secret key: write the key that starts with pk1_"));
             }
             let api = Api::configured(Self::NAME, API, "/dns", explain)?;
-            zone.write_records(&mut Self { api, api_key, zone: encoded(zone.label()), pause: Duration::ZERO })
+            zone.write_records(&mut Self { api, api_key, zone: encoded(zone.label()) })
         })
     }
 }
@@ -94,14 +88,14 @@ impl Records for Porkbun {
 }
 
 impl Porkbun {
-    fn post(&mut self, path: &str, body: &Value) -> Result<(), Failed> {
-        sleep(std::mem::replace(&mut self.pause, PAUSE));
+    fn post(&self, path: &str, body: &Value) -> Result<(), Failed> {
         self.send(self.api.request("POST", path).json(body)?).map(drop)
     }
 
     /// Returns the body of a success. A refusal may come with status 200, and a deletion must not follow a failed add.
     fn send(&self, request: Request) -> Result<Vec<u8>, Failed> {
-        let answer = request.header("x-api-key", &self.api_key).send()?;
+        // A proxy in front of the API answers bursts with 503.
+        let answer = request.header("x-api-key", &self.api_key).once_more_after(503).send()?;
         if answer.is_silent() || json::<Status>(&answer.body, Self::NAME)?.status == "SUCCESS" {
             return Ok(answer.body);
         }

@@ -243,7 +243,11 @@ impl Display for Plan {
 
 /// The failure for a name that is a CNAME.
 pub fn beside_alias(name: &str, target: &str, provider: &str) -> Failure {
-    let problem = format!("`{name}` is a CNAME for `{target}`, so it cannot have addresses");
+    beside("a CNAME", name, target, provider)
+}
+
+pub(crate) fn beside(alias: &str, name: &str, target: &str, provider: &str) -> Failure {
+    let problem = format!("`{name}` is {alias} for `{target}`, so it cannot have addresses");
     Failure::Permanent(format!("{problem}: delete it at {provider} first"))
 }
 

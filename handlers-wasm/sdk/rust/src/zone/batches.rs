@@ -10,6 +10,9 @@ use crate::rrset::Target;
 use crate::write::{Extent, Step, write};
 use crate::{Failure, Outcome};
 
+/// The kinds of errors that no single name can cause.
+const NO_ANSWER: [&str; 5] = ["resolve", "connect", "tls", "timeout", "protocol"];
+
 /// An API that applies the changes of several names as a whole or not at all. [`RecordSets`](super::RecordSets) is
 /// simpler, if the API has no more than values and a TTL.
 pub trait Batches {
@@ -94,7 +97,7 @@ fn write_together<P: Batches>(
     let mut send = |changes: &[(&Target, P::Change)]| match provider
         .write(&changes.iter().map(|(target, change)| (*target, change)).collect::<Vec<_>>())
     {
-        Err(failed) if is_rate_limit(&failed.failure) => Err(failed.failure),
+        Err(failed) if is_rate_limit(&failed.failure) || NO_ANSWER.contains(&failed.kind.as_str()) => Err(failed.failure),
         sent => Ok(sent),
     };
     if whole.len() < 2 {

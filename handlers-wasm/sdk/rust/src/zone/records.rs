@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 use super::{Sequence, Zone};
 use crate::http::Failed;
-use crate::record::{Family, Record, beside_alias};
+use crate::record::{Family, Record, beside, beside_alias};
 use crate::rrset::Target;
 use crate::write::{Extent, Step, plan, write};
 use crate::{Failure, Outcome};
@@ -92,8 +92,10 @@ impl Zone {
 fn find<'a>(provider: &str, target: &Target, entries: &'a [Entry]) -> Result<[Set<'a>; 2], Failure> {
     let mut sets = [Set::new(), Set::new()];
     for entry in entries.iter().filter(|entry| target.is_named(&entry.name)) {
-        if let "CNAME" | "ALIAS" = entry.kind.as_str() {
-            return Err(beside_alias(target.label(), &entry.value, provider));
+        match entry.kind.as_str() {
+            "CNAME" => return Err(beside_alias(target.label(), &entry.value, provider)),
+            "ALIAS" => return Err(beside("an ALIAS", target.label(), &entry.value, provider)),
+            _ => {}
         }
         if let Some(family) = Family::ALL.into_iter().find(|family| family.name() == entry.kind) {
             sets[family as usize].push((entry, family.parse(&entry.value)?));

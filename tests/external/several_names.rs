@@ -1,0 +1,51 @@
+//! One handler keeps several names at Debian's PowerDNS, on three nodes.
+
+use picored_core::types::status::Status;
+
+use crate::trio::Trio;
+use crate::wait::found;
+
+const NAMES: [&str; 4] = ["example.org", "blog.example.org", "www.example.org", "*.example.org"];
+
+async fn until_names_have(trio: &Trio, names: &[&str], addresses: &[&str]) {
+    for name in names {
+        let has_them = async || {
+            let records = trio.dns.records_at(&format!("{name}.")).await;
+            let own = records.iter().filter(|(kind, ..)| kind == "A").map(|(_, _, address, _)| address);
+            own.eq(addresses).then_some(())
+        };
+        trio.site.until(&format!("{name} has {addresses:?}"), found(has_them)).await;
+    }
+}
+
+#[tokio::test]
+async fn all_names_follow_the_servers_and_a_refused_one_holds_up_no_other() {
+    let trio = Trio::new(80).await;
+    let setup = |index| trio.with_dns(trio.with_app(trio.bare(index), index, ""), r#"["@", "blog", "www", "*"]"#);
+    let nodes = [0, 1, 2].map(|index| trio.site.start(&setup(index)));
+    until_names_have(&trio, &NAMES, &["192.0.2.1", "192.0.2.2", "192.0.2.3"]).await;
+    for node in &nodes {
+        let receipt = |status: &Status| status.receipts.iter().find(|it| it.records == NAMES).cloned();
+        let receipt = serde_json::to_value(node.shows("a receipt for all names", receipt).await).unwrap();
+        assert_eq!((&receipt["record"], &receipt["records"]), (&NAMES[0].into(), &NAMES.as_slice().into()));
+    }
+
+    trio.set_healthy(2, false);
+    until_names_have(&trio, &NAMES, &["192.0.2.1", "192.0.2.2"]).await;
+
+    // PowerDNS refuses addresses beside a CNAME, and with them the whole request.
+    trio.dns.replace_by_cname("blog.example.org.", "blogs.example.net.").await;
+    trio.set_healthy(2, true);
+    trio.set_healthy(1, false);
+    until_names_have(&trio, &[NAMES[0], NAMES[2], NAMES[3]], &["192.0.2.1", "192.0.2.3"]).await;
+    for node in &nodes {
+        let names_it = |reason: &str| reason.contains("blog.example.org: PATCH ") && reason.contains("status 422");
+        let failure = |status: &Status| status.dns.first()?.failure.clone().filter(|it| names_it(&it.reason));
+        node.shows("the refused name", failure).await;
+    }
+
+    trio.dns.put_at("blog.example.org.", "CNAME", 60, &[]).await;
+    trio.set_healthy(1, true);
+    until_names_have(&trio, &NAMES, &["192.0.2.1", "192.0.2.2", "192.0.2.3"]).await;
+    nodes[0].shows("no failure", |status| status.dns.first()?.failure.is_none().then_some(())).await;
+}

@@ -1,0 +1,112 @@
+//! Serves an imitated HTTP API on loopback, and checks a stock handler against it.
+
+use std::collections::BTreeMap;
+
+use percent_encoding::percent_decode_str;
+use picored::handler::Limits;
+use picored_core::config::Handler;
+use serde_json::Value;
+use tokio::io::AsyncWriteExt;
+use tokio::net::{TcpListener, TcpStream};
+
+use super::zone::{Provider, Refused, Zone};
+use super::{CONFIG, Writes, check};
+use crate::server::read;
+use crate::support::{grant, guest, handler, host};
+
+/// Records on a page, few enough that every listing has several.
+const PAGE_SIZE: usize = 5;
+
+pub(super) struct Request {
+    pub(super) method: String,
+    /// Not decoded.
+    pub(super) path: String,
+    query: BTreeMap<String, String>,
+    pub(super) text: String,
+    /// Null if the body is not JSON.
+    pub(super) json: Value,
+}
+
+/// The body of a success. A string is sent as it is.
+pub(super) type Answer = Result<Value, Refused>;
+
+impl Request {
+    fn parse(request: &str) -> Self {
+        let (head, text) = request.split_once("\r\n\r\n").unwrap();
+        let mut words = head.split(' ');
+        let (method, target) = (words.next().unwrap().to_owned(), words.next().unwrap());
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let query = url::form_urlencoded::parse(query.as_bytes()).into_owned().collect();
+        let json = serde_json::from_str(text).unwrap_or_default();
+        Self { method, path: path.to_owned(), query, text: text.to_owned(), json }
+    }
+
+    /// The segments of the path after `prefix`.
+    pub(super) fn below(&self, prefix: &str) -> Vec<&str> {
+        let rest = self.path.strip_prefix(prefix).unwrap_or_else(|| self.unknown());
+        rest.split('/').filter(|segment| !segment.is_empty()).collect()
+    }
+
+    pub(super) fn query(&self, key: &str) -> Option<&str> {
+        self.query.get(key).map(String::as_str)
+    }
+
+    /// The page of `items` whose number is in the query under `key`, and the number of the next one.
+    pub(super) fn page<T>(&self, key: &str, items: impl Iterator<Item = T>) -> (Vec<T>, Option<usize>) {
+        let page: usize = self.query(key).map_or(1, |page| page.parse().unwrap());
+        let mut items = items.skip((page - 1) * PAGE_SIZE);
+        (items.by_ref().take(PAGE_SIZE).collect(), items.next().map(|_| page + 1))
+    }
+
+    pub(super) fn unknown(&self) -> ! {
+        panic!("the API has no {} {}", self.method, self.path)
+    }
+}
+
+pub(super) fn decoded(segment: &str) -> String {
+    percent_decode_str(segment).decode_utf8().unwrap().into_owned()
+}
+
+pub(super) fn text(value: &Value) -> &str {
+    value.as_str().unwrap()
+}
+
+pub(super) fn seconds(value: &Value) -> Option<u32> {
+    value.as_u64().map(|number| number.try_into().unwrap())
+}
+
+pub(super) fn items(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
+
+/// Checks the contract for the handler `name`, which has `more` config.
+pub(super) async fn fulfils(name: &str, more: &[(&str, &str)], writes: Writes, api: fn(&mut Zone, &Request) -> Answer) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (origin, provider) = (format!("http://{}", listener.local_addr().unwrap()), Provider::default());
+    let config = CONFIG.iter().chain(more).copied().chain([("api", origin.as_str())]);
+    let config = config.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+    let http = vec![grant(&origin, &["GET", "POST", "PUT", "PATCH", "DELETE"], &["/"], &["127.0.0.1/32"])];
+    let loaded = host(Limits::default()).load(&Handler { config, http, ..handler(guest(name)) }).await.unwrap();
+    let server = async {
+        loop {
+            serve(listener.accept().await.unwrap().0, &provider, api).await;
+        }
+    };
+    tokio::select! {
+        () = check(&loaded, &provider, writes) => {}
+        () = server => {}
+    }
+}
+
+async fn serve(mut stream: TcpStream, provider: &Provider, api: fn(&mut Zone, &Request) -> Answer) {
+    let Some(request) = read(&mut stream).await else { return };
+    let (status, body) = match provider.request(|zone| api(zone, &Request::parse(&request))) {
+        None => return,
+        Some(Err(Refused)) => (400, "refused".to_owned()),
+        Some(Ok(Value::String(body))) => (200, body),
+        Some(Ok(body)) => (200, body.to_string()),
+    };
+    let response = format!("HTTP/1.1 {status} \r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    // The run may have ended.
+    _ = stream.write_all(response.as_bytes()).await;
+}
