@@ -58,6 +58,7 @@ impl Local {
             boot: known.settings.boot,
             sequence,
             leaving: self.leaving.as_ref().map(|_| known.membership.identity().generation),
+            keeps_vote: self.leaving.as_ref().is_some_and(|leaving| leaving.keeps_vote),
             apps: apps.collect(),
             // Other owners know these.
             ready: false,
@@ -147,6 +148,6 @@ pub(crate) fn state_fits(record: &NodeState) -> Result<(), SettingsError> {
 
 /// Whether the application's check has changed, so that earlier results say nothing about it.
 fn is_checked_otherwise(before: &App, after: &App) -> bool {
-    let App { publish, port, tags, observe, .. } = before.clone();
-    App { publish, port, tags, observe, ..after.clone() } != *before
+    let App { publish, port, tags, observe, selection, .. } = before.clone();
+    App { publish, port, tags, observe, selection, ..after.clone() } != *before
 }

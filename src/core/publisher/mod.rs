@@ -2,12 +2,15 @@
 
 mod govern;
 pub mod governor;
+mod selection;
+mod status;
 mod takeover;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::known::Known;
 use crate::node::effect::{GivenUp, Outbox};
+use crate::protocol::receipt::Receipt;
 use crate::publisher::governor::{Governor, Role};
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
@@ -41,6 +44,8 @@ pub(crate) struct Publisher {
     governor: Governor,
     /// The members of each application that this node has met since it joined.
     met: BTreeMap<AppName, BTreeSet<NodeName>>,
+    /// What each DNS record had when this node started, while members may still return.
+    found: BTreeMap<AppName, Receipt>,
     /// When the published sets were last looked at.
     looked: Instant,
     /// Whether the leader or a voter has said something new since then.
@@ -53,6 +58,8 @@ pub(crate) struct Publisher {
     given_up: BTreeSet<NodeName>,
     /// Members that may return once they are heard.
     unheard: BTreeMap<NodeName, Unheard>,
+    /// The applications that wait for a member that was published before all nodes restarted.
+    waiting: BTreeSet<AppName>,
     /// Since when a decision is about to be made.
     undecided_since: Option<Instant>,
     pub(crate) out: Outbox,
