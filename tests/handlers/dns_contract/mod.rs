@@ -109,7 +109,10 @@ impl Contract<'_> {
         let mut start = ALL_REPLACED.zone(OLD_TTL);
         start.refused_ttl = Some(TTL);
         let (end, history) = self.run(ALL_REPLACED, &start, None).await;
-        assert!(matches!(&end, RunEnd::Done { changed: true, text, .. } if text.contains("refuses the ttl")), "{end:?}");
+        assert!(
+            matches!(&end, RunEnd::Done { changed: true, text, .. } if text.contains("refuses the ttl")),
+            "{end:?}"
+        );
         ALL_REPLACED.assert_complete(history.last().unwrap(), &NAMES, OLD_TTL);
     }
 
@@ -165,7 +168,8 @@ impl Change {
 
     /// Checks that the name servers answer with the healthy and the foreign addresses, each once.
     fn assert_complete(self, zone: &Zone, names: &[&str], ttl: u32) {
-        let mut expected: Vec<_> = self.before.iter().filter(|it| **it == FOREIGN).chain(self.healthy).copied().collect();
+        let mut expected: Vec<_> =
+            self.before.iter().filter(|it| **it == FOREIGN).chain(self.healthy).copied().collect();
         expected.sort_unstable();
         for name in names {
             assert_eq!(addresses(zone.served(), name), expected, "{self:?}: `{}`", full(name));

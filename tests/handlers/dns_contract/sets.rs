@@ -12,7 +12,8 @@ async fn desec() {
         match (request.method.as_str(), &request.below("/domains/example.org/rrsets/")[..]) {
             ("GET", []) => {
                 let name = request.query("subname").unwrap();
-                let show = |(kind, ttl, values)| json!({ "subname": name, "type": kind, "ttl": ttl, "records": values });
+                let show =
+                    |(kind, ttl, values)| json!({ "subname": name, "type": kind, "ttl": ttl, "records": values });
                 Ok(zone.sets(name).into_iter().map(show).collect())
             }
             ("PATCH", []) => {

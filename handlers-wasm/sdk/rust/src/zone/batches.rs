@@ -97,7 +97,9 @@ fn write_together<P: Batches>(
     let mut send = |changes: &[(&Target, P::Change)]| match provider
         .write(&changes.iter().map(|(target, change)| (*target, change)).collect::<Vec<_>>())
     {
-        Err(failed) if is_rate_limit(&failed.failure) || NO_ANSWER.contains(&failed.kind.as_str()) => Err(failed.failure),
+        Err(failed) if is_rate_limit(&failed.failure) || NO_ANSWER.contains(&failed.kind.as_str()) => {
+            Err(failed.failure)
+        }
         sent => Ok(sent),
     };
     if whole.len() < 2 {
