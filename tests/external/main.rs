@@ -19,6 +19,7 @@ mod publish_and_roll_out;
 mod recipes;
 mod registry;
 mod route53;
+mod several_names;
 mod standby;
 mod trio;
 
