@@ -6,6 +6,7 @@
 
 mod addresses;
 mod alerts;
+mod checks;
 mod dns_powerdns;
 mod generated;
 mod init;
@@ -18,6 +19,7 @@ mod publish_and_roll_out;
 mod recipes;
 mod registry;
 mod route53;
+mod several_names;
 mod standby;
 mod trio;
 

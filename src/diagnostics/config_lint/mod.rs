@@ -5,9 +5,9 @@
 //! about.
 
 mod addresses;
+mod checks;
 mod fallback;
 mod managed;
-mod redirects;
 mod seeds;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +35,7 @@ const STAND_IN: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1));
 const APP_KEY: &str = "app";
 
 /// Returns the warnings about this node: a two-node cluster in which one node cannot decide alone, addresses that
-/// visitors cannot reach, doubtful files and actions, checks that only get a redirect, and an unreachable witness.
+/// visitors cannot reach, doubtful files and actions, doubtful checks, and an unreachable witness.
 /// `known` is the cluster's size, if a node knows it.
 pub(crate) async fn of_node(config: &Config, known: Option<usize>) -> Vec<String> {
     let size = match known {
@@ -43,8 +43,8 @@ pub(crate) async fn of_node(config: &Config, known: Option<usize>) -> Vec<String
         None => seeds::count(config).await,
     };
     let mut doubts = without_asking(config, Some(size));
-    let (redirects, witness) = tokio::join!(redirects::redirects(&config.apps), witness(config));
-    doubts.extend(redirects.into_iter().chain(witness));
+    let (checks, witness) = tokio::join!(checks::warnings(&config.apps), witness(config));
+    doubts.extend(checks.into_iter().chain(witness));
     doubts.iter().map(|doubt| without_passwords(doubt)).collect()
 }
 

@@ -42,6 +42,11 @@ impl Family {
         }
     }
 
+    /// The type that holds `address`.
+    pub fn of(address: IpAddr) -> Self {
+        if address.is_ipv4() { Self::A } else { Self::Aaaa }
+    }
+
     /// The other type.
     pub fn other(self) -> Self {
         match self {
@@ -191,6 +196,12 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// The record that the plan was made from.
+    pub fn current(&self) -> Record {
+        let values = &(&self.values - &self.added) | &self.removed;
+        Record { ttl: if values.is_empty() { 0 } else { self.old_ttl.unwrap_or(self.ttl) }, values }
+    }
+
     /// Whether the values change, and not just the TTL.
     pub fn changes_values(&self) -> bool {
         !self.added.is_empty() || !self.removed.is_empty()
@@ -232,7 +243,11 @@ impl Display for Plan {
 
 /// The failure for a name that is a CNAME.
 pub fn beside_alias(name: &str, target: &str, provider: &str) -> Failure {
-    let problem = format!("`{name}` is a CNAME for `{target}`, so it cannot have addresses");
+    beside("a CNAME", name, target, provider)
+}
+
+pub(crate) fn beside(alias: &str, name: &str, target: &str, provider: &str) -> Failure {
+    let problem = format!("`{name}` is {alias} for `{target}`, so it cannot have addresses");
     Failure::Permanent(format!("{problem}: delete it at {provider} first"))
 }
 
@@ -318,6 +333,7 @@ mod tests {
         let wanted = wanted(&["192.0.2.1"], &[]);
         let changes = |current: &Record| {
             let plan = wanted.plan(Family::A, current, 60).unwrap();
+            assert_eq!(plan.current(), *current);
             (plan.changes_values(), plan.changes_ttl())
         };
         assert_eq!(changes(&record(&["192.0.2.1"], 60)), (false, false));
