@@ -14,6 +14,7 @@ mod publish;
 mod publish_and_roll_out;
 mod recipes;
 mod registry;
+mod rfc2136;
 mod route53;
 mod trio;
 

@@ -265,10 +265,12 @@ async fn a_query_parameter_is_added_and_redacted() {
 async fn a_json_field_is_added_to_a_body_that_stays_json() {
     let server = Server::start("").await;
     let auth = "methods = [\"POST\"]\nauth = { scheme = \"json\", field = \"apikey\", secret = \"key\" }";
-    let (scene, url) = (Scene::new(grant(&server.origin(), auth)), server.origin());
+    let (scene, url) = (Scene::new(grant(&server.origin(), auth)), server.origin() + "/a");
     let headers = "Content-Type: application/x-www-form-urlencoded\nContent_Type: text/plain\nContent-Encoding: br";
     let post = async |body| scene.ask(&[("url", &url), ("method", "POST"), ("headers", headers), ("body", body)]).await;
-    post(r#"{"a":"&content="}"#).await;
+    for said in post(r#"{"a":"&content="}"#).await {
+        assert!(said.starts_with("status 200"), "{said}");
+    }
     for body in [r#"{"apikey":""}"#, "content="] {
         assert!(post(body).await.iter().all(|said| !said.starts_with("status")), "{body}");
     }

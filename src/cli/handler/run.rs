@@ -17,10 +17,10 @@ use crate::telemetry::log::printable;
 
 /// Run a handler once, or show what it would write
 ///
-/// With --dry-run nothing is written, and any server can do it. Requests that only read (GET, HEAD, OPTIONS) are sent,
-/// because the rest depends on their answers. All others are printed instead, and the handler gets a success (204) for
-/// them. For each file a diff is printed, and for each action its arguments; no command runs. What the handler stores in
-/// wasi:keyvalue is dropped.
+/// With --dry-run nothing is written, and any server can do it. Requests that only read (GET, HEAD, OPTIONS, and DNS
+/// queries) are sent, because the rest depends on their answers. All others are printed instead, and the handler gets a
+/// success (204) for them. For each file a diff is printed, and for each action its arguments; no command runs. What
+/// the handler stores in wasi:keyvalue is dropped.
 ///
 /// Without --dry-run it is a normal run: it waits for runs of the same application, and is tried again if it fails. Start
 /// it on the server that runs this handler for the application.

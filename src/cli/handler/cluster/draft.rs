@@ -345,6 +345,7 @@ mod tests {
             { allow = "https://dns.example", paths = ["/zones"], auth = { header = "X-API-Key", secret = "dns" } },
             { allow = "https://chat.example", paths = ["/hooks/{secret}"], auth = { scheme = "path", secret = "chat" } },
         ]
+        dns = [{ server = "ns.example", zone = "a.org", names = ["@", "www"], secret = "tsig" }]
     "#;
     const DNS: [(&str, &str, &str); 8] = [
         ("event", "app-*", ""),
@@ -381,6 +382,26 @@ mod tests {
                      [\"/zones/a.org\"]\nauth = { scheme = \"header\", header = \"x-api-key\", secret = \"dns\" }\n";
         assert!(section.ends_with(&format!("zone = \"a.org\"\n\n{grant}")), "{section}");
         assert!(section.contains("on = [\"app-up\", \"app-down\"]\n") && section.contains("values = [\"release\"]"));
+    }
+
+    #[test]
+    fn dns_grant_gets_only_a_key_that_is_named_and_delegated() {
+        let wants = [("dns", "ns.example a.org {record}", ""), ("config", "record", ""), ("secret", "tsig", "")];
+        let grant =
+            "[[handler.dns]]\nserver = \"ns.example\"\nzone = \"a.org\"\nnames = [\"www.a.org\"]\nsecret = \"tsig\"\n";
+        assert!(derive(&wants, &["record=www"], &["tsig"]).unwrap().ends_with(grant));
+        for (set, secret, part) in [
+            (&["record=www"][..], &[][..], "add --secret tsig"),
+            (
+                &["record=mail"],
+                &["tsig"],
+                "no [[operator.dns]] of the server delegates a key for ns.example a.org mail",
+            ),
+            (&[], &["tsig"], "--set record=VALUE"),
+        ] {
+            let error = derive(&wants, set, secret).unwrap_err();
+            assert!(error.contains(part), "{error}");
+        }
     }
 
     #[test]

@@ -30,7 +30,8 @@ pub(super) fn rejected(rejection: Rejection, op_code: OpCode, grant: &DnsGrant, 
     let (server, zone, name, algorithm) = (&grant.server, &grant.zone, &key.name, key.algorithm);
     let secret = grant.secret.as_ref().map(|secret| secret.as_str()).unwrap_or_default();
     match rejection {
-        // Knot also answers like this if no ACL of the zone allows the message.
+        // Knot answers like this if the zone's ACL lacks a name or a type of the update.
+        Rejection::UnknownKey if op_code == OpCode::Update => refused("BADKEY", grant, key),
         Rejection::UnknownKey => error(
             "key",
             format!(
@@ -72,22 +73,25 @@ pub(super) fn rejected(rejection: Rejection, op_code: OpCode, grant: &DnsGrant, 
 
 /// The error for a response code other than success.
 pub(super) fn failed(code: ResponseCode, op_code: OpCode, grant: &DnsGrant, key: &Key) -> Error {
-    let (server, zone, name) = (&grant.server, &grant.zone, &key.name);
+    let DnsGrant { server, zone, .. } = grant;
     let mnemonic = format!("{code:?}").to_uppercase();
     match (code, op_code) {
         (ResponseCode::NXRRSet | ResponseCode::YXRRSet, _) => {
             error("conflict", format!("the records at {server} changed after they were read ({mnemonic})"))
         }
-        (ResponseCode::Refused, OpCode::Update) => error(
-            "refused",
-            format!(
-                "{server} refuses to update {zone} (REFUSED): allow the key {name} to update the A and AAAA records of \
-                 these names (BIND: update-policy, Knot: acl), and check that the zone is not frozen"
-            ),
-        ),
+        (ResponseCode::Refused, OpCode::Update) => refused(&mnemonic, grant, key),
         (ResponseCode::Refused | ResponseCode::NotAuth | ResponseCode::NotZone, _) => not_served(&mnemonic, grant, key),
         _ => error("server", format!("{server} fails for the zone {zone} ({mnemonic}): see that server's log")),
     }
+}
+
+fn refused(code: &str, DnsGrant { server, zone, .. }: &DnsGrant, key: &Key) -> Error {
+    let reason = format!(
+        "{server} refuses to update {zone} ({code}): allow the key {} to update the A and AAAA records of these names \
+         (BIND: update-policy, Knot: acl), and check that the zone is not frozen",
+        key.name
+    );
+    error("refused", reason)
 }
 
 /// The error for a server that is not responsible for a name. `sign` is what shows that.
