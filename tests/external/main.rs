@@ -4,10 +4,14 @@
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a test fails at an unexpected value")]
 
+mod addresses;
 mod alerts;
+mod checks;
 mod dns_powerdns;
 mod generated;
 mod init;
+mod maintenance;
+mod namespaces;
 mod notices;
 mod page;
 mod publish;
@@ -16,6 +20,8 @@ mod recipes;
 mod registry;
 mod rfc2136;
 mod route53;
+mod several_names;
+mod standby;
 mod trio;
 
 // Helpers of other targets, which use the parts that are dead code here.

@@ -10,6 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::dirty::Dirty;
 use crate::protocol::node_state::{AppState, HandlerTag, NodeState, ShortDigest, Version};
+use crate::types::address::Family;
 use crate::types::event::{Event, EventKind};
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::{Endpoint, MemberState};
@@ -41,6 +42,8 @@ pub struct Member {
     pub generation: u64,
     /// Its state.
     pub state: MemberState,
+    /// Whether its state is `left` only because it was stopped. It keeps its vote.
+    pub is_stopped: bool,
     /// Its applications.
     pub apps: BTreeMap<AppName, MemberApp>,
     /// Whether it reports that it can run handlers now.
@@ -56,6 +59,11 @@ pub struct Member {
 }
 
 impl Member {
+    /// Whether it counts for the majority, dead or alive.
+    pub fn counts(&self) -> bool {
+        self.state != MemberState::Left || self.is_stopped
+    }
+
     /// The member's entry for this handler, if the member is active and has it.
     pub fn handler(&self, name: ShortDigest) -> Option<&HandlerTag> {
         self.handlers.iter().flatten().find(|tag| tag.name == name && self.state.is_active())
@@ -96,6 +104,8 @@ pub struct View {
     seen: BTreeSet<NodeName>,
     claimed: BTreeMap<AppName, BTreeSet<(IpAddr, NodeName)>>,
     has_new_claims: bool,
+    /// The applications that most of their observers reach over one address family only, with the other family.
+    pub(crate) unreached_families: BTreeMap<AppName, BTreeMap<NodeName, Family>>,
 }
 
 impl View {
@@ -140,7 +150,9 @@ impl View {
         let is_any_held = self.members.values().any(|member| !member.holding.is_empty());
         let is_held = |name: &str| is_any_held && self.holders(name).next().is_some();
         let is_app_held = is_held(app.as_str());
+        let unreached_families = self.unreached_families.get(app);
         let claims = having.map(|(name, member, app)| {
+            let unreached_family = unreached_families.and_then(|families| families.get(name)).copied();
             let is_held = is_app_held || is_held(name.as_str());
             let standing = match (member.state, app.up, app.state) {
                 (_, true, _) => AppCondition::Up,
@@ -152,7 +164,16 @@ impl View {
             };
             let (member, port) = (name, app.port);
             let endpoints = app.publish.iter().map(|&address| Endpoint { member: member.clone(), address, port });
-            (name.clone(), AppHealth { standing, is_held, is_unconfirmed: false, endpoints: endpoints.collect() })
+            (
+                name.clone(),
+                AppHealth {
+                    standing,
+                    is_held,
+                    is_unconfirmed: false,
+                    unreached_family,
+                    endpoints: endpoints.collect(),
+                },
+            )
         });
         claims.collect()
     }
@@ -169,11 +190,11 @@ impl View {
         self.claimed.get(app).into_iter().flatten()
     }
 
-    /// Notes the addresses that a member claims, or claimed in an earlier generation.
+    /// Notes the addresses that a member claims, or claimed in an earlier generation: its own, and its fallback.
     pub fn record_claims(&mut self, record: &NodeState) {
         for app in &record.apps {
             let claimed = self.claimed.entry(app.name.clone()).or_default();
-            for address in &app.publish {
+            for address in app.publish.iter().chain(app.selection.iter().flat_map(|it| &it.fallback)) {
                 self.has_new_claims |= claimed.insert((*address, record.node.clone()));
             }
         }
@@ -213,7 +234,9 @@ impl View {
             let failing = record.map(|record| record.failing.clone()).unwrap_or_default();
             let holding = record.map(|record| record.holding.clone()).unwrap_or_default();
             let sees_down = record.map(|record| record.sees_down.clone()).unwrap_or_default();
-            let member = Member { address, generation, state, apps, ready, handlers, failing, holding, sees_down };
+            let is_stopped = state == MemberState::Left && record.is_some_and(|record| record.keeps_vote);
+            let member =
+                Member { address, generation, state, is_stopped, apps, ready, handlers, failing, holding, sees_down };
             self.members.insert(fact.name.clone(), member);
         }
         events

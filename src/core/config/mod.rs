@@ -4,8 +4,10 @@
 //! `files` merges the main file with its drop-ins, and `raw` gives the shape of the result, with the place of each value.
 //! `validate` turns it into these types, or into errors that name line, column and remedy. All defaults are in `validate`.
 
+mod address_source;
 mod advice;
 pub mod case;
+mod check_options;
 pub mod diff;
 mod digest;
 mod error;
@@ -17,6 +19,7 @@ mod raw;
 mod reference;
 mod section;
 mod seeds;
+mod selection;
 mod validate;
 
 use std::collections::BTreeMap;
@@ -32,6 +35,8 @@ use crate::types::name::{
 use crate::types::tag::Tags;
 
 pub use self::validate::{CASE_SECTIONS, DEFAULT_ADMIN_SOCKET, MAX_FLAP_HOLD, SECTIONS, Spoken, parse_duration};
+pub use address_source::{AddressSource, Reach};
+pub use check_options::{AuthFormat, CheckAuth, CheckProtocol, ClientCert, HttpOptions, ProxyProtocol};
 pub use error::{ConfigError, ConfigErrors};
 pub use files::ConfigFile;
 pub use managed::{Action, Command, Content, MAX_ACTIONS, MAX_FILES, ManagedFile};
@@ -39,6 +44,7 @@ pub use operator::{NotDelegated, Operator};
 pub use pattern::{Pattern, matches};
 pub use reference::{Reference, ReferenceError, Registry, SignatureScheme, Signers};
 pub(crate) use seeds::one_way_each;
+pub use selection::{Mode, Selection};
 
 /// The maximum length of a config, in bytes.
 pub const MAX_TEXT_LEN: usize = 256 * 1024;
@@ -112,6 +118,12 @@ impl Config {
         findings.finish_files(files, config)
     }
 
+    /// The interfaces and `auto` in the config, each with its key: `advertise` or `publish`.
+    pub fn address_sources(&self) -> impl Iterator<Item = (&'static str, &AddressSource)> {
+        let published = self.apps.iter().flat_map(|app| &app.publish_from).map(|source| ("publish", source));
+        self.node.advertise_from.iter().map(|(source, _)| ("advertise", source)).chain(published)
+    }
+
     /// The rules for components from the registry of `reference`: those of the section with the longest prefix. If that
     /// section requires no signature, but a wider one does, a signature is still required.
     pub fn registry(&self, reference: &Reference) -> Registry {
@@ -140,6 +152,8 @@ pub struct Node {
     pub bind: SocketAddr,
     /// The address to which other nodes connect, if it is not the bound one.
     pub advertise: Option<SocketAddr>,
+    /// The source of that address and its port, if `advertise` names an interface or `auto`.
+    pub advertise_from: Option<(AddressSource, u16)>,
     /// The directory for the generation, the handler cache and the node key. Private to the daemon (0700).
     pub state_dir: PathBuf,
     /// The admin socket's path.
@@ -148,6 +162,8 @@ pub struct Node {
     pub drain: Drain,
     /// Whether SIGTERM drains the node too, instead of leaving at once.
     pub drain_on_term: bool,
+    /// Whether SIGTERM makes the node leave for good. Otherwise it keeps its vote.
+    pub leave_on_stop: bool,
     /// The node's tags.
     pub tags: Tags,
 }
@@ -264,6 +280,8 @@ pub struct App {
     pub name: AppName,
     /// The addresses that handlers publish while it is up.
     pub publish: Vec<IpAddr>,
+    /// The interfaces and `auto` in `publish`, whose addresses are published too.
+    pub publish_from: Vec<AddressSource>,
     /// How it is checked.
     pub check: Check,
     /// The time between the starts of two checks, with a tenth of jitter. Not for [`Check::Ttl`].
@@ -283,6 +301,8 @@ pub struct App {
     pub port: Option<u16>,
     /// Its own tags, which override those of the node.
     pub tags: Tags,
+    /// Which of its healthy servers are published, and its fallback.
+    pub selection: Selection,
 }
 
 impl App {
@@ -302,7 +322,8 @@ impl App {
     pub fn time_to_down(&self) -> Option<(Duration, Duration)> {
         let more = self.fall.saturating_sub(1);
         let (retry, timeout) = (self.retry_interval(), self.timeout);
-        (!matches!(self.check, Check::Ttl(_))).then(|| (retry * more, retry.max(timeout) * more + timeout))
+        let pace = if self.check.may_overlap() { retry } else { retry.max(timeout) };
+        (!matches!(self.check, Check::Ttl(_))).then(|| (retry * more, pace * more + timeout))
     }
 }
 
@@ -329,6 +350,11 @@ pub enum Check {
 }
 
 impl Check {
+    /// Whether the next check may start while an earlier one still waits for its response.
+    pub fn may_overlap(&self) -> bool {
+        matches!(self, Self::Http(check) if check.options.overlap)
+    }
+
     /// The port that the check connects to; 0 if there is none.
     pub fn port(&self) -> u16 {
         match self {
@@ -339,7 +365,7 @@ impl Check {
     }
 }
 
-/// An HTTP check: one request to a URL on this machine or near it. It follows no redirects.
+/// An HTTP or gRPC check: one request to a URL on this machine or near it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpCheck {
     /// `http://host[:port]/path` or `https://...`; no user information and no fragment.
@@ -357,6 +383,15 @@ pub struct HttpCheck {
     pub stream: bool,
     /// The TLS rules, for https only.
     pub tls: Option<CheckTls>,
+    /// Everything else.
+    pub options: Box<HttpOptions>,
+}
+
+impl HttpCheck {
+    /// Which certificates are trusted, if the check may use TLS.
+    pub fn trust(&self) -> Option<&Trust> {
+        self.tls.as_ref().map(|tls| &tls.trust).or(self.options.redirects.as_ref())
+    }
 }
 
 /// The method of an HTTP check. The request never has a body.
@@ -545,6 +580,17 @@ impl Source {
         match self {
             // Hetzner takes up to 20 s to apply a change, and a run may have to wait for two in a row.
             Self::Builtin(name) if name == "dns-hetzner" => Duration::from_secs(60),
+            // These take one request for each address or record type of each name.
+            Self::Builtin(name)
+                if matches!(
+                    name.strip_prefix("dns-"),
+                    Some("digitalocean" | "gandi" | "linode" | "ovh" | "porkbun" | "vultr")
+                ) =>
+            {
+                Duration::from_secs(30)
+            }
+            // They wait up to 45 s for the provider to move the address.
+            Self::Builtin(name) if name.starts_with("floating-") => Duration::from_secs(60),
             _ => Duration::from_secs(10),
         }
     }

@@ -4,12 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::effect::Effect;
-use super::{BeatError, ForgetError, Held, HoldError, Maintenance, ManualError, NoSuchApp, Node, ValueError};
+use super::{
+    BeatError, ForgetError, Held, HoldError, Maintenance, ManualError, NoSuchApp, Node, Output, RemoteMaintenanceError,
+    ValueError,
+};
 use crate::config::Config;
 use crate::config::Drain;
 use crate::dispatcher::Dispatcher;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::local::Local;
+use crate::protocol::message::MaintenanceOrder;
 use crate::protocol::node_state::AppState;
 use crate::protocol::values::ValueSignature;
 use crate::publisher::governor::Gate;
@@ -46,26 +50,51 @@ impl Node {
         self.local(now, |it, known| it.release(known, name)).inspect(|_| self.settle(now))
     }
 
-    /// Puts `app`, or all applications of this node, into maintenance or ends it. Maintenance ends by itself after
-    /// `limit`, if there is one.
+    /// Starts or ends the maintenance of this node's applications.
     ///
     /// # Errors
     /// If this node has no such application.
-    pub fn maintain(
-        &mut self,
-        now: Now,
-        app: Option<&AppName>,
-        on: bool,
-        limit: Option<Duration>,
-    ) -> Result<Maintenance, NoSuchApp> {
-        let apps = self.local(now, |it, known| it.maintain(known, now, app, on, limit))?;
+    pub fn maintain(&mut self, now: Now, order: &MaintenanceOrder) -> Result<Maintenance, NoSuchApp> {
+        let apps = self.local(now, |it, known| it.maintain(known, now, order))?;
         self.settle(now);
         Ok(Maintenance { kept: self.kept(apps.iter().map(|(app, _)| app)), apps })
     }
 
-    /// Starts to drain this node, which leaves by itself afterwards. Returns the applications that stay published
+    /// Sends such an order to another member. [`Output::MaintenanceDone`] with the returned id follows.
+    ///
+    /// # Errors
+    /// If the member is unknown or not running, or lacks the application.
+    pub fn order_maintenance(
+        &mut self,
+        now: Now,
+        member: &NodeName,
+        order: MaintenanceOrder,
+    ) -> Result<u64, RemoteMaintenanceError> {
+        self.local(now, |it, known| it.order_maintenance(known, now.at, member, order)).inspect(|_| self.settle(now))
+    }
+
+    /// Repeats the orders for other members, and reports those that are over.
+    pub(super) fn advance_orders(&mut self, now: Now) {
+        for (id, member, result) in self.local(now, |it, known| it.advance_orders(known, now.at)) {
+            let is_kept =
+                |app: &&AppName| self.publisher.governor().delays(app).any(|it| it == (&member, Gate::NeverEmpty));
+            let result = result.map(|apps| {
+                let kept = apps.iter().map(|(app, _)| app).filter(is_kept).cloned().collect();
+                Maintenance { apps, kept }
+            });
+            self.outputs.push_back(Output::MaintenanceDone { id, result: Box::new(result) });
+        }
+    }
+
+    /// Starts to drain this node, which leaves for good afterwards. Returns the applications that stay published
     /// because they are up nowhere else.
     pub fn drain(&mut self, now: Now, rules: Drain) -> Vec<AppName> {
+        self.local.give_up_vote();
+        self.drain_and_stop(now, rules)
+    }
+
+    /// Like [`Self::drain`], but the node only stops afterwards, and keeps its vote.
+    pub fn drain_and_stop(&mut self, now: Now, rules: Drain) -> Vec<AppName> {
         self.local(now, |it, known| it.drain(known, now, rules));
         self.settle(now);
         self.kept(self.known.settings.apps.iter().map(|app| &app.name))
@@ -82,12 +111,12 @@ impl Node {
         apps.filter(|app| self.publisher.governor().delays(app).any(|delay| delay == own)).cloned().collect()
     }
 
-    /// Has the cluster forget a member that is down. It no longer counts for any majority. Its addresses leave every
+    /// Has the cluster forget a member that is down or stopped. It no longer counts for any majority. Its addresses leave every
     /// published set, and the holds ordered there end. If it returns, it is a member again. A member that has left, or was
     /// forgotten before, stays as it is, except that such holds end.
     ///
     /// # Errors
-    /// If the member is unknown, or not down.
+    /// If the member is unknown, or still runs.
     pub fn forget(&mut self, now: Now, name: &NodeName) -> Result<(), ForgetError> {
         let unseen = self.peers.unseen().iter().find(|(unseen, _)| unseen == name).map(|(_, address)| *address);
         let address = unseen.or(self.known.view.members().get(name).map(|member| member.address));

@@ -9,9 +9,10 @@ use crate::protocol::envelope::VERSION;
 use crate::protocol::keys::Fingerprints;
 use crate::protocol::node_state::{AppState, ShortDigest};
 use crate::protocol::receipt::MAX_AGE;
+use crate::types::address::Family;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::MemberState;
-use crate::types::status::{AppStatus, HoldStatus, MemberStatus, Status};
+use crate::types::status::{AppStatus, HoldStatus, MaintenanceStatus, MemberStatus, Status, UnreachedFamily};
 use crate::types::time::Wall;
 
 impl Node {
@@ -56,9 +57,11 @@ impl Node {
             quorum: self.election.has_quorum(&self.known, self.known.seen.at),
             known_size: self.election.known_size(&self.known),
             unseen: self.unseen().into_iter().map(ToString::to_string).collect(),
+            missing_votes: self.election.missing_votes(&self.known).into_iter().map(ToString::to_string).collect(),
             leader: self.election.leader_status(&self.known),
             witness: self.local.witness_status(),
             holds: holds.collect(),
+            selections: self.publisher.selection_status(&self.known, self.election.leader(&self.known)),
             operator_holds: Local::operator_holds(&self.known),
             receipts: self.known.receipt_status(|receipt| self.dispatcher.receipt_records(&self.known, receipt)),
             dns: self.dispatcher.dns_status(&self.known),
@@ -99,6 +102,8 @@ impl Node {
         let check_failure = has_failed.then(|| own_failure.or_else(|| self.known.check_failure(app, member)));
         AppStatus {
             wanted: self.publisher.governor().published(app).any(|published| published == member),
+            standby: self.publisher.governor().is_standby(app, member),
+            priority: self.publisher.governor().policy(app).and_then(|it| it.priorities.get(member).copied()),
             check_failure: check_failure.flatten().map(str::to_owned),
             name: app.to_string(),
             state: seen.state.as_str().into(),
@@ -107,8 +112,28 @@ impl Node {
             tags: report.map(|report| report.tags.clone()).unwrap_or_default(),
             unreached_by: unreached_by.map(|(name, _)| name.to_string()).collect(),
             observed_down: seen.observed.is_some(),
+            unreached_family: self.unreached_family(member, seen, app),
+            maintenance: report.and_then(|report| report.maintenance.as_ref()).map(|term| MaintenanceStatus {
+                until: term.until.map(Wall::rfc3339),
+                note: term.note.as_ref().map(ToString::to_string),
+            }),
             since: self.app_since(member, seen, app).map(Wall::rfc3339),
         }
+    }
+
+    fn unreached_family(&self, member: &NodeName, seen: &MemberApp, app: &AppName) -> Option<UnreachedFamily> {
+        let family = *self.known.view.unreached_families.get(app)?.get(member).filter(|_| seen.up)?;
+        let tag = ShortDigest::of_family(app, member, family);
+        let by = self.known.view.members().iter().filter(|(_, it)| it.state.is_active() && it.sees_down.contains(&tag));
+        let wanted = self.publisher.governor().wanted(app).unwrap_or_default().iter().filter(|it| it.member == *member);
+        let wanted: Vec<_> = wanted.map(|endpoint| endpoint.address).collect();
+        let withdrawn = seen.publish.iter().filter(|it| Family::of(**it) == family && !wanted.contains(*it));
+        Some(UnreachedFamily {
+            family,
+            by: by.map(|(name, _)| name.to_string()).collect(),
+            reason: self.known.check_failure(app, member).map(str::to_owned),
+            withdrawn: withdrawn.copied().collect(),
+        })
     }
 
     /// When the application came up or went down. If this node did not see it go down, the time comes from the receipts

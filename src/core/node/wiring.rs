@@ -174,7 +174,8 @@ impl Node {
             Effect::Leave => {
                 self.election.retire();
                 let introduced = self.peers.introduced_to().map(|(name, address)| (name.clone(), address)).collect();
-                self.local(now, |it, known| it.announce_leave(known, now.at, introduced));
+                let size = self.election.known_size(&self.known);
+                self.local(now, |it, known| it.announce_leave(known, now.at, size, introduced));
             }
             Effect::Goodbye(to) => self.peers(now, |it, known| it.send_goodbye(known, to)),
             Effect::KnowsOfLeave(member) => self.local.record_leave_known(&member),
@@ -196,6 +197,14 @@ impl Node {
                 self.election(now, |it, known, _| it.on_word(known, now, from, &sender, word));
             }
             Message::Claims(claims) => self.local(now, |it, known| it.on_claims(known, claims)),
+            Message::MaintenanceRequest { id, order } => {
+                if self.local(now, |it, known| it.on_maintenance_request(known, now, id, &order)) {
+                    self.local(now, |it, known| it.confirm_maintenance(known, from, id));
+                }
+            }
+            Message::MaintenanceResponse { id, applied_in } => {
+                self.local.on_maintenance_response(&sender, id, applied_in)
+            }
             Message::Foreign { handler, app, addresses } => {
                 self.dispatcher.store_foreign(&self.known, now, sender, (handler, app), addresses);
             }

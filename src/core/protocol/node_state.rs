@@ -12,12 +12,15 @@ use std::net::IpAddr;
 use ring::digest;
 use serde::{Deserialize, Serialize};
 
+use crate::config::Selection;
 use crate::protocol::identity::Identity;
 use crate::protocol::keys::Fingerprints;
 use crate::protocol::reasons::Reasons;
 use crate::protocol::values::Summary;
 use crate::protocol::wire::{self, Later};
+use crate::types::address::Family;
 use crate::types::digest::Digest;
+use crate::types::maintenance::Term;
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::tag::Tags;
 
@@ -84,8 +87,12 @@ pub struct AppReport {
     pub publish: Vec<IpAddr>,
     /// How many other members must observe it.
     pub observers: u8,
+    /// The end and the note of its maintenance, if it has any.
+    pub maintenance: Option<Term>,
     /// Its tags.
     pub tags: Tags,
+    /// Its priority, mode and fallback, unless all are the defaults.
+    pub selection: Option<Box<Selection>>,
     /// What only a later release can read.
     pub later: Later,
 }
@@ -100,7 +107,9 @@ impl AppReport {
             port: app.endpoint_port(),
             publish: app.publish.clone(),
             observers: app.observe.as_ref().map_or(0, |observe| observe.observers),
+            maintenance: None,
             tags: app.tags.clone(),
+            selection: (app.selection != Selection::default()).then(|| Box::new(app.selection.clone())),
             later: Later::default(),
         }
     }
@@ -113,7 +122,10 @@ impl AppReport {
         const LENGTHS: usize = 3;
         let addresses = self.publish.iter().map(|address| if address.is_ipv4() { 5 } else { 17 }).sum::<usize>();
         let tags = if self.tags.is_empty() { 0 } else { wire::size(&self.tags) };
-        NAME + self.name.as_str().len() + STATE_AND_CHANGED + PORT_AND_OBSERVERS + LENGTHS + addresses + tags
+        // The two lists of tags before it take a byte each, even if they are empty.
+        let selection = if self.selection.is_some() { 2 + wire::size(&self.selection) } else { 0 };
+        let optional = tags + selection;
+        NAME + self.name.as_str().len() + STATE_AND_CHANGED + PORT_AND_OBSERVERS + LENGTHS + addresses + optional
     }
 }
 
@@ -174,6 +186,12 @@ impl ShortDigest {
         Self::of_bytes([app.as_str(), member.as_str()].join("\0").as_bytes())
     }
 
+    /// The digest of one address family of an application on a member.
+    pub(crate) fn of_family(app: &AppName, member: &NodeName, family: Family) -> Self {
+        let family = if family == Family::Ipv4 { "4" } else { "6" };
+        Self::of_bytes([app.as_str(), member.as_str(), family].join("\0").as_bytes())
+    }
+
     /// The digest of a handler's scope.
     pub fn of_scope(handler: &HandlerName, scope: &str) -> Self {
         // Names have no zero byte, so different parts never give the same text.
@@ -188,6 +206,11 @@ impl ShortDigest {
     /// The digest of the DNS records that the handler with this name maintains for `app`.
     pub(crate) fn of_records(handler: Self, app: &AppName) -> Self {
         Self::of_bytes(&[&handler.0[..], b"\0\0", app.as_str().as_bytes()].concat())
+    }
+
+    /// The digest under which the leader's choice of members for `app` travels.
+    pub(crate) fn of_choice(app: &AppName) -> Self {
+        Self::of_bytes(&[b"\0chosen\0", app.as_str().as_bytes()].concat())
     }
 
     fn of_bytes(bytes: &[u8]) -> Self {
@@ -276,6 +299,8 @@ pub struct NodeState {
     pub sequence: u64,
     /// The owner's generation when it announced that it leaves.
     pub leaving: Option<u64>,
+    /// Whether the owner has only stopped, and still counts for the majority. 0.2.0 takes it for one that has left.
+    pub keeps_vote: bool,
     /// The owner's applications.
     pub apps: Vec<AppReport>,
     /// Whether the owner can run handlers now. It cannot until it knows the state of the cluster's applications.
@@ -288,7 +313,8 @@ pub struct NodeState {
     /// The applications and members that an operator holds on the owner: they stay published even if they fail. At most
     /// [`MAX_HOLDING`].
     pub holding: Vec<ShortDigest>,
-    /// The applications of other members that the owner observes and cannot reach any more. At most [`MAX_SEES_DOWN`].
+    /// The applications of other members that the owner observes and cannot reach any more, at all or over one
+    /// address family. At most [`MAX_SEES_DOWN`].
     pub sees_down: Vec<ShortDigest>,
     /// The release that the owner runs.
     pub release: Release,
@@ -316,6 +342,7 @@ impl NodeState {
             boot,
             sequence: 0,
             leaving: None,
+            keeps_vote: false,
             apps: Vec::new(),
             ready: false,
             handlers: Vec::new(),
@@ -338,9 +365,19 @@ impl NodeState {
         (self.boot, self.sequence)
     }
 
+    /// Whether the owner has left for good, or was forgotten.
+    pub const fn is_gone(&self) -> bool {
+        self.leaving.is_some() && !self.keeps_vote
+    }
+
     /// Whether the owner wrote it in the process that has this generation: the boot itself or a renewal of it.
     pub fn is_of_life(&self, generation: u64) -> bool {
         (self.boot..=self.boot.saturating_add(RENEWALS)).contains(&generation)
+    }
+
+    /// Whether the owner's release knows priorities and fallbacks. They came with the same release as the values.
+    pub fn has_selection(&self) -> bool {
+        self.values.is_some()
     }
 
     /// The entry of the application with this name.
@@ -386,7 +423,7 @@ impl NodeStates {
         self.by_node.get(node)
     }
 
-    /// Whether the member announced that it leaves, in this generation or a later one.
+    /// Whether the member announced that it stops or leaves, in this generation or a later one.
     pub fn has_left(&self, member: &Identity) -> bool {
         self.get(&member.name).and_then(|record| record.leaving).is_some_and(|left| left >= member.generation)
     }
@@ -419,7 +456,9 @@ pub(crate) mod tests {
             port: 80,
             publish: vec!["192.0.2.1".parse().unwrap()],
             observers: 0,
+            maintenance: None,
             tags: Tags::new(),
+            selection: None,
             later: Later::default(),
         };
         NodeState { sequence, apps: vec![app], ..NodeState::nothing(NodeName::new(node).unwrap(), boot) }

@@ -24,7 +24,8 @@ const HEARSAY_PROBES: u32 = 10;
 impl Publisher {
     /// Whether the published sets may change although nothing happened since the last look.
     pub(crate) fn govern_due(&self, known: &Known, now: Instant) -> bool {
-        self.has_news || self.govern_timeout(known).is_some_and(|due| due <= now)
+        let has_waited = !self.waiting.is_empty() && !known.awaits_returns;
+        self.has_news || has_waited || self.govern_timeout(known).is_some_and(|due| due <= now)
     }
 
     /// When to look at the published sets although nothing happened.
@@ -54,7 +55,9 @@ impl Publisher {
 
     /// Whether the published sets are decided, so that handlers can act on them.
     pub(crate) fn is_decided(&self, known: &Known, now: Instant) -> bool {
-        self.undecided_since.is_none_or(|since| now.since(since) >= Self::decided_within(known))
+        // Else a file would be written without the application whose only published member is awaited.
+        self.waiting.iter().all(|app| self.governor.wanted(app).is_some())
+            && self.undecided_since.is_none_or(|since| now.since(since) >= Self::decided_within(known))
     }
 
     /// When [`Self::is_decided`] may change by itself.
@@ -131,9 +134,10 @@ impl Publisher {
         self.given_up = down.filter(|name| is_given_up(name)).cloned().collect();
         let apps: Vec<_> = known.view.all_apps().cloned().collect();
         let mut seen = Vec::new();
+        self.waiting.clear();
         for app in apps {
             let claims = known.view.claims(&app);
-            self.adopt(known, facts, time, &app, &claims);
+            self.adopt_with_policy(known, facts, time, &app, &claims);
             let claims = if role == Role::Leads { self.app_claims(known, facts, now, &app) } else { claims };
             seen.push((app, claims));
         }
@@ -162,9 +166,10 @@ impl Publisher {
         self.undecided_since = self.undecided_since.or(Some(now)).filter(|_| is_undecided);
         if role == Role::Leads {
             self.ask_unheard(known, now);
+            self.issue_receipts(known, time);
             let is_unconfirmed = self.unconfirmed.len() > unconfirmed;
             self.out.push(Effect::Decide {
-                out: self.outs(known, facts, time),
+                out: self.decision(known, facts, time),
                 given_up: given_up.clone(),
                 is_unconfirmed,
             });

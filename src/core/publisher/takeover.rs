@@ -10,7 +10,6 @@ use crate::protocol::receipt::Members;
 use crate::protocol::vote::{MAX_OUT, Out};
 use crate::publisher::governor::{Past, Role};
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::Endpoint;
 use crate::types::time::{Now, Wall};
 
 /// Two nodes may differ by this many seconds about when a member was taken out.
@@ -40,6 +39,18 @@ impl Publisher {
         }
     }
 
+    /// Keeps the last receipt from before this node had a leader. Later ones lack the members that have not returned yet,
+    /// although their addresses are still in the DNS record.
+    fn note_record(&mut self, known: &Known, time: Now, app: &AppName) {
+        if !known.awaits_returns {
+            self.found.clear();
+        } else if !known.sees_majority()
+            && let Some((_, receipt)) = known.newest_receipt(time, app)
+        {
+            self.found.insert(app.clone(), receipt.clone());
+        }
+    }
+
     /// Takes over what the leader has decided. The leader itself does so for members that it meets for the first time.
     /// After a power cut they may return later than others, and still be in the DNS record.
     pub(super) fn adopt(
@@ -50,6 +61,7 @@ impl Publisher {
         app: &AppName,
         claims: &BTreeMap<NodeName, AppHealth>,
     ) {
+        self.note_record(known, time, app);
         let met = self.met.entry(app.clone()).or_default();
         let new: BTreeSet<_> = claims.keys().filter(|member| met.insert((*member).clone())).cloned().collect();
         let is_settled = facts.role == Role::Leads && !self.must_adopt;
@@ -60,10 +72,13 @@ impl Publisher {
         let is_told = !is_settled && facts.role != Role::Waits;
         let published: BTreeSet<_> = self.governor.published(app).cloned().collect();
         let kept = known.claims.get(app);
+        // A new address was never in the DNS record.
+        let has_old_address = |claim: &AppHealth| {
+            claim.endpoints.iter().any(|it| kept.into_iter().flatten().any(|(address, _)| *address == it.address))
+        };
         // Later than that, its address has been taken out.
-        let may_be_there = known.awaits_returns(time.at);
-        let was_there =
-            |it: &Endpoint| may_be_there && kept.into_iter().flatten().any(|(address, _)| *address == it.address);
+        let found = self.found.get(app);
+        let was_found = |member: &NodeName| known.awaits_returns && found.is_none_or(|it| it.has_published(member));
         let receipt = std::cell::LazyCell::new(|| known.newest_receipt(time, app));
         let is_listed = |member: &NodeName| {
             receipt.is_some_and(|(_, it)| matches!(it.published, Members::These(_)) && it.has_published(member))
@@ -85,13 +100,14 @@ impl Publisher {
             // This node may be wrong about a failure, and must not remove a member that the leader keeps.
             let is_kept = || claim.standing.has_failed() && is_listed(member);
             let is_in = published.contains(member) || is_told && (claim.standing == AppCondition::Up || is_kept());
+            // A member that returns stays in the record until its check fails. It may have stopped while nobody led.
+            let is_unchecked = claim.standing == AppCondition::Unknown;
+            let has_returned =
+                || (is_new && was_found(member) || is_unchecked && is_listed(member)) && has_old_address(claim);
 
             match Self::past(known, facts, time, app, member) {
                 Past::Published if is_told && must_answer(member) => Some(Past::Out),
-                // A new address was never in the DNS record.
-                Past::Published => {
-                    (is_in || is_new && claim.endpoints.iter().any(was_there)).then_some(Past::Published)
-                }
+                Past::Published => (is_in || has_returned()).then_some(Past::Published),
                 out => Some(out),
             }
         };

@@ -78,6 +78,7 @@ fn settings(text: &str, port: u16) -> Settings {
     let app = App {
         name: AppName::new("www").unwrap(),
         publish: vec![[192, 0, 2, 1].into()],
+        publish_from: Vec::new(),
         check: Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: 80 }),
         interval: Duration::from_secs(5),
         timeout: Duration::from_secs(2),
@@ -87,6 +88,7 @@ fn settings(text: &str, port: u16) -> Settings {
         observe: None,
         port: None,
         tags: Tags::new(),
+        selection: Default::default(),
     };
     let handler = Handler {
         name: HandlerName::new("dns").unwrap(),
@@ -111,6 +113,7 @@ fn settings(text: &str, port: u16) -> Settings {
         keys: ClusterKey::new([7; 32]).into(),
         boot: 1,
         advertise: address(port),
+        advertise_from: None,
         seeds: vec![Seed::Address(address(1))],
         remembered: Vec::new(),
         claimed: Default::default(),
@@ -254,7 +257,17 @@ impl Fuzz {
             port: 80,
             publish: vec![[192, 0, 2, 9].into(); self.rng.random_range(0..8)],
             observers: self.rng.random_range(0..3),
+            maintenance: None,
             tags: BTreeMap::new(),
+            selection: self.rng.random_bool(0.5).then(|| {
+                Box::new(picored_core::config::Selection {
+                    priority: self.rng.random(),
+                    min_up: self.rng.random_range(0..3),
+                    mode: picored_core::config::Mode::NAMES[self.rng.random_range(0..2)].1,
+                    fallback: vec![[192, 0, 2, 99].into(); self.rng.random_range(0..3)],
+                    fallback_after: Duration::from_millis(self.rng.random::<u64>() >> self.rng.random_range(0..64)),
+                })
+            }),
             later: Later::default(),
         };
         let short = ShortDigest::new(&self.rng.random());
@@ -277,6 +290,7 @@ impl Fuzz {
             keys: Some(picored_core::protocol::keys::Keyring::from(ClusterKey::new([7; 32])).fingerprints()),
             rollouts: Some(sequence),
             is_stopping: false,
+            keeps_vote: false,
             reasons: Default::default(),
             later: Later::new(&vec![1; self.rng.random_range(0..3)]),
         };

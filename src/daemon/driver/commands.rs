@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use hyper::StatusCode;
-use picored_core::node::{BeatError, Held, HoldError, Input, Maintenance, ManualError, Notice, ValueError};
+use picored_core::node::{BeatError, Held, HoldError, Input, ManualError, Notice, ValueError};
 use picored_core::permissions::lock::Consent;
 use picored_core::protocol::values::ValueSignature;
 use picored_core::types::event::{DeliveryId, RunEnd};
@@ -36,7 +36,7 @@ impl Driver {
                 self.reload(Request { dry_run: args.dry_run, reply: Some(reply) });
             }
             NodeCall::Leave(Call { args, reply, .. }) => self.leave(args.now, reply),
-            NodeCall::Maintenance(Call { args, reply, .. }) => self.maintain(&args, reply),
+            NodeCall::Maintenance(Call { args, reply, .. }) => self.maintain(args, reply),
             NodeCall::Hold(Call { args, reply, .. }) => self.hold(&args.name, args.limit, reply),
             NodeCall::Release(Call { args, reply, .. }) => self.release(&args.name, reply),
             NodeCall::Forget(Call { args, reply, .. }) => self.forget(&args.member, reply),
@@ -169,9 +169,7 @@ impl Driver {
     /// Makes this node leave: at once, or when its visitors are gone.
     fn leave(&mut self, now: bool, reply: Reply<admin::Leaving>) {
         let kept = if now {
-            // The service manager is not response while the node drains: its time limit for a stop would start.
-            self.service.stopping();
-            self.node.handle(self.clock.now(), Input::Leave);
+            self.leave_now();
             Vec::new()
         } else {
             self.drain()
@@ -185,25 +183,35 @@ impl Driver {
         let _ = reply.send(Ok(leaving));
     }
 
-    /// Starts to drain. Returns the applications that stay published.
-    pub(super) fn drain(&mut self) -> Vec<AppName> {
-        tracing::info!(target: "picored::node", "draining");
-        self.node.drain(self.clock.now(), self.reload.config().node.drain)
+    fn leave_now(&mut self) {
+        // The service manager is not told while the node drains: its time limit for a stop would start.
+        self.service.stopping();
+        tracing::info!(target: "picored::node", "leaving for good");
+        self.node.handle(self.clock.now(), Input::Leave);
     }
 
-    /// Starts or ends maintenance.
-    fn maintain(&mut self, args: &admin::Maintenance, reply: Reply<Vec<admin::Maintained>>) {
-        let done = self.node.maintain(self.clock.now(), args.app.as_ref(), args.on, args.limit);
-        let done = done.map(|Maintenance { apps, kept }| {
-            let maintained = apps.into_iter().map(|(app, until)| admin::Maintained {
-                kept: kept.contains(&app),
-                until: until.map(|until| until.rfc3339()),
-                app: app.to_string(),
-            });
-            maintained.collect::<Vec<_>>()
-        });
-        let done = done.map_err(|error| Refusal::new(StatusCode::NOT_FOUND, error.to_string()));
-        self.reply_when_persisted(done, reply);
+    /// Acts on SIGTERM.
+    pub(super) fn stop(&mut self) {
+        let (node, now) = (&self.reload.config().node, self.clock.now());
+        match (node.drain_on_term, node.leave_on_stop) {
+            (true, true) => drop(self.drain()),
+            (true, false) => {
+                tracing::info!(target: "picored::node", "draining");
+                self.node.drain_and_stop(now, node.drain);
+            }
+            (false, true) => self.leave_now(),
+            (false, false) => {
+                self.service.stopping();
+                tracing::info!(target: "picored::node", "leaving");
+                self.node.handle(now, Input::Stop);
+            }
+        }
+    }
+
+    /// Starts to drain, and to leave for good. Returns the applications that stay published.
+    fn drain(&mut self) -> Vec<AppName> {
+        tracing::info!(target: "picored::node", "draining");
+        self.node.drain(self.clock.now(), self.reload.config().node.drain)
     }
 
     /// Holds an application or a member, so that it stays published.

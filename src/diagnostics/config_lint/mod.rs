@@ -4,8 +4,10 @@
 //! Warnings never prevent a config from being used, because the cluster may have things that this node does not know
 //! about.
 
+mod addresses;
+mod checks;
+mod fallback;
 mod managed;
-mod redirects;
 mod seeds;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,11 +29,13 @@ use crate::handler::Loaded;
 
 /// How long a witness may take to accept a connection.
 const TIMEOUT: Duration = Duration::from_secs(2);
+/// Stands for an address that only a running node knows.
+const STAND_IN: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1));
 /// The config key that tells the built-in handlers which application to publish.
 const APP_KEY: &str = "app";
 
 /// Returns the warnings about this node: a two-node cluster in which one node cannot decide alone, addresses that
-/// visitors cannot reach, doubtful files and actions, checks that only get a redirect, and an unreachable witness.
+/// visitors cannot reach, doubtful files and actions, doubtful checks, and an unreachable witness.
 /// `known` is the cluster's size, if a node knows it.
 pub(crate) async fn of_node(config: &Config, known: Option<usize>) -> Vec<String> {
     let size = match known {
@@ -39,15 +43,23 @@ pub(crate) async fn of_node(config: &Config, known: Option<usize>) -> Vec<String
         None => seeds::count(config).await,
     };
     let mut doubts = without_asking(config, Some(size));
-    let (redirects, witness) = tokio::join!(redirects::redirects(&config.apps), witness(config));
-    doubts.extend(redirects.into_iter().chain(witness));
+    let (checks, witness) = tokio::join!(checks::warnings(&config.apps), witness(config));
+    doubts.extend(checks.into_iter().chain(witness));
     doubts.iter().map(|doubt| without_passwords(doubt)).collect()
 }
 
 /// Returns only the warnings that need no network access.
 pub(crate) fn without_asking(config: &Config, known: Option<usize>) -> Vec<String> {
-    let two_servers = config.advice(Some(known.unwrap_or_else(|| seeds::count_offline(config))));
-    two_servers.map(str::to_owned).into_iter().chain(unreachable(config)).chain(managed::warnings(config)).collect()
+    let size = known.unwrap_or_else(|| seeds::count_offline(config));
+    let two_servers = config.advice(Some(size));
+    two_servers
+        .map(str::to_owned)
+        .into_iter()
+        .chain(unreachable(config))
+        .chain(fallback::warnings(config))
+        .chain(addresses::warnings(config, size))
+        .chain(managed::warnings(config))
+        .collect()
 }
 
 /// Warns about published addresses that are unreachable from the internet. A node on loopback is exempt, because its
@@ -88,6 +100,7 @@ async fn witness(config: &Config) -> Option<String> {
     let app = App {
         name: AppName::new("witness").ok()?,
         publish: Vec::new(),
+        publish_from: Vec::new(),
         check: Check::Tcp(check),
         interval: TIMEOUT,
         timeout: TIMEOUT,
@@ -97,6 +110,7 @@ async fn witness(config: &Config) -> Option<String> {
         observe: None,
         port: None,
         tags: Tags::new(),
+        selection: Default::default(),
     };
     let prober = Prober::new(std::slice::from_ref(&app), Arc::default()).ok()?;
     let why = prober.reach(&app).await.err()?;
@@ -183,12 +197,15 @@ pub(crate) fn scene(config: &Config, handler: &Handler, apps: &BTreeSet<&AppName
     let node = MemberInfo {
         name: config.node.name.clone(),
         state: MemberState::Alive,
-        address: config.node.advertise.unwrap_or(config.node.bind).ip(),
+        address: Some(config.node.advertise.unwrap_or(config.node.bind).ip())
+            .filter(|it| !it.is_unspecified())
+            .unwrap_or(STAND_IN),
         tags: granted(&config.node.tags),
     };
     let set = |name: &AppName| {
         let own = config.apps.iter().find(|app| app.name == *name);
-        let claimed: Vec<IpAddr> = own.map_or_else(|| vec![node.address], |app| app.publish.clone());
+        let claimed: Vec<IpAddr> =
+            own.map(|app| app.publish.clone()).filter(|it| !it.is_empty()).unwrap_or_else(|| vec![node.address]);
         let port = own.map_or(0, App::endpoint_port);
         let endpoint = |address: &IpAddr| Endpoint { member: node.name.clone(), address: *address, port };
         EndpointSet { revision: "rehearsal".into(), endpoints: claimed.iter().map(endpoint).collect(), claimed }

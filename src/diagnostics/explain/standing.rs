@@ -2,7 +2,9 @@
 //! wording.
 
 use picored_core::publisher::governor::Gate;
-use picored_core::types::status::{AppStatus, DnsStatus, MemberStatus, ReceiptStatus, Status, all};
+use picored_core::types::status::{
+    AppStatus, DnsStatus, MaintenanceStatus, MemberStatus, ReceiptStatus, Status, UnreachedFamily, all,
+};
 use picored_core::types::time::Wall;
 use serde::Serialize;
 
@@ -21,11 +23,18 @@ pub(crate) struct Standing {
     pub(crate) unreached_by: Vec<String>,
     /// Whether enough observers agree to mark it down.
     pub(crate) observed_down: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unreached_family: Option<UnreachedFamily>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    maintenance: Option<MaintenanceStatus>,
     pub(crate) publish: Vec<String>,
     /// Why its last check failed.
     pub(crate) check_failure: Option<String>,
     /// Whether it should be published.
     pub(crate) wanted: bool,
+    /// Whether it is healthy, but not needed.
+    pub(crate) standby: bool,
+    pub(crate) priority: Option<u8>,
     /// Whether the last successful run of a DNS handler found or left it in DNS; `None` if there was no such run.
     pub(crate) published: Option<bool>,
     /// The reason it is held, if it is.
@@ -56,6 +65,25 @@ enum Updates {
 /// The receipts of the DNS handlers of `app`.
 pub(crate) fn receipts<'a>(status: &'a Status, app: &str) -> Vec<&'a ReceiptStatus> {
     status.receipts.iter().filter(|receipt| receipt.app == app && receipt.record.is_some()).collect()
+}
+
+/// `it is in maintenance until 2026-01-31 14:00:00 UTC (new disk)`
+fn in_maintenance(term: Option<&MaintenanceStatus>) -> String {
+    let MaintenanceStatus { until, note } = term.cloned().unwrap_or_default();
+    let until = until.map(|time| format!(" until {} UTC", time.get(..19).unwrap_or(&time).replace('T', " ")));
+    let note = note.map(|note| format!(" ({note})"));
+    format!("it is in maintenance{}{}", until.unwrap_or_default(), note.unwrap_or_default())
+}
+
+fn half_reached(UnreachedFamily { family, by, reason, withdrawn }: &UnreachedFamily) -> String {
+    let reason = reason.as_ref().map(|why| format!(" ({})", why.trim_start_matches(&format!("over {family}: "))));
+    let withdrawn: Vec<_> = withdrawn.iter().map(ToString::to_string).collect();
+    let result = match withdrawn.len() {
+        0 => "that address stays, because it is held or no other server has a working one".to_owned(),
+        1 => format!("{} is left out", withdrawn[0]),
+        _ => format!("{} are left out", all(&withdrawn)),
+    };
+    format!("{} cannot reach it over {family}{}; {result}", all(by), reason.unwrap_or_default())
 }
 
 impl Standing {
@@ -93,9 +121,13 @@ impl Standing {
             app_state: app.map(|app| app.state.clone()),
             unreached_by: app.map(|app| app.unreached_by.clone()).unwrap_or_default(),
             observed_down: app.is_some_and(|app| app.observed_down),
+            unreached_family: app.and_then(|app| app.unreached_family.clone()),
+            maintenance: app.and_then(|app| app.maintenance.clone()),
             publish: app.into_iter().flat_map(|app| &app.publish).map(ToString::to_string).collect(),
             check_failure: app.and_then(|app| app.check_failure.clone()),
             wanted: app.is_some_and(|app| app.wanted),
+            standby: app.is_some_and(|app| app.standby),
+            priority: app.and_then(|app| app.priority),
             published: None,
             reason: hold.map(|hold| hold.reason.clone()),
             explanation: gate.map(explain),
@@ -107,7 +139,7 @@ impl Standing {
         };
         // If the records of an application differ, the one that is wrong counts.
         let listed = receipts.iter().map(|receipt| receipt.published.contains(&member.name));
-        let published = if standing.is_healthy() { listed.min() } else { listed.max() };
+        let published = if standing.is_healthy() && !standing.standby { listed.min() } else { listed.max() };
         Self { published: published.map(|listed| listed && updates != Updates::Disabled), ..standing }
     }
 
@@ -121,14 +153,23 @@ impl Standing {
         self.trouble().is_none()
     }
 
-    /// Whether it is healthy, and in DNS or out of it as it should be.
-    pub(crate) fn is_well(&self) -> bool {
-        self.is_healthy() && self.published != Some(false) && self.reason.is_none()
+    /// Whether it is healthy, not needed, and not in DNS.
+    pub(crate) fn is_on_standby(&self) -> bool {
+        self.standby && self.is_healthy() && self.published != Some(true)
     }
 
-    /// `in DNS` or `not in DNS`; `up` or `down` unless a DNS handler has confirmed the record.
+    /// Whether it is healthy, and in DNS or out of it as it should be.
+    pub(crate) fn is_well(&self) -> bool {
+        self.is_healthy()
+            && self.published != Some(self.standby)
+            && self.reason.is_none()
+            && self.unreached_family.is_none()
+    }
+
+    /// `in DNS`, `not in DNS` or `standby`; `up` or `down` unless a DNS handler has confirmed the record.
     pub(crate) fn place(&self) -> &'static str {
         match (self.published, self.is_healthy()) {
+            _ if self.is_on_standby() => "standby",
             (Some(true), _) => "in DNS",
             (Some(false), _) => "not in DNS",
             (None, true) => "up",
@@ -149,7 +190,7 @@ impl Standing {
             (_, "up") => None,
             (_, "down") => Some(format!("its check fails{reason}")),
             (_, "maintenance") if self.is_stopping => Some("picored is stopping there".into()),
-            (_, "maintenance") => Some("it is in maintenance".into()),
+            (_, "maintenance") => Some(in_maintenance(self.maintenance.as_ref())),
             _ => Some("picored has just started there and has not checked it yet".into()),
         }
     }
@@ -157,7 +198,7 @@ impl Standing {
     /// Explains why it is or is not in DNS; `None` if there is no problem.
     pub(crate) fn why(&self) -> Option<String> {
         let is_known = self.app_state.as_deref() != Some("unknown");
-        let pending = match (self.published, self.is_healthy(), self.updates) {
+        let pending = match (self.published, self.is_healthy() && !self.standby, self.updates) {
             (Some(false), true, Updates::Work) => Some("it is healthy and will be added next"),
             (Some(false), true, Updates::NoMajority) => {
                 Some("it is healthy and will be added when there is a majority")
@@ -171,13 +212,20 @@ impl Standing {
             _ => None,
         };
         let gate = self.explanation.as_deref().or(pending.filter(|_| self.reason.is_none()));
-        let words: Vec<_> = self.trouble().into_iter().chain(gate.map(Into::into)).collect();
+        let is_surplus = self.standby && self.is_healthy() && !self.is_on_standby();
+        let trouble = self.trouble().or_else(|| is_surplus.then(|| "it is healthy, but not needed".into()));
+        let words: Vec<_> = trouble
+            .into_iter()
+            .chain(self.unreached_family.as_ref().map(half_reached))
+            .chain(gate.map(Into::into))
+            .collect();
         (!words.is_empty()).then(|| words.join("; "))
     }
 
-    /// Since when, and why.
+    /// Since when, and why. Without a problem, the priority of a backup.
     pub(crate) fn words(&self, now: Wall) -> Option<String> {
+        let backup = || self.priority.filter(|priority| *priority > 1).map(|priority| format!("priority {priority}"));
         let since = self.since.as_ref().map_or_else(String::new, |since| format!("since {}: ", moment(since, now)));
-        self.why().map(|why| since + &why)
+        self.why().map(|why| since + &why).or_else(backup)
     }
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 
 use crate::cluster::dirty::Dirty;
+use crate::cluster::dynamic_addresses::DynamicAddresses;
 use crate::cluster::view::View;
 use crate::config::Handler;
 use crate::dispatcher::ledger::ScopeKey;
@@ -25,8 +26,6 @@ use crate::protocol::wire::Later;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::{Instant, Now};
 
-pub(crate) use self::published::RETURN_BY;
-
 /// How many bytes a message's tag and length add to a packet of foca's.
 const MESSAGE_OVERHEAD: usize = 4;
 /// How often a node compares its view with one random member.
@@ -36,6 +35,8 @@ pub(crate) const MAX_SETTLE_TIME: Duration = Duration::from_secs(30);
 
 pub(crate) struct Known {
     pub(crate) settings: Settings,
+    /// The current addresses of the interfaces and of `auto` in the settings.
+    pub(crate) addresses: DynamicAddresses,
     pub(crate) safeguards: Safeguards,
     /// What this node says besides all that this release can read.
     pub(crate) later: Later,
@@ -60,13 +61,15 @@ pub(crate) struct Known {
     pub(crate) led_since: Option<Instant>,
     /// Whether this node is the survivor of two, and may decide.
     pub(crate) is_survivor: bool,
+    /// Whether members from before this node's start still have time to return, before their addresses are removed.
+    pub(crate) awaits_returns: bool,
 }
 
 /// How many members the cluster has.
 pub(crate) struct Census {
     /// The members that answer, including this node.
     pub(crate) seen: usize,
-    /// Also those that are suspected or down.
+    /// Also those that are suspected, down or stopped.
     pub(crate) listed: usize,
     /// Also those that are known by their names or addresses alone.
     pub(crate) size: usize,
@@ -80,7 +83,10 @@ impl Known {
     pub(crate) fn new(now: Now, mut settings: Settings, rng: StdRng) -> Self {
         let identity = Identity { name: settings.name.clone(), generation: settings.boot, address: settings.advertise };
         let max_packet = MAX_DATAGRAM - envelope::overhead(&settings.name) - MESSAGE_OVERHEAD;
+        let mut addresses = DynamicAddresses::default();
+        addresses.configure(now.at, &settings.apps, settings.advertise_from.as_ref());
         Self {
+            addresses,
             safeguards: Safeguards::default(),
             later: Later::default(),
             membership: Membership::new(identity, settings.profile, max_packet, rng),
@@ -97,6 +103,7 @@ impl Known {
             is_leaving: false,
             led_since: None,
             is_survivor: false,
+            awaits_returns: true,
             settings,
         }
     }
@@ -130,9 +137,9 @@ impl Known {
         self.node_states.get(name).is_none_or(|record| record.release.has_leader())
     }
 
-    /// Whether a member has left or was forgotten.
+    /// Whether a member has left for good or was forgotten.
     pub(crate) fn is_forgotten(&self, name: &NodeName) -> bool {
-        self.node_states.get(name).is_some_and(|record| record.leaving.is_some())
+        self.node_states.get(name).is_some_and(NodeState::is_gone)
     }
 
     /// How many bytes of lines or entries fit into one datagram or frame, beside the names of the range. A node that

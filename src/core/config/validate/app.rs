@@ -6,14 +6,16 @@ use std::time::Duration;
 
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text};
-use super::super::{App, Check, MAX_PUBLISH_PER_APP, Observe};
+use super::super::{AddressSource, App, Check, MAX_PUBLISH_PER_APP, Observe};
+use super::secret::Secrets;
+use super::selection::selection;
 use super::tags::TagReader;
 use super::value::{count, duration, name, not_dialable};
-use super::{app_check, at_most, remedy};
+use super::{address_source, app_check, at_most, remedy};
 use crate::permissions::policy::quoted;
 use crate::protocol::node_state::{AppReport, ROOM_FOR_APPS};
 
-pub(super) const KEYS: [&str; 12] = [
+pub(super) const KEYS: [&str; 17] = [
     "name",
     "publish",
     "check",
@@ -26,16 +28,26 @@ pub(super) const KEYS: [&str; 12] = [
     "observe",
     "port",
     "tags",
+    "priority",
+    "min_up",
+    "mode",
+    "fallback",
+    "fallback_after",
 ];
 /// The maximum number of observers of an application.
 const MAX_OBSERVERS: u32 = 16;
 
 /// Reads all apps, and checks that the node can tell the others about them.
-pub(super) fn apps(tables: &[Table<'_>], tags: &mut TagReader, findings: &mut Findings) -> Result<Vec<App>, Reported> {
-    let apps = all(tables.iter().map(|table| app(table, tags, findings)))?;
+pub(super) fn apps(
+    tables: &[Table<'_>],
+    tags: &mut TagReader,
+    secrets: &Secrets<'_>,
+    findings: &mut Findings,
+) -> Result<Vec<App>, Reported> {
+    let apps = all(tables.iter().map(|table| app(table, tags, secrets, findings)))?;
     let mut total = 0;
     for (app, table) in apps.iter().zip(tables) {
-        total += AppReport::new(app).size();
+        total += AppReport::new(app).size() + app.publish_from.len() * AddressSource::MAX_SIZE;
         if total > ROOM_FOR_APPS {
             let message = format!(
                 "the apps up to this one take {total} bytes of what a server can tell the others, and {ROOM_FOR_APPS} are \
@@ -47,12 +59,17 @@ pub(super) fn apps(tables: &[Table<'_>], tags: &mut TagReader, findings: &mut Fi
     Ok(apps)
 }
 
-fn app(table: &Table<'_>, tags: &mut TagReader, findings: &mut Findings) -> Result<App, Reported> {
+fn app(
+    table: &Table<'_>,
+    tags: &mut TagReader,
+    secrets: &Secrets<'_>,
+    findings: &mut Findings,
+) -> Result<App, Reported> {
     let seconds = Duration::from_secs;
     let millis = Duration::from_millis;
     let name = name(table, "name", "\"www\"", findings);
     let publish = publish(table, findings);
-    let check = app_check::check(table, findings);
+    let check = app_check::check(table, secrets, findings);
     let interval = duration(table, "interval", seconds(5), millis(100)..=seconds(3600), findings);
     // The timeout may be longer than the interval: checks of one app never overlap, so the next one then starts late.
     let timeout = duration(table, "timeout", seconds(2), millis(50)..=seconds(60), findings);
@@ -70,14 +87,17 @@ fn app(table: &Table<'_>, tags: &mut TagReader, findings: &mut Findings) -> Resu
     let observe = observe(table, matches!(&check, Ok(Check::Http(check)) if check.stream), findings);
     let port = port(table, findings);
     let tags = tags.read(table, findings);
+    let selection = selection(table, findings);
     let keys = ["interval", "timeout", "retry_interval", "fall"];
     for key in keys.into_iter().filter(|key| speaks_itself && table.get(key).is_some()) {
         let help = "leave it out: the application is down as soon as a beat is late or reports a failure";
         findings.report(table.place_of(key), format!("`{key}` has no effect on a ttl check"), help);
     }
+    let (publish, publish_from) = publish?;
     Ok(App {
         name: name?,
-        publish: publish?,
+        publish,
+        publish_from,
         check: check?,
         interval: interval?,
         timeout: timeout?,
@@ -87,6 +107,7 @@ fn app(table: &Table<'_>, tags: &mut TagReader, findings: &mut Findings) -> Resu
         observe: observe?,
         port: port?,
         tags: tags?,
+        selection: selection?,
     })
 }
 
@@ -116,7 +137,7 @@ fn observe(table: &Table<'_>, stream: bool, findings: &mut Findings) -> Result<O
     }
 }
 
-fn publish(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<IpAddr>, Reported> {
+fn publish(table: &Table<'_>, findings: &mut Findings) -> Result<(Vec<IpAddr>, Vec<AddressSource>), Reported> {
     const EXAMPLE: &str = "[\"ADDRESS\"]";
     let Some(texts) = table.texts("publish", findings)? else {
         return Err(table.missing("publish", EXAMPLE, findings));
@@ -126,14 +147,27 @@ fn publish(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<IpAddr>, Re
         return Err(findings.report(table.place_of("publish"), "`publish` has no address", help));
     }
     at_most(MAX_PUBLISH_PER_APP, "addresses in `publish`", texts.iter().map(Text::span), findings)?;
-    let addresses = all(texts.iter().map(|text| address(text, findings)))?;
-    for (index, address) in addresses.iter().enumerate() {
-        if addresses[..index].contains(address) {
-            let message = format!("`publish` has {address} twice");
-            findings.report(texts[index].span(), message, "leave one of them out");
+    let (mut addresses, mut sources) = (Vec::new(), Vec::new());
+    all(texts.iter().map(|text| {
+        let repeated = match address_source::source("publish", text, text.get_ref(), findings) {
+            Some(source) => push_new(&mut sources, source?),
+            None => push_new(&mut addresses, address(text, findings)?),
+        };
+        if let Some(entry) = repeated {
+            findings.report(text.span(), format!("`publish` has {entry} twice"), "leave one of them out");
         }
+        Ok(())
+    }))?;
+    Ok((addresses, sources))
+}
+
+/// Appends `entry`, or returns its text if `list` already has it.
+fn push_new<T: PartialEq + ToString>(list: &mut Vec<T>, entry: T) -> Option<String> {
+    if list.contains(&entry) {
+        return Some(entry.to_string());
     }
-    Ok(addresses)
+    list.push(entry);
+    None
 }
 
 fn address(text: &Text<'_>, findings: &mut Findings) -> Result<IpAddr, Reported> {

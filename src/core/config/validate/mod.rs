@@ -3,9 +3,11 @@
 //! Reading goes on after a mistake: each value is read on its own, and a section is built at the end if it is complete.
 //! Rules between values are only checked if those values are valid, so that each mistake is reported once.
 
+mod address_source;
 mod app;
 mod app_check;
 mod case;
+mod check_options;
 mod command;
 mod dns_grant;
 mod exec_check;
@@ -16,6 +18,7 @@ mod record;
 mod registry;
 mod remedy;
 mod secret;
+mod selection;
 mod tags;
 mod value;
 
@@ -59,12 +62,13 @@ const MAX_SOCKET_PATH: usize = 107;
 /// Every section of a config with its keys. `app.check` is a table in `[[app]]`; in `secrets` the keys are those of each
 /// secret. The same holds for `file` and `action`. `tags`, `handler.config`, `app.check.headers` and `app.check.env`
 /// take any key and are not listed.
-pub const SECTIONS: [(&str, &[&str]); 19] = [
+pub const SECTIONS: [(&str, &[&str]); 20] = [
     ("node", &NODE_KEYS),
     ("cluster", &CLUSTER_KEYS),
     ("governor", &GOVERNOR_KEYS),
     ("app", &app::KEYS),
     ("app.check", &app_check::KEYS),
+    ("app.check.auth", &check_options::AUTH_KEYS),
     ("handler", &handler::KEYS),
     ("handler.http", &handler::GRANT_KEYS),
     ("handler.http.auth", &secret::AUTH_KEYS),
@@ -101,7 +105,10 @@ pub(super) fn config(
     let mut tags = TagReader::default();
     let node =
         node_table.as_ref().map_err(|reported| *reported).and_then(|table| node(table, host_name, &mut tags, findings));
-    let port = node.as_ref().map_or(DEFAULT_PORT, |node| usual_port(node.advertise.unwrap_or(node.bind)));
+    let port = node.as_ref().map_or(DEFAULT_PORT, |node| match &node.advertise_from {
+        Some((_, port)) => *port,
+        None => usual_port(node.advertise.unwrap_or(node.bind)),
+    });
     let cluster = cluster_table.as_ref().map_err(|reported| *reported).and_then(|table| cluster(table, port, findings));
     // If a key is unknown, a default may be in use where the operator meant to set a value.
     if let (Ok(node_table), Ok(node), Ok(cluster_table), Ok(cluster)) = (&node_table, &node, &cluster_table, &cluster)
@@ -112,12 +119,12 @@ pub(super) fn config(
     }
 
     let handlers = root.tables("handler", "[[handler]]", &handler::KEYS, findings);
+    let secrets = secret::secrets(&root, findings);
     let apps = root.tables("app", "[[app]]", &app::KEYS, findings).and_then(|tables| {
         at_most(MAX_APPS, "[[app]]", tables.iter().map(Table::place), findings)?;
         unique("apps", &tables, findings);
-        app::apps(&tables, &mut tags, findings)
+        app::apps(&tables, &mut tags, &secrets, findings)
     });
-    let secrets = secret::secrets(&root, findings);
     let (files, actions) = (managed::files(&root, findings), managed::actions(&root, findings));
     let defined =
         handler::Defined { secrets: &secrets, files: files.names.as_deref(), actions: actions.names.as_deref() };
@@ -230,8 +237,18 @@ fn section<'t>(
     })
 }
 
-const NODE_KEYS: [&str; 9] =
-    ["name", "bind", "advertise", "state_dir", "admin_socket", "drain_timeout", "drain_wait", "drain_on_term", "tags"];
+const NODE_KEYS: [&str; 10] = [
+    "name",
+    "bind",
+    "advertise",
+    "state_dir",
+    "admin_socket",
+    "drain_timeout",
+    "drain_wait",
+    "drain_on_term",
+    "leave_on_stop",
+    "tags",
+];
 
 /// `node.name`, or else the host name up to its first dot.
 fn node_name(table: &Table<'_>, host_name: Option<&str>, findings: &mut Findings) -> Result<NodeName, Reported> {
@@ -259,8 +276,12 @@ fn node(
         Err(reported) => Err(reported),
     };
     let advertise = match table.text("advertise", findings) {
-        Ok(Some(text)) => dialable("advertise", &text, bind.map_or(DEFAULT_PORT, usual_port), findings).map(Some),
-        Ok(None) => Ok(None),
+        Ok(Some(text)) => match address_source::advertise(&text, bind, findings) {
+            Some(source) => source.map(|source| (None, Some(source))),
+            None => dialable("advertise", &text, bind.map_or(DEFAULT_PORT, usual_port), findings)
+                .map(|address| (Some(address), None)),
+        },
+        Ok(None) => Ok((None, None)),
         Err(reported) => Err(reported),
     };
     let state_dir = value::path(table, "state_dir", findings);
@@ -274,15 +295,19 @@ fn node(
         value::duration(table, "drain_timeout", Duration::from_secs(30), Duration::ZERO..=10 * minute, findings);
     let drain_wait = value::duration(table, "drain_wait", minute, Duration::ZERO..=hour, findings);
     let drain_on_term = table.truth("drain_on_term", findings);
+    let leave_on_stop = table.truth("leave_on_stop", findings);
     let tags = tags.read(table, findings);
+    let (advertise, advertise_from) = advertise?;
     Ok(Node {
         name: name?,
         bind: bind?,
-        advertise: advertise?,
+        advertise,
+        advertise_from,
         state_dir: state_dir?.unwrap_or_else(|| PathBuf::from("/var/lib/picored")),
         admin_socket: admin_socket?,
         drain: Drain { timeout: drain_timeout?, wait: Some(drain_wait?).filter(|_| table.get("drain_wait").is_some()) },
         drain_on_term: drain_on_term?.unwrap_or(false),
+        leave_on_stop: leave_on_stop?.unwrap_or(false),
         tags: tags?,
     })
 }
@@ -419,7 +444,7 @@ fn reachability(
     let bind = node.bind.ip();
     let bind_place = node_table.place_of("bind");
     match node.advertise {
-        None if bind.is_unspecified() => {
+        None if bind.is_unspecified() && node.advertise_from.is_none() => {
             let message = format!(
                 "`bind` is {}, which is every address of this server: other servers need one to connect to",
                 node.bind

@@ -1,10 +1,12 @@
 //! Whole nodes against each other on a virtual network.
 
 mod accuracy;
+mod addresses;
 mod beat;
 mod clock;
 mod drain;
 mod election;
+mod families;
 mod foreign;
 mod govern;
 mod hold;
@@ -17,10 +19,12 @@ mod observe;
 mod own_seed;
 mod persist;
 mod reachability;
+mod reboots;
 mod receipts;
 mod recheck;
 mod rejoin;
 mod reload;
+mod remote_maintenance;
 mod rollouts;
 mod runner;
 #[cfg(test)]
@@ -28,6 +32,7 @@ pub(crate) mod seeds;
 mod signed_values;
 mod single_scope;
 mod stand_in;
+mod standby;
 mod stream;
 mod tags;
 mod tcp;

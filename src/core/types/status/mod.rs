@@ -2,9 +2,11 @@
 //!
 //! Plain data with stable names; programs read it as JSON.
 
+mod app;
 mod dns;
 mod handler;
 mod rollout;
+mod selection;
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -12,12 +14,14 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::app::{MaintenanceStatus, UnreachedFamily};
 pub use self::dns::{DnsFailure, DnsStatus};
 pub use self::handler::{
     FailingStatus, GainStatus, HandlerStatus, HeldStatus, LastRun, LastUpgrade, LockStatus, MismatchStatus, MissingAsk,
     PinStatus, RolledBackStatus,
 };
 pub use self::rollout::{NodeProgress, Phase, RejectedOrder, RolloutStatus, SignedStatus, Step};
+pub use self::selection::SelectionStatus;
 use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
 use crate::types::tag::Tags;
 use crate::types::value_status::ValueStatus;
@@ -47,12 +51,18 @@ pub struct Status {
     /// The members that this node has not seen since it started. They are not in `members`, and count all the same.
     #[serde(default)]
     pub unseen: Vec<String>,
+    /// The servers that have a vote and do not answer: suspected, down, stopped or unseen.
+    #[serde(default)]
+    pub missing_votes: Vec<String>,
     /// The witness, if there is one.
     #[serde(default)]
     pub witness: Option<WitnessStatus>,
     /// Servers that stay in DNS though they fail, or out of it though they are healthy, by application and member.
     #[serde(default)]
     pub holds: Vec<HoldStatus>,
+    /// The applications with backups, the single-server mode or a fallback.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub selections: Vec<SelectionStatus>,
     /// What operators hold.
     #[serde(default)]
     pub operator_holds: Vec<OperatorHoldStatus>,
@@ -114,14 +124,20 @@ impl Status {
 
     /// One of these applications for which this node is still published, or whose DNS record could never be read.
     pub fn may_be_published_here(&self, is_one: impl Fn(&str) -> bool) -> Option<&str> {
+        self.may_be_published_on(&self.node, is_one)
+    }
+
+    /// The same for any member.
+    pub fn may_be_published_on(&self, server: &str, is_one: impl Fn(&str) -> bool) -> Option<&str> {
         // Without a DNS handler, other handlers may publish the application.
         let counts =
             |receipt: &&ReceiptStatus| receipt.record.is_some() || self.dns.iter().all(|dns| dns.app != receipt.app);
-        let listed = self.receipts.iter().filter(counts).filter(|receipt| receipt.published.contains(&self.node));
+        let listed =
+            self.receipts.iter().filter(counts).filter(|receipt| receipt.published.iter().any(|it| it == server));
         let has_receipt =
             |dns: &DnsStatus| self.receipts.iter().any(|it| (&it.app, &it.handler) == (&dns.app, &dns.handler));
         let unread = self.dns.iter().filter(|dns| dns.failure.is_some() && !has_receipt(dns));
-        let own = self.members.iter().filter(|member| member.name == self.node).flat_map(|member| &member.apps);
+        let own = self.members.iter().filter(|member| member.name == server).flat_map(|member| &member.apps);
         let unread = unread.map(|dns| &dns.app).filter(|app| own.clone().any(|own| own.name == **app));
         listed.map(|receipt| &receipt.app).chain(unread).map(String::as_str).find(|app| is_one(app))
     }
@@ -228,7 +244,8 @@ pub struct WitnessStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProblemStatus {
     /// `seed` (a seed does not answer), `udp` or `tcp` (members cannot reach this node at its `advertise` address that
-    /// way), `strangers` (only nodes of another cluster speak to this one), `no-handler` (all nodes with handlers are
+    /// way), `address` (an interface or `auto` has no address),
+    /// `strangers` (only nodes of another cluster speak to this one), `no-handler` (all nodes with handlers are
     /// down), `one-handler` (a handler is on one node alone), `disk` (the state cannot be saved), `secret` (its file
     /// cannot be read) or `key` (the cluster's key file does not hold the keys in use); expect others.
     pub kind: String,
@@ -301,6 +318,9 @@ pub struct ReceiptStatus {
     pub revision: String,
     /// The members whose addresses are in it; or may be in it, if it has no name.
     pub published: Vec<String>,
+    /// Whether the fallback is in it instead.
+    #[serde(default)]
+    pub fallback: bool,
     /// The first of `records`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub record: Option<String>,
@@ -483,6 +503,12 @@ pub struct AppStatus {
     /// Whether it should be published. The receipts say whether it is.
     #[serde(default)]
     pub wanted: bool,
+    /// Whether it is healthy, but not published because it is not needed.
+    #[serde(default)]
+    pub standby: bool,
+    /// Its priority, if the application is in `selections`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub priority: Option<u8>,
     /// Why its last check failed, while it is down: its own check, or else an observer's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check_failure: Option<String>,
@@ -492,6 +518,12 @@ pub struct AppStatus {
     /// Whether these are enough to count it as down, though its own check passes.
     #[serde(default)]
     pub observed_down: bool,
+    /// The address family over which most of its observers cannot reach it, while the other one works.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unreached_family: Option<UnreachedFamily>,
+    /// The end and the note of its maintenance, if it has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub maintenance: Option<MaintenanceStatus>,
     /// When it last came up or went down: RFC 3339, UTC. None if that was before this node saw it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,
