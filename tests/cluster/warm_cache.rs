@@ -26,7 +26,7 @@ pub(crate) fn entries() -> &'static [PathBuf] {
 #[tokio::main(flavor = "current_thread")]
 async fn compile() -> Vec<PathBuf> {
     let fixtures = ["ok", "echo", "fail", "fetch", "leak", "local", "sleep", "spin", "state", "trap"].map(fixture);
-    let files = fixtures.into_iter().chain(["dns-powerdns", "notify", "webhook"].map(guest));
+    let files = fixtures.into_iter().chain(["dns-powerdns", "dns-rfc2136", "notify", "webhook"].map(guest));
     let components = files.map(|file| fs::read(file).unwrap()).chain(["old.", "new.", "next", "sent"].map(marked));
 
     let cache = Path::new(env!("CARGO_TARGET_TMPDIR")).join("cluster-code");

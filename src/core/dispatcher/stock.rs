@@ -20,6 +20,7 @@ const RELEASED: &[(&str, u32)] = &[
     ("dns-linode", 0xa4bd_a573),
     ("dns-ovh", 0x2613_c8a9),
     ("dns-porkbun", 0x0fe0_679c),
+    ("dns-rfc2136", 0xa526_f476),
     ("dns-vultr", 0xb8a5_71ef),
 ];
 

@@ -28,6 +28,7 @@ const BUILTIN: &[(&str, &[u8])] = &[
     ("dns-ovh", include_bytes!("../builtin/dns-ovh.wasm")),
     ("dns-porkbun", include_bytes!("../builtin/dns-porkbun.wasm")),
     ("dns-powerdns", include_bytes!("../builtin/dns-powerdns.wasm")),
+    ("dns-rfc2136", include_bytes!("../builtin/dns-rfc2136.wasm")),
     ("dns-route53", include_bytes!("../builtin/dns-route53.wasm")),
     ("dns-vultr", include_bytes!("../builtin/dns-vultr.wasm")),
     ("notify", include_bytes!("../builtin/notify.wasm")),

@@ -6,6 +6,7 @@
 
 mod http;
 mod records;
+mod rfc2136;
 mod sets;
 pub(crate) mod zone;
 
