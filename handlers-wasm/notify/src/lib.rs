@@ -1,18 +1,61 @@
-//! The handler `notify`: posts the message of each incident to Slack, Discord or ntfy.
+//! The handler `notify`: posts the message of each incident to a chat, or to PagerDuty.
 //!
-//! It keeps no state. A rate-limited message is retried after the delay that the service asks for. The host replaces
-//! `{secret}` in the URL.
+//! It keeps no state. A rate-limited message is retried after the delay that the service asks for. The host adds the
+//! service's secret to each request.
+
+mod chat;
+mod pagerduty;
 
 use picored_handler::http::Request;
 use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, config};
-use serde::Serialize;
 
 /// The maximum number of addresses in the description of a plain event.
 const MAX_ADDRESSES: usize = 20;
-/// Discord refuses a message with more characters.
-const MAX_DISCORD_LENGTH: usize = 2000;
-/// Discord asks for a user agent in this form.
-const DISCORD_AGENT: &str = concat!("DiscordBot (picored, ", env!("CARGO_PKG_VERSION"), ")");
+const SERVICES: &str = "slack, discord, ntfy, telegram, matrix, teams or pagerduty";
+
+/// The host reads the conditions in the reasons, and derives the grant of a section with `provider` from them.
+const WANTS: [(&str, &str, &str); 24] = [
+    ("event", "app-*", "The events to report"),
+    ("cluster", "endpoints", "What is published now"),
+    ("config", "service", SERVICES),
+    ("http", "POST {url}", "Needed if `service` is slack, discord, ntfy or teams: sends the message"),
+    ("secret", "path", "Needed if `service` is slack or discord: the last part of the webhook's URL"),
+    ("config", "url", "Needed if `service` is slack or discord: the webhook, with {secret} in place of its last part"),
+    ("secret", "bearer", "Optional if `service` is ntfy: an access token that may write to a protected topic"),
+    ("config", "url", "Needed if `service` is ntfy: the topic, such as https://ntfy.sh/example-org-servers"),
+    ("secret", "query:sig", "Needed if `service` is teams: the value of `sig` in the workflow's URL"),
+    ("config", "url", "Needed if `service` is teams: the workflow's URL, without `sig`"),
+    (
+        "http",
+        "POST {api=https://api.telegram.org}/bot{secret}/sendMessage",
+        "Needed if `service` is telegram: sends the message",
+    ),
+    ("secret", "path", "Needed if `service` is telegram: the bot's token"),
+    ("config", "chat_id", "Needed if `service` is telegram: the chat's number, such as -1001234567890, or @channel"),
+    ("config", "topic_id", "Optional if `service` is telegram: the number of a topic in a forum"),
+    (
+        "http",
+        "PUT {url}/_matrix/client/v3/rooms/{room}/send/m.room.message",
+        "Needed if `service` is matrix: sends the message",
+    ),
+    ("secret", "bearer", "Needed if `service` is matrix: the access token of a user who has joined the room"),
+    ("config", "url", "Needed if `service` is matrix: the homeserver, such as https://matrix.example.org"),
+    ("config", "room", "Needed if `service` is matrix: the room's id, such as !abcdef:example.org, not an alias"),
+    (
+        "http",
+        "POST {api=https://events.pagerduty.com}/v2/enqueue",
+        "Needed if `service` is pagerduty: triggers and resolves alerts",
+    ),
+    (
+        "http",
+        "POST {api=https://events.pagerduty.com}/v2/change/enqueue",
+        "Needed if `service` is pagerduty: reports planned work",
+    ),
+    ("secret", "json:routing_key", "Needed if `service` is pagerduty: the key of an Events API v2 integration"),
+    ("config", "group", "Optional if `service` is pagerduty: tells clusters apart that share a key; default picored"),
+    ("config", "api", "Optional if `service` is pagerduty: https://events.eu.pagerduty.com for an account in the EU"),
+    ("config", "api", "Optional if `service` is telegram: the address of your own Bot API server"),
+];
 
 struct Notify;
 
@@ -20,96 +63,38 @@ picored_handler::export!(Notify);
 
 impl Handler for Notify {
     fn describe() -> Description {
-        picored_handler::describe!([
-            ("event", "app-*", "The events to report"),
-            ("cluster", "endpoints", "What is published now"),
-            ("http", "POST {url}", "Sends the message"),
-            ("secret", "path", "For Slack and Discord: the last part of the webhook's URL"),
-            ("secret", "bearer", "For an ntfy topic that is protected: an access token that may write to it"),
-            ("config", "service", "slack, discord or ntfy"),
-            ("config", "url", "The webhook with {secret} in place of its last part, or ntfy's topic"),
-        ])
-        .with_incidents()
+        picored_handler::describe!(WANTS).with_incidents()
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {
-        let service = Service::named(&config::required("service")?)?;
-        let url = config::required("url")?;
+        let send = sender(&config::required("service")?)?;
         let Some(text) = event.attribute("message").map(str::to_string).or_else(|| describe(&event)) else {
             return Ok(Outcome::unchanged(format!("{} has nothing to report", event.kind)));
         };
-        service.request(&url, &text)?.send()?;
+        send(&event, &text)?;
         Ok(Outcome::changed(format!("sent: {text}")))
     }
 }
 
-/// The chat service.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Service {
-    Slack,
-    Discord,
-    Ntfy,
+/// Sends the text of an event to one service.
+type Sender = fn(&Event, &str) -> Result<(), Failure>;
+
+fn sender(service: &str) -> Result<Sender, Failure> {
+    Ok(match service {
+        "slack" => |_, text| post(chat::slack(text)?),
+        "discord" => |_, text| post(chat::discord(text)?),
+        "ntfy" => |_, text| post(chat::ntfy(text)?),
+        "telegram" => |_, text| post(chat::telegram(text)?),
+        "matrix" => |event, text| post(chat::matrix(event, text)?),
+        "teams" => |_, text| post(chat::teams(text)?),
+        "pagerduty" => pagerduty::send,
+        _ => return Err(config::invalid("service", format_args!("`{service}` is not {SERVICES}"))),
+    })
 }
 
-#[derive(Serialize)]
-struct ForSlack {
-    text: String,
-}
-
-#[derive(Serialize)]
-struct ForDiscord<'a> {
-    content: &'a str,
-    allowed_mentions: Mentions,
-}
-
-/// The kinds of mentions that Discord may resolve: none.
-#[derive(Serialize)]
-struct Mentions {
-    parse: [&'static str; 0],
-}
-
-impl Service {
-    fn named(name: &str) -> Result<Self, Failure> {
-        match name {
-            "slack" => Ok(Self::Slack),
-            "discord" => Ok(Self::Discord),
-            "ntfy" => Ok(Self::Ntfy),
-            _ => Err(config::invalid("service", format_args!("`{name}` is neither slack, discord nor ntfy"))),
-        }
-    }
-
-    fn request(self, url: &str, text: &str) -> Result<Request, Failure> {
-        let request = Request::new("POST", url);
-        match self {
-            // These three would begin a link or a mention.
-            Self::Slack => {
-                request.json(&ForSlack { text: text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;") })
-            }
-            Self::Discord => Request::new("POST", &confirmed(url))
-                .user_agent(DISCORD_AGENT)
-                .json(&ForDiscord { content: &without_markdown(text), allowed_mentions: Mentions { parse: [] } }),
-            Self::Ntfy => Ok(request.body("text/plain; charset=utf-8", text.into())),
-        }
-    }
-}
-
-/// The URL with `wait=true`. Without it, Discord also reports success for a message that it did not save.
-fn confirmed(url: &str) -> String {
-    let (path, query) = url.split_once('?').unwrap_or((url, ""));
-    let others = query.split('&').filter(|pair| !pair.is_empty() && !pair.starts_with("wait="));
-    format!("{path}?{}", others.chain(["wait=true"]).collect::<Vec<_>>().join("&"))
-}
-
-/// Escapes Discord's markup, within its length limit.
-fn without_markdown(text: &str) -> String {
-    let escaped = text.chars().flat_map(|c| "\\*_~`|[]<".contains(c).then_some('\\').into_iter().chain([c]));
-    let mut length = 0;
-    // Discord counts UTF-16 code units.
-    let fits = |c: &char| {
-        length += c.len_utf16();
-        length <= MAX_DISCORD_LENGTH
-    };
-    escaped.take_while(fits).collect()
+fn post(request: Request) -> Result<(), Failure> {
+    request.send()?;
+    Ok(())
 }
 
 /// Describes an event without a message, such as that of `picored handler run`, unless it is not worth one.

@@ -18,7 +18,7 @@ impl Handler for Webhook {
             ("event", "app-*", "The events to post"),
             ("cluster", "endpoints", "Sent with each event: the addresses that are up"),
             ("http", "POST {url}", "The receiver"),
-            ("secret", "hmac-sha256-header", "Optional: lets the receiver authenticate the sender"),
+            ("secret", "hmac-sha256-header:X-Hub-Signature-256", "Optional: lets the receiver authenticate the sender"),
             ("config", "url", "The receiver, such as https://ops.example.org/picored"),
         ];
         picored_handler::describe!(wants)

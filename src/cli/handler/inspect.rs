@@ -23,11 +23,13 @@ const MINIMAL_CONFIG: &str = "node = { name = \"a\", bind = \"127.0.0.1:0\" }\nc
 /// Show what a component or a script is and which rights it asks for, without running it
 ///
 /// It shows the component's imports, size, digest and build tools, and what it asks for. With --config and --handler, it
-/// also shows which of these rights the handler's section grants, and the lines that grant the rest. It then looks at the
-/// section's own component, or at SOURCE if you name one. Imports give no rights: only the config's grants do.
+/// also shows which of these rights the handler's section grants, and the lines that grant the rest. It lists the
+/// section's grants, including those derived from `provider`. It then looks at the section's own component, or at SOURCE
+/// if you name one. Imports give no rights: only the config's grants do.
 ///
 /// With --json: an object with `source`, `signer` if a signature is demanded, `size`, `sha256`, `imports`, `exports`,
-/// `producers`, `description` and `asks`, `script` if it is or contains one, and `error` if the daemon would not load it.
+/// `producers`, `description` and `asks`, `grants` with --handler, `script` if it is or contains one, and `error` if the
+/// daemon would not load it.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored handler inspect handler.wasm\n  picored handler inspect \
                         builtin:dns-powerdns\n  picored handler inspect --config /etc/picored.toml --handler dns\n\n\
@@ -131,6 +133,9 @@ pub(super) struct Report {
     #[serde(skip_serializing_if = "Option::is_none")]
     description: Option<About>,
     asks: Vec<Ask>,
+    /// The section's grants in TOML, also the derived ones. Only if there is a section.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    grants: Option<Vec<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
 }
@@ -189,6 +194,7 @@ impl Report {
                 remedy: standing.map(|standing| standing.remedy().to_owned()).unwrap_or_default(),
             }
         };
+        let is_used = |want: &&crate::handler::Want| !compare || want.need(handler) != wants::Need::Unused;
         Self {
             source: component.shown().to_owned(),
             signer: component.provenance().signer.clone(),
@@ -207,7 +213,8 @@ impl Report {
                 version: said.version.clone(),
                 summary: said.summary.clone(),
             }),
-            asks: said.map_or_else(Vec::new, |said| said.wants.iter().map(ask).collect()),
+            asks: said.map_or_else(Vec::new, |said| said.wants.iter().filter(is_used).map(ask).collect()),
+            grants: compare.then(|| handler.grant_sections()),
             error: described.as_ref().err().cloned(),
         }
     }
@@ -247,6 +254,10 @@ impl Report {
             let standing = ask.standing.map(|standing| format!("{standing:<8}")).unwrap_or_default();
             let line = format!("{standing}{} {} ({})", ask.kind, ask.value, ask.reason);
             text += &format!("  {}\n{}", printable(&line), super::indented(&ask.remedy));
+        }
+        if let Some(grants) = self.grants.as_ref().filter(|grants| !grants.is_empty()) {
+            text += "grants\n";
+            text.extend(grants.iter().flat_map(|grant| grant.lines()).map(|line| format!("  {line}\n")));
         }
         text
     }

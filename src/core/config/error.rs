@@ -162,6 +162,8 @@ impl Findings {
             Ok(value) if self.0.is_empty() => Ok(value),
             _ => {
                 self.0.sort_by_key(|finding| finding.place.start);
+                // A key of a short section is read once for each grant that is derived from it.
+                self.0.dedup_by(|a, b| a.place == b.place && a.message == b.message);
                 Err(ConfigErrors(self.0.into_iter().map(locate).collect()))
             }
         }

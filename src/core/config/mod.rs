@@ -17,6 +17,7 @@ mod raw;
 mod reference;
 mod section;
 mod seeds;
+pub mod stock;
 mod validate;
 
 use std::collections::BTreeMap;

@@ -102,7 +102,8 @@ impl<'t> Table<'t> {
         Self::open(title, document.get_ref(), 0..0, keys, findings)
     }
 
-    fn open(
+    /// The table of `entries`, with its valid keys.
+    pub(super) fn open(
         title: &'static str,
         entries: &'t DeTable<'t>,
         place: Range<usize>,

@@ -46,6 +46,13 @@ impl Handler {
         text.extend(http.iter().map(|it| grant("handler", it)));
         text
     }
+
+    /// The sections of the handler's grants, as [`Self::to_section`] writes them.
+    pub fn grant_sections(&self) -> Vec<String> {
+        // No value spans lines, so an empty line always comes before a header.
+        let text = self.to_section();
+        text.split("\n\n").filter(|part| part.starts_with("[[handler.")).map(|part| part.trim_end().to_owned()).collect()
+    }
 }
 
 impl Operator {

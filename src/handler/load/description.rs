@@ -3,10 +3,11 @@
 //! `describe` is called once, at load time, with nothing granted. Its result is untrusted: it grants nothing, and only
 //! a bounded part is stored. Called by `loaded`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use picored_core::config::Handler;
-use picored_core::permissions::wants;
+use picored_core::permissions::wants::{self, Need};
 use picored_core::types::event::StopReason;
 use tokio::sync::Semaphore;
 
@@ -63,9 +64,14 @@ pub struct Want {
 }
 
 impl Want {
-    /// Whether the component works without it. By convention, the reason then starts with one of these phrases.
+    /// Whether the component works without it, at least with some config.
     pub fn is_optional(&self) -> bool {
-        ["Optional", "Needed if"].iter().any(|word| self.reason.starts_with(word))
+        Need::of(&self.reason, &BTreeMap::new()) != Need::Required
+    }
+
+    /// How much the component needs it with the config of `handler`.
+    pub fn need(&self, handler: &Handler) -> Need {
+        Need::of(&self.reason, &handler.config)
     }
 }
 

@@ -183,7 +183,8 @@ impl Loaded {
             }
             _ => None,
         };
-        self.description.wants.iter().filter(|want| !want.is_optional()).filter_map(missing).collect()
+        let required = self.description.wants.iter().filter(|want| want.need(&self.handler) == wants::Need::Required);
+        required.filter_map(missing).collect()
     }
 
     /// What a test case grants: the handler's wants. A script that declares none gets what the case expects of it.

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use anyhow::{Context, anyhow, bail, ensure};
 use picored_core::config::{Handler, MAX_TEXT_LEN, Operator, Pattern, RunOn, Source};
 use picored_core::permissions::policy::{Grant, PLACEHOLDER, Target};
-use picored_core::permissions::wants::{self, Named, WantStatus};
+use picored_core::permissions::wants::{self, Named, Need, WantStatus};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::{ActionName, FileName, HandlerName, SecretName, ValueKey};
 
@@ -123,7 +123,7 @@ impl SectionArgs {
         self.apply(&mut handler, source)?;
         grant_wants(&mut handler, wants)?;
         attach_secrets(&mut handler.http, &self.secret, delegated, true)?;
-        if wants.iter().any(|want| want.kind == "secret" && !want.is_optional()) && self.secret.is_empty() {
+        if wants.iter().any(|want| want.kind == "secret" && want.need(&handler) == Need::Required) && self.secret.is_empty() {
             let mut fitting = delegated.http.iter().filter(|it| handler.http.iter().any(|grant| it.delegates(grant)));
             if let Some(auth) = fitting.find_map(|it| it.auth.as_ref()) {
                 bail!("the component needs a secret, and the server delegates one: add --secret {}", auth.secret);
@@ -217,10 +217,10 @@ fn extend<T: PartialEq>(list: &mut Vec<T>, items: impl IntoIterator<Item = T>) {
 /// Grants the wants that are not optional. New grants are appended. The error lists the flags for all other wants.
 fn grant_wants(handler: &mut Handler, wants: &[Want]) -> anyhow::Result<()> {
     let (mut flags, present) = (Vec::new(), handler.http.len());
-    let lacks_settings = |handler: &Handler| {
-        wants.iter().any(|it| it.kind == "config" && !it.is_optional() && !handler.config.contains_key(&it.value))
-    };
-    for want in wants.iter().filter(|want| !want.is_optional()) {
+    let wants: Vec<&Want> = wants.iter().filter(|want| want.need(handler) == Need::Required).collect();
+    let lacks_settings =
+        |handler: &Handler| wants.iter().any(|it| it.kind == "config" && !handler.config.contains_key(&it.value));
+    for want in &wants {
         let Want { kind, value, reason } = want;
         if matches!(want_status(kind, value, handler), WantStatus::Granted | WantStatus::Unknown(_)) {
             continue;

@@ -19,9 +19,13 @@ use crate::permissions::policy::{
 use crate::types::event::EventKind;
 use crate::types::name::{AppName, NameError};
 
-pub(super) const KEYS: [&str; 14] = [
+pub(super) const KEYS: [&str; 18] = [
     "name",
     "source",
+    "provider",
+    "token_file",
+    "token_env",
+    "token_credential",
     "watch",
     "on",
     "apps",
@@ -61,6 +65,7 @@ impl<'a> Defined<'a> {
 
 /// Reads one handler.
 pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut Findings) -> Result<Handler, Reported> {
+    super::super::stock::refuse_short_keys(table, findings)?;
     let seconds = Duration::from_secs;
     let name = name(table, "name", "\"dns\"", findings);
     let source =

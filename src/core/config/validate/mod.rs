@@ -88,7 +88,8 @@ pub(super) fn config(
         let message = format!("the config has {size} bytes, the limit is {MAX_TEXT_LEN}");
         return Err(findings.report(0..0, message, "is this the right file?"));
     }
-    let document = merged(files, findings)?;
+    let mut document = merged(files, findings)?;
+    super::stock::expand(document.get_mut(), findings);
     let sections: Vec<&str> = SECTIONS.iter().map(|(name, _)| *name).filter(|name| !name.contains('.')).collect();
     let root = Table::root("the config", &document, &sections, findings);
 

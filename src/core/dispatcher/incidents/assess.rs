@@ -131,7 +131,9 @@ impl<'a> Assessment<'a> {
             kind.get_or_insert(subscribed);
         }
         let kind = kind.filter(|_| !(is_unsettled && self.may_wait(Some(server))))?;
-        Some(Self::notice(kind, "open", &wording::conditions(self.known, &new), new[0], changes))
+        // A notifier may ignore planned work, so a failure among it decides the attributes.
+        let failed = new.iter().find(|it| matches!(it.health, Health::Down(cause) if !cause.is_planned()));
+        Some(Self::notice(kind, "open", &wording::conditions(self.known, &new), failed.unwrap_or(&new[0]), changes))
     }
 
     /// Failed applications that have left DNS after their notice said that they were still there.

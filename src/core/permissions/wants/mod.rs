@@ -5,10 +5,13 @@
 //! asks, the daemon those that are missing.
 
 mod named;
+mod need;
 
 use std::collections::BTreeMap;
 
 pub use self::named::Named;
+pub(crate) use self::need::Condition;
+pub use self::need::Need;
 
 use crate::config::Handler;
 use crate::permissions::policy::{Grant, GrantError, HostPattern, Method, Origin, PathPrefix, Target, domain, quoted};
@@ -81,11 +84,12 @@ fn no_key() -> WantStatus {
 
 /// A `secret` ask names the scheme with which a secret is sent. The handler never sees the secret, so it may work
 /// without.
-pub fn secret(scheme: &str, handler: &Handler) -> WantStatus {
+pub fn secret(value: &str, handler: &Handler) -> WantStatus {
+    let (scheme, _) = scheme_keys(value);
     if handler.http.iter().filter_map(|grant| grant.auth.as_ref()).any(|auth| auth.scheme.as_str() == scheme) {
         return WantStatus::Granted;
     }
-    match auth_lines(scheme) {
+    match auth_lines(value) {
         Some(lines) => {
             WantStatus::Unset(format!("# add to its [[handler.http]]; NAME is a name in [secrets]\n{lines}"))
         }
@@ -95,17 +99,40 @@ pub fn secret(scheme: &str, handler: &Handler) -> WantStatus {
 
 /// The lines of a `[[handler.http]]` that send the secret `NAME` with its requests, with examples for the operator's
 /// own values. `None` if there is no such scheme.
-pub fn auth_lines(scheme: &str) -> Option<String> {
-    let (paths, keys) = match scheme {
-        "bearer" | "token" => ("", ""),
-        "basic" => ("", "user = \"picored\", "),
-        "header" => ("", "header = \"X-API-Key\", "),
-        "path" => ("paths = [\"/hooks/{secret}\"]\n", ""),
-        "hmac-sha256-header" => ("", "header = \"X-Hub-Signature-256\", "),
-        "sigv4" => ("", "access_key_id = \"AKIAIOSFODNN7EXAMPLE\", region = \"us-east-1\", service = \"route53\", "),
+pub fn auth_lines(value: &str) -> Option<String> {
+    let (scheme, wanted) = scheme_keys(value);
+    let examples: &[(&str, &str)] = match scheme {
+        "bearer" | "token" | "path" => &[],
+        "basic" => &[("user", "picored")],
+        "header" => &[("header", "X-API-Key")],
+        "hmac-sha256-header" => &[("header", "X-Hub-Signature-256")],
+        "sigv4" => &[("access_key_id", "AKIAIOSFODNN7EXAMPLE"), ("region", "us-east-1"), ("service", "route53")],
+        "query" => &[("parameter", "api_key")],
+        "json" => &[("field", "api_key")],
         _ => return None,
     };
+    let entry = |(key, example): &(&str, &str)| {
+        // A component's text reaches the line only if it needs no escaping.
+        let own = wanted.iter().find(|(own, value)| own == key && is_bare_key(value));
+        format!("{key} = \"{}\", ", own.map_or(*example, |(_, value)| value))
+    };
+    let keys: String = examples.iter().map(entry).collect();
+    let paths = if scheme == "path" { "paths = [\"/hooks/{secret}\"]\n" } else { "" };
     Some(format!("{paths}auth = {{ scheme = \"{scheme}\", {keys}secret = \"NAME\" }}"))
+}
+
+/// The scheme of a `secret` want, and the keys of `auth` that follow it after colons, as in `header:X-API-Key`.
+pub(crate) fn scheme_keys(value: &str) -> (&str, Vec<(&'static str, &str)>) {
+    let mut parts = value.split(':');
+    let scheme = parts.next().unwrap_or_default();
+    let keys: &[&str] = match scheme {
+        "header" | "hmac-sha256-header" => &["header"],
+        "query" => &["parameter"],
+        "json" => &["field"],
+        "sigv4" => &["region", "service"],
+        _ => &[],
+    };
+    (scheme, keys.iter().copied().zip(parts).collect())
 }
 
 /// The status of an `event` want, whose value is a name or a pattern.
@@ -264,6 +291,12 @@ fn next_key(template: &str) -> Option<(&str, &str, &str)> {
     let (before, rest) = template.split_once('{')?;
     let (key, after) = rest.split_once('}')?;
     Some((key, before, after))
+}
+
+/// The keys of a template, each with its default.
+pub(crate) fn keys_of(template: &str) -> impl Iterator<Item = (&str, Option<&str>)> {
+    let keys = std::iter::successors(next_key(template), |(_, _, after)| next_key(after));
+    keys.map(|(key, ..)| key.split_once('=').map_or((key, None), |(name, default)| (name, Some(default))))
 }
 
 /// The first key in a text that had no value.

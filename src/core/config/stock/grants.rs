@@ -1,0 +1,213 @@
+//! Derives the narrowest grants of a short section from its handler's wants.
+//!
+//! Each required request is granted with its own method and path, and with the token. An optional request is only granted
+//! if it stays below a required one. A private address is opened only if the section spells it out.
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, Ipv6Addr};
+
+use toml::de::{DeArray, DeTable};
+
+use super::super::error::{Findings, Reported, all};
+use super::Provider;
+use super::section::{Section, Value, insert};
+use crate::permissions::policy::{Cidr, Grant, Host, Origin, PLACEHOLDER, Scheme, Target, quoted};
+use crate::permissions::wants::{filled, keys_of, scheme_keys};
+
+/// The keys of a grant that a short section can set for all of its grants.
+const ROUTE_KEYS: [&str; 4] = ["allow_private", "ca_file", "proxy", "proxy_auth"];
+
+/// The token of a section.
+#[derive(Clone, Copy)]
+pub(super) struct Token<'a> {
+    /// Its name in `[secrets]`.
+    pub(super) secret: &'a str,
+    /// The value of the handler's `secret` want.
+    pub(super) scheme: &'static str,
+}
+
+/// A wanted request, with the section's settings in its URL.
+struct Request {
+    method: &'static str,
+    target: Target,
+    /// The setting that has the server's address, or else `provider`.
+    origin_key: &'static str,
+}
+
+impl Request {
+    fn path(&self) -> String {
+        let path = self.target.path().trim_end_matches('/').replace("%7Bsecret%7D", PLACEHOLDER);
+        if path.is_empty() { "/".to_owned() } else { path }
+    }
+
+    fn is_below(&self, other: &Self) -> bool {
+        Origin::of(&self.target) == Origin::of(&other.target)
+            && self.path().strip_prefix(&other.path()).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    }
+}
+
+/// The keys of a short section that go into its grants.
+pub(super) fn keys(provider: Provider) -> impl Iterator<Item = &'static str> {
+    let of_scheme = provider.wants("secret").flat_map(|(want, _)| operator_keys(want.value));
+    ROUTE_KEYS.into_iter().chain(["allow_plaintext"]).chain(of_scheme.map(|(key, _)| *key))
+}
+
+/// The keys of `auth` that only the operator knows, each with an explanation.
+fn operator_keys(scheme: &str) -> &'static [(&'static str, &'static str)] {
+    match scheme.split(':').next() {
+        Some("sigv4") => &[("access_key_id", "the id of the access key")],
+        _ => &[],
+    }
+}
+
+/// Whether a required request cannot be granted without the setting `key`.
+pub(super) fn needs_setting(provider: Provider, key: &str) -> bool {
+    let mut required = provider.wants("http").filter(|(_, is_required)| *is_required);
+    required.any(|(want, _)| keys_of(want.value).any(|(own, default)| own == key && default.is_none()))
+}
+
+/// The section's `[[handler.http]]`: one for each path.
+pub(super) fn http<'t>(
+    section: &Section<'_, 't>,
+    token: Option<Token<'_>>,
+    findings: &mut Findings,
+) -> Result<DeArray<'t>, Reported> {
+    let settings = section.settings();
+    let (mut required, mut optional) = (Vec::new(), Vec::new());
+    for (want, is_required) in section.provider.wants("http") {
+        if is_required {
+            required.push(request(want.value, section, &settings, findings)?);
+        } else {
+            optional.extend(request(want.value, section, &settings, &mut Findings::default()));
+        }
+    }
+    optional.retain(|request| required.iter().any(|other| request.is_below(other)));
+    let mut places: Vec<(&Request, Vec<&str>)> = Vec::new();
+    for request in required.iter().chain(&optional) {
+        match places.iter_mut().find(|(first, _)| request.is_below(first) && first.is_below(request)) {
+            Some((_, methods)) if methods.contains(&request.method) => {}
+            Some((_, methods)) => methods.push(request.method),
+            None => places.push((request, vec![request.method])),
+        }
+    }
+    places.into_iter().map(|(request, methods)| grant(section, request, &methods, token, findings)).collect()
+}
+
+/// Reads the value of an `http` want.
+fn request(
+    want: &'static str,
+    section: &Section<'_, '_>,
+    settings: &BTreeMap<String, String>,
+    findings: &mut Findings,
+) -> Result<Request, Reported> {
+    let (method, template) = want.split_once(' ').unwrap_or_default();
+    let mut keys = keys_of(template).filter(|(key, _)| *key != "secret");
+    let origin_key = if template.starts_with('{') { keys.next().map(|(key, _)| key) } else { None };
+    if let Some(key) = origin_key.filter(|key| section.entries.contains_key(*key)) {
+        base_url(key, template.matches('{').count() == 1 && template.ends_with('}'), section, findings)?;
+    }
+    for (key, default) in keys {
+        let is_fit = match settings.get(key) {
+            Some(value) => is_path_part(value.trim()),
+            None => default.is_some() && !section.entries.contains_key(key),
+        };
+        if !is_fit {
+            let (want, _) = section.provider.settings().find(|(want, _)| want.value == key).unzip();
+            let help = format!("write one value: {}", super::section::lower(want.map_or(key, |it| it.explanation())));
+            return Err(findings.report(section.place_of(key), format!("`{key}` cannot be part of a URL"), help));
+        }
+    }
+    let origin_key = origin_key.unwrap_or("provider");
+    let target = Target::canonical(&filled(template, settings)).map_err(|refusal| {
+        findings.report(section.place_of("provider"), refusal.reason, "correct the settings that are part of it")
+    })?;
+    Ok(Request { method, target, origin_key })
+}
+
+/// Checks the setting that has the start of a URL, or all of it. It may contain a token, so errors hide it.
+fn base_url(key: &str, is_whole: bool, section: &Section<'_, '_>, findings: &mut Findings) -> Result<(), Reported> {
+    let text = section.table.required(key, "\"https://...\"", findings)?;
+    let url = *text.get_ref();
+    // Anything after a `?` or `#` would no longer be part of the granted path.
+    if Target::canonical(url).is_ok() && (is_whole || !url.contains(['?', '#'])) {
+        return Ok(());
+    }
+    let help = "start it with https:// or http://, and leave out a user name, a password and spaces";
+    let help = if is_whole { help.to_owned() } else { format!("{help}. End it before any `?` or `#`") };
+    Err(findings.report_secret(text.span(), format!("`{key}` is not a URL that requests can be sent to"), help))
+}
+
+/// Whether `value` can only make a path longer, and so narrow a grant.
+fn is_path_part(value: &str) -> bool {
+    let is_segment = |segment: &str| !matches!(segment, "" | "." | "..");
+    value.strip_prefix('/').unwrap_or(value).split('/').all(is_segment)
+        && !value.contains(|c: char| c.is_whitespace() || c.is_control() || "?#%{}\\".contains(c))
+}
+
+fn grant<'t>(
+    section: &Section<'_, 't>,
+    request: &Request,
+    methods: &[&str],
+    token: Option<Token<'_>>,
+    findings: &mut Findings,
+) -> Result<Value<'t>, Reported> {
+    let Request { target, origin_key, .. } = request;
+    let mut grant = DeTable::new();
+    insert(&mut grant, "allow", section.text(origin_key, Origin::of(target).to_string()));
+    insert(&mut grant, "methods", section.list("provider", methods));
+    insert(&mut grant, "paths", section.list(origin_key, [request.path()]));
+    insert(&mut grant, "allow_private", section.list(origin_key, spelled_out(target.host())));
+    section.copy(ROUTE_KEYS, &mut grant);
+    if let Some(token) = token {
+        insert(&mut grant, "auth", auth(section, request, token, findings)?);
+    }
+    Ok(section.nested(origin_key, grant))
+}
+
+/// The private addresses that `host` stands for without a lookup.
+fn spelled_out(host: &Host) -> Vec<Cidr> {
+    match host {
+        Host::Name(name) if name == "localhost" => {
+            vec![Cidr::single(Ipv4Addr::LOCALHOST.into()), Cidr::single(Ipv6Addr::LOCALHOST.into())]
+        }
+        _ => Grant::private_ranges(host),
+    }
+}
+
+fn auth<'t>(
+    section: &Section<'_, 't>,
+    Request { target, origin_key, .. }: &Request,
+    token: Token<'_>,
+    findings: &mut Findings,
+) -> Result<Value<'t>, Reported> {
+    let (scheme, details) = scheme_keys(token.scheme);
+    let place = section.place_of(origin_key);
+    if scheme == "path" && !target.path().contains("%7Bsecret%7D") {
+        let help = format!("move the URL's last part into the token's file, and write {PLACEHOLDER} in its place");
+        return Err(findings.report_secret(place, format!("`{origin_key}` has no {PLACEHOLDER}"), help));
+    }
+    if let ("query", [(_, parameter)]) = (scheme, &details[..])
+        && target.path_and_query().split(['?', '&']).skip(1).any(|pair| pair.split('=').next() == Some(parameter))
+    {
+        let help = format!("move the value of `{parameter}` into the token's file, and leave the parameter out");
+        return Err(findings.report_secret(place, format!("`{origin_key}` contains the secret `{parameter}`"), help));
+    }
+    let origin = Origin::of(target);
+    let is_signature = matches!(scheme, "sigv4" | "hmac-sha256-header");
+    let is_exposed = origin.scheme == Scheme::Http && !origin.host.is_loopback() && !is_signature;
+    if is_exposed && section.table.truth("allow_plaintext", findings)? != Some(true) {
+        let message = format!("the token would go to {} unencrypted", quoted(&origin.to_string()));
+        let help = "use https://. If a VPN or the like protects the connection, add allow_plaintext = true";
+        return Err(findings.report(place, message, help));
+    }
+    let own = operator_keys(scheme);
+    let absent = own.iter().filter(|(key, _)| !section.entries.contains_key(*key));
+    all(absent.map(|(key, explanation)| Err::<(), _>(section.missing(key, explanation, findings))))?;
+
+    let mut auth = DeTable::new();
+    for (key, value) in [("scheme", scheme), ("secret", token.secret)].into_iter().chain(details) {
+        insert(&mut auth, key, section.text("name", value));
+    }
+    section.copy(own.iter().map(|(key, _)| *key).chain(["allow_plaintext"]), &mut auth);
+    Ok(section.nested(origin_key, auth))
+}
