@@ -176,6 +176,13 @@ impl Setup {
         self
     }
 
+    /// Adds a handler whose section has these lines, with `provider`.
+    #[allow(dead_code, reason = "only tests/external has a provider")]
+    pub(crate) fn short_handler(mut self, lines: &str) -> Self {
+        let _ = writeln!(self.rest, "[[handler]]\n{lines}");
+        self
+    }
+
     fn text(&self) -> String {
         let Self { name, bind, advertise, state_dir, socket, key, node, seeds, rest } = self;
         let advertise = advertise.map_or_else(String::new, |address| format!("advertise = \"{address}\""));

@@ -69,7 +69,7 @@ fn completed(part: &str) -> String {
             let own: String = std::iter::once(first).chain(rest.split("\n[").take_while(is_own)).collect();
             let is_missing =
                 |key: &str| !own.contains(&format!("\n{key} =")) && !own.contains(&format!("{name}.{key}]"));
-            let missing = keys.iter().filter(|(key, _)| is_missing(key));
+            let missing = keys.iter().filter(|(key, _)| is_missing(key) && is_missing("provider"));
             whole += &missing.fold(format!("{header}\n"), |text, (key, value)| text + key + " = " + value + "\n");
             whole += part;
         }

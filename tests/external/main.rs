@@ -15,6 +15,7 @@ mod publish_and_roll_out;
 mod recipes;
 mod registry;
 mod route53;
+mod short;
 mod trio;
 
 // Helpers of other targets, which use the parts that are dead code here.

@@ -30,6 +30,7 @@ mod script_engine;
 mod script_hostile;
 mod secrets;
 mod server;
+mod short;
 mod state;
 mod stock;
 mod support;

@@ -13,6 +13,7 @@ use super::grants::{self, Token};
 use super::section::{Section, Value, insert, lower};
 use super::Provider;
 use crate::permissions::policy::quoted;
+use crate::types::name::HandlerName;
 
 /// The keys that name the token's source, each with the key of a secret that it stands for.
 const TOKEN_KEYS: [(&str, &str); 3] = [("token_file", "file"), ("token_env", "env"), ("token_credential", "credential")];
@@ -20,6 +21,9 @@ const TOKEN_KEYS: [(&str, &str); 3] = [("token_file", "file"), ("token_env", "en
 const COMMON_KEYS: [&str; 8] = ["name", "on", "apps", "run_on", "reconcile_every", "timeout", "tags", "http"];
 /// The keys under which people paste a token.
 const PASTED_KEYS: [&str; 5] = ["token", "secret", "api_token", "key", "password"];
+
+/// A `token_file` of this length without a slash is taken for the token itself.
+const MIN_PASTED_LEN: usize = 24;
 
 /// Expands the short sections of `document`. A section with a mistake is reported and removed.
 pub(in crate::config) fn expand(document: &mut DeTable<'_>, findings: &mut Findings) {
@@ -101,9 +105,16 @@ fn long_form<'t>(
 ) -> Result<DeTable<'t>, Reported> {
     let provider = section.provider;
     let name = section.table.text("name", findings)?.map_or(provider.default_name(), |name| *name.get_ref());
+    if let Err(error) = HandlerName::new(name) {
+        let help = format!("write a name such as \"{}\", or leave `name` out", provider.default_name());
+        return Err(findings.report(section.place_of("name"), format!("`name` is not a valid name: {error}"), help));
+    }
     let secret = format!("{name}-token");
     let token = token_source(section, findings);
-    if let Ok(Some(source)) = &token {
+    // The validation reports two handlers with one name.
+    if let Ok(Some(source)) = &token
+        && secrets.iter().all(|(other, _)| *other != secret)
+    {
         secrets.push((secret.clone(), source.clone()));
     }
     let absent = provider.settings().filter(|(want, is_required)| {
@@ -126,12 +137,15 @@ fn long_form<'t>(
     section.copy(COMMON_KEYS, &mut long);
     insert(&mut long, "source", section.text("provider", format!("builtin:{}", provider.builtin)));
     insert(&mut long, "config", section.nested("provider", config));
+    if provider.wants("dns").next().is_some() {
+        insert(&mut long, "dns", grants::dns(section, token));
+    }
     let derived = grants::http(section, token, findings)?;
     // The first grant that fits a request is used, so the operator's own ones come first.
     match long.get_mut("http").map(Spanned::get_mut) {
         Some(DeValue::Array(explicit)) => derived.into_iter().for_each(|grant| explicit.push(grant)),
         Some(_) => {}
-        None => insert(&mut long, "http", Spanned::new(section.place_of("provider"), DeValue::Array(derived))),
+        None => insert(&mut long, "http", section.array("provider", derived)),
     }
     Ok(long)
 }
@@ -148,10 +162,9 @@ fn token_source<'t>(section: &Section<'_, 't>, findings: &mut Findings) -> Resul
         return Err(findings.report(section.place_of(second), message, "leave one of them out"));
     }
     let text = as_text(key, &section.entries[key], findings)?;
-    if kind == "file" && !text.get_ref().starts_with('/') {
-        // It may be the token itself.
+    if kind == "file" && !text.get_ref().contains('/') && text.get_ref().len() >= MIN_PASTED_LEN {
         let help = "put the token into a file, and write that file's path, such as \"/etc/picored/token\"";
-        return Err(findings.report_secret(text.span(), "`token_file` is not an absolute path".into(), help.into()));
+        return Err(findings.report_secret(text.span(), "`token_file` looks like a token".into(), help.into()));
     }
     let mut source = DeTable::new();
     insert(&mut source, kind, section.text(key, *text.get_ref()));

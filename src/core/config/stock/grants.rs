@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use toml::de::{DeArray, DeTable};
+use toml::de::DeTable;
 
 use super::super::error::{Findings, Reported, all};
 use super::Provider;
@@ -49,7 +49,9 @@ impl Request {
 /// The keys of a short section that go into its grants.
 pub(super) fn keys(provider: Provider) -> impl Iterator<Item = &'static str> {
     let of_scheme = provider.wants("secret").flat_map(|(want, _)| operator_keys(want.value));
-    ROUTE_KEYS.into_iter().chain(["allow_plaintext"]).chain(of_scheme.map(|(key, _)| *key))
+    let has_http = provider.wants("http").next().is_some();
+    let route = ROUTE_KEYS.into_iter().chain(["allow_plaintext"]).filter(move |key| has_http || *key == "allow_private");
+    route.chain(of_scheme.map(|(key, _)| *key))
 }
 
 /// The keys of `auth` that only the operator knows, each with an explanation.
@@ -71,7 +73,7 @@ pub(super) fn http<'t>(
     section: &Section<'_, 't>,
     token: Option<Token<'_>>,
     findings: &mut Findings,
-) -> Result<DeArray<'t>, Reported> {
+) -> Result<Vec<Value<'t>>, Reported> {
     let settings = section.settings();
     let (mut required, mut optional) = (Vec::new(), Vec::new());
     for (want, is_required) in section.provider.wants("http") {
@@ -91,6 +93,27 @@ pub(super) fn http<'t>(
         }
     }
     places.into_iter().map(|(request, methods)| grant(section, request, &methods, token, findings)).collect()
+}
+
+/// The section's `[[handler.dns]]`: its names, in its zone, at its server.
+pub(super) fn dns<'t>(section: &Section<'_, 't>, token: Option<Token<'_>>) -> Value<'t> {
+    let settings = section.settings();
+    let server = settings.get("server").map_or("", |server| server.trim());
+    let host = match server.parse() {
+        Ok(address) => Some(Host::Address(address)),
+        Err(_) => Target::canonical(&format!("http://{server}")).ok().map(|target| target.host().clone()),
+    };
+    let mut grant = DeTable::new();
+    insert(&mut grant, "allow_private", section.list("server", host.iter().flat_map(spelled_out)));
+    section.copy(["server", "zone", "allow_private"], &mut grant);
+    let names = settings.get("record").map(|names| section.list("record", names.split_whitespace()));
+    if let Some(names) = names.or_else(|| section.entries.get("record").cloned()) {
+        insert(&mut grant, "names", names);
+    }
+    if let Some(Token { secret, .. }) = token {
+        insert(&mut grant, "secret", section.text("name", secret));
+    }
+    section.array("provider", [section.nested("provider", grant)])
 }
 
 /// Reads the value of an `http` want.
@@ -167,7 +190,7 @@ fn grant<'t>(
 /// The private addresses that `host` stands for without a lookup.
 fn spelled_out(host: &Host) -> Vec<Cidr> {
     match host {
-        Host::Name(name) if name == "localhost" => {
+        Host::Name(name) if name == "localhost" || name.ends_with(".localhost") => {
             vec![Cidr::single(Ipv4Addr::LOCALHOST.into()), Cidr::single(Ipv6Addr::LOCALHOST.into())]
         }
         _ => Grant::private_ranges(host),

@@ -44,8 +44,12 @@ impl<'t> Section<'_, 't> {
 
     /// A generated list that stands for the value of `origin`.
     pub(super) fn list(&self, origin: &str, items: impl IntoIterator<Item = impl ToString>) -> Value<'t> {
-        let items = items.into_iter().map(|item| self.text(origin, item.to_string()));
-        Spanned::new(self.place_of(origin), DeValue::Array(items.collect()))
+        self.array(origin, items.into_iter().map(|item| self.text(origin, item.to_string())))
+    }
+
+    /// The same for values of any type.
+    pub(super) fn array(&self, origin: &str, items: impl IntoIterator<Item = Value<'t>>) -> Value<'t> {
+        Spanned::new(self.place_of(origin), DeValue::Array(items.into_iter().collect()))
     }
 
     /// A generated table that stands for the value of `origin`.

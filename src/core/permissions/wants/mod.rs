@@ -102,7 +102,7 @@ pub fn secret(value: &str, handler: &Handler) -> WantStatus {
 pub fn auth_lines(value: &str) -> Option<String> {
     let (scheme, wanted) = scheme_keys(value);
     let examples: &[(&str, &str)] = match scheme {
-        "bearer" | "token" | "path" => &[],
+        "bearer" | "token" | "path" | "ovh" => &[],
         "basic" => &[("user", "picored")],
         "header" => &[("header", "X-API-Key")],
         "hmac-sha256-header" => &[("header", "X-Hub-Signature-256")],

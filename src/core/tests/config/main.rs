@@ -6,6 +6,7 @@
 )]
 
 mod advice;
+mod short;
 
 use std::fs;
 use std::path::PathBuf;
