@@ -343,6 +343,34 @@ fn a_token_can_come_later() {
     assert_eq!(names(&dir.path().join("etc")), ["key"]);
 }
 
+#[test]
+fn several_names_reach_each_new_provider_and_the_other_servers() {
+    for (provider, more) in [
+        ("digitalocean", &[][..]),
+        ("gandi", &[]),
+        ("linode", &["--zone-id=1234"]),
+        ("porkbun", &["--access-key-id=pk1_abc"]),
+        ("vultr", &[]),
+        ("ovh", &["--dns-api=https://ca.api.ovh.com/1.0"]),
+        ("rfc2136", &["--dns-api=10.0.0.53:5353"]),
+    ] {
+        let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let common = ["--yes", "--try=no", "--name=web1", "--publish=203.0.113.5"];
+        let flags = ["--dns", provider, "--record=example.org", "--record=www *"];
+        let output = init(first.path(), "", &[&common[..], &flags, more].concat());
+        assert!(output.status.success(), "{output:?}");
+        let handlers = written(first.path()).handlers;
+        assert_eq!(handlers[0].source.to_string(), format!("builtin:dns-{provider}"));
+        assert_eq!(handlers[0].config["record"], "example.org www.example.org *.example.org");
+
+        let said = String::from_utf8(output.stdout).unwrap().replace('\'', "");
+        let printed = said.lines().find_map(|line| Some(&line[line.find("--dns ")?..])).unwrap();
+        let output = init(second.path(), "", &common.into_iter().chain(printed.split(' ')).collect::<Vec<_>>());
+        assert!(output.status.success(), "{output:?}");
+        assert_eq!(written(second.path()).handlers, handlers, "{printed}");
+    }
+}
+
 /// Answers for everything but the chat. Nothing is contacted.
 const ALL_BUT_CHAT: [&str; 8] = [
     "--try=no",
@@ -403,11 +431,23 @@ fn terminal_asks_for_the_chat_and_hides_its_secret() {
         ("webhook's URL", "https://discord.com/api/webhooks/1/hunter222"),
     ];
     let ntfy = |token: &'static str| {
-        [("chat for notices", "ntfy"), ("topic's URL", "https://ntfy.sh/servers"), ("access token", token)]
+        vec![("chat for notices", "ntfy"), ("topic's URL", "https://ntfy.sh/servers"), ("access token", token)]
     };
-    for (answers, file) in
-        [(discord, Some("discord-webhook")), (ntfy("hunter222"), Some("ntfy-token")), (ntfy(""), None)]
-    {
+    let (chat, token) = (|name| ("chat for notices", name), ("token or key", "hunter222"));
+    let workflow = "https://a.example/triggers/manual/paths/invoke?sv=1.0&sig=hunter222";
+    let room = [("room's id", "#ops:example.org"), ("room's id", "!a:example.org")];
+    for (answers, file) in [
+        (discord.to_vec(), Some("discord-webhook")),
+        (ntfy("hunter222"), Some("ntfy-token")),
+        (ntfy(""), None),
+        (vec![chat("telegram"), ("chat's number", "-100123"), token], Some("telegram-token")),
+        (
+            vec![chat("matrix"), room[0], room[1], ("homeserver", "https://matrix.example.org"), token],
+            Some("matrix-token"),
+        ),
+        (vec![chat("teams"), ("webhook's URL", workflow)], Some("teams-webhook")),
+        (vec![chat("pagerduty"), ("URL of the Events API", ""), token], Some("pagerduty-token")),
+    ] {
         let dir = tempfile::tempdir().unwrap();
         let ended = talk(dir.path(), &[&ALL_BUT_CHAT[..], &["--dns=none"]].concat(), &answers);
         let all = ended.shown + &ended.result;

@@ -104,7 +104,8 @@ pub(crate) fn config_with(section: &str, lines: &str) -> Result<Config, String> 
         }
         let is_other = |line: &str| {
             let key = key(line);
-            name != section || !(keys.contains(&key) || (has_kind && KINDS.contains(&key.as_str())))
+            let is_replaced = keys.contains(&key) || (key == "source" && keys.iter().any(|key| key == "provider"));
+            name != section || !(is_replaced || (has_kind && KINDS.contains(&key.as_str())))
         };
         let own = lines.iter().copied().filter(|_| name == section);
         let all: Vec<&str> = base.lines().filter(|line| is_other(line)).chain(own).collect();

@@ -11,6 +11,8 @@ use super::text::quoted;
 /// How a handler reaches a URL.
 pub(super) struct Access<'a> {
     pub(super) target: &'a Target,
+    /// What messages call it, if that is not the URL's origin.
+    pub(super) name: Option<&'a str>,
     /// The private addresses that the URL's host name resolves to.
     pub(super) private: &'a [IpAddr],
     /// Whether requests contain the secret itself, unlike a signature.
@@ -18,20 +20,17 @@ pub(super) struct Access<'a> {
 }
 
 impl Access<'_> {
-    /// The lines of `[[handler.http]]` after `paths`. `auth` is the content of that inline table.
-    pub(super) fn lines(&self, auth: Option<&str>) -> String {
-        let ranges: Vec<_> = self.private_ranges().iter().map(|range| quoted(&range.to_string())).collect();
+    /// The lines of a short section for what its URL does not imply.
+    pub(super) fn lines(&self) -> String {
         let mut lines = String::new();
-        if !ranges.is_empty() {
-            lines += &format!("# This API is not on the internet.\nallow_private = [{}]\n", ranges.join(", "));
+        if !self.private.is_empty() && !self.is_this_machine() {
+            let ranges: Vec<_> = self.private_ranges().iter().map(|range| quoted(&range.to_string())).collect();
+            lines += &format!("# This server is not on the internet.\nallow_private = [{}]\n", ranges.join(", "));
         }
-        match auth {
-            Some(auth) if self.is_unencrypted() => format!(
-                "{lines}# `allow_plaintext`: the secret is sent unencrypted.\nauth = {{ {auth}, allow_plaintext = true }}\n"
-            ),
-            Some(auth) => format!("{lines}auth = {{ {auth} }}\n"),
-            None => lines,
+        if self.is_unencrypted() {
+            lines += "# The secret is sent unencrypted.\nallow_plaintext = true\n";
         }
+        lines
     }
 
     /// Whether the secret crosses the internet unencrypted.
@@ -41,7 +40,7 @@ impl Access<'_> {
 
     /// Describes the exceptions in one line. `None` if there are none, or if the URL is on this machine.
     pub(super) fn allowance(&self) -> Option<String> {
-        let origin = Origin::of(self.target);
+        let origin = self.name.map_or_else(|| Origin::of(self.target).to_string(), str::to_owned);
         let is_private = !self.private_ranges().is_empty() && !self.is_this_machine();
         Some(match (is_private, self.is_unencrypted()) {
             (false, false) => return None,

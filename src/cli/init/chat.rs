@@ -1,18 +1,18 @@
 //! The chat that gets notices: the supported services, their URLs, and the `builtin:notify` section for one of them.
 //!
-//! The last part of a webhook's URL is a secret. It goes into a file of its own, and never into the config or a message.
-//! So no error here quotes a URL.
+//! A webhook's URL contains a secret. That goes into a file of its own, and never into the config or a message. So no
+//! error here quotes a URL.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use percent_encoding::percent_decode_str;
-use picored_core::permissions::policy::{Origin, PLACEHOLDER, Target};
+use picored_core::permissions::policy::{PLACEHOLDER, Target};
 use zeroize::Zeroizing;
 
 use super::access::Access;
 use super::answers::has_credentials;
-use super::text::quoted;
+use super::text::setting;
 use crate::handler::{MAX_SECRET_BYTES, MIN_SECRET_BYTES};
 
 /// A chat service.
@@ -21,21 +21,74 @@ pub(super) enum ChatService {
     Slack,
     Discord,
     Ntfy,
+    Telegram,
+    Matrix,
+    Teams,
+    PagerDuty,
 }
 
 impl ChatService {
+    const ALL: [Self; 7] =
+        [Self::Slack, Self::Discord, Self::Ntfy, Self::Telegram, Self::Matrix, Self::Teams, Self::PagerDuty];
+
     pub(super) fn find(name: &str) -> Result<Self, String> {
-        let mut all = [Self::Slack, Self::Discord, Self::Ntfy].into_iter();
-        all.find(|service| service.name().eq_ignore_ascii_case(name))
-            .ok_or_else(|| "the service must be one of: slack, discord, ntfy, none".to_owned())
+        let found = Self::ALL.into_iter().find(|service| service.name().eq_ignore_ascii_case(name));
+        found.ok_or_else(|| format!("the service must be one of: {}, none", Self::names()))
     }
 
-    /// Its name in `--chat`, in the handler's config and in `[secrets]`.
+    /// The names of all services, with commas between them.
+    pub(super) fn names() -> String {
+        Self::ALL.map(Self::name).join(", ")
+    }
+
+    /// Its name in `--chat` and in `provider`.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Slack => "slack",
             Self::Discord => "discord",
             Self::Ntfy => "ntfy",
+            Self::Telegram => "telegram",
+            Self::Matrix => "matrix",
+            Self::Teams => "teams",
+            Self::PagerDuty => "pagerduty",
+        }
+    }
+
+    /// Whether its secret is part of a URL, unlike a token.
+    pub(super) fn is_webhook(self) -> bool {
+        matches!(self, Self::Slack | Self::Discord | Self::Teams)
+    }
+
+    pub(super) fn needs_secret(self) -> bool {
+        self != Self::Ntfy
+    }
+
+    /// The URL of its API, if most users have the same.
+    pub(super) fn usual_url(self) -> Option<&'static str> {
+        match self {
+            Self::Telegram => Some("https://api.telegram.org"),
+            Self::PagerDuty => Some("https://events.pagerduty.com"),
+            _ => None,
+        }
+    }
+
+    /// The setting that selects the chat at the service, and the question for it.
+    pub(super) fn id(self) -> Option<(&'static str, &'static str)> {
+        match self {
+            Self::Telegram => Some(("chat_id", "The chat's number, such as -1001234567890, or @channel")),
+            Self::Matrix => Some(("room", "The room's id, such as !abcdef:example.org")),
+            _ => None,
+        }
+    }
+
+    /// Checks an answer for [`Self::id`]. The error does not quote it, because it may be a token.
+    pub(super) fn read_id(self, text: &str) -> Result<String, String> {
+        let is_word = text.len() > 1 && text.bytes().all(|byte| byte.is_ascii_graphic() && !b"/?#%".contains(&byte));
+        match self {
+            Self::Matrix if is_word && text.starts_with('!') => Ok(text.to_owned()),
+            Self::Matrix => Err("a room's id starts with `!`: see the room's advanced settings".into()),
+            _ if text.parse::<i64>().is_ok() || is_word && text.starts_with('@') => Ok(text.to_owned()),
+            _ => Err("this is neither a chat's number nor @channel".into()),
         }
     }
 
@@ -47,12 +100,21 @@ impl ChatService {
             Self::Ntfy => {
                 "Choose a topic, at ntfy.sh or on your own server, such as https://ntfy.sh/example-org-servers."
             }
+            Self::Telegram => "Create a bot with @BotFather, copy its token, and add the bot to the chat.",
+            Self::Matrix => {
+                "Create a user for picored, join a room without encryption, and copy the user's access token."
+            }
+            Self::Teams => "In the channel's Workflows, add one that posts webhook requests, and copy its URL.",
+            Self::PagerDuty => {
+                "Add an Events API v2 integration to a service, and copy its key.\n\
+                 The URL for an account in the EU is https://events.eu.pagerduty.com."
+            }
         }
     }
 
     /// The default file of its secret, beside the cluster's key.
     pub(super) fn secret_file(self, key: &Path) -> PathBuf {
-        key.with_file_name(format!("{}-{}", self.name(), if self == Self::Ntfy { "token" } else { "webhook" }))
+        key.with_file_name(format!("{}-{}", self.name(), if self.is_webhook() { "webhook" } else { "token" }))
     }
 
     fn invalid_url(self) -> String {
@@ -60,6 +122,10 @@ impl ChatService {
             Self::Slack => "a Slack webhook, such as https://hooks.slack.com/services/T00000000/B00000000/SECRET",
             Self::Discord => "a Discord webhook, such as https://discord.com/api/webhooks/123456789012345678/SECRET",
             Self::Ntfy => "an ntfy topic, such as https://ntfy.sh/example-org-servers",
+            Self::Telegram => "a Bot API server, such as https://api.telegram.org",
+            Self::Matrix => "a Matrix homeserver, such as https://matrix.example.org",
+            Self::Teams => "a Teams workflow, which has /triggers/manual/paths/invoke in it",
+            Self::PagerDuty => "PagerDuty's Events API, such as https://events.eu.pagerduty.com",
         };
         format!("this is not the URL of {expected}")
     }
@@ -72,6 +138,10 @@ impl ChatService {
             (Self::Discord, _) => matches!(segments, [.., "webhooks", _id, _secret]),
             // A webhook's URL is no topic, and its secret would end up in the config.
             (Self::Ntfy, _) if host == "hooks.slack.com" || Self::Discord.accepts(host, segments) => false,
+            (Self::Teams, _) => segments.ends_with(&["paths", "invoke"]),
+            // A path could contain a token, as in Telegram's own examples.
+            (Self::Telegram | Self::PagerDuty, _) => segments == [""],
+            (Self::Matrix, _) => host != "matrix.to" && !segments.contains(&"_matrix"),
             (_, segments) => segments.last().is_some_and(|last| !last.is_empty()),
         }
     }
@@ -81,84 +151,73 @@ impl ChatService {
 #[derive(Clone, Debug)]
 pub(super) struct Chat {
     pub(super) service: ChatService,
-    /// The URL, with [`PLACEHOLDER`] in place of a webhook's secret.
+    /// The URL, without a webhook's secret or with [`PLACEHOLDER`] in its place.
     pub(super) url: String,
     /// The same, parsed.
     pub(super) target: Target,
     /// The private addresses that the URL's host name resolves to.
     pub(super) private: Vec<IpAddr>,
-    /// The file of the webhook's secret or of ntfy's access token. `None` for a topic that needs no token.
+    /// The chat or room, if the URL does not select it.
+    pub(super) id: Option<String>,
+    /// The file of the webhook's secret or of the token. `None` for a topic that needs no token.
     pub(super) secret_file: Option<PathBuf>,
 }
 
 impl Chat {
-    /// Reads the URL of a webhook or a topic. Also returns the webhook's secret, unless the URL has the placeholder.
+    /// Reads the service's URL. Also returns a webhook's secret, if the URL has it.
     pub(super) fn parse(service: ChatService, text: &str) -> Result<(Self, Option<Zeroizing<String>>), String> {
         if has_credentials(text) {
             return Err("the URL must not contain a user name or password: leave out the part up to `@`".into());
         }
-        let (text, query) =
-            text.split_once('?').map_or((text, String::new()), |(url, query)| (url, format!("?{query}")));
+        let (text, query) = text.split_once('?').unwrap_or((text, ""));
         // Discord selects a thread with it. Elsewhere it may be a credential, which must stay out of the config.
-        if !query.is_empty() && service != ChatService::Discord {
+        if !query.is_empty() && !matches!(service, ChatService::Discord | ChatService::Teams) {
             return Err("the URL must not have a query: leave out `?` and what follows".into());
         }
         let parse = |url: &str| Target::canonical(url).map_err(|_| service.invalid_url());
         let given = parse(text.trim_end_matches('/'))?;
         let segments: Vec<&str> = given.path().split('/').skip(1).collect();
         let (parent, last) = given.path().rsplit_once('/').unwrap_or_default();
-        let decoded = Zeroizing::new(percent_decode_str(last).decode_utf8_lossy().into_owned());
-        let is_topic = service == ChatService::Ntfy;
-        if !service.accepts(&given.host().to_string(), &segments) || (is_topic && *decoded == PLACEHOLDER) {
+        let decode = |text: &str| Zeroizing::new(percent_decode_str(text).decode_utf8_lossy().into_owned());
+        let has_placeholder = *decode(last) == PLACEHOLDER;
+        let mut pairs: Vec<&str> = query.split('&').filter(|pair| !pair.is_empty()).collect();
+        let (secret, last) = match service {
+            ChatService::Slack | ChatService::Discord => ((!has_placeholder).then(|| decode(last)), PLACEHOLDER),
+            _ if has_placeholder => return Err(service.invalid_url()),
+            _ => (pairs.extract_if(.., |pair| pair.starts_with("sig=")).last().map(|pair| decode(&pair[4..])), last),
+        };
+        let secret = secret.filter(|secret| secret.as_str() != PLACEHOLDER);
+        let is_bad_secret = secret.as_ref().is_some_and(|secret| validate_secret(secret).is_err());
+        if is_bad_secret || !service.accepts(&given.host().to_string(), &segments) {
             return Err(service.invalid_url());
         }
-        let secret = (!is_topic && *decoded != PLACEHOLDER).then_some(decoded);
-        if secret.as_ref().is_some_and(|secret| validate_secret(secret).is_err()) {
-            return Err(service.invalid_url());
-        }
-        let last = if is_topic { last } else { PLACEHOLDER };
-        let url = format!("{}://{}{parent}/{last}{query}", given.scheme(), given.authority());
-        Ok((Self { service, target: parse(&url)?, url, private: Vec::new(), secret_file: None }, secret))
+        let url = format!("{}://{}{parent}/{last}?{}", given.scheme(), given.authority(), pairs.join("&"));
+        let url = url.trim_end_matches('?').trim_end_matches('/').to_owned();
+        Ok((Self { service, target: parse(&url)?, url, private: Vec::new(), id: None, secret_file: None }, secret))
     }
 
     pub(super) fn access(&self) -> Access<'_> {
-        Access { target: &self.target, private: &self.private, sends_secret: self.secret_file.is_some() }
+        Access { target: &self.target, name: None, private: &self.private, sends_secret: self.secret_file.is_some() }
     }
 
-    /// `[[handler]]` with a grant for this one URL, and its secret.
+    /// The URL, unless it is the service's usual one.
+    pub(super) fn own_url(&self) -> Option<&str> {
+        Some(self.url.as_str()).filter(|url| Some(*url) != self.service.usual_url())
+    }
+
+    /// `[[handler]]` in its short form.
     pub(super) fn section(&self) -> String {
-        let Self { service, url, target, secret_file, .. } = self;
-        let name = service.name();
-        let scheme = if *service == ChatService::Ntfy { "bearer" } else { "path" };
-        let auth = secret_file.as_ref().map(|_| format!("scheme = \"{scheme}\", secret = \"{name}\""));
-        // A table of its own is valid with or without an earlier `[secrets]`.
-        let secret = secret_file
-            .as_ref()
-            .map(|file| format!("\n[secrets.{name}]\nfile = {}\n", quoted(&file.to_string_lossy())));
-        let path = target.path().replace("%7Bsecret%7D", PLACEHOLDER);
-        format!(
-            "\
-# Sends notices to the chat. Every server needs the same section. `picored notify test` sends a test message.
-[[handler]]
-name = \"people\"
-source = \"builtin:notify\"
-on = [\"app-*\"]
-
-[handler.config]
-service = \"{name}\"
-url = {url}
-
-[[handler.http]]
-allow = {origin}
-methods = [\"POST\"]
-paths = [{path}]
-{access}{secret}",
-            url = quoted(url),
-            origin = quoted(&Origin::of(target).to_string()),
-            path = quoted(&path),
-            access = self.access().lines(auth.as_deref()),
-            secret = secret.unwrap_or_default(),
-        )
+        let Self { service, id, secret_file, .. } = self;
+        [
+            "# Sends notices to the chat. Every server needs the same section. `picored notify test` sends a test message.\n"
+                .to_owned(),
+            format!("[[handler]]\nname = \"people\"\nprovider = \"{}\"\non = [\"app-*\"]\n", service.name()),
+            setting(if service.usual_url().is_some() { "api" } else { "url" }, self.own_url()),
+            service.id().map(|(key, _)| setting(key, id.as_deref())).unwrap_or_default(),
+            setting("token_file", secret_file.as_ref().map(|file| file.to_string_lossy()).as_deref()),
+            self.access().lines(),
+        ]
+        .concat()
     }
 }
 
@@ -176,7 +235,7 @@ pub(super) fn validate_secret(secret: &str) -> Result<(), String> {
 mod tests {
     use picored_core::config::Config;
 
-    use super::ChatService::{Discord, Ntfy, Slack};
+    use super::ChatService::{Discord, Matrix, Ntfy, Slack, Teams, Telegram};
     use super::*;
 
     fn config(sections: &str) -> Config {
@@ -189,10 +248,12 @@ mod tests {
     fn sections_match_the_docs() {
         let blocks = include_str!("../../../docs/notices.md").split("```toml\n").skip(1);
         let blocks: Vec<&str> = blocks.filter_map(|block| block.split("```").next()).collect();
-        for service in [Slack, Discord, Ntfy] {
-            let line = format!("service = \"{}\"", service.name());
+        for service in ChatService::ALL {
+            let line = format!("provider = \"{}\"", service.name());
             let documented = config(blocks.iter().find(|block| block.contains(&line)).unwrap());
-            let (mut chat, _) = Chat::parse(service, &documented.handlers[0].config["url"]).unwrap();
+            let settings = &documented.handlers[0].config;
+            let (mut chat, _) = Chat::parse(service, service.usual_url().unwrap_or_else(|| &settings["url"])).unwrap();
+            chat.id = service.id().map(|(key, _)| service.read_id(&settings[key]).unwrap());
             chat.secret_file = Some(service.secret_file(Path::new("/etc/picored/key")));
             let written = config(&chat.section());
             assert_eq!((written.handlers, written.secrets), (documented.handlers, documented.secrets), "{service:?}");
@@ -221,6 +282,12 @@ mod tests {
                 "https://discord.com/api/webhooks/1/{secret}?thread_id=2",
                 Some("hunter222"),
             ),
+            (
+                Teams,
+                "https://a.example:443/triggers/manual/paths/invoke?sp=%2Ftriggers&sig=hunter%2B22&sv=1.0",
+                "https://a.example/triggers/manual/paths/invoke?sp=%2Ftriggers&sv=1.0",
+                Some("hunter+22"),
+            ),
             (Ntfy, "HTTPS://ntfy.sh/servers/", "https://ntfy.sh/servers", None),
         ] {
             let (mut chat, found) = Chat::parse(service, given).unwrap();
@@ -239,6 +306,9 @@ mod tests {
             (Slack, "https://chat.example.org/hooks/hunter 222", "not the URL of a Slack webhook"),
             (Discord, "https://discord.com/api/webhooks/1/hunter222/slack", "not the URL of a Discord webhook"),
             (Discord, "https://discord.com/api/webhooks/123456789012345678", "not the URL of a Discord webhook"),
+            (Teams, "https://a.webhook.office.com/webhookb2/1/hunter222", "not the URL of a Teams workflow"),
+            (Telegram, "https://api.telegram.org/bot1:hunter222", "not the URL of a Bot API server"),
+            (Matrix, "https://matrix.example.org?access_token=hunter222", "must not have a query"),
             (Ntfy, "https://ntfy.sh/", "not the URL of an ntfy topic"),
             (Ntfy, "https://discord.com/api/webhooks/1/hunter222", "not the URL of an ntfy topic"),
             (Ntfy, "https://me:hunter222@ntfy.sh/servers", "user name or password"),

@@ -23,43 +23,72 @@ impl Questions<'_> {
         }
         let which = Question {
             flag: "--chat",
-            text: "The chat for notices about failures: slack, discord, ntfy, or none",
+            text: &format!("The chat for notices about failures: {}, or none", ChatService::names()),
             default: Some(String::new()),
             given: self.args.chat.clone(),
         };
         let read = |text: &str| if matches!(text, "" | NONE) { Ok(None) } else { ChatService::find(text).map(Some) };
         let Some(service) = self.ask.ask(which, read, |_| Ok(()))? else { return Ok((answers, None)) };
-        if let Some(url) = &self.args.chat_url {
-            return self.with_chat(&answers, service, url, None).map_err(|why| anyhow!("--chat-url: {why}"));
+        let is_asked = self.ask.talks() && self.args.chat_url.is_none();
+        if is_asked {
+            self.ask.say(service.instructions())?;
         }
-        if !self.ask.talks() {
-            bail!("--chat-url is missing, which --chat needs. {}", service.instructions());
-        }
-        self.ask.say(service.instructions())?;
-        loop {
-            let url = match service {
-                ChatService::Ntfy => self.ask.line("The topic's URL, or Enter for no chat")?.into(),
-                _ => self.ask.secret("Paste the webhook's URL (it is not shown), or press Enter for no chat")?,
+        let id = self.chat_id(service)?;
+        if !is_asked {
+            let Some(url) = self.args.chat_url.as_deref().or(service.usual_url()) else {
+                bail!("--chat-url is missing, which --chat needs. {}", service.instructions());
             };
+            return self.with_chat(&answers, service, url, id, None).map_err(|why| anyhow!("--chat-url: {why}"));
+        }
+        loop {
+            let url = self.chat_url(service)?;
             if url.is_empty() {
                 return Ok((answers, None));
             }
-            let needs_token = service == ChatService::Ntfy && Chat::parse(service, &url).is_ok();
-            let token = if needs_token { self.ntfy_token()? } else { None };
-            match self.with_chat(&answers, service, &url, token) {
+            let needs_token = !service.is_webhook() && Chat::parse(service, &url).is_ok();
+            let token = if needs_token { self.chat_token(service)? } else { None };
+            match self.with_chat(&answers, service, &url, id.clone(), token) {
                 Ok(chosen) => return Ok(chosen),
                 Err(why) => self.ask.say(&why)?,
             }
         }
     }
 
-    fn ntfy_token(&self) -> anyhow::Result<NewSecret> {
-        if self.args.chat_secret_file.as_ref().is_some_and(|file| file.exists()) {
+    fn chat_id(&self, service: ChatService) -> anyhow::Result<Option<String>> {
+        let Some((_, text)) = service.id() else { return Ok(None) };
+        if self.args.chat_id.is_none() && !self.ask.talks() {
+            bail!("--chat-id is missing, which --chat needs: {text}");
+        }
+        let question = Question { flag: "--chat-id", text, default: None, given: self.args.chat_id.clone() };
+        self.ask.ask(question, |text| service.read_id(text), |_| Ok(())).map(Some)
+    }
+
+    /// Empty if the operator wants no chat after all.
+    fn chat_url(&self, service: ChatService) -> anyhow::Result<Zeroizing<String>> {
+        let usual = service.usual_url().unwrap_or_default();
+        let typed = match service {
+            ChatService::Slack | ChatService::Discord | ChatService::Teams => {
+                return self.ask.secret("Paste the webhook's URL (it is not shown), or press Enter for no chat");
+            }
+            ChatService::Ntfy => self.ask.line("The topic's URL, or Enter for no chat")?,
+            ChatService::Matrix => self.ask.line("The homeserver's URL, or Enter for no chat")?,
+            ChatService::PagerDuty => self.ask.line(&format!("The URL of the Events API [{usual}]"))?,
+            ChatService::Telegram => String::new(),
+        };
+        Ok(if typed.is_empty() { usual.to_owned() } else { typed }.into())
+    }
+
+    fn chat_token(&self, service: ChatService) -> anyhow::Result<NewSecret> {
+        let usual = service.needs_secret().then(|| service.secret_file(&self.args.key));
+        if self.args.chat_secret_file.clone().or(usual).is_some_and(|file| file.exists()) {
             return Ok(None);
         }
+        let prompt = match service.needs_secret() {
+            true => "Paste the token or key (it is not shown), or press Enter to write its file later",
+            false => "Paste an access token (it is not shown), or press Enter if the topic needs none",
+        };
         loop {
-            let token =
-                self.ask.secret("Paste an access token (it is not shown), or press Enter if the topic needs none")?;
+            let token = self.ask.secret(prompt)?;
             match validate_secret(&token) {
                 Ok(()) => return Ok(Some(token)),
                 Err(_) if token.is_empty() => return Ok(None),
@@ -73,11 +102,13 @@ impl Questions<'_> {
         answers: &Answers,
         service: ChatService,
         url: &str,
+        id: Option<String>,
         token: NewSecret,
     ) -> Result<(Answers, NewSecret), String> {
         let (mut chat, in_url) = Chat::parse(service, url)?;
         let mut secret = in_url.or(token);
-        let has_secret = service != ChatService::Ntfy || secret.is_some();
+        chat.id = id;
+        let has_secret = service.needs_secret() || secret.is_some();
         let default_file = has_secret.then(|| service.secret_file(&self.args.key));
         chat.secret_file = self.args.chat_secret_file.clone().or(default_file);
         if let Some(file) = chat.secret_file.as_ref().filter(|file| file.exists())

@@ -1,159 +1,29 @@
-//! The DNS providers that picored has a handler for: what each needs to know, and the sections that let the handler
-//! write one record there and nothing else.
+//! The answers about DNS, how they are read, and the handler's section for them.
 
-use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::net::{IpAddr, Ipv6Addr};
+use std::path::PathBuf;
 
-use picored_core::permissions::policy::{Origin, Target};
+use picored_core::config::MAX_RECORD_NAMES;
+use picored_core::permissions::policy::Target;
 
 use super::access::Access;
-use super::text::quoted;
-
-/// One provider.
-#[derive(Debug)]
-pub(super) struct Provider {
-    /// What `--dns` calls it. The handler inside picored is `dns-` and this.
-    pub(super) name: &'static str,
-    /// What people call it.
-    pub(super) title: &'static str,
-    /// The URL of its API. Where every customer has another one, that of this machine.
-    pub(super) api: &'static str,
-    /// Whether that is asked.
-    pub(super) has_own_api: bool,
-    /// Where the id of a zone is found, if the API needs one beside the name.
-    pub(super) zone_id: Option<&'static str>,
-    /// Whether requests are signed with a key that has an id.
-    pub(super) has_key_id: bool,
-    /// What it calls its token, which rights that needs at the least, and where it is made.
-    pub(super) token: &'static str,
-    secret: &'static str,
-    file: &'static str,
-    methods: &'static str,
-    /// Below the URL of the API.
-    paths: &'static [&'static str],
-    auth: &'static str,
-    ttl: u32,
-    /// Keys of `[[handler]]` beside the usual ones.
-    more: &'static str,
-}
-
-/// All of them.
-pub(super) const PROVIDERS: [Provider; 5] = [
-    Provider {
-        name: "powerdns",
-        title: "PowerDNS",
-        api: "http://127.0.0.1:8081",
-        has_own_api: true,
-        zone_id: None,
-        has_key_id: false,
-        token: "the API key, `api-key` in pdns.conf. PowerDNS has one key, which may do everything.",
-        secret: "pdns",
-        file: "pdns.key",
-        methods: "\"GET\", \"PATCH\"",
-        paths: &["/api/v1/servers/localhost/zones/{zone}"],
-        auth: "header = \"X-API-Key\"",
-        ttl: 60,
-        more: "",
-    },
-    Provider {
-        name: "cloudflare",
-        title: "Cloudflare",
-        api: "https://api.cloudflare.com/client/v4",
-        has_own_api: false,
-        zone_id: Some("on the zone's overview page"),
-        has_key_id: false,
-        token: "an API token with the permission \"Zone, DNS, Edit\" for this zone alone.",
-        secret: "cloudflare",
-        file: "cloudflare-token",
-        methods: "\"GET\", \"POST\"",
-        paths: &["/zones/{zone_id}/dns_records"],
-        auth: "scheme = \"bearer\"",
-        ttl: 60,
-        more: "",
-    },
-    Provider {
-        name: "route53",
-        title: "Amazon Route 53",
-        api: "https://route53.amazonaws.com",
-        has_own_api: false,
-        zone_id: Some("of the hosted zone, such as Z1D633PJN98FT9"),
-        has_key_id: true,
-        token: "the secret access key of an IAM user that may list this zone's records\n\
-                (route53:ListResourceRecordSets) and change them (route53:ChangeResourceRecordSets), nothing else.",
-        secret: "aws",
-        file: "aws-secret-access-key",
-        methods: "\"GET\", \"POST\"",
-        paths: &["/2013-04-01/hostedzone/{zone_id}/rrset"],
-        auth: "scheme = \"sigv4\", access_key_id = {key_id}",
-        ttl: 60,
-        more: "",
-    },
-    Provider {
-        name: "hetzner",
-        title: "Hetzner",
-        api: "https://api.hetzner.cloud/v1",
-        has_own_api: false,
-        zone_id: None,
-        has_key_id: false,
-        token: "an API token of the project that has the zone, with \"Read & Write\". It is good for the whole\n\
-                project, servers too: keep the zone in a project of its own.",
-        secret: "hetzner",
-        file: "hetzner-token",
-        methods: "\"GET\", \"POST\"",
-        paths: &["/zones/{zone}/rrsets", "/zones/actions"],
-        auth: "scheme = \"bearer\"",
-        ttl: 60,
-        more: "",
-    },
-    Provider {
-        name: "desec",
-        title: "deSEC",
-        api: "https://desec.io/api/v1",
-        has_own_api: false,
-        zone_id: None,
-        has_key_id: false,
-        token: "a token whose policies allow writing the A and AAAA records of this name, nothing else.",
-        secret: "desec",
-        file: "desec-token",
-        methods: "\"GET\", \"PATCH\"",
-        paths: &["/domains/{zone}/rrsets"],
-        auth: "scheme = \"token\"",
-        // The least that deSEC accepts.
-        ttl: 3600,
-        more: "# An account at deSEC has 2000 requests a day.\nreconcile_every = \"1h\"\n",
-    },
-];
-
-impl Provider {
-    /// The one that goes by this name.
-    pub(super) fn find(name: &str) -> Result<&'static Self, String> {
-        let plain = name.to_lowercase().replace([' ', '-'], "");
-        PROVIDERS.iter().find(|provider| provider.name == plain).ok_or_else(|| {
-            let known = PROVIDERS.map(|provider| provider.name).join(", ");
-            format!("`{name}` is not one of: {known}, none")
-        })
-    }
-
-    /// Where its token is kept, beside the cluster's key.
-    pub(super) fn token_file(&self, key: &Path) -> PathBuf {
-        key.with_file_name(self.file)
-    }
-}
+use super::providers::Provider;
+use super::text::{quoted, setting};
 
 /// A record at a provider.
 #[derive(Clone, Debug)]
 pub(super) struct Dns {
     /// Whose record.
     pub(super) provider: &'static Provider,
-    /// The name that visitors use.
-    pub(super) record: String,
-    /// The zone that has it.
+    /// The full names that visitors use.
+    pub(super) records: Vec<String>,
+    /// The zone that has them.
     pub(super) zone: String,
     /// The zone's id, if the API needs one.
     pub(super) zone_id: Option<String>,
     /// The id of the access key.
     pub(super) key_id: Option<String>,
-    /// The URL of the API.
+    /// The URL of the API, or the name server.
     pub(super) api: String,
     /// The same, taken apart.
     pub(super) target: Target,
@@ -164,60 +34,42 @@ pub(super) struct Dns {
 }
 
 impl Dns {
-    /// `[[handler]]` with its grants, and `[secrets]`.
+    /// `[[handler]]` in its short form.
     pub(super) fn section(&self) -> String {
-        let Self { provider, record, zone, zone_id, key_id, api, target, token_file, .. } = self;
-        let Provider { name, title, secret, methods, paths, auth, ttl, more, .. } = provider;
-        let fill =
-            |text: &str| text.replace("{zone}", zone).replace("{zone_id}", zone_id.as_deref().unwrap_or_default());
-        let (origin, base) = (Origin::of(target), target.path().trim_end_matches('/'));
-        let paths: Vec<_> = paths.iter().map(|path| quoted(&format!("{base}{}", fill(path)))).collect();
-        let auth = auth.replace("{key_id}", &quoted(key_id.as_deref().unwrap_or_default()));
-        let signed_for = if provider.has_key_id { ", region = \"us-east-1\", service = \"route53\"" } else { "" };
-        let setting = |key: &str, value: &Option<String>| {
-            value.as_ref().map(|value| format!("{key} = {}\n", quoted(value))).unwrap_or_default()
+        let Self { provider, records, zone, zone_id, key_id, token_file, .. } = self;
+        let Provider { name, title, ttl, more, .. } = provider;
+        let record = match &records[..] {
+            [only] => quoted(only),
+            _ => format!("[{}]", records.iter().map(|record| quoted(record)).collect::<Vec<_>>().join(", ")),
         };
-        let api = Some(api.clone()).filter(|api| provider.has_own_api || api != provider.api);
-        let access = self.access().lines(Some(&format!("{auth}, secret = \"{secret}\"{signed_for}")));
-        format!(
-            "\
-# Keeps the record at {title} equal to the addresses that are up. Every server needs the same section.
-[[handler]]
-name = \"dns\"
-source = \"builtin:dns-{name}\"
-apps = [\"www\"]
-{more}
-[handler.config]
-{api}zone = {zone}
-{zone_id}record = {record}
-ttl = {ttl}
+        [
+            format!("# Keeps the record at {title} equal to the addresses that are up. Every server needs the same section.\n"),
+            format!("[[handler]]\nprovider = \"{name}\"\napps = [\"www\"]\n"),
+            setting(if provider.is_name_server { "server" } else { "api" }, self.own_api()),
+            setting("zone", Some(zone)),
+            setting("zone_id", zone_id.as_deref()),
+            format!("record = {record}\nttl = {ttl}\n"),
+            provider.key_id.map(|key| setting(key.setting, key_id.as_deref())).unwrap_or_default(),
+            setting("token_file", Some(&token_file.to_string_lossy())),
+            self.access().lines(),
+            (*more).to_owned(),
+        ]
+        .concat()
+    }
 
-# The requests that it may send. All others are refused.
-[[handler.http]]
-allow = {origin}
-methods = [{methods}]
-paths = [{paths}]
-{access}
-[secrets]
-{secret} = {{ file = {file} }}
-",
-            api = setting("api", &api),
-            zone = quoted(zone),
-            zone_id = setting("zone_id", zone_id),
-            record = quoted(record),
-            origin = quoted(&origin.to_string()),
-            paths = paths.join(", "),
-            file = quoted(&token_file.to_string_lossy()),
-        )
+    /// `api`, unless it is the same for all of the provider's customers.
+    pub(super) fn own_api(&self) -> Option<&str> {
+        (self.provider.api_question.is_some() || self.api != self.provider.api).then_some(&self.api)
     }
 
     pub(super) fn access(&self) -> Access<'_> {
-        Access { target: &self.target, private: &self.private, sends_secret: !self.provider.has_key_id }
+        let name = self.provider.is_name_server.then_some(self.api.as_str());
+        Access { target: &self.target, name, private: &self.private, sends_secret: !self.provider.signs }
     }
 
     /// Says how long resolvers may cache the existing record: `old_ttl` seconds, if a trial has shown that.
     pub(super) fn cache_warning(&self, old_ttl: Option<u32>) -> String {
-        let (record, Provider { ttl, title, .. }) = (&self.record, self.provider);
+        let (record, Provider { ttl, title, .. }) = (self.records.join(", "), self.provider);
         let Some(old) = old_ttl else {
             return format!(
                 "picored sets the TTL of {record} to {ttl} s. If that record exists, resolvers may still cache it for as \
@@ -239,15 +91,43 @@ paths = [{paths}]
     }
 }
 
-/// A URL of an API, without a slash at its end.
-pub(super) fn api(text: &str) -> Result<(String, Target), String> {
+/// A URL of an API without a slash at its end, or a name server. Of a name server's `Target`, only the host counts.
+pub(super) fn api(provider: &Provider, text: &str) -> Result<(String, Target), String> {
+    if provider.is_name_server {
+        let server = text.parse::<Ipv6Addr>().map_or_else(|_| text.to_owned(), |address| format!("[{address}]:53"));
+        let target = Target::canonical(&format!("http://{server}")).ok().filter(|_| !server.contains('/'));
+        return Ok((server, target.ok_or_else(|| format!("`{text}` is not a name server, such as ns1.example.org"))?));
+    }
     let text = text.trim_end_matches('/');
     let target = Target::canonical(text).map_err(|refusal| refusal.to_string())?;
     Ok((text.to_owned(), target))
 }
 
+/// Names with spaces or commas between them. A name without a dot, such as `www`, `*` or `@`, is relative to the zone,
+/// which `zone` or a full name among them must tell. Returns the names, and the likely zone.
+pub(super) fn names(text: &str, zone: Option<&str>) -> Result<(Vec<String>, String), String> {
+    let words: Vec<&str> = text.split([' ', ',']).filter(|word| !word.is_empty()).collect();
+    if words.len() > MAX_RECORD_NAMES {
+        return Err(format!("one handler keeps at most {MAX_RECORD_NAMES} names: add another [[handler]] later"));
+    }
+    let read = |word: &&str| match *word {
+        _ if word.contains('.') => domain(word),
+        "@" => Ok("@".to_owned()),
+        _ => match domain(&format!("{word}.example.org")) {
+            Ok(name) => Ok(name.trim_end_matches(".example.org").to_owned()),
+            Err(_) => Err(format!("`{word}` is not a name, such as www.example.org")),
+        },
+    };
+    let names: Vec<String> = words.iter().map(read).collect::<Result<_, _>>()?;
+    let shortest = names.iter().filter(|name| name.contains('.')).min_by_key(|name| name.split('.').count());
+    match shortest.map(|name| likely_zone(name)).or(zone).filter(|_| !names.is_empty()).map(str::to_owned) {
+        Some(zone) => Ok((names, zone)),
+        None => Err(format!("`{text}` is not a full domain name, such as www.example.org")),
+    }
+}
+
 /// A domain name or a wildcard in ASCII (Punycode), without the final dot.
-pub(super) fn domain(text: &str) -> Result<String, String> {
+fn domain(text: &str) -> Result<String, String> {
     let name = match url::Host::parse(text.trim_end_matches('.')) {
         Ok(url::Host::Domain(name)) => name,
         _ => String::new(),
@@ -263,64 +143,128 @@ pub(super) fn domain(text: &str) -> Result<String, String> {
 }
 
 /// The zone that most likely has this record.
-pub(super) fn likely_zone(record: &str) -> &str {
+fn likely_zone(record: &str) -> &str {
     match record.split_once('.') {
         Some((_, rest)) if rest.contains('.') => rest,
         _ => record,
     }
 }
 
-/// A zone that has the record.
-pub(super) fn zone_of(record: &str, text: &str) -> Result<String, String> {
-    let zone = domain(text)?;
-    let is_inside = record.strip_suffix(&zone).is_some_and(|front| front.is_empty() || front.ends_with('.'));
-    if is_inside { Ok(zone) } else { Err(format!("{record} is not in the zone {zone}")) }
+/// A zone that has all of `names`, and their full forms, each once.
+pub(super) fn zone_of(names: &[String], text: &str) -> Result<(String, Vec<String>), String> {
+    let (zone, mut records) = (domain(text)?, Vec::new());
+    for name in names {
+        let record = match name.as_str() {
+            "@" => zone.clone(),
+            _ if name.contains('.') => name.clone(),
+            _ => format!("{name}.{zone}"),
+        };
+        if !record.strip_suffix(&zone).is_some_and(|front| front.is_empty() || front.ends_with('.')) {
+            return Err(format!("{record} is not in the zone {zone}"));
+        }
+        if !records.contains(&record) {
+            records.push(record);
+        }
+    }
+    Ok((zone, records))
 }
 
 /// The id of a zone or of a key.
 pub(super) fn id(text: &str) -> Result<String, String> {
     let id = text.rsplit('/').next().unwrap_or_default();
-    let is_id = !id.is_empty() && id.chars().all(|c| c.is_ascii_alphanumeric());
-    if is_id { Ok(id.to_owned()) } else { Err(format!("`{text}` is not an id: an id has only letters and digits")) }
+    let is_id = !id.is_empty() && id.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    if is_id {
+        Ok(id.to_owned())
+    } else {
+        Err(format!("`{text}` is not an id: an id has only letters, digits and `_`"))
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use picored_core::config::Config;
+    use std::path::Path;
 
+    use picored_core::config::{Config, stock};
+
+    use super::super::providers::PROVIDERS;
     use super::*;
 
-    /// What `picored init` writes for each provider is what its example has.
+    fn dns(provider: &str, url: Option<&str>) -> Dns {
+        let provider = Provider::find(provider).unwrap();
+        let (api, target) = api(provider, url.unwrap_or(provider.api)).unwrap();
+        Dns {
+            provider,
+            records: vec!["www.example.org".into()],
+            zone: "example.org".into(),
+            zone_id: provider.zone_id.map(|_| "1".into()),
+            key_id: provider.key_id.map(|_| "AKIAIOSFODNN7EXAMPLE".into()),
+            api,
+            target,
+            private: Vec::new(),
+            token_file: provider.token_file(Path::new("/etc/picored/key")),
+        }
+    }
+
+    fn config(dns: &Dns) -> Config {
+        let text = "node = { name = \"a\", bind = \"127.0.0.1:0\" }\ncluster = { name = \"a\" }\n";
+        Config::parse(&format!("{text}{}", dns.section()))
+            .unwrap_or_else(|errors| panic!("{errors}\n{}", dns.section()))
+    }
+
+    /// Servers that were set up from an example, or by an earlier release, agree with those that `init` sets up.
     #[test]
-    fn sections_are_those_of_the_examples() {
+    fn sections_have_the_digests_of_the_examples() {
         for (name, example) in [
             ("cloudflare", include_str!("../../../examples/cloudflare.toml")),
             ("route53", include_str!("../../../examples/route53.toml")),
             ("hetzner", include_str!("../../../examples/hetzner.toml")),
             ("desec", include_str!("../../../examples/desec.toml")),
         ] {
-            let provider = Provider::find(name).unwrap();
-            let (api, target) = api(provider.api).unwrap();
             let example = Config::parse(example).unwrap();
-            let id = |key: &str| example.handlers[0].config.get(key).cloned();
-            let dns = Dns {
-                provider,
-                record: "www.example.org".into(),
-                zone: "example.org".into(),
-                zone_id: id("zone_id"),
-                key_id: provider.has_key_id.then(|| "AKIAIOSFODNN7EXAMPLE".into()),
-                api,
-                target,
-                private: Vec::new(),
-                token_file: provider.token_file(Path::new("/etc/picored/key")),
+            let written =
+                config(&Dns { zone_id: example.handlers[0].config.get("zone_id").cloned(), ..dns(name, None) });
+            let facts = |config: &Config| {
+                let handler = &config.handlers[0];
+                let tokens: Vec<_> = config.secrets.values().cloned().collect();
+                (handler.name.clone(), handler.source.clone(), handler.digest(), handler.reconcile_every, tokens)
             };
-            assert_eq!(dns.access().allowance(), None, "{name}");
-            let text = format!(
-                "node = {{ name = \"a\", bind = \"127.0.0.1:0\" }}\ncluster = {{ name = \"a\" }}\n{}",
-                dns.section()
+            assert_eq!(facts(&written), facts(&example), "{name}");
+        }
+    }
+
+    #[test]
+    fn every_stock_dns_handler_has_a_place_and_its_own_api() {
+        let stock = stock::Provider::all();
+        let stock: Vec<_> = stock.iter().filter(|it| it.builtin.starts_with("dns-")).map(|it| it.name).collect();
+        assert_eq!(stock.len(), PROVIDERS.len(), "{stock:?}");
+        for name in stock {
+            let dns = dns(name, None);
+            let grants = config(&dns).handlers.remove(0).http;
+            let is_below_api =
+                |path: &picored_core::permissions::policy::PathPrefix| path.as_str().starts_with(dns.target.path());
+            assert!(
+                grants.iter().all(|it| it.origin.matches(&dns.target) && it.paths.iter().all(is_below_api)),
+                "{name}"
             );
-            let written = Config::parse(&text).unwrap_or_else(|errors| panic!("{errors}\n{text}"));
-            assert_eq!((written.handlers, written.secrets), (example.handlers, example.secrets), "{name}");
+        }
+    }
+
+    #[test]
+    fn several_names_become_full_names_in_one_zone() {
+        let read = |text: &str, zone: Option<&str>| names(text, zone).and_then(|(names, zone)| zone_of(&names, &zone));
+        let expected = ["example.org", "www.example.org", "*.example.org"].map(String::from).to_vec();
+        for (text, zone) in
+            [("example.org, WWW *", None), ("@ www * www.example.org", None), ("@ www *", Some("example.org"))]
+        {
+            assert_eq!(read(text, zone), Ok(("example.org".to_owned(), expected.clone())), "{text}");
+        }
+        for (text, reason) in [
+            ("www *", "is not a full domain name"),
+            ("example.org www.example.net", "www.example.net is not in the zone example.org"),
+            ("example.org w/w", "`w/w` is not a name"),
+            ("example.org a b c d e f g h", "at most 8 names"),
+        ] {
+            assert!(read(text, None).unwrap_err().contains(reason), "{text}");
         }
     }
 
@@ -335,8 +279,8 @@ mod tests {
         for (record, zone) in [("www.example.org", "example.org"), ("example.org", "example.org")] {
             assert_eq!(likely_zone(record), zone);
         }
-        assert_eq!(zone_of("example.org", "example.org.").as_deref(), Ok("example.org"));
-        assert!(zone_of("www.badexample.org", "example.org").is_err());
+        assert_eq!(zone_of(&["example.org".into()], "example.org.").unwrap().0, "example.org");
+        assert!(zone_of(&["www.badexample.org".into()], "example.org").is_err());
         assert_eq!(id("/hostedzone/Z1D633PJN98FT9").as_deref(), Ok("Z1D633PJN98FT9"));
         assert!(id("a b").is_err());
         assert!(Provider::find("Route 53").is_ok_and(|provider| provider.name == "route53"));
@@ -357,24 +301,8 @@ mod tests {
             ("http://dns.example.org", &internal, "10.0.0.53/32", true, "a private address and no encryption"),
             ("http://dns.example.org", &[], "", true, "has no encryption"),
         ] {
-            let provider = Provider::find("powerdns").unwrap();
-            let (api, target) = api(url).unwrap();
-            let dns = Dns {
-                provider,
-                record: "www.example.org".into(),
-                zone: "example.org".into(),
-                zone_id: None,
-                key_id: None,
-                api,
-                target,
-                private: private.to_vec(),
-                token_file: "/etc/picored/pdns.key".into(),
-            };
-            let text = format!(
-                "node = {{ name = \"a\", bind = \"127.0.0.1:0\" }}\ncluster = {{ name = \"a\" }}\n{}",
-                dns.section()
-            );
-            let config = Config::parse(&text).unwrap_or_else(|errors| panic!("{errors}\n{text}"));
+            let dns = Dns { private: private.to_vec(), ..dns("powerdns", Some(url)) };
+            let (text, config) = (dns.section(), config(&dns));
             let opened: Vec<_> = config.handlers[0].http[0].allow_private.iter().map(ToString::to_string).collect();
             assert_eq!(
                 (opened.join(" "), text.contains("allow_plaintext = true")),

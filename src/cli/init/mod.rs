@@ -13,6 +13,7 @@ mod next;
 mod operator;
 mod own_address;
 mod prompt;
+mod providers;
 mod questions;
 mod service;
 mod text;
@@ -96,35 +97,41 @@ pub(super) struct Args {
     /// terminal, else no]
     #[arg(long, value_name = "WHETHER", num_args = 0..=1, default_missing_value = "yes")]
     web: Option<Choice>,
-    /// The DNS provider: powerdns, cloudflare, route53, hetzner, desec, or none yet
+    /// The DNS provider: powerdns, cloudflare, route53, hetzner, desec, digitalocean, gandi, linode, porkbun, vultr, ovh,
+    /// rfc2136 (for BIND, Knot and others), or none yet
     #[arg(long, value_name = "PROVIDER", help_heading = "DNS record")]
     dns: Option<String>,
-    /// The name that visitors use
+    /// A name that visitors use; may be repeated. `www`, `*` and `@` are relative to the zone
     #[arg(long, value_name = "NAME", help_heading = "DNS record")]
-    record: Option<String>,
+    record: Vec<String>,
     /// The zone that has it [default: the name without its first part]
     #[arg(long, value_name = "NAME", help_heading = "DNS record")]
     zone: Option<String>,
-    /// The zone's id, for cloudflare and route53
+    /// The zone's id, for cloudflare, route53 and linode
     #[arg(long, value_name = "ID", help_heading = "DNS record")]
     zone_id: Option<String>,
-    /// The id of the access key, for route53
+    /// The id of the access key, for route53; the public API key, for porkbun
     #[arg(long, value_name = "ID", help_heading = "DNS record")]
     access_key_id: Option<String>,
-    /// The URL of the provider's API [default for powerdns: http://127.0.0.1:8081]
+    /// The URL of the provider's API; for rfc2136, the name server as HOST or HOST:PORT [default for powerdns:
+    /// http://127.0.0.1:8081; for rfc2136: 127.0.0.1:53]
     #[arg(long, value_name = "URL", help_heading = "DNS record")]
     dns_api: Option<String>,
     /// Where the provider's token is, or will be [default: beside the key]
     #[arg(long, value_name = "FILE", help_heading = "DNS record")]
     token_file: Option<PathBuf>,
-    /// The chat that gets notices: slack, discord, ntfy, or none [default: asked at a terminal, else none]
+    /// The chat that gets notices: slack, discord, ntfy, telegram, matrix, teams, pagerduty, or none [default: asked at a
+    /// terminal, else none]
     #[arg(long, value_name = "SERVICE", help_heading = "Chat")]
     chat: Option<String>,
-    /// The URL of the webhook or of the ntfy topic. A webhook's last part is its secret, which goes into a file; write
-    /// {secret} in its place to keep it off the command line
+    /// The URL of the webhook, the ntfy topic, the Matrix homeserver, or another API for telegram and pagerduty. A webhook's
+    /// secret goes into a file; to keep it off the command line, write {secret} as the last part, or leave out Teams' `sig`
     #[arg(long, value_name = "URL", help_heading = "Chat", requires = "chat")]
     chat_url: Option<String>,
-    /// Where the webhook's secret or ntfy's access token is, or will be [default: beside the key; for ntfy, no token]
+    /// The chat's number or @channel, for telegram; the room's id, for matrix
+    #[arg(long, value_name = "ID", help_heading = "Chat", requires = "chat", allow_negative_numbers = true)]
+    chat_id: Option<String>,
+    /// Where the webhook's secret or the service's token is, or will be [default: beside the key; for ntfy, no token]
     #[arg(long, value_name = "FILE", help_heading = "Chat", requires = "chat")]
     chat_secret_file: Option<PathBuf>,
     /// The public key that may change handlers on all servers, or none [default: asked at a terminal, else none]

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::answers::{Answers, NONE, PAGE};
-use super::chat::ChatService;
 use super::{Args, KEY};
 use crate::storage::config_file::USUAL;
 
@@ -150,9 +149,10 @@ fn flags(args: &Args, answers: &Answers) -> Vec<String> {
     add("--check", answers.check.as_deref().unwrap_or(NONE));
     add("--chat", answers.chat.as_ref().map_or(NONE, |chat| chat.service.name()));
     if let Some(chat) = &answers.chat {
-        add("--chat-url", &chat.url);
+        chat.own_url().into_iter().for_each(|url| add("--chat-url", url));
+        chat.id.iter().for_each(|id| add("--chat-id", id));
         // For ntfy the flag also says that the topic needs a token.
-        let is_implied = |file: &Path| chat.service != ChatService::Ntfy && file == chat.service.secret_file(&args.key);
+        let is_implied = |file: &Path| chat.service.needs_secret() && file == chat.service.secret_file(&args.key);
         if let Some(file) = chat.secret_file.as_deref().filter(|file| !is_implied(file)) {
             add("--chat-secret-file", &absolute(file));
         }
@@ -161,12 +161,10 @@ fn flags(args: &Args, answers: &Answers) -> Vec<String> {
         None => add("--dns", NONE),
         Some(dns) => {
             add("--dns", dns.provider.name);
-            add("--record", &dns.record);
+            dns.records.iter().for_each(|record| add("--record", record));
             add("--zone", &dns.zone);
-            let api = Some(&dns.api).filter(|api| dns.provider.has_own_api || **api != dns.provider.api);
-            for (flag, value) in
-                [("--zone-id", &dns.zone_id), ("--access-key-id", &dns.key_id), ("--dns-api", &api.cloned())]
-            {
+            let api = dns.own_api().map(str::to_owned);
+            for (flag, value) in [("--zone-id", &dns.zone_id), ("--access-key-id", &dns.key_id), ("--dns-api", &api)] {
                 if let Some(value) = value {
                     add(flag, value);
                 }

@@ -6,8 +6,9 @@ use picored_core::types::name::NodeName;
 use zeroize::Zeroizing;
 
 use super::answers::{Answers, NONE, addresses, check, place, seeds};
-use super::dns::{self, Dns, PROVIDERS, Provider};
+use super::dns::{self, Dns};
 use super::prompt::{Asker, Question};
+use super::providers::Provider;
 use super::{Args, Choice, own_address, trial};
 
 /// How many nodes a site should have: one may fail, and the others are still a majority.
@@ -191,7 +192,7 @@ impl Questions<'_> {
         if args.dns.is_none() && (!self.ask.talks() || answers.check.is_none()) {
             return Ok(answers);
         }
-        let names = PROVIDERS.map(|provider| provider.name).join(", ");
+        let names = Provider::names();
         let which = Question {
             flag: "--dns",
             text: &format!("The DNS provider: {names}, or none yet"),
@@ -200,32 +201,31 @@ impl Questions<'_> {
         };
         let read = |text: &str| if matches!(text, "" | NONE) { Ok(None) } else { Provider::find(text).map(Some) };
         let Some(provider) = self.ask.ask(which, read, |_| Ok(()))? else { return Ok(answers) };
-        let record = question("--record", "The name that visitors use, such as www.example.org", &args.record);
-        let record = self.more(record, dns::domain)?;
-        let zone = dns::likely_zone(&record).to_owned();
+        let text = "The name that visitors use, such as www.example.org (several with spaces between)";
+        let record = question("--record", text, &joined(&args.record));
+        let (names, zone) = self.more(record, |text| dns::names(text, args.zone.as_deref()))?;
         let zone = Question { default: Some(zone), ..question("--zone", "The zone that has it", &args.zone) };
-        let zone = self.more(zone, |text| dns::zone_of(&record, text))?;
+        let (zone, records) = self.more(zone, |text| dns::zone_of(&names, text))?;
         let zone_id = provider
             .zone_id
             .map(|place| self.more(question("--zone-id", &format!("The zone's id, {place}"), &args.zone_id), dns::id));
-        let key_id = provider.has_key_id.then(|| {
-            let text = "The id of the access key, such as AKIAIOSFODNN7EXAMPLE";
-            self.more(question("--access-key-id", text, &args.access_key_id), dns::id)
-        });
+        let key_id = provider
+            .key_id
+            .map(|key| self.more(question("--access-key-id", key.question, &args.access_key_id), dns::id));
         let (zone_id, key_id) = (zone_id.transpose()?, key_id.transpose()?);
         let usual = Some(provider.api.to_owned());
-        let given = args.dns_api.clone().or_else(|| usual.clone().filter(|_| !provider.has_own_api));
+        let given = args.dns_api.clone().or_else(|| usual.clone().filter(|_| provider.api_question.is_none()));
         let with_dns = |text: &str| {
-            let (api, target) = dns::api(text)?;
+            let (api, target) = dns::api(provider, text)?;
             let token_file = args.token_file.clone().unwrap_or_else(|| provider.token_file(&args.key));
-            let (record, zone) = (record.clone(), zone.clone());
+            let (records, zone) = (records.clone(), zone.clone());
             let (zone_id, key_id) = (zone_id.clone(), key_id.clone());
             let private = if self.tries() { trial::private_addresses(&target) } else { Vec::new() };
-            let dns = Dns { provider, record, zone, zone_id, key_id, api, target, private, token_file };
+            let dns = Dns { provider, records, zone, zone_id, key_id, api, target, private, token_file };
             answers.with(|it| it.dns = Some(dns))
         };
-        let text = format!("The URL of {}'s API", provider.title);
-        let api = Question { flag: "--dns-api", text: &text, default: usual, given };
+        let text = provider.api_question.unwrap_or("The URL of the API");
+        let api = Question { flag: "--dns-api", text, default: usual, given };
         let answers = self.tried(api, with_dns, |answers| match &answers.dns {
             Some(dns) if dns.access().is_exposed() => dns.access().allowance().map_or(Ok(()), Err),
             _ => Ok(()),
@@ -285,7 +285,7 @@ impl Questions<'_> {
             return Ok(Token { typed: None, old_ttl: report.ttl });
         }
         let place = if is_there { "Its file is there already:" } else { "It is kept in" };
-        self.ask.say(&format!("{title} needs {}\n{place} {file}", dns.provider.token))?;
+        self.ask.say(&format!("For {title}, picored needs {}\n{place} {file}", dns.provider.token))?;
         loop {
             let token = if is_there {
                 None

@@ -78,7 +78,7 @@ key_file = {}
 
 fn app(answers: &Answers, check: &str) -> String {
     let publish: Vec<String> = answers.publish.iter().map(|address| format!("\"{address}\"")).collect();
-    let kind = if is_url(check) { "http" } else { "tcp" };
+    let (kind, overlap) = if is_url(check) { ("http", ", overlap = true") } else { ("tcp", "") };
     format!(
         "\
 # The website. Its addresses stay in DNS while the check succeeds. Each application has a section of its own.
@@ -87,8 +87,10 @@ fn app(answers: &Answers, check: &str) -> String {
 [[app]]
 name = \"www\"
 publish = [{}]
-check = {{ {kind} = {} }}
-# interval = \"5s\"
+check = {{ {kind} = {}{overlap} }}
+# A failure is noticed within about 2 s, a hang within 4 s. Choose a check that is cheap to answer.
+interval = \"1s\"
+retry_interval = \"500ms\"
 # timeout = \"2s\"
 # How many checks in a row must succeed before it is up, and fail before it is down.
 # rise = 2
@@ -112,29 +114,21 @@ fn page(Answers { page, .. }: &Answers) -> String {
 
 /// In the place of a DNS provider.
 const LATER: &str = "\
-# Writes the DNS record. `picored handler inspect builtin:dns-powerdns` says what this handler needs. Others:
-# dns-cloudflare, dns-route53, dns-hetzner, dns-desec.
+# Writes the DNS record. `picored init --help` lists the other providers, and
+# `picored handler inspect builtin:dns-powerdns` the settings of this one.
 # [[handler]]
-# name = \"dns\"
-# source = \"builtin:dns-powerdns\"
+# provider = \"powerdns\"
 # apps = [\"www\"]
-#
-# [handler.config]
 # api = \"https://dns.example.org\"
-# zone = \"example.org.\"
-# record = \"www.example.org.\"
-# ttl = 30
-#
-# The requests that it may send. All others are refused.
-# [[handler.http]]
-# allow = \"https://dns.example.org\"
-# methods = [\"GET\", \"PATCH\"]
-# paths = [\"/api/v1/servers/localhost/zones/example.org.\"]
-# auth = { header = \"X-API-Key\", secret = \"pdns\" }
-#
-# [secrets]
-# pdns = { file = \"/etc/picored/pdns.key\" }
+# zone = \"example.org\"
+# record = [\"@\", \"www\"]
+# token_file = \"/etc/picored/pdns.key\"
 ";
+
+/// The line for a key with a text, if there is one.
+pub(super) fn setting(key: &str, value: Option<&str>) -> String {
+    value.map(|value| format!("{key} = {}\n", quoted(value))).unwrap_or_default()
+}
 
 /// A text as a basic string of TOML.
 pub(super) fn quoted(text: &str) -> String {
@@ -163,12 +157,11 @@ mod tests {
         let example: String = LATER
             .lines()
             .skip_while(|line| *line != "# [[handler]]")
-            .filter(|line| !line.contains("All others"))
             .map(|line| line.trim_start_matches("# ").trim_start_matches('#').to_owned() + "\n")
             .collect();
         let text =
             format!("node = {{ name = \"a\", bind = \"127.0.0.1:0\" }}\ncluster = {{ name = \"a\" }}\n{example}");
         let parsed = picored_core::config::Config::parse(&text).unwrap();
-        assert_eq!(parsed.handlers[0].http.len(), 1, "{text}");
+        assert_eq!(parsed.handlers[0].http.len(), 2, "{text}");
     }
 }

@@ -51,7 +51,10 @@ impl Handler {
     pub fn grant_sections(&self) -> Vec<String> {
         // No value spans lines, so an empty line always comes before a header.
         let text = self.to_section();
-        text.split("\n\n").filter(|part| part.starts_with("[[handler.")).map(|part| part.trim_end().to_owned()).collect()
+        text.split("\n\n")
+            .filter(|part| part.starts_with("[[handler."))
+            .map(|part| part.trim_end().to_owned())
+            .collect()
     }
 }
 

@@ -123,7 +123,9 @@ impl SectionArgs {
         self.apply(&mut handler, source)?;
         grant_wants(&mut handler, wants)?;
         attach_secrets(&mut handler.http, &self.secret, delegated, true)?;
-        if wants.iter().any(|want| want.kind == "secret" && want.need(&handler) == Need::Required) && self.secret.is_empty() {
+        if wants.iter().any(|want| want.kind == "secret" && want.need(&handler) == Need::Required)
+            && self.secret.is_empty()
+        {
             let mut fitting = delegated.http.iter().filter(|it| handler.http.iter().any(|grant| it.delegates(grant)));
             if let Some(auth) = fitting.find_map(|it| it.auth.as_ref()) {
                 bail!("the component needs a secret, and the server delegates one: add --secret {}", auth.secret);

@@ -9,14 +9,15 @@ use toml::de::{DeArray, DeTable, DeValue};
 use super::super::advice::did_you_mean;
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, as_text};
+use super::Provider;
 use super::grants::{self, Token};
 use super::section::{Section, Value, insert, lower};
-use super::Provider;
 use crate::permissions::policy::quoted;
 use crate::types::name::HandlerName;
 
 /// The keys that name the token's source, each with the key of a secret that it stands for.
-const TOKEN_KEYS: [(&str, &str); 3] = [("token_file", "file"), ("token_env", "env"), ("token_credential", "credential")];
+const TOKEN_KEYS: [(&str, &str); 3] =
+    [("token_file", "file"), ("token_env", "env"), ("token_credential", "credential")];
 /// The keys that mean the same in both forms.
 const COMMON_KEYS: [&str; 8] = ["name", "on", "apps", "run_on", "reconcile_every", "timeout", "tags", "http"];
 /// The keys under which people paste a token.
@@ -79,13 +80,18 @@ fn open<'s, 't>(
             "source" => findings.report(key.span(), message, "leave it out: `provider` selects the handler"),
             "config" => findings.report(key.span(), message, "write its keys directly below `provider`"),
             _ if PASTED_KEYS.contains(&name) => {
-                let help = "a config must not contain secrets: put the token into a file, and name that in `token_file`";
+                let help =
+                    "a config must not contain secrets: put the token into a file, and name that in `token_file`";
                 findings.report_secret(value.span(), message, help.to_owned())
             }
             _ => findings.report(key.span(), message, did_you_mean(name, &keys)),
         });
     }
-    outcome.map(|()| Section { provider, entries, table: Table::open("[[handler]]", entries, written.span(), &keys, findings) })
+    outcome.map(|()| Section {
+        provider,
+        entries,
+        table: Table::open("[[handler]]", entries, written.span(), &keys, findings),
+    })
 }
 
 fn provider(value: &Value<'_>, findings: &mut Findings) -> Result<Provider, Reported> {
@@ -125,7 +131,8 @@ fn long_form<'t>(
         Err::<(), _>(section.missing(want.value, want.explanation().split(';').next().unwrap_or_default(), findings))
     };
     all(absent.map(report))?;
-    let token = token?.and(provider.wants("secret").next()).map(|(want, _)| Token { secret: &secret, scheme: want.value });
+    let token =
+        token?.and(provider.wants("secret").next()).map(|(want, _)| Token { secret: &secret, scheme: want.value });
 
     let mut config = DeTable::new();
     section.copy(provider.settings().map(|(want, _)| want.value), &mut config);

@@ -50,7 +50,8 @@ impl Request {
 pub(super) fn keys(provider: Provider) -> impl Iterator<Item = &'static str> {
     let of_scheme = provider.wants("secret").flat_map(|(want, _)| operator_keys(want.value));
     let has_http = provider.wants("http").next().is_some();
-    let route = ROUTE_KEYS.into_iter().chain(["allow_plaintext"]).filter(move |key| has_http || *key == "allow_private");
+    let route =
+        ROUTE_KEYS.into_iter().chain(["allow_plaintext"]).filter(move |key| has_http || *key == "allow_private");
     route.chain(of_scheme.map(|(key, _)| *key))
 }
 

@@ -83,7 +83,8 @@ impl Provider {
 
     /// The wants of one kind that this provider uses, each with whether it is required.
     fn wants(self, kind: &'static str) -> impl Iterator<Item = (Want, bool)> {
-        let config: BTreeMap<_, _> = self.selector.iter().map(|key| ((*key).to_owned(), self.name.to_owned())).collect();
+        let config: BTreeMap<_, _> =
+            self.selector.iter().map(|key| ((*key).to_owned(), self.name.to_owned())).collect();
         let own = Want::all().filter(move |want| want.builtin == self.builtin && want.kind == kind);
         own.filter_map(move |want| match Need::of(want.reason, &config) {
             Need::Unused => None,

@@ -79,7 +79,8 @@ fn explicit_grants_come_before_the_derived_ones() {
 
 #[test]
 fn section_with_source_gains_nothing() {
-    let config = config("name = \"dns\"\nsource = \"builtin:dns-hetzner\"\nconfig = { zone = \"a.org\", record = \"@\" }");
+    let config =
+        config("name = \"dns\"\nsource = \"builtin:dns-hetzner\"\nconfig = { zone = \"a.org\", record = \"@\" }");
     assert!(config.handlers[0].http.is_empty() && config.secrets.is_empty());
 }
 

@@ -1,0 +1,199 @@
+//! The DNS providers that picored has a handler for, and what `init` asks and says about each.
+
+use std::path::{Path, PathBuf};
+
+/// One provider.
+#[derive(Debug)]
+pub(super) struct Provider {
+    /// Its name in `--dns` and in `provider`.
+    pub(super) name: &'static str,
+    /// What people call it.
+    pub(super) title: &'static str,
+    /// The default URL of its API, or the default name server.
+    pub(super) api: &'static str,
+    /// The question for `api`, if it differs between customers.
+    pub(super) api_question: Option<&'static str>,
+    /// Whether it is a name server that takes DNS updates, instead of an HTTP API.
+    pub(super) is_name_server: bool,
+    /// Where the id of a zone is found, if the API needs one beside the name.
+    pub(super) zone_id: Option<&'static str>,
+    /// The public half of its key, if it has one.
+    pub(super) key_id: Option<KeyId>,
+    /// What it calls its token, which rights that needs at the least, and where it is made.
+    pub(super) token: &'static str,
+    /// Whether requests contain a signature instead of the token.
+    pub(super) signs: bool,
+    /// The TTL that `init` writes: a minute, or the provider's minimum.
+    pub(super) ttl: u32,
+    /// Keys of `[[handler]]` beside the usual ones.
+    pub(super) more: &'static str,
+    file: &'static str,
+}
+
+/// The answer to `--access-key-id`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct KeyId {
+    /// Its key in the section.
+    pub(super) setting: &'static str,
+    pub(super) question: &'static str,
+}
+
+const USUAL: Provider = Provider {
+    name: "",
+    title: "",
+    api: "",
+    api_question: None,
+    is_name_server: false,
+    zone_id: None,
+    key_id: None,
+    token: "",
+    signs: false,
+    ttl: 60,
+    more: "",
+    file: "",
+};
+
+/// All of them.
+pub(super) static PROVIDERS: [Provider; 12] = [
+    Provider {
+        name: "powerdns",
+        title: "PowerDNS",
+        api: "http://127.0.0.1:8081",
+        token: "the API key, `api-key` in pdns.conf. PowerDNS has one key, which may do everything.",
+        file: "pdns.key",
+        api_question: Some("The URL of PowerDNS's API"),
+        ..USUAL
+    },
+    Provider {
+        name: "cloudflare",
+        title: "Cloudflare",
+        api: "https://api.cloudflare.com/client/v4",
+        token: "an API token with the permission \"Zone, DNS, Edit\" for this zone alone.",
+        file: "cloudflare-token",
+        zone_id: Some("on the zone's overview page"),
+        ..USUAL
+    },
+    Provider {
+        name: "route53",
+        title: "Amazon Route 53",
+        api: "https://route53.amazonaws.com",
+        token: "the secret access key of an IAM user that may list this zone's records\n\
+                (route53:ListResourceRecordSets) and change them (route53:ChangeResourceRecordSets), nothing else.",
+        file: "aws-secret-access-key",
+        zone_id: Some("of the hosted zone, such as Z1D633PJN98FT9"),
+        key_id: Some(KeyId {
+            setting: "access_key_id",
+            question: "The id of the access key, such as AKIAIOSFODNN7EXAMPLE",
+        }),
+        signs: true,
+        ..USUAL
+    },
+    Provider {
+        name: "hetzner",
+        title: "Hetzner",
+        api: "https://api.hetzner.cloud/v1",
+        token: "an API token of the project that has the zone, with \"Read & Write\". It is good for the whole\n\
+                project, servers too: keep the zone in a project of its own.",
+        file: "hetzner-token",
+        ..USUAL
+    },
+    Provider {
+        name: "desec",
+        title: "deSEC",
+        api: "https://desec.io/api/v1",
+        token: "a token whose policies allow writing the A and AAAA records of these names, nothing else.",
+        file: "desec-token",
+        ttl: 3600,
+        more: "# An account at deSEC has 2000 requests a day.\nreconcile_every = \"1h\"\n",
+        ..USUAL
+    },
+    Provider {
+        name: "digitalocean",
+        title: "DigitalOcean",
+        api: "https://api.digitalocean.com/v2",
+        token: "a personal access token with the custom scopes create, read, update and delete for \"domain\".",
+        file: "digitalocean-token",
+        ..USUAL
+    },
+    Provider {
+        name: "gandi",
+        title: "Gandi",
+        api: "https://api.gandi.net/v5/livedns",
+        token: "a personal access token for this domain alone, which may manage its technical configuration.",
+        file: "gandi-token",
+        ttl: 300,
+        ..USUAL
+    },
+    Provider {
+        name: "linode",
+        title: "Linode",
+        api: "https://api.linode.com/v4",
+        token: "a personal access token with \"Read/Write\" for Domains, and no other access.",
+        file: "linode-token",
+        zone_id: Some("the number in the URL of the domain's page"),
+        ttl: 30,
+        ..USUAL
+    },
+    Provider {
+        name: "porkbun",
+        title: "Porkbun",
+        api: "https://api.porkbun.com/api/json/v3",
+        token: "the secret API key, which starts with sk1_. Turn on \"API Access\" for this domain alone.",
+        file: "porkbun-secret-key",
+        key_id: Some(KeyId { setting: "api_key", question: "The API key, which starts with pk1_" }),
+        ttl: 600,
+        ..USUAL
+    },
+    Provider {
+        name: "vultr",
+        title: "Vultr",
+        api: "https://api.vultr.com/v2",
+        token: "the API key of a user who may only manage DNS. Its access control must allow all your servers.",
+        file: "vultr-token",
+        ..USUAL
+    },
+    Provider {
+        name: "ovh",
+        title: "OVH",
+        api: "https://eu.api.ovh.com/1.0",
+        token: "its three keys in one line, APPLICATION_KEY:APPLICATION_SECRET:CONSUMER_KEY, with the rights\n\
+                GET, POST, PUT and DELETE for /domain/zone/ZONE/*.",
+        file: "ovh-keys",
+        api_question: Some("The URL of OVH's API in your account's region"),
+        ..USUAL
+    },
+    Provider {
+        name: "rfc2136",
+        title: "the name server",
+        api: "127.0.0.1:53",
+        token: "a TSIG key that may update the A and AAAA records of these names, in one line:\n\
+                hmac-sha256:NAME:BASE64.",
+        file: "tsig-key",
+        api_question: Some("The primary name server, HOST or HOST:PORT"),
+        is_name_server: true,
+        signs: true,
+        ..USUAL
+    },
+];
+
+impl Provider {
+    /// The one that goes by this name.
+    pub(super) fn find(name: &str) -> Result<&'static Self, String> {
+        let plain = name.to_lowercase().replace([' ', '-'], "");
+        PROVIDERS.iter().find(|provider| provider.name == plain).ok_or_else(|| {
+            let is_server = ["bind", "bind9", "knot", "nsupdate"].contains(&plain.as_str());
+            let hint = if is_server { ". For BIND and Knot, answer rfc2136" } else { "" };
+            format!("`{name}` is not one of: {}, none{hint}", Self::names())
+        })
+    }
+
+    /// The names of all providers, with commas between them.
+    pub(super) fn names() -> String {
+        PROVIDERS.each_ref().map(|provider| provider.name).join(", ")
+    }
+
+    /// Where its token is kept, beside the cluster's key.
+    pub(super) fn token_file(&self, key: &Path) -> PathBuf {
+        key.with_file_name(self.file)
+    }
+}
