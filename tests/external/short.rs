@@ -1,27 +1,70 @@
-//! Three nodes whose DNS handler has a short section, with Debian's PowerDNS.
+//! Three nodes whose handlers all have short sections, with Debian's PowerDNS and imitations of the chats.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::sync::{Arc, Mutex};
+
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpListener;
 
 use crate::trio::Trio;
+use crate::wait::found;
+
+/// Accepts every request, and records it.
+async fn imitate(listener: TcpListener, requests: Arc<Mutex<Vec<String>>>) {
+    loop {
+        let mut stream = listener.accept().await.unwrap().0;
+        let Some(request) = crate::server::read(&mut stream).await else { continue };
+        let _ = stream.write_all(b"HTTP/1.1 202 Accepted\r\ncontent-length: 0\r\nconnection: close\r\n\r\n").await;
+        requests.lock().unwrap().push(request);
+    }
+}
 
 #[tokio::test]
-async fn short_section_keeps_the_record_with_a_grant_for_one_zone() {
-    let trio = Trio::new(154).await;
-    let section = format!(
-        "provider = \"powerdns\"\napi = {:?}\nzone = \"example.org\"\nrecord = \"www\"\ntoken_file = {:?}",
-        trio.dns.origin(),
-        trio.site.path("token"),
+async fn short_sections_keep_the_record_and_notify_each_service() {
+    let (trio, listener) = (Trio::new(154).await, TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let (url, requests) = (format!("http://{}", listener.local_addr().unwrap()), Arc::<Mutex<Vec<String>>>::default());
+    tokio::spawn(imitate(listener, requests.clone()));
+    let (api, key, token) = (trio.dns.origin(), trio.site.path("token"), trio.site.path("chat-token"));
+    fs::write(&token, "123:chat-token\n").unwrap();
+    fs::set_permissions(&token, Permissions::from_mode(0o600)).unwrap();
+    let dns = format!(
+        "provider = \"powerdns\"\napi = {api:?}\nzone = \"example.org\"\nrecord = \"www\"\ntoken_file = {key:?}\n\
+         [governor]\nflap_hold = \"0s\""
     );
-    let setups = [0, 1, 2].map(|index| trio.with_app(trio.bare(index), index, "").short_handler(&section));
+    let chats = [
+        ("telegram", format!("api = {url:?}\nchat_id = -100")),
+        ("matrix", format!("url = {url:?}\nroom = \"!a:example.org\"")),
+        ("teams", format!("url = \"{url}/paths/invoke?sp=%2Frun\"")),
+        ("pagerduty", format!("api = {url:?}")),
+    ];
+    let setups = [0, 1, 2].map(|index| {
+        let setup = trio.with_app(trio.bare(index), index, "").short_handler(&dns);
+        chats.iter().fold(setup, |setup, (name, settings)| {
+            setup.short_handler(&format!("name = {name:?}\nprovider = {name:?}\n{settings}\ntoken_file = {token:?}"))
+        })
+    });
     let _nodes = setups.each_ref().map(|setup| trio.site.start(setup));
+    let until_request = async |parts: &[&str]| {
+        let is_it = |request: &String| parts.iter().all(|part| request.contains(part));
+        let arrived = found(async || requests.lock().unwrap().iter().any(is_it).then_some(()));
+        trio.site.until(&format!("a request with {parts:?}"), arrived).await;
+    };
     trio.until_record(&["192.0.2.1", "192.0.2.2", "192.0.2.3"]).await;
+
     trio.set_healthy(1, false);
     trio.until_record(&["192.0.2.1", "192.0.2.3"]).await;
+    let (down, alert) = ("www is down on web2", r#""dedup_key":"picored/server/web2""#);
+    until_request(&["POST /bot123:chat-token/sendMessage ", down]).await;
+    until_request(&["PUT /_matrix/client/v3/rooms/!a:example.org/send/", "Bearer 123:chat-token", down]).await;
+    until_request(&["POST /paths/invoke?sp=%2Frun&sig=123%3Achat-token ", down]).await;
+    until_request(&["POST /v2/enqueue ", r#""routing_key":"123:chat-token""#, r#""trigger""#, alert, down]).await;
+    trio.set_healthy(1, true);
+    until_request(&["POST /v2/enqueue ", r#""resolve""#, alert]).await;
 
-    let config = trio.site.path("inspected.toml");
-    let head = "node = { name = \"a\", bind = \"127.0.0.1:0\" }\ncluster = { name = \"a\" }";
-    std::fs::write(&config, format!("{head}\n[[handler]]\n{section}")).unwrap();
     let mut inspect = tokio::process::Command::new(env!("CARGO_BIN_EXE_picored"));
-    let output = inspect.args(["handler", "inspect", "--handler", "dns", "--config"]).arg(config).output().await;
-    let said = String::from_utf8(output.unwrap().stdout).unwrap();
+    inspect.args(["handler", "inspect", "--handler", "dns", "--config"]).arg(trio.site.write(&setups[0]));
+    let said = String::from_utf8(inspect.output().await.unwrap().stdout).unwrap();
     let grant = "  methods = [\"GET\", \"PATCH\"]\n  paths = [\"/api/v1/servers/localhost/zones/example.org\"]\n";
     assert!(said.contains(grant), "{said}");
 }
