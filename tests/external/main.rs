@@ -16,6 +16,7 @@ mod recipes;
 mod registry;
 mod route53;
 mod short;
+mod standby;
 mod trio;
 
 // Helpers of other targets, which use the parts that are dead code here.

@@ -22,7 +22,7 @@ async fn imitate(listener: TcpListener, requests: Arc<Mutex<Vec<String>>>) {
 
 #[tokio::test]
 async fn short_sections_keep_the_record_and_notify_each_service() {
-    let (trio, listener) = (Trio::new(154).await, TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let (trio, listener) = (Trio::new(90).await, TcpListener::bind("127.0.0.1:0").await.unwrap());
     let (url, requests) = (format!("http://{}", listener.local_addr().unwrap()), Arc::<Mutex<Vec<String>>>::default());
     tokio::spawn(imitate(listener, requests.clone()));
     let (api, key, token) = (trio.dns.origin(), trio.site.path("token"), trio.site.path("chat-token"));

@@ -78,7 +78,7 @@ key_file = {}
 
 fn app(answers: &Answers, check: &str) -> String {
     let publish: Vec<String> = answers.publish.iter().map(|address| format!("\"{address}\"")).collect();
-    let (kind, overlap) = if is_url(check) { ("http", ", overlap = true") } else { ("tcp", "") };
+    let (kind, overlap) = if is_url(check) { ("http", "") } else { ("tcp", "") };
     format!(
         "\
 # The website. Its addresses stay in DNS while the check succeeds. Each application has a section of its own.

@@ -12,6 +12,7 @@ use std::net::IpAddr;
 use ring::digest;
 use serde::{Deserialize, Serialize};
 
+use crate::config::Selection;
 use crate::protocol::identity::Identity;
 use crate::protocol::keys::Fingerprints;
 use crate::protocol::reasons::Reasons;
@@ -86,6 +87,8 @@ pub struct AppReport {
     pub observers: u8,
     /// Its tags.
     pub tags: Tags,
+    /// Its priority, mode and fallback, unless all are the defaults.
+    pub selection: Option<Box<Selection>>,
     /// What only a later release can read.
     pub later: Later,
 }
@@ -101,6 +104,7 @@ impl AppReport {
             publish: app.publish.clone(),
             observers: app.observe.as_ref().map_or(0, |observe| observe.observers),
             tags: app.tags.clone(),
+            selection: (app.selection != Selection::default()).then(|| Box::new(app.selection.clone())),
             later: Later::default(),
         }
     }
@@ -113,7 +117,10 @@ impl AppReport {
         const LENGTHS: usize = 3;
         let addresses = self.publish.iter().map(|address| if address.is_ipv4() { 5 } else { 17 }).sum::<usize>();
         let tags = if self.tags.is_empty() { 0 } else { wire::size(&self.tags) };
-        NAME + self.name.as_str().len() + STATE_AND_CHANGED + PORT_AND_OBSERVERS + LENGTHS + addresses + tags
+        // The two lists of tags before it take a byte each, even if they are empty.
+        let selection = if self.selection.is_some() { 2 + wire::size(&self.selection) } else { 0 };
+        let optional = tags + selection;
+        NAME + self.name.as_str().len() + STATE_AND_CHANGED + PORT_AND_OBSERVERS + LENGTHS + addresses + optional
     }
 }
 
@@ -188,6 +195,11 @@ impl ShortDigest {
     /// The digest of the DNS records that the handler with this name maintains for `app`.
     pub(crate) fn of_records(handler: Self, app: &AppName) -> Self {
         Self::of_bytes(&[&handler.0[..], b"\0\0", app.as_str().as_bytes()].concat())
+    }
+
+    /// The digest under which the leader's choice of members for `app` travels.
+    pub(crate) fn of_choice(app: &AppName) -> Self {
+        Self::of_bytes(&[b"\0chosen\0", app.as_str().as_bytes()].concat())
     }
 
     fn of_bytes(bytes: &[u8]) -> Self {
@@ -276,6 +288,8 @@ pub struct NodeState {
     pub sequence: u64,
     /// The owner's generation when it announced that it leaves.
     pub leaving: Option<u64>,
+    /// Whether the owner has only stopped, and still counts for the majority. 0.2.0 takes it for one that has left.
+    pub keeps_vote: bool,
     /// The owner's applications.
     pub apps: Vec<AppReport>,
     /// Whether the owner can run handlers now. It cannot until it knows the state of the cluster's applications.
@@ -316,6 +330,7 @@ impl NodeState {
             boot,
             sequence: 0,
             leaving: None,
+            keeps_vote: false,
             apps: Vec::new(),
             ready: false,
             handlers: Vec::new(),
@@ -338,9 +353,19 @@ impl NodeState {
         (self.boot, self.sequence)
     }
 
+    /// Whether the owner has left for good, or was forgotten.
+    pub const fn is_gone(&self) -> bool {
+        self.leaving.is_some() && !self.keeps_vote
+    }
+
     /// Whether the owner wrote it in the process that has this generation: the boot itself or a renewal of it.
     pub fn is_of_life(&self, generation: u64) -> bool {
         (self.boot..=self.boot.saturating_add(RENEWALS)).contains(&generation)
+    }
+
+    /// Whether the owner's release knows priorities and fallbacks. They came with the same release as the values.
+    pub fn has_selection(&self) -> bool {
+        self.values.is_some()
     }
 
     /// The entry of the application with this name.
@@ -386,7 +411,7 @@ impl NodeStates {
         self.by_node.get(node)
     }
 
-    /// Whether the member announced that it leaves, in this generation or a later one.
+    /// Whether the member announced that it stops or leaves, in this generation or a later one.
     pub fn has_left(&self, member: &Identity) -> bool {
         self.get(&member.name).and_then(|record| record.leaving).is_some_and(|left| left >= member.generation)
     }
@@ -420,6 +445,7 @@ pub(crate) mod tests {
             publish: vec!["192.0.2.1".parse().unwrap()],
             observers: 0,
             tags: Tags::new(),
+            selection: None,
             later: Later::default(),
         };
         NodeState { sequence, apps: vec![app], ..NodeState::nothing(NodeName::new(node).unwrap(), boot) }
