@@ -149,6 +149,20 @@ fn flags_answer_and_a_later_node_makes_no_key() {
 }
 
 #[test]
+fn changing_address_is_published_and_advertised_unless_there_is_a_fixed_one() {
+    for (publish, lines) in [
+        ("auto", ["advertise = \"auto\"", "publish = [\"auto\"]"]),
+        ("auto/ipv6", ["advertise = \"auto/ipv6\"", "bind = \"[::]:7946\""]),
+        ("lo/ipv6 203.0.113.5", ["advertise = \"203.0.113.5:7946\"", "publish = [\"203.0.113.5\", \"lo/ipv6\"]"]),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let output = init(dir.path(), "", &["--yes", "--try=no", "--publish", publish]);
+        assert!(output.status.success(), "{output:?}");
+        has_lines(&fs::read_to_string(dir.path().join("p.toml")).unwrap(), &lines);
+    }
+}
+
+#[test]
 fn a_wrong_answer_is_an_error_and_nothing_is_written() {
     let good = ["--yes", "--publish", "203.0.113.5", "--check", "127.0.0.1:80"];
     let dns = |flags: &[&'static str]| [&good[..], &["--dns", "hetzner"], flags].concat();

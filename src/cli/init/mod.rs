@@ -72,8 +72,8 @@ pub(super) struct Args {
     /// This server's name, unique in the cluster [default: the host's name]
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// A public address of this machine, which visitors use; may be repeated [default: the stable public
-    /// addresses of the default routes' interfaces]
+    /// A public address of this machine, which visitors use, or `auto` or an interface if it changes; may be repeated
+    /// [default: the stable public addresses of the default routes' interfaces]
     #[arg(long, value_name = "ADDRESS")]
     publish: Vec<String>,
     /// Another server's address or name, with a port if it is not 7946; may be repeated [default: none, which makes this
@@ -247,6 +247,10 @@ fn warnings(answers: &Answers, ask: &Asker, old_ttl: Option<u32>) -> impl Iterat
     let (dns, chat) = (answers.dns.as_ref(), answers.chat.as_ref());
     [
         own_address::warning(&answers.publish),
+        (answers.publish.is_empty() && answers.seeds.is_empty()).then(|| {
+            let word = answers.host();
+            format!("this server's address may change: for {word} in the commands for other servers, use a name that follows it")
+        }),
         // A terminal has already shown this one.
         dns.filter(|_| !ask.talks()).and_then(|dns| dns.access().allowance()),
         chat.and_then(|chat| chat.access().allowance()),

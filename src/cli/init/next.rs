@@ -23,7 +23,7 @@ impl Here {
 
     /// The user and the address for `ssh` to this server, as a word for a shell.
     fn login(&self, answers: &Answers) -> String {
-        shell_word(Path::new(&format!("{}@{}", self.user.as_deref().unwrap_or("root"), answers.publish[0])))
+        shell_word(Path::new(&format!("{}@{}", self.user.as_deref().unwrap_or("root"), answers.host())))
     }
 }
 
@@ -54,8 +54,8 @@ pub(super) fn here(args: &Args, answers: &Answers, here: &Here) -> String {
 
 /// The lines for the other servers, which have the cluster's key from this one.
 pub(super) fn others(args: &Args, answers: &Answers, program: &Path, here: &Here) -> String {
-    let own = answers.publish[0];
-    let host = if own.is_ipv6() { format!("root@[{own}]") } else { format!("root@{own}") };
+    let own = answers.host();
+    let host = if own.contains(':') { format!("root@[{own}]") } else { format!("root@{own}") };
     let from = |file: &Path| shell_word(Path::new(&format!("{host}:{}", absolute(file))));
     let folder = |file: &Path| file.parent().map_or_else(|| "/".to_owned(), |folder| shell_word(folder) + "/");
     let secrets: Vec<&Path> = answers.secret_files().into_iter().map(|(_, file)| file).collect();
@@ -125,7 +125,7 @@ pub(super) fn page(answers: &Answers, here: &Here) -> String {
 
 /// The flags for another node of this cluster: all answers that it shares.
 fn flags(args: &Args, answers: &Answers) -> Vec<String> {
-    let mut flags = vec![format!("--seed {}", answers.publish[0])];
+    let mut flags = vec![format!("--seed {}", answers.host())];
     let mut add = |flag: &str, value: &str| flags.push(format!("{flag} {}", shell_word(Path::new(value))));
     if args.out != Path::new(USUAL) {
         add("--out", &args.out.to_string_lossy());

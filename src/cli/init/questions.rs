@@ -36,6 +36,7 @@ impl Questions<'_> {
         let start = Answers {
             name: host_name(),
             publish: vec![IpAddr::from([127, 0, 0, 1])],
+            publish_from: Vec::new(),
             seeds: Vec::new(),
             check: None,
             cluster: args.cluster.clone(),
@@ -82,7 +83,8 @@ impl Questions<'_> {
         let own = own.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(" ");
         if own.is_empty() && given.is_none() && self.ask.talks() {
             self.ask.say(
-                "This machine has no stable public address of its own. Give the one by which visitors reach it.",
+                "This machine has no stable public address of its own. Give the one by which visitors reach it.\n\
+                 If that address changes, answer `auto` or the name of an interface.",
             )?;
         }
         let question = Question {
@@ -93,7 +95,7 @@ impl Questions<'_> {
         };
         let read = |text: &str| {
             let publish = addresses(text)?;
-            answers.with(|it| it.publish = publish)
+            answers.with(|it| (it.publish, it.publish_from) = publish)
         };
         self.ask.ask(question, read, |_| Ok(()))
     }

@@ -18,12 +18,12 @@ pub(super) fn config(answers: &Answers) -> String {
     [head, node(answers), cluster(answers), app, page(answers), dns + &chat + &operator].join("\n")
 }
 
-fn node(Answers { name, publish, .. }: &Answers) -> String {
-    let first = publish[0];
-    let any = match first {
-        _ if first.is_loopback() => first,
-        IpAddr::V4(_) => IpAddr::from([0_u8; 4]),
-        IpAddr::V6(_) => IpAddr::from([0_u16; 8]),
+fn node(Answers { name, publish, publish_from, .. }: &Answers) -> String {
+    let (any_v4, any_v6) = (IpAddr::from([0_u8; 4]), IpAddr::from([0_u16; 8]));
+    let (bind, advertise) = match publish.first().copied() {
+        Some(first) if first.is_loopback() => (first, SocketAddr::new(first, PORT).to_string()),
+        Some(first) => (if first.is_ipv4() { any_v4 } else { any_v6 }, SocketAddr::new(first, PORT).to_string()),
+        None => (if publish_from[0].contains("/ipv6") { any_v6 } else { any_v4 }, publish_from[0].clone()),
     };
     format!(
         "\
@@ -32,13 +32,13 @@ fn node(Answers { name, publish, .. }: &Answers) -> String {
 name = {}
 # Where this server listens for the others, over UDP and TCP, and the address that they use.
 bind = \"{}\"
-advertise = \"{}\"
+advertise = {}
 # state_dir = \"/var/lib/picored\"
 # admin_socket = \"{DEFAULT_ADMIN_SOCKET}\"
 ",
         quoted(name),
-        SocketAddr::new(any, PORT),
-        SocketAddr::new(first, PORT),
+        SocketAddr::new(bind, PORT),
+        quoted(&advertise),
     )
 }
 
@@ -77,7 +77,8 @@ key_file = {}
 }
 
 fn app(answers: &Answers, check: &str) -> String {
-    let publish: Vec<String> = answers.publish.iter().map(|address| format!("\"{address}\"")).collect();
+    let publish = answers.publish.iter().map(IpAddr::to_string).chain(answers.publish_from.iter().cloned());
+    let publish: Vec<String> = publish.map(|entry| quoted(&entry)).collect();
     let (kind, overlap) = if is_url(check) { ("http", "") } else { ("tcp", "") };
     format!(
         "\

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use hyper::StatusCode;
-use picored_core::node::{BeatError, Held, HoldError, Input, Maintenance, ManualError, Notice, ValueError};
+use picored_core::node::{BeatError, Held, HoldError, Input, ManualError, Notice, ValueError};
 use picored_core::permissions::lock::Consent;
 use picored_core::protocol::values::ValueSignature;
 use picored_core::types::event::{DeliveryId, RunEnd};
@@ -36,7 +36,7 @@ impl Driver {
                 self.reload(Request { dry_run: args.dry_run, reply: Some(reply) });
             }
             NodeCall::Leave(Call { args, reply, .. }) => self.leave(args.now, reply),
-            NodeCall::Maintenance(Call { args, reply, .. }) => self.maintain(&args, reply),
+            NodeCall::Maintenance(Call { args, reply, .. }) => self.maintain(args, reply),
             NodeCall::Hold(Call { args, reply, .. }) => self.hold(&args.name, args.limit, reply),
             NodeCall::Release(Call { args, reply, .. }) => self.release(&args.name, reply),
             NodeCall::Forget(Call { args, reply, .. }) => self.forget(&args.member, reply),
@@ -169,9 +169,7 @@ impl Driver {
     /// Makes this node leave: at once, or when its visitors are gone.
     fn leave(&mut self, now: bool, reply: Reply<admin::Leaving>) {
         let kept = if now {
-            // The service manager is not response while the node drains: its time limit for a stop would start.
-            self.service.stopping();
-            self.node.handle(self.clock.now(), Input::Leave);
+            self.leave_now();
             Vec::new()
         } else {
             self.drain()
@@ -185,6 +183,13 @@ impl Driver {
         let _ = reply.send(Ok(leaving));
     }
 
+    fn leave_now(&mut self) {
+        // The service manager is not told while the node drains: its time limit for a stop would start.
+        self.service.stopping();
+        tracing::info!(target: "picored::node", "leaving for good");
+        self.node.handle(self.clock.now(), Input::Leave);
+    }
+
     /// Acts on SIGTERM.
     pub(super) fn stop(&mut self) {
         let (node, now) = (&self.reload.config().node, self.clock.now());
@@ -194,10 +199,11 @@ impl Driver {
                 tracing::info!(target: "picored::node", "draining");
                 self.node.drain_and_stop(now, node.drain);
             }
-            (false, leaves) => {
+            (false, true) => self.leave_now(),
+            (false, false) => {
                 self.service.stopping();
-                tracing::info!(target: "picored::node", for_good = leaves, "leaving");
-                self.node.handle(now, if leaves { Input::Leave } else { Input::Stop });
+                tracing::info!(target: "picored::node", "leaving");
+                self.node.handle(now, Input::Stop);
             }
         }
     }
@@ -206,21 +212,6 @@ impl Driver {
     fn drain(&mut self) -> Vec<AppName> {
         tracing::info!(target: "picored::node", "draining");
         self.node.drain(self.clock.now(), self.reload.config().node.drain)
-    }
-
-    /// Starts or ends maintenance.
-    fn maintain(&mut self, args: &admin::Maintenance, reply: Reply<Vec<admin::Maintained>>) {
-        let done = self.node.maintain(self.clock.now(), args.app.as_ref(), args.on, args.limit);
-        let done = done.map(|Maintenance { apps, kept }| {
-            let maintained = apps.into_iter().map(|(app, until)| admin::Maintained {
-                kept: kept.contains(&app),
-                until: until.map(|until| until.rfc3339()),
-                app: app.to_string(),
-            });
-            maintained.collect::<Vec<_>>()
-        });
-        let done = done.map_err(|error| Refusal::new(StatusCode::NOT_FOUND, error.to_string()));
-        self.reply_when_persisted(done, reply);
     }
 
     /// Holds an application or a member, so that it stays published.

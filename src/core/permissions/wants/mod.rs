@@ -300,7 +300,7 @@ pub(crate) fn keys_of(template: &str) -> impl Iterator<Item = (&str, Option<&str
 }
 
 /// The first key in a text that had no value.
-pub(crate) fn unfilled(text: &str) -> Option<&str> {
+pub fn unfilled(text: &str) -> Option<&str> {
     next_key(text).map(|(key, ..)| key)
 }
 
