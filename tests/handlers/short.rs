@@ -41,13 +41,10 @@ async fn copy_of_the_wants_is_current() {
 async fn each_provider_is_granted_what_its_handler_needs() {
     let providers = Provider::all();
     assert!(providers.len() >= 13, "{providers:?}");
-    for Provider { name, .. } in providers {
+    for Provider { name, builtin, .. } in providers {
         let section = smallest_config(name).handlers.remove(0);
-        let loaded = host(Limits::default()).load(&picored_core::config::Handler {
-            source: handler(guest(&section.source.to_string()["builtin:".len()..])).source,
-            ..section.clone()
-        });
-        for want in loaded.await.unwrap().description().wants.iter().filter(|it| it.need(&section) == Need::Required) {
+        let loaded = host(Limits::default()).load(&handler(guest(builtin))).await.unwrap();
+        for want in loaded.description().wants.iter().filter(|want| want.need(&section) == Need::Required) {
             assert_eq!(want_status(&want.kind, &want.value, &section), WantStatus::Granted, "{name}: {want:?}");
         }
     }

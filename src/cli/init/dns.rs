@@ -59,7 +59,7 @@ impl Dns {
 
     /// `api`, unless it is the same for all of the provider's customers.
     pub(super) fn own_api(&self) -> Option<&str> {
-        (self.provider.api_question.is_some() || self.api != self.provider.api).then_some(&self.api)
+        (self.provider.api_question.is_some() || self.api != self.provider.api).then_some(self.api.as_str())
     }
 
     pub(super) fn access(&self) -> Access<'_> {

@@ -211,7 +211,7 @@ fn auth<'t>(
         return Err(findings.report_secret(place, format!("`{origin_key}` has no {PLACEHOLDER}"), help));
     }
     if let ("query", [(_, parameter)]) = (scheme, &details[..])
-        && target.path_and_query().split(['?', '&']).skip(1).any(|pair| pair.split('=').next() == Some(parameter))
+        && target.path_and_query().split(['?', '&']).skip(1).any(|pair| pair.split('=').next() == Some(*parameter))
     {
         let help = format!("move the value of `{parameter}` into the token's file, and leave the parameter out");
         return Err(findings.report_secret(place, format!("`{origin_key}` contains the secret `{parameter}`"), help));
