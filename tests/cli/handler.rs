@@ -208,3 +208,16 @@ fn test_refuses_what_a_component_does_not_ask_for() {
     assert_eq!(code, Some(1));
     assert_eq!(test("grants = [\"GET {url}\"]"), (Some(0), "1 passed, 0 failed\n".to_owned()));
 }
+
+#[test]
+fn short_section_is_removed_by_its_default_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let head = "node = { name = \"a\", bind = \"127.0.0.1:0\" }\ncluster = { name = \"a\" }\n";
+    let chat = "[[handler]]\nprovider = \"pagerduty\"\ntoken_env = \"A\"\n";
+    let dns = "[[handler]]\nprovider = \"hetzner\"\nzone = \"a.org\"\nrecord = \"@\"\ntoken_env = \"B\"\n";
+    let path = dir.path().join("picored.toml");
+    std::fs::write(&path, [head, chat, dns].concat()).unwrap();
+    let output = crate::command(&["handler", "remove", "dns", "--config", path.to_str().unwrap()]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(std::fs::read_to_string(&path).unwrap(), [head, chat].concat());
+}

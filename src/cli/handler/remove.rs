@@ -10,7 +10,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
-use picored_core::config::ConfigFile;
+use picored_core::config::{Config, ConfigFile, stock};
 use picored_core::types::name::HandlerName;
 
 use super::cluster::ClusterArgs;
@@ -53,8 +53,9 @@ pub(super) fn run(Args { name, daemon, cluster }: &Args) -> anyhow::Result<ExitC
     let by_hand = "remove the section by hand";
     let rest = without(&sources.files[file].text, index).with_context(|| format!("{}: {by_hand}", path.display()))?;
     sources.files[file].text.clone_from(&rest);
-    match sources.parse() {
-        Ok(left) if left == config => {}
+    let expected = without_token(config, name);
+    match sources.parse().map(|left| without_token(left, name)) {
+        Ok(left) if left == expected => {}
         Ok(_) => bail!("without the lines of {name}, {} would mean something else: {by_hand}", path.display()),
         Err(errors) => {
             bail!("without {name}, {} would have these errors, so {by_hand}\n{errors}", path.display())
@@ -65,11 +66,17 @@ pub(super) fn run(Args { name, daemon, cluster }: &Args) -> anyhow::Result<ExitC
     Ok(ExitCode::SUCCESS)
 }
 
+/// A short section takes its token with it.
+fn without_token(mut config: Config, handler: &HandlerName) -> Config {
+    config.secrets.retain(|name, _| name.as_str() != stock::token_name(handler.as_str()));
+    config
+}
+
 /// How many handlers come before the handler `name` in `file`, if the file has it.
 fn position(file: &ConfigFile, name: &HandlerName) -> Option<usize> {
-    let is_handler_name =
-        |key: &Vec<String>| matches!(&key[..], [section, _, key] if section == "handler" && key == "name");
-    file.keys().into_iter().filter(is_handler_name).position(|key| key[1] == name.as_str())
+    // Each handler has exactly one of these keys.
+    let is_source = |key: &Vec<String>| matches!(&key[..], [section, _, key] if section == "handler" && (key == "source" || key == "provider"));
+    file.keys().into_iter().filter(is_source).position(|key| key[1] == name.as_str())
 }
 
 /// The text without the handler at `index`, as a config has them in the order of its text: without its section and its

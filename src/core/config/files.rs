@@ -16,6 +16,7 @@ use toml::de::{DeArray, DeTable, DeValue};
 
 use super::error::{Findings, Reported, all};
 use super::raw::document_at;
+use super::stock::Provider;
 use crate::permissions::policy::quoted;
 
 /// One file of a config.
@@ -132,7 +133,8 @@ impl Merger<'_> {
 }
 
 fn name_of<'v>(section: &'v Spanned<DeValue<'_>>) -> Option<&'v str> {
-    section.get_ref().as_table()?.get("name")?.get_ref().as_str()
+    let text = |key: &str| section.get_ref().as_table()?.get(key)?.get_ref().as_str();
+    text("name").or_else(|| Provider::find(text("provider")?).map(Provider::default_name))
 }
 
 /// Moves all places in `table` by `offset`.

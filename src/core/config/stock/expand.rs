@@ -115,7 +115,7 @@ fn long_form<'t>(
         let help = format!("write a name such as \"{}\", or leave `name` out", provider.default_name());
         return Err(findings.report(section.place_of("name"), format!("`name` is not a valid name: {error}"), help));
     }
-    let secret = format!("{name}-token");
+    let secret = super::token_name(name);
     let token = token_source(section, findings);
     // The validation reports two handlers with one name.
     if let Ok(Some(source)) = &token

@@ -18,6 +18,11 @@ use crate::permissions::wants::{Condition, Need};
 /// A line for each want: the handler's name, the kind, the value and the reason, with tabs between them.
 pub const WANTS: &str = include_str!("wants.txt");
 
+/// The name of the secret that is the token of a short section.
+pub fn token_name(handler: &str) -> String {
+    format!("{handler}-token")
+}
+
 /// What `provider` can name: a stock handler, or one of the services of a handler that has several.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Provider {
@@ -77,7 +82,7 @@ impl Provider {
     }
 
     /// The name of a handler whose section sets none: `dns`, `floating`, `notify` or `webhook`.
-    fn default_name(self) -> &'static str {
+    pub(super) fn default_name(self) -> &'static str {
         self.builtin.split('-').next().unwrap_or(self.builtin)
     }
 
