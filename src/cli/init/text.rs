@@ -79,7 +79,7 @@ key_file = {}
 fn app(answers: &Answers, check: &str) -> String {
     let publish = answers.publish.iter().map(IpAddr::to_string).chain(answers.publish_from.iter().cloned());
     let publish: Vec<String> = publish.map(|entry| quoted(&entry)).collect();
-    let (kind, overlap) = if is_url(check) { ("http", "") } else { ("tcp", "") };
+    let (kind, overlap) = if is_url(check) { ("http", ", overlap = true") } else { ("tcp", "") };
     format!(
         "\
 # The website. Its addresses stay in DNS while the check succeeds. Each application has a section of its own.
