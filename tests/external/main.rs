@@ -21,6 +21,7 @@ mod registry;
 mod rfc2136;
 mod route53;
 mod several_names;
+mod short;
 mod standby;
 mod trio;
 

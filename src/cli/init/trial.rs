@@ -86,6 +86,7 @@ pub(super) fn token(answers: &Answers, token: &str) -> anyhow::Result<Result<(),
         Some(SecretError::Content { reason, .. }) => {
             format!("{reason}: a token is one line of {MIN_SECRET_BYTES} to {MAX_SECRET_BYTES} characters")
         }
+        Some(SecretError::Format { advice, .. }) => advice.clone(),
         error => format!("it cannot be a token{}", error.map(|error| format!(": {error}")).unwrap_or_default()),
     }))
 }
