@@ -14,6 +14,7 @@ use std::sync::Arc;
 use picored_core::config::{self, Action, Handler, ManagedFile};
 use picored_core::permissions::shape::Members;
 use picored_core::permissions::wants::{Named, WantStatus};
+use picored_core::publisher::governor::FALLBACK;
 use picored_core::types::name::{ActionName, FileName, HandlerName};
 use picored_core::types::snapshot::Snapshot;
 use tokio::task::JoinSet;
@@ -323,6 +324,7 @@ fn members(snapshot: &Snapshot, call: &Granted<'_>) -> Members {
         members.endpoints.extend(addresses.map(|address| SocketAddr::new(address, endpoint.port)));
     }
     for set in snapshot.apps.values().filter(|_| matches!(call, Granted::Run(..))) {
+        members.names.insert(FALLBACK.to_owned());
         members.addresses.extend(&set.claimed);
         for port in set.endpoints.iter().map(|endpoint| endpoint.port).collect::<BTreeSet<_>>() {
             members.endpoints.extend(set.claimed.iter().map(|address| SocketAddr::new(*address, port)));
@@ -362,5 +364,16 @@ mod tests {
         let Members { addresses, endpoints, .. } = members(&snapshot, &Granted::Run("drain".parse().unwrap(), &[]));
         assert_eq!(format!("{addresses:?}"), "{10.0.0.1, 10.0.0.2, 192.0.2.1, 192.0.2.2}");
         assert_eq!(format!("{endpoints:?}"), "{10.0.0.1:80, 192.0.2.1:80, 192.0.2.2:80}");
+    }
+
+    #[test]
+    fn files_may_name_a_published_fallback_and_actions_an_earlier_one() {
+        let text = "[[case]]\nname = \"x\"\nwanted = [\"192.0.2.1\"]\nexpect.retry = \"\"";
+        let mut snapshot = Cases::parse(text).unwrap().cases[0].snapshot();
+        let file = Granted::Put("hosts".parse().unwrap(), "");
+        assert!(!members(&snapshot, &file).names.contains(FALLBACK));
+        assert!(members(&snapshot, &Granted::Run("drain".parse().unwrap(), &[])).names.contains(FALLBACK));
+        snapshot.apps.values_mut().for_each(|set| set.endpoints[0].member = FALLBACK.parse().unwrap());
+        assert!(members(&snapshot, &file).names.contains(FALLBACK));
     }
 }
