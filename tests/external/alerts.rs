@@ -187,7 +187,7 @@ fn removing_a_handler_ends_its_alerts() {
 #[test]
 fn each_lasting_fault_fires_its_own_alert() {
     type Fault = fn(&mut Status);
-    let faults: [(&str, Fault); 7] = [
+    let faults: [(&str, Fault); 8] = [
         ("PicoredGone", |status| status.node.clear()),
         ("PicoredNoMajority", |status| status.quorum = false),
         ("PicoredServerDown", |status| status.members[2].state = "down".into()),

@@ -155,6 +155,7 @@ fn server(number: usize) -> MemberStatus {
 /// Three servers, all in DNS.
 fn site() -> Status {
     let receipt = ReceiptStatus {
+        fallback: false,
         handler: Some("dns".into()),
         app: "www".into(),
         node: "web2".into(),

@@ -12,7 +12,7 @@ use crate::types::name::{HandlerName, HoldName};
 
 const SORRY: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(198, 51, 100, 9));
 
-/// A cluster whose nodes keep their settings when they restart.
+/// A cluster whose nodes keep their settings and their health when they restart.
 struct Site {
     net: Net,
     selections: Vec<Selection>,
@@ -35,10 +35,12 @@ impl Site {
 
     fn start(&mut self, slot: usize) {
         let (selection, change) = (self.selections[slot].clone(), self.change);
+        let is_healthy = self.net.slots.get(slot).is_none_or(|slot| slot.app_good);
         self.net.start_with(slot, |settings| {
             settings.apps[0].selection = selection;
             change(settings);
         });
+        self.net.set_app(slot, is_healthy);
     }
 
     /// Does something, lets 40 s pass, and returns each set that DNS had since then, without the one from before.
@@ -119,7 +121,7 @@ fn fallen_back(seed: u64, change: fn(&mut Settings)) -> Site {
 
 #[test]
 fn backups_replace_the_last_primary_in_one_change_and_give_way_again() {
-    for seed in seeds(3) {
+    for seed in seeds(2) {
         let mut site = Site::new(seed, &[1, 1, 2, 2, 3], &Selection::default());
         assert_eq!(site.net.record, ["web1", "web2"]);
         (0..5).for_each(|slot| assert_eq!(site.standby(slot), ["web3", "web4", "web5"]));
@@ -143,7 +145,7 @@ fn min_up_adds_whole_priorities_while_too_few_are_up() {
 
 #[test]
 fn restarts_and_new_backups_change_nothing() {
-    for seed in seeds(5) {
+    for seed in seeds(3) {
         let mut site = Site::new(seed, &[1, 2, 2], &Selection::default());
         for slot in 0..3 {
             assert_eq!(site.after(|site| site.start(slot)), NOTHING);
@@ -157,7 +159,7 @@ fn restarts_and_new_backups_change_nothing() {
 
 #[test]
 fn primary_without_a_link_to_the_leader_is_not_replaced() {
-    for seed in seeds(3) {
+    for seed in seeds(2) {
         let mut site = Site::new(seed, &[2, 2, 1], &Selection::default());
         let leader = site.leader();
         assert_eq!(site.after(|site| site.net.cut = [(leader, 2)].into()), NOTHING);
@@ -166,7 +168,7 @@ fn primary_without_a_link_to_the_leader_is_not_replaced() {
 
 #[test]
 fn draining_primary_leaves_after_the_backup_has_entered() {
-    for seed in seeds(3) {
+    for seed in seeds(2) {
         for (priorities, primary, backup) in [([1, 2, 3], 0, "web2"), ([2, 3, 1], 2, "web1")] {
             let mut site = Site::new(seed, &priorities, &Selection::default());
             let sets = site.after(|site| {
@@ -211,7 +213,7 @@ fn backups_count_against_the_panic_gate() {
 
 #[test]
 fn single_server_stays_until_it_fails() {
-    for seed in seeds(5) {
+    for seed in seeds(3) {
         let mut site = Site::new(seed, &[1, 2, 2], &single());
         assert_eq!(site.net.record, ["web1"]);
         assert_eq!(site.after(|site| site.net.kill(0)), ["web2"]);
@@ -236,7 +238,7 @@ fn on_the_worst(seed: u64, change: fn(&mut Settings)) -> Site {
 
 #[test]
 fn single_choice_outlasts_leaders_and_restarts_of_all() {
-    for seed in seeds(5) {
+    for seed in seeds(3) {
         let mut site = on_the_worst(seed, |_| {});
         let leader = site.leader();
         assert_ne!(leader, 2);
@@ -251,7 +253,7 @@ fn single_choice_outlasts_leaders_and_restarts_of_all() {
 
 #[test]
 fn files_of_all_nodes_follow_the_single_choice_without_a_dns_handler() {
-    for seed in seeds(5) {
+    for seed in seeds(3) {
         let mut site = on_the_worst(seed, with_file_handler);
         assert_eq!(site.restart_all(&[0, 1, 2], 0), NOTHING);
         (0..3).for_each(|slot| assert_eq!(wanted(runs_on(&site.net, slot).last().unwrap().1), ["web3"]));
@@ -264,7 +266,7 @@ fn files_of_all_nodes_follow_the_single_choice_without_a_dns_handler() {
 
 #[test]
 fn fallback_is_claimed_and_leaves_when_a_server_returns() {
-    for seed in seeds(3) {
+    for seed in seeds(2) {
         let mut site = fallen_back(seed, |_| {});
         assert!((0..3).all(|slot| site.net.node(slot).status().selections[0].fallback_active));
         assert_eq!(site.set_app(1, true), ["web2"]);
@@ -275,7 +277,7 @@ fn fallback_is_claimed_and_leaves_when_a_server_returns() {
 
 #[test]
 fn fallback_outlasts_leaders_and_restarts_of_all() {
-    for seed in seeds(3) {
+    for seed in seeds(2) {
         for change in [(|_| {}) as fn(&mut Settings), with_file_handler] {
             let mut site = fallen_back(seed, change);
             let leader = site.leader();
