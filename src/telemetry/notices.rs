@@ -166,6 +166,13 @@ pub(crate) fn log(notice: &Notice) {
                 "released"
             );
         }
+        Notice::Fallback { app, is_active: true } => {
+            let text = "no server is healthy, so the fallback is published";
+            tracing::warn!(target: "picored::governor", app = %app, text, "fallback");
+        }
+        Notice::Fallback { app, is_active: false } => {
+            tracing::info!(target: "picored::governor", app = %app, "fallback-over");
+        }
         Notice::Problem { problem, is_over: false } => {
             let ProblemStatus { kind, text, remedy, .. } = &**problem;
             tracing::warn!(target: "picored::node", what = kind, text, remedy, "problem");

@@ -522,6 +522,13 @@ pub enum Notice {
         /// Whether the member is published from now on.
         is_published: bool,
     },
+    /// The fallback of an application has come into force, or has ended.
+    Fallback {
+        /// The application.
+        app: AppName,
+        /// Whether it is in force from now on.
+        is_active: bool,
+    },
     /// A cluster-wide value has changed on this node.
     Value {
         /// Its key.

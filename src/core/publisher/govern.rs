@@ -133,6 +133,7 @@ impl Publisher {
         let down = known.view.members().keys().filter(|name| role == Role::Leads && is_down(name));
         self.given_up = down.filter(|name| is_given_up(name)).cloned().collect();
         let apps: Vec<_> = known.view.all_apps().cloned().collect();
+        let fallbacks: Vec<_> = apps.iter().filter(|app| self.governor.fallback(app).is_some()).cloned().collect();
         let mut seen = Vec::new();
         self.waiting.clear();
         for app in apps {
@@ -153,6 +154,10 @@ impl Publisher {
             for (member, reason) in update.released {
                 let is_published = self.governor.published(&app).any(|published| *published == member);
                 self.out.notice(Notice::Released { app: app.clone(), member, reason, is_published });
+            }
+            let is_active = self.governor.fallback(&app).is_some();
+            if is_active != fallbacks.contains(&app) {
+                self.out.notice(Notice::Fallback { app: app.clone(), is_active });
             }
             if update.changed {
                 changed.push(app);

@@ -30,7 +30,7 @@ const ROOM: usize = REMEMBERED * 1536;
 const TEXT: usize = 1024;
 
 /// The kinds that no handler gets, in the order of [`Happening::kind`]'s documentation.
-const OTHER_KINDS: [&str; 35] = [
+const OTHER_KINDS: [&str; 37] = [
     "verdict",
     "refuted",
     "joined",
@@ -48,6 +48,8 @@ const OTHER_KINDS: [&str; 35] = [
     "recovered",
     "held",
     "released",
+    "fallback",
+    "fallback-over",
     "refused",
     "cut-off",
     "reunited",
@@ -87,7 +89,8 @@ pub struct Happening {
     /// `ended` (a run of a handler, or what came of a delivery without one), `upgraded`, `rolled-back`,
     /// `upgrade-refused`, `upgrade-held` (another version of a handler), `config-mismatch` (the member's handler differs
     /// from most nodes'), `config-agreed` (no longer), `degraded` (the member answers over TCP alone), `recovered` (its
-    /// datagrams come through again), `held`, `released`, `refused`, `cut-off` (most members were lost at once),
+    /// datagrams come through again), `held`, `released`, `fallback`, `fallback-over`, `refused`,
+    /// `cut-off` (most members were lost at once),
     /// `reunited` (they are back), `address` (an interface or `auto` has another one),
     /// `rejoined`, `renewed` (peers refused this node as outdated, and it has
     /// joined again), `name-claimed` (another live node has this node's name and is refused), `name-taken` (this node is
@@ -265,6 +268,9 @@ impl Happening {
                     text: some(&text),
                     ..kind("released")
                 }
+            }
+            Notice::Fallback { app, is_active } => {
+                Self { app: some(app), ..kind(if *is_active { "fallback" } else { "fallback-over" }) }
             }
             Notice::Problem { problem, is_over } => {
                 let text =

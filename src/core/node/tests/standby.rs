@@ -62,7 +62,12 @@ impl Site {
     fn maintain(&mut self, slot: usize, on: bool) -> Vec<String> {
         self.after(|site| {
             let now = site.net.now();
-            site.net.slots[slot].node.as_mut().unwrap().maintain(now, &crate::protocol::message::MaintenanceOrder { on, ..Default::default() }).unwrap();
+            site.net.slots[slot]
+                .node
+                .as_mut()
+                .unwrap()
+                .maintain(now, &crate::protocol::message::MaintenanceOrder { on, ..Default::default() })
+                .unwrap();
             site.net.drain(slot);
         })
     }
