@@ -12,7 +12,7 @@ use picored_core::permissions::policy::{port_slip, url_help};
 use super::chat::Chat;
 use super::dns::Dns;
 use super::operator::OperatorAnswers;
-use super::text;
+use super::{own_address, text};
 
 /// The port that nodes gossip on.
 pub(super) const PORT: u16 = 7946;
@@ -26,8 +26,10 @@ pub(super) const NONE: &str = "none";
 pub(super) struct Answers {
     /// This node's name.
     pub(super) name: String,
-    /// Its public addresses; the first one is also where other nodes reach it.
+    /// Its fixed public addresses; the first one is also where other nodes reach it.
     pub(super) publish: Vec<IpAddr>,
+    /// `auto` or interfaces, for addresses that change. Without a fixed address, other nodes reach it at the first.
+    pub(super) publish_from: Vec<String>,
     /// Other nodes, each with a port. None on the first server.
     pub(super) seeds: Vec<String>,
     /// A URL or HOST:PORT that tells whether the website works. None on a node without the website.
@@ -71,6 +73,11 @@ impl Answers {
         token.into_iter().chain(chat).collect()
     }
 
+    /// This server in the commands that are typed elsewhere: its address, or a word to replace.
+    pub(super) fn host(&self) -> String {
+        self.publish.first().map_or_else(|| "THIS_SERVER".to_owned(), IpAddr::to_string)
+    }
+
     /// The answers with this change, if they still make a config.
     pub(super) fn with(&self, change: impl FnOnce(&mut Self)) -> Result<Self, String> {
         let mut changed = self.clone();
@@ -79,16 +86,28 @@ impl Answers {
     }
 }
 
-/// IP addresses with spaces or commas between.
-pub(super) fn addresses(text: &str) -> Result<Vec<IpAddr>, String> {
-    let found: Vec<IpAddr> = text
-        .split([' ', ','])
-        .filter(|word| !word.is_empty())
-        .map(|word| {
-            word.parse().map_err(|_| format!("`{word}` is not an IP address, such as 203.0.113.5 or 2001:db8::5"))
-        })
-        .collect::<Result<_, _>>()?;
-    if found.is_empty() { Err("at least one address is needed".into()) } else { Ok(found) }
+/// IP addresses, `auto` and this machine's interfaces, with spaces or commas between. Returns the addresses and the rest.
+pub(super) fn addresses(text: &str) -> Result<(Vec<IpAddr>, Vec<String>), String> {
+    let (mut fixed, mut sources) = (Vec::new(), Vec::new());
+    for word in text.split([' ', ',']).filter(|word| !word.is_empty()) {
+        // The config checks the options after a slash.
+        let source = word.split('/').next().unwrap_or_default();
+        match word.parse() {
+            Ok(address) => fixed.push(address),
+            Err(_) if source == "auto" || own_address::is_interface(source) => sources.push(word.to_owned()),
+            Err(_) => {
+                return Err(format!(
+                    "`{word}` is not an IP address, such as 203.0.113.5 or 2001:db8::5, nor `auto` or an interface of \
+                     this machine"
+                ));
+            }
+        }
+    }
+    if fixed.is_empty() && sources.is_empty() {
+        Err("at least one address is needed".into())
+    } else {
+        Ok((fixed, sources))
+    }
 }
 
 /// Other nodes with spaces between, each with a port.
@@ -179,7 +198,8 @@ mod tests {
         assert_eq!(check("127.0.0.1:5432").unwrap().as_deref(), Some("127.0.0.1:5432"));
         assert_eq!(check("none").unwrap(), None);
         assert!(check("the website").unwrap_err().contains("nor a URL"));
-        assert_eq!(addresses("203.0.113.5, 2001:db8::5").unwrap().len(), 2);
+        assert_eq!(addresses("203.0.113.5, 2001:db8::5").unwrap().0.len(), 2);
+        assert_eq!(addresses("auto lo/ipv6").unwrap().1, ["auto", "lo/ipv6"]);
         assert!(addresses("203.0.113").unwrap_err().contains("`203.0.113` is not an IP address"));
         assert!(addresses(" ").is_err());
     }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::answers::{Answers, NONE, PAGE};
-use super::chat::ChatService;
 use super::{Args, KEY};
 use crate::storage::config_file::USUAL;
 
@@ -24,7 +23,7 @@ impl Here {
 
     /// The user and the address for `ssh` to this server, as a word for a shell.
     fn login(&self, answers: &Answers) -> String {
-        shell_word(Path::new(&format!("{}@{}", self.user.as_deref().unwrap_or("root"), answers.publish[0])))
+        shell_word(Path::new(&format!("{}@{}", self.user.as_deref().unwrap_or("root"), answers.host())))
     }
 }
 
@@ -55,8 +54,8 @@ pub(super) fn here(args: &Args, answers: &Answers, here: &Here) -> String {
 
 /// The lines for the other servers, which have the cluster's key from this one.
 pub(super) fn others(args: &Args, answers: &Answers, program: &Path, here: &Here) -> String {
-    let own = answers.publish[0];
-    let host = if own.is_ipv6() { format!("root@[{own}]") } else { format!("root@{own}") };
+    let own = answers.host();
+    let host = if own.contains(':') { format!("root@[{own}]") } else { format!("root@{own}") };
     let from = |file: &Path| shell_word(Path::new(&format!("{host}:{}", absolute(file))));
     let folder = |file: &Path| file.parent().map_or_else(|| "/".to_owned(), |folder| shell_word(folder) + "/");
     let secrets: Vec<&Path> = answers.secret_files().into_iter().map(|(_, file)| file).collect();
@@ -126,7 +125,7 @@ pub(super) fn page(answers: &Answers, here: &Here) -> String {
 
 /// The flags for another node of this cluster: all answers that it shares.
 fn flags(args: &Args, answers: &Answers) -> Vec<String> {
-    let mut flags = vec![format!("--seed {}", answers.publish[0])];
+    let mut flags = vec![format!("--seed {}", answers.host())];
     let mut add = |flag: &str, value: &str| flags.push(format!("{flag} {}", shell_word(Path::new(value))));
     if args.out != Path::new(USUAL) {
         add("--out", &args.out.to_string_lossy());
@@ -150,9 +149,10 @@ fn flags(args: &Args, answers: &Answers) -> Vec<String> {
     add("--check", answers.check.as_deref().unwrap_or(NONE));
     add("--chat", answers.chat.as_ref().map_or(NONE, |chat| chat.service.name()));
     if let Some(chat) = &answers.chat {
-        add("--chat-url", &chat.url);
+        chat.own_url().into_iter().for_each(|url| add("--chat-url", url));
+        chat.id.iter().for_each(|id| add("--chat-id", id));
         // For ntfy the flag also says that the topic needs a token.
-        let is_implied = |file: &Path| chat.service != ChatService::Ntfy && file == chat.service.secret_file(&args.key);
+        let is_implied = |file: &Path| chat.service.needs_secret() && file == chat.service.secret_file(&args.key);
         if let Some(file) = chat.secret_file.as_deref().filter(|file| !is_implied(file)) {
             add("--chat-secret-file", &absolute(file));
         }
@@ -161,12 +161,10 @@ fn flags(args: &Args, answers: &Answers) -> Vec<String> {
         None => add("--dns", NONE),
         Some(dns) => {
             add("--dns", dns.provider.name);
-            add("--record", &dns.record);
+            dns.records.iter().for_each(|record| add("--record", record));
             add("--zone", &dns.zone);
-            let api = Some(&dns.api).filter(|api| dns.provider.has_own_api || **api != dns.provider.api);
-            for (flag, value) in
-                [("--zone-id", &dns.zone_id), ("--access-key-id", &dns.key_id), ("--dns-api", &api.cloned())]
-            {
+            let api = dns.own_api().map(str::to_owned);
+            for (flag, value) in [("--zone-id", &dns.zone_id), ("--access-key-id", &dns.key_id), ("--dns-api", &api)] {
                 if let Some(value) = value {
                     add(flag, value);
                 }
