@@ -65,6 +65,9 @@ impl Prober {
                 return answer.verdict.map_err(explain);
             };
             let next = Box::new(redirect.follow(check, current)?);
+            if next.other_origin.is_some() && self.redact(app, redirect.location.clone()) != redirect.location {
+                return Err("redirected to another origin with a secret in the URL".into());
+            }
             config = match &next.check.tls {
                 Some(tls) => Some(self.config(&tls.trust).await?),
                 None => None,

@@ -101,6 +101,7 @@ async fn nginx_gets_secrets_only_at_the_origin_of_the_check() {
            location /port {{ return 302 http://{other}/; }}
            location /name {{ return 302 http://shop.test:$server_port/echo; }}
            location /upgrade {{ return 301 https://localhost:{1}/; }}
+           location /guarded {{ return 302 http://shop.test:$server_port/basic; }}
            location /loop {{ return 302 /loop; }}
            location /leak {{ return 302 http://$http_x_key.test:$server_port/basic; }} }}",
         protected(&site),
@@ -123,7 +124,8 @@ async fn nginx_gets_secrets_only_at_the_origin_of_the_check() {
         (format!("http = 'http://{web}/upgrade', {follow}, ca_file = {CA:?}, expect_body = 'localhost []'"), ""),
         (format!("http = 'http://{web}/upgrade', {follow}"), "the server's certificate"),
         (format!("http = 'http://{web}/loop', {follow}"), "more than 5 redirects"),
-        (format!("http = 'http://{web}/leak', {follow}"), "which gets no secrets: status 401"),
+        (format!("http = 'http://{web}/guarded', {follow}"), "which gets no secrets: status 401"),
+        (format!("http = 'http://{web}/leak', {follow}"), "to another origin with a secret in the URL"),
     ];
     assert_verdicts(&site, &rows).await;
 
@@ -285,7 +287,7 @@ async fn three_nodes_follow_their_checks_into_powerdns_and_show_no_secret() {
 
     // The other nodes have the reason by gossip.
     for node in &nodes {
-        let reason = "after a redirect to http://[secret].test, which gets no secrets: status 401";
+        let reason = "redirected to another origin with a secret in the URL";
         let status =
             node.shows("the reason", |it| serde_json::to_string(it).ok().filter(|it| it.contains(reason))).await;
         let log = serde_json::to_string(&node.logged(|_| true)).unwrap();
