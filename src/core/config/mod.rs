@@ -7,7 +7,7 @@
 mod address_source;
 mod advice;
 pub mod case;
-mod check_options;
+mod check;
 pub mod diff;
 mod digest;
 mod error;
@@ -36,7 +36,10 @@ use crate::types::tag::Tags;
 
 pub use self::validate::{CASE_SECTIONS, DEFAULT_ADMIN_SOCKET, MAX_FLAP_HOLD, SECTIONS, Spoken, parse_duration};
 pub use address_source::{AddressSource, Reach};
-pub use check_options::{AuthFormat, CheckAuth, CheckProtocol, ClientCert, HttpOptions, ProxyProtocol};
+pub use check::{
+    AuthFormat, Check, CheckAuth, CheckMethod, CheckProtocol, CheckTls, ClientCert, ExecCheck, HttpCheck, HttpOptions,
+    ProxyProtocol, TcpCheck, Trust,
+};
 pub use error::{ConfigError, ConfigErrors};
 pub use files::ConfigFile;
 pub use managed::{Action, Command, Content, MAX_ACTIONS, MAX_FILES, ManagedFile};
@@ -334,137 +337,6 @@ pub struct Observe {
     pub observers: u8,
     /// The request. It goes to the addresses that the member publishes, whatever host the URL has.
     pub check: HttpCheck,
-}
-
-/// How an application is checked.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Check {
-    /// An HTTP request must get the expected answer.
-    Http(HttpCheck),
-    /// A TCP connection must succeed.
-    Tcp(TcpCheck),
-    /// A command must succeed.
-    Exec(ExecCheck),
-    /// The application itself must report that it is healthy, at least once in this time.
-    Ttl(Duration),
-}
-
-impl Check {
-    /// Whether the next check may start while an earlier one still waits for its response.
-    pub fn may_overlap(&self) -> bool {
-        matches!(self, Self::Http(check) if check.options.overlap)
-    }
-
-    /// The port that the check connects to; 0 if there is none.
-    pub fn port(&self) -> u16 {
-        match self {
-            Self::Http(check) => check.url.port_or_known_default().expect("http and https have one"),
-            Self::Tcp(check) => check.port,
-            Self::Exec(_) | Self::Ttl(_) => 0,
-        }
-    }
-}
-
-/// An HTTP or gRPC check: one request to a URL on this machine or near it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HttpCheck {
-    /// `http://host[:port]/path` or `https://...`; no user information and no fragment.
-    pub url: url::Url,
-    /// The method of the request.
-    pub method: CheckMethod,
-    /// Headers to send with the check's own. Names and values are valid in HTTP, and none affects the framing of the
-    /// message. A `host` header replaces the URL's host.
-    pub headers: Vec<(String, String)>,
-    /// The good statuses, as inclusive ranges.
-    pub expect_status: Vec<(u16, u16)>,
-    /// A text that the first 64 KiB of the body must contain, if it is set.
-    pub expect_body: Option<String>,
-    /// Whether the answer is a stream, whose body need not end.
-    pub stream: bool,
-    /// The TLS rules, for https only.
-    pub tls: Option<CheckTls>,
-    /// Everything else.
-    pub options: Box<HttpOptions>,
-}
-
-impl HttpCheck {
-    /// Which certificates are trusted, if the check may use TLS.
-    pub fn trust(&self) -> Option<&Trust> {
-        self.tls.as_ref().map(|tls| &tls.trust).or(self.options.redirects.as_ref())
-    }
-}
-
-/// The method of an HTTP check. The request never has a body.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum CheckMethod {
-    /// `GET`
-    #[default]
-    Get,
-    /// `HEAD`
-    Head,
-    /// `OPTIONS`
-    Options,
-    /// `POST`
-    Post,
-}
-
-impl CheckMethod {
-    /// All of them.
-    pub const ALL: [Self; 4] = [Self::Get, Self::Head, Self::Options, Self::Post];
-
-    /// As HTTP writes it.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Get => "GET",
-            Self::Head => "HEAD",
-            Self::Options => "OPTIONS",
-            Self::Post => "POST",
-        }
-    }
-}
-
-/// The rules of an https check for the server's certificate.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CheckTls {
-    /// The name that the certificate must have: that of the `host` header if one is set, as for a visitor, or else the
-    /// URL's.
-    pub server_name: url::Host,
-    /// Which certificates are trusted.
-    pub trust: Trust,
-}
-
-/// Which certificates are trusted.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Trust {
-    /// Those signed by the platform's root certificates.
-    Platform,
-    /// Only those signed by the certificates in this PEM file.
-    CaFile(PathBuf),
-    /// Any certificate, even an expired one or another server's.
-    Anyone,
-}
-
-/// A TCP check: it connects, sends nothing, and closes the connection.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TcpCheck {
-    /// A name, resolved for each check, or an address without brackets.
-    pub host: String,
-    /// The port, at least 1.
-    pub port: u16,
-}
-
-/// A check by a command on this machine, run without a shell. It succeeds if the command exits with 0 in time.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ExecCheck {
-    /// The absolute path of the program.
-    pub program: PathBuf,
-    /// Its arguments, without zero bytes.
-    pub arguments: Vec<String>,
-    /// The user that runs it, if it is not the daemon's own.
-    pub user: Option<String>,
-    /// Its environment variables, in addition to `PATH` and `LANG`, which they may replace. The names are valid, and
-    /// there are no zero bytes.
-    pub env: BTreeMap<String, String>,
 }
 
 /// `[[handler]]`: a handler, its events, and what it may reach.

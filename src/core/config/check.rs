@@ -1,0 +1,215 @@
+//! `[app.check]`: the kinds of checks and their settings. `validate/app_check.rs` reads them.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use super::SecretSource;
+use crate::types::name::SecretName;
+
+/// How an application is checked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Check {
+    /// An HTTP request must get the expected answer.
+    Http(HttpCheck),
+    /// A TCP connection must succeed.
+    Tcp(TcpCheck),
+    /// A command must succeed.
+    Exec(ExecCheck),
+    /// The application itself must report that it is healthy, at least once in this time.
+    Ttl(Duration),
+}
+
+impl Check {
+    /// Whether the next check may start while an earlier one still waits for its response.
+    pub fn may_overlap(&self) -> bool {
+        matches!(self, Self::Http(check) if check.options.overlap)
+    }
+
+    /// The port that the check connects to; 0 if there is none.
+    pub fn port(&self) -> u16 {
+        match self {
+            Self::Http(check) => check.url.port_or_known_default().expect("http and https have one"),
+            Self::Tcp(check) => check.port,
+            Self::Exec(_) | Self::Ttl(_) => 0,
+        }
+    }
+}
+
+/// An HTTP or gRPC check: one request to a URL on this machine or near it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HttpCheck {
+    /// `http://host[:port]/path` or `https://...`; no user information and no fragment.
+    pub url: url::Url,
+    /// The method of the request.
+    pub method: CheckMethod,
+    /// Headers to send with the check's own. Names and values are valid in HTTP, and none affects the framing of the
+    /// message. A `host` header replaces the URL's host.
+    pub headers: Vec<(String, String)>,
+    /// The good statuses, as inclusive ranges.
+    pub expect_status: Vec<(u16, u16)>,
+    /// A text that the first 64 KiB of the body must contain, if it is set.
+    pub expect_body: Option<String>,
+    /// Whether the answer is a stream, whose body need not end.
+    pub stream: bool,
+    /// The TLS rules, for https only.
+    pub tls: Option<CheckTls>,
+    /// Everything else.
+    pub options: Box<HttpOptions>,
+}
+
+impl HttpCheck {
+    /// Which certificates are trusted, if the check may use TLS.
+    pub fn trust(&self) -> Option<&Trust> {
+        self.tls.as_ref().map(|tls| &tls.trust).or(self.options.redirects.as_ref())
+    }
+}
+
+/// The method of an HTTP check. The request never has a body.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum CheckMethod {
+    /// `GET`
+    #[default]
+    Get,
+    /// `HEAD`
+    Head,
+    /// `OPTIONS`
+    Options,
+    /// `POST`
+    Post,
+}
+
+impl CheckMethod {
+    /// All of them.
+    pub const ALL: [Self; 4] = [Self::Get, Self::Head, Self::Options, Self::Post];
+
+    /// As HTTP writes it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Get => "GET",
+            Self::Head => "HEAD",
+            Self::Options => "OPTIONS",
+            Self::Post => "POST",
+        }
+    }
+}
+
+/// The rules of an https check for the server's certificate.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CheckTls {
+    /// The name that the certificate must have: that of the `host` header if one is set, as for a visitor, or else the
+    /// URL's.
+    pub server_name: url::Host,
+    /// Which certificates are trusted.
+    pub trust: Trust,
+}
+
+/// Which certificates are trusted.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Trust {
+    /// Those signed by the platform's root certificates.
+    Platform,
+    /// Only those signed by the certificates in this PEM file.
+    CaFile(PathBuf),
+    /// Any certificate, even an expired one or another server's.
+    Anyone,
+}
+
+/// A TCP check: it connects, sends nothing, and closes the connection.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TcpCheck {
+    /// A name, resolved for each check, or an address without brackets.
+    pub host: String,
+    /// The port, at least 1.
+    pub port: u16,
+}
+
+/// A check by a command on this machine, run without a shell. It succeeds if the command exits with 0 in time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExecCheck {
+    /// The absolute path of the program.
+    pub program: PathBuf,
+    /// Its arguments, without zero bytes.
+    pub arguments: Vec<String>,
+    /// The user that runs it, if it is not the daemon's own.
+    pub user: Option<String>,
+    /// Its environment variables, in addition to `PATH` and `LANG`, which they may replace. The names are valid, and
+    /// there are no zero bytes.
+    pub env: BTreeMap<String, String>,
+}
+
+/// The optional settings of an [`HttpCheck`]. The default is plain HTTP/1.1 over TCP.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HttpOptions {
+    /// The protocol of the request.
+    pub protocol: CheckProtocol,
+    /// A Unix socket to connect to instead of the URL's host.
+    pub socket: Option<PathBuf>,
+    /// The PROXY protocol header that starts each connection.
+    pub proxy_protocol: Option<ProxyProtocol>,
+    /// The certificate to present, for https only.
+    pub client_cert: Option<ClientCert>,
+    /// Secrets to send, each in another header.
+    pub auth: Vec<CheckAuth>,
+    /// Set if redirects are followed, to the certificates that are trusted after a redirect to https.
+    pub redirects: Option<Trust>,
+    /// A text that the first 64 KiB of the body must not contain.
+    pub reject_body: Option<String>,
+    /// Whether the next check may start while an earlier one still waits for its response.
+    pub overlap: bool,
+}
+
+/// The protocol of a check's request.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum CheckProtocol {
+    /// HTTP/1.1.
+    #[default]
+    Http1,
+    /// HTTP/2: negotiated by ALPN over TLS, and with prior knowledge otherwise.
+    Http2,
+    /// The method `Check` of `grpc.health.v1.Health`, over HTTP/2.
+    Grpc {
+        /// The service to ask about; empty for the whole server.
+        service: String,
+    },
+}
+
+/// A version of HAProxy's PROXY protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProxyProtocol {
+    /// A line of text.
+    V1,
+    /// A binary header.
+    V2,
+}
+
+/// The PEM files of a client certificate. They may be the same file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientCert {
+    /// The certificate, followed by its intermediate certificates.
+    pub certificate: PathBuf,
+    /// The private key.
+    pub key: PathBuf,
+}
+
+/// A header with a secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CheckAuth {
+    /// The header's name, in lower case.
+    pub header: String,
+    /// How the header's value is made from the secret.
+    pub format: AuthFormat,
+    /// The secret's name in `[secrets]`.
+    pub secret: SecretName,
+    /// The secret's source.
+    pub source: SecretSource,
+}
+
+/// How a header's value is made from a secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AuthFormat {
+    /// The secret follows this text, which may be empty.
+    Prefixed(&'static str),
+    /// The secret is the password of this user, as in RFC 7617.
+    Basic(String),
+}
