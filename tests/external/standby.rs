@@ -48,7 +48,7 @@ async fn backup_takes_over_and_the_fallback_covers_an_outage() {
     trio.set_healthy(2, true);
     trio.until_record(&[WEB3]).await;
     for message in ["fallback", "fallback-over"] {
-        nodes[0].logs(message, 1, |line| is(line, "picored::governor", message)).await;
+        nodes[1].logs(message, 1, |line| is(line, "picored::governor", message)).await;
     }
     trio.set_healthy(0, true);
     trio.until_record(&[WEB1]).await;
