@@ -6,6 +6,7 @@
 
 mod addresses;
 mod alerts;
+mod checks;
 mod dns_powerdns;
 mod generated;
 mod init;
@@ -17,7 +18,10 @@ mod publish;
 mod publish_and_roll_out;
 mod recipes;
 mod registry;
+mod rfc2136;
 mod route53;
+mod several_names;
+mod short;
 mod standby;
 mod trio;
 

@@ -71,7 +71,7 @@ pub(crate) fn metrics() -> BTreeSet<String> {
 /// A sound config with a section of each kind, in which the section `section` also has `lines`: `key = value`, with `; `
 /// between several.
 pub(crate) fn config_with(section: &str, lines: &str) -> Result<Config, String> {
-    const BASE: [(&str, &str, &str); 19] = [
+    const BASE: [(&str, &str, &str); 20] = [
         ("node", "[node]", "name = \"web1\"\nadvertise = \"203.0.113.5:7946\""),
         ("cluster", "[cluster]", "name = \"example\"\nkey_file = \"key\""),
         ("governor", "[governor]", ""),
@@ -83,6 +83,7 @@ pub(crate) fn config_with(section: &str, lines: &str) -> Result<Config, String> 
         ("action", "[action.deploy]", "command = [\"/bin/true\"]"),
         ("app", "[[app]]", "name = \"www\"\npublish = [\"203.0.113.5\"]"),
         ("app.check", "[app.check]", "http = \"https://127.0.0.1/\""),
+        ("app.check.auth", "[app.check.auth]", "header = \"X-API-Key\"\nsecret = \"key\""),
         ("handler", "[[handler]]", "name = \"dns\"\nsource = \"file:dns.wasm\""),
         ("handler.http", "[[handler.http]]", "allow = \"https://api.example.org\""),
         ("handler.http.auth", "[handler.http.auth]", "header = \"X-API-Key\"\nsecret = \"key\""),
@@ -94,7 +95,7 @@ pub(crate) fn config_with(section: &str, lines: &str) -> Result<Config, String> 
     ];
     const DNS_GRANT: &str = "server = \"ns1.example.org\"\nzone = \"example.org\"\nnames = [\"www\"]\nsecret = \"key\"";
     /// Of these an application's check has one.
-    const KINDS: [&str; 4] = ["http", "tcp", "exec", "ttl"];
+    const KINDS: [&str; 5] = ["http", "grpc", "tcp", "exec", "ttl"];
     let lines: Vec<&str> = lines.split("; ").filter(|line| !line.is_empty()).collect();
     let key = |line: &str| line.split(" = ").next().unwrap_or_default().to_owned();
     let keys: Vec<String> = lines.iter().map(|line| key(line)).collect();
@@ -107,7 +108,8 @@ pub(crate) fn config_with(section: &str, lines: &str) -> Result<Config, String> 
         }
         let is_other = |line: &str| {
             let key = key(line);
-            name != section || !(keys.contains(&key) || (has_kind && KINDS.contains(&key.as_str())))
+            let is_replaced = keys.contains(&key) || (key == "source" && keys.iter().any(|key| key == "provider"));
+            name != section || !(is_replaced || (has_kind && KINDS.contains(&key.as_str())))
         };
         let own = lines.iter().copied().filter(|_| name == section);
         let all: Vec<&str> = base.lines().filter(|line| is_other(line)).chain(own).collect();
