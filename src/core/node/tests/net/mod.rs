@@ -42,7 +42,7 @@ pub(super) struct Slot {
     pub(super) node: Option<Node>,
     pub(super) life: u32,
     pub(super) address: SocketAddr,
-    app_good: bool,
+    pub(super) app_good: bool,
     left: bool,
 }
 
