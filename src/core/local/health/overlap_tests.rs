@@ -90,7 +90,7 @@ fn late_failures_of_a_passed_round_do_not_count() {
 
 #[test]
 fn a_stall_of_less_than_three_seconds_is_tolerated() {
-    for begin in (10_000..11_100).step_by(100) {
+    for begin in (10_000..11_100_u64).step_by(100) {
         let stalled = begin..begin + 2990;
         let history = run(&app(true), |_, start| match stalled.end.saturating_sub(start) {
             _ if !stalled.contains(&start) => PASSES,
