@@ -81,7 +81,7 @@ pub(crate) fn config_with(section: &str, lines: &str) -> Result<Config, String> 
         ("registry", "[[registry]]", "prefix = \"127.0.0.1:5000\""),
         ("file", "[file.backends]", "path = \"/etc/backends\"\nlines = [\"{ip}\"]"),
         ("action", "[action.deploy]", "command = [\"/bin/true\"]"),
-        ("app", "[[app]]", "name = \"www\"\npublish = [\"203.0.113.5\"]"),
+        ("app", "[[app]]", "name = \"www\"\npublish = [\"203.0.113.5\"]\nfallback = [\"198.51.100.9\"]"),
         ("app.check", "[app.check]", "http = \"https://127.0.0.1/\""),
         ("app.check.auth", "[app.check.auth]", "header = \"X-API-Key\"\nsecret = \"key\""),
         ("handler", "[[handler]]", "name = \"dns\"\nsource = \"file:dns.wasm\""),
