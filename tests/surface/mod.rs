@@ -103,7 +103,7 @@ pub(crate) fn config_with(section: &str, lines: &str) -> Result<Config, String> 
     let mut text = String::new();
     for (name, header, base) in BASE {
         let is_given = keys.iter().any(|key| name == format!("{section}.{key}"));
-        if is_given || (name.ends_with(".auth") && name != section) {
+        if is_given || ((name.ends_with(".auth") || name.ends_with(".dns")) && name != section) {
             continue;
         }
         let is_other = |line: &str| {

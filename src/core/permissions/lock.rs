@@ -326,6 +326,7 @@ mod tests {
             ("wasi:config/runtime@0.2.0-draft", Some("wasi:config/store")),
             ("wasi:clicks/store", Some("wasi:clicks/store")),
             ("wasi:http/types-of-mine@0.2.0", Some("wasi:http/types-of-mine")),
+            ("picored:dns/update@0.1.0", Some("picored:dns/update")),
             ("odd", Some("odd")),
             ("wasi:http/types@0.2.3", None),
             ("wasi:cli/terminal-stdin@0.2.3", None),

@@ -14,7 +14,7 @@ use rustix::process::Signal;
 
 use self::primary::Primary;
 use crate::cases::cases_in;
-use crate::node::{has_ended, program};
+use crate::node::{Line, has_ended, program};
 use crate::site::{Setup, Site, free_address};
 use crate::support::{guest, handler, host};
 use crate::wait::{found, until};
@@ -23,18 +23,18 @@ use crate::website::Website;
 const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
 const HANDLERS: [&str; 2] = ["bind", "knot"];
 
-/// Adds one handler for each server.
-fn with_handlers(setup: Setup, servers: &[Primary; 2]) -> Setup {
-    HANDLERS.iter().zip(servers).fold(setup, |setup, (name, server)| {
-        let (place, key) = (format!("server = \"{}\", zone = \"example.org\"", server.address), server.key("picored"));
-        let lines = format!(
-            "config = {{ {place}, record = [\"@\", \"www\"] }}\n\
-             dns = [{{ {place}, names = [\"@\", \"www\"], secret = {name:?}, allow_private = [\"127.0.0.1/32\"] }}]\n\
-             [secrets.{name}]\nfile = {key:?}{}",
-            if *name == "knot" { "\n[governor]\nflap_hold = \"0s\"" } else { "" }
-        );
-        setup.handler_from(name, "builtin:dns-rfc2136", &lines)
-    })
+/// Adds one handler for each server, in the short form, and turns the flap gate off.
+fn with_handlers(setup: Setup, [bind, knot]: &[Primary; 2]) -> Setup {
+    let section = |name: &str, server: &Primary| {
+        format!(
+            "name = {name:?}\nprovider = \"rfc2136\"\nserver = \"{}\"\nzone = \"example.org\"\n\
+             record = [\"@\", \"www\"]\ntoken_file = {:?}\ntimeout = \"1m\"\n",
+            server.address,
+            server.key("picored")
+        )
+    };
+    let last = section(HANDLERS[1], knot) + "[governor]\nflap_hold = \"0s\"";
+    setup.short_handler(&section(HANDLERS[0], bind)).short_handler(&last)
 }
 
 /// Waits until both names have exactly the addresses of the nodes with these numbers, and the foreign one.
@@ -130,14 +130,15 @@ async fn skewed_clock_is_reported_with_its_size_and_recorded() {
     command.env("LD_PRELOAD", library).env("FAKETIME", "+1h").env("DONT_FAKE_MONOTONIC", "1");
     let node = site.start_by(command, &setup);
     for (name, server) in HANDLERS.into_iter().zip(&servers) {
-        let ended = node.logs("the end of a run", 1, |line| has_ended(line, name)).await[0].to_string();
+        let has_failed = |line: &Line| has_ended(line, name) && line.to_string().contains("BADTIME");
+        let ended = node.logs("a run that fails for the clock", 1, has_failed).await[0].to_string();
         let seconds = ended.split_once(&format!("the clock of {} is ", server.address)).map(|(_, rest)| &rest[..4]);
         assert!(seconds.is_some_and(|it| it.parse::<u32>().unwrap().abs_diff(3600) < 300), "{ended}");
         assert!(ended.contains("s behind this machine's") && ended.contains("synchronize both with NTP"), "{ended}");
         assert_eq!(server.zone().await, [""; 0]);
     }
     let arguments = ["handler", "run", "bind", "--last-failure", "--write-case", "-"];
-    let is_recorded = found(async || Some(node.told(&arguments).await).filter(|(code, ..)| *code == Some(0)));
+    let is_recorded = found(async || Some(node.told(&arguments).await).filter(|(_, text, _)| text.contains("BADTIME")));
     let (_, text, _) = site.until("the failure is recorded", is_recorded).await;
     let case = Cases::parse(&text).unwrap().cases.remove(0);
     assert_eq!(case.dns[0].answer.as_ref().unwrap_err().kind, "clock", "{text}");

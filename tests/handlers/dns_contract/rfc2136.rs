@@ -126,7 +126,7 @@ async fn load(component: &Path, config: &[(&str, &str)], server: &str, more: &st
 }
 
 async fn stock(server: &str, more: &str) -> (Host, Arc<Loaded>) {
-    load(&guest("dns-rfc2136"), &[&CONFIG[..], &[("server", server)]].concat(), server, more).await
+    load(&guest("dns-rfc2136"), &[&CONFIG[..], &[("server", server), ("app", "web")]].concat(), server, more).await
 }
 
 #[tokio::test]
