@@ -268,7 +268,7 @@ fn a_server_that_returns_late_from_a_power_cut_is_checked_first() {
     (0..3).for_each(|slot| net.kill(slot));
     (1..3).for_each(|slot| net.start(slot));
     // By then its address has been taken out.
-    net.run(250_000);
+    net.run(30_000);
     net.failing = [(0, www())].into();
     net.start(0);
     for _ in 0..200 {

@@ -167,10 +167,10 @@ fn addresses_of_members_lost_in_a_power_cut_are_known() {
             let (at, _, run) = runs.last().expect("they may act");
             (*at, run.snapshot.apps[&www()].claimed.contains(&address))
         };
-        net.run(120_000);
+        net.run_until("the first run", 60_000, |net| !net.runs().is_empty());
         let (before, has_claimed) = claims(&net);
         assert!(!has_claimed, "it may be about to start");
-        net.run(720_000);
+        net.run(8000);
         let (after, has_claimed) = claims(&net);
         assert!(after > before && has_claimed);
         back.iter().for_each(|slot| net.set_app(*slot, false));
@@ -192,9 +192,9 @@ fn old_addresses_go_when_servers_return_with_new_ones() {
             settings.apps[0].publish = vec![[198, 51, 100, slot as u8 + 1].into()];
             net.start_as(slot, settings);
         }
-        net.run(45_000);
+        net.run_until("four of five may act", 45_000, |net| !net.runs().is_empty());
         let runs = net.runs();
-        let claimed = &runs.last().expect("four of five may act").2.snapshot.apps[&www()].claimed;
+        let claimed = &runs[0].2.snapshot.apps[&www()].claimed;
         let is_old: Vec<_> = (0..5).map(|slot| claimed.contains(&[192, 0, 2, slot + 1].into())).collect();
         assert_eq!(is_old, [true, true, true, true, false], "the last one may return with its address");
     }

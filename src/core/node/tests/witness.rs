@@ -132,9 +132,7 @@ fn two_separated_nodes_never_empty_the_record_and_soon_settle() {
                 assert!(!net.record.is_empty());
             }
             assert!(changes.len() <= 6, "{restarts:?} {changes:?}");
-            // A node that restarts waits 4 minutes for the other one, whose next reconcile then has the last word.
-            let limit = if restarts.is_empty() { 400_000 } else { 240_000 + 340_000 };
-            assert!(changes.last().is_none_or(|(at, _)| at - start < limit), "it settles: {restarts:?} {changes:?}");
+            assert!(changes.last().is_none_or(|(at, _)| at - start < 400_000), "it settles: {restarts:?} {changes:?}");
             net.cut.clear();
             net.run_until("both are back", 60_000, |net| net.all_see_up(2));
             net.run(20_000);
