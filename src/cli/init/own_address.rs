@@ -48,6 +48,12 @@ pub(super) fn public() -> Vec<IpAddr> {
     ipv4.into_iter().chain(ipv6).collect()
 }
 
+/// Whether this machine has a network interface with this name.
+pub(super) fn is_interface(name: &str) -> bool {
+    let table = std::fs::read_to_string("/proc/net/dev").unwrap_or_default();
+    table.lines().filter_map(|line| line.split_once(':')).any(|(own, _)| own.trim() == name)
+}
+
 /// A warning if one of these addresses is a temporary one of this machine.
 pub(super) fn warning(addresses: &[IpAddr]) -> Option<String> {
     let is_published = |entry: &Entry| addresses.contains(&entry.address.into());

@@ -20,6 +20,7 @@ mod reference;
 mod section;
 mod seeds;
 mod selection;
+pub mod stock;
 mod validate;
 
 use std::collections::BTreeMap;
