@@ -1,6 +1,7 @@
 //! Tests probes over real sockets against servers that are healthy, failing, slow, silent, endless or absent.
 
 mod exec;
+mod http2;
 mod response;
 mod tls;
 
@@ -433,4 +434,12 @@ async fn body_limit_applies_to_chunked_responses() {
     assert_eq!(verdict(&answer(MAX_BODY_BYTES - 2), expect).await, Ok(()));
     let refusal = Err("the first 64 KiB of the body do not contain \"OK\"".into());
     assert_eq!(verdict(&answer(MAX_BODY_BYTES - 1), expect).await, refusal);
+}
+
+#[tokio::test]
+async fn reject_body_fails_a_body_that_cannot_be_searched() {
+    let reject = |check: &mut HttpCheck| check.options.reject_body = Some("error".into());
+    assert_eq!(verdict("HTTP/1.1 200 OK\r\n\r\nfine", reject).await, Ok(()));
+    let reason = verdict("HTTP/1.1 200 OK\r\ncontent-encoding: br\r\n\r\nfine", reject).await.unwrap_err();
+    assert!(reason.starts_with("cannot search the body"), "{reason}");
 }
