@@ -261,7 +261,7 @@ fn member_name(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<
 }
 
 /// The `user` of a pair of user and password.
-fn user(table: &Table<'_>, findings: &mut Findings) -> Result<String, Reported> {
+pub(super) fn user(table: &Table<'_>, findings: &mut Findings) -> Result<String, Reported> {
     let text = table.required("user", "\"NAME\"", findings)?;
     let user = (*text.get_ref()).to_owned();
     if user.contains(|c: char| c == ':' || c.is_control()) || user.len() > MAX_USER_LEN {
