@@ -155,7 +155,7 @@ source = "/srv/my.wasm" => source = "file:/srv/my.wasm"
 source = "ghcr.io/me/dns:1" => source = "oci://ghcr.io/me/dns:1"
 files = "f" => files = ["f"]
 [handler.config]
-record = ["example.org"] => record = "example.org"
+zone = ["example.org"] => zone = "example.org"
 [[handler.http]]
 allow = "api.example.net" => allow = "https://api.example.net"
 allow = "https://api.example.net/v1/" => allow = "https://api.example.net" && paths = ["/v1"]
