@@ -16,6 +16,9 @@ use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::{Endpoint, MemberState};
 use crate::types::time::Wall;
 
+/// An application with more claims forgets the earlier addresses of its members, which pile up if they keep changing.
+const MAX_CLAIMS: usize = 4096;
+
 /// What is known about one member now.
 #[derive(Clone, Debug)]
 pub struct Fact<'a> {
@@ -194,8 +197,13 @@ impl View {
     pub fn record_claims(&mut self, record: &NodeState) {
         for app in &record.apps {
             let claimed = self.claimed.entry(app.name.clone()).or_default();
-            for address in app.publish.iter().chain(app.selection.iter().flat_map(|it| &it.fallback)) {
-                self.has_new_claims |= claimed.insert((*address, record.node.clone()));
+            let addresses = || app.publish.iter().chain(app.selection.iter().flat_map(|it| &it.fallback));
+            let count = claimed.len();
+            claimed.extend(addresses().map(|address| (*address, record.node.clone())));
+            self.has_new_claims |= claimed.len() > count;
+            // Not together with a new address, because handlers must still remove the one before it.
+            if claimed.len() == count && count > MAX_CLAIMS && !app.publish.is_empty() {
+                claimed.retain(|(address, member)| *member != record.node || addresses().any(|it| it == address));
             }
         }
     }
