@@ -8,6 +8,7 @@ mod cloudflare;
 #[path = "../debian_powerdns/mod.rs"]
 mod debian_powerdns;
 mod dns_cloudflare;
+mod dns_contract;
 mod dns_hetzner;
 mod dns_powerdns;
 mod fit;
@@ -30,6 +31,7 @@ mod script_engine;
 mod script_hostile;
 mod secrets;
 mod server;
+mod short;
 mod state;
 mod stock;
 mod support;

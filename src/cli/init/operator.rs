@@ -18,7 +18,7 @@ pub(super) struct OperatorAnswers {
     pub(super) key: String,
     /// Tells this cluster from others with the same name and key.
     pub(super) cluster_id: Option<String>,
-    /// The `[[operator.http]]` for the grants of the handlers that `init` writes.
+    /// The `[[operator.http]]` and `[[operator.dns]]` for the grants of the handlers that `init` writes.
     delegations: String,
 }
 
@@ -88,5 +88,6 @@ fn new_cluster_id() -> String {
 fn delegations(config: &Config) -> String {
     let grants = config.handlers.iter().flat_map(|handler| &handler.http);
     let http = grants.filter(|grant| grant.auth.is_some() || !grant.allow_private.is_empty()).cloned().collect();
-    Operator { http, ..Operator::default() }.to_section().trim_start_matches("[operator]").trim_start().to_owned()
+    let dns = config.handlers.iter().flat_map(|handler| handler.dns.clone()).collect();
+    Operator { http, dns, ..Operator::default() }.to_section().trim_start_matches("[operator]").trim_start().to_owned()
 }

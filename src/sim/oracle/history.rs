@@ -21,6 +21,7 @@ struct Host {
     is_running: bool,
     /// Whether it is running, or away for no longer than a cluster has to tolerate.
     is_present: bool,
+    is_paused: bool,
     /// Whether it gets datagrams.
     has_datagrams: bool,
     /// Until when it counts for the size of the cluster.
@@ -108,6 +109,7 @@ impl History {
         let hosts = truth.machines.iter().enumerate().map(|(number, machine)| Host {
             is_running: machine.is_there(),
             is_present: machine.is_there(),
+            is_paused: machine.held.is_some(),
             has_datagrams: !truth.network.no_datagrams.contains(&number),
             counts_until: machine.counts_until,
             handshake: truth.network.slow.get(&number).map_or(Duration::ZERO, |delay| *delay * 3),
@@ -172,12 +174,20 @@ impl History {
 
     /// Whether, at any time from `since` to `now`, a majority reached each other but not `subject`.
     pub(super) fn was_lost(&self, subject: usize, since: Instant, now: Instant) -> Option<Cause> {
-        let periods = self.back_from(now).take_while(|(period, end)| *end >= since && subject < period.hosts.len());
-        periods.into_iter().find_map(|(period, end)| {
-            period.groups().iter().find_map(|group| {
+        let mut periods = self.back_from(now).take_while(|(period, end)| *end >= since && subject < period.hosts.len());
+        periods.find_map(|(period, end)| {
+            let by_group = period.groups().iter().find_map(|group| {
                 let misses = |observer: &usize| *observer != subject && self.is_outage(period, end, subject, *observer);
                 self.mandate(period, end, &group.iter().copied().filter(misses).collect())
-            })
+            });
+            // One of two acts alone even if it was cut off itself, and to a paused node its pause looks like that.
+            let was_cut_off = |other: usize| {
+                other != subject
+                    && period.hosts[other].is_paused
+                    && self.mandate(period, end, &[other].into()) == Some(Cause::SoleSurvivor)
+                    && self.is_outage(period, end, other, subject)
+            };
+            by_group.or_else(|| (0..period.hosts.len()).any(was_cut_off).then_some(Cause::SoleSurvivor))
         })
     }
 
