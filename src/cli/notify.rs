@@ -66,6 +66,6 @@ fn notifiers(daemon: &Daemon) -> anyhow::Result<Vec<HandlerName>> {
     match status.handlers.iter().find(|handler| handler.version.is_none()) {
         _ if !names.is_empty() => Ok(names),
         Some(handler) => bail!("the handler {} is not loaded yet: see `picored status`, then try again", handler.name),
-        None => bail!("{} has no handler that sends notices: add one with source = \"builtin:notify\"", status.node),
+        None => bail!("{} has no handler that sends notices: add one, such as provider = \"slack\"", status.node),
     }
 }

@@ -57,7 +57,7 @@ async fn short_sections_keep_the_record_and_notify_each_service() {
     let (down, alert) = ("www is down on web2", r#""dedup_key":"picored/server/web2""#);
     until_request(&["POST /bot123:chat-token/sendMessage ", down]).await;
     until_request(&["PUT /_matrix/client/v3/rooms/!a:example.org/send/", "Bearer 123:chat-token", down]).await;
-    until_request(&["POST /paths/invoke?sp=%2Frun&sig=123%3Achat-token ", down]).await;
+    until_request(&["POST /paths/invoke?sig=123%3Achat-token&sp=%2Frun ", down]).await;
     until_request(&["POST /v2/enqueue ", r#""routing_key":"123:chat-token""#, r#""trigger""#, alert, down]).await;
     trio.set_healthy(1, true);
     until_request(&["POST /v2/enqueue ", r#""resolve""#, alert]).await;

@@ -89,7 +89,7 @@ fn app(answers: &Answers, check: &str) -> String {
 name = \"www\"
 publish = [{}]
 check = {{ {kind} = {}{overlap} }}
-# A failure is noticed within about 2 s, a hang within 4 s. Choose a check that is cheap to answer.
+# Choose a check that is cheap to answer. `picored check` says how fast these settings notice a failure.
 interval = \"1s\"
 retry_interval = \"500ms\"
 # timeout = \"2s\"

@@ -8,7 +8,7 @@ use toml::de::{DeArray, DeTable, DeValue};
 
 use super::super::advice::did_you_mean;
 use super::super::error::{Findings, Reported, all};
-use super::super::raw::{Table, as_text};
+use super::super::raw::{Table, as_text, wrong_type};
 use super::Provider;
 use super::grants::{self, Token};
 use super::section::{Section, Value, insert, lower};
@@ -19,7 +19,7 @@ use crate::types::name::HandlerName;
 const TOKEN_KEYS: [(&str, &str); 3] =
     [("token_file", "file"), ("token_env", "env"), ("token_credential", "credential")];
 /// The keys that mean the same in both forms.
-const COMMON_KEYS: [&str; 8] = ["name", "on", "apps", "run_on", "reconcile_every", "timeout", "tags", "http"];
+const COMMON_KEYS: [&str; 9] = ["name", "on", "apps", "run_on", "reconcile_every", "timeout", "tags", "http", "dns"];
 /// The keys under which people paste a token.
 const PASTED_KEYS: [&str; 5] = ["token", "secret", "api_token", "key", "password"];
 
@@ -35,7 +35,11 @@ pub(in crate::config) fn expand(document: &mut DeTable<'_>, findings: &mut Findi
             sections.push(written);
             continue;
         };
-        let long = open(entries, &written, findings).and_then(|section| long_form(&section, &mut secrets, findings));
+        let long = provider(&entries["provider"], findings).and_then(|provider| {
+            let entries = flattened(provider, entries, findings)?;
+            let section = open(provider, &entries, &written, findings)?;
+            long_form(&section, &mut secrets, findings)
+        });
         if let Ok(long) = long {
             sections.push(Spanned::new(written.span(), DeValue::Table(long)));
         }
@@ -53,22 +57,54 @@ pub(in crate::config) fn refuse_short_keys(table: &Table<'_>, findings: &mut Fin
     }
     let Some((key, _)) = TOKEN_KEYS.iter().find(|(key, _)| table.get(key).is_some()) else { return Ok(()) };
     let source = table.get("source").and_then(|source| source.get_ref().as_str()?.strip_prefix("builtin:"));
-    let help = match Provider::all().iter().find(|provider| Some(provider.builtin) == source) {
+    let service =
+        table.get("config").and_then(|config| config.get_ref().as_table()?.get("service")?.get_ref().as_str());
+    let is_meant = |it: &&Provider| Some(it.builtin) == source && service.is_none_or(|service| service == it.name);
+    let help = match Provider::all().iter().find(is_meant) {
         Some(Provider { name, .. }) => {
-            format!("write provider = \"{name}\" instead of `source`, and the keys of [handler.config] below it")
+            format!("write provider = \"{name}\" instead of `source`{}", service.map_or("", |_| " and `service`"))
         }
         None => "name the token in [secrets], and send it with `auth` in a [[handler.http]]".to_owned(),
     };
     Err(findings.report(table.place_of(key), format!("`{key}` is only for a section with `provider`"), help))
 }
 
-/// Finds the section's provider, and checks that it has only that provider's keys.
+/// The section with the settings of its `[handler.config]` beside the others. Remedies suggest that table, because they
+/// do not know a section's form.
+fn flattened<'t>(provider: Provider, entries: &DeTable<'t>, findings: &mut Findings) -> Result<DeTable<'t>, Reported> {
+    let mut flat = entries.clone();
+    let Some(config) = flat.remove("config") else { return Ok(flat) };
+    let Some(nested) = config.get_ref().as_table() else {
+        return Err(wrong_type(
+            "config",
+            &config,
+            "a section",
+            "write the settings directly below `provider`",
+            findings,
+        ));
+    };
+    let known: Vec<&str> = provider.settings().map(|(want, _)| want.value).collect();
+    let mut outcome = Ok(());
+    for (key, value) in nested.iter() {
+        let name: &str = key.get_ref();
+        if !known.contains(&name) {
+            let message = format!("`{}` is not a setting of the provider {}", quoted(name), provider.name);
+            outcome = Err(findings.report(key.span(), message, did_you_mean(name, &known)));
+        } else if flat.insert(key.clone(), value.clone()).is_some() {
+            let message = format!("`{name}` is both in [[handler]] and in [handler.config]");
+            outcome = Err(findings.report(key.span(), message, "leave one of them out"));
+        }
+    }
+    outcome.map(|()| flat)
+}
+
+/// Checks that the section has only the keys of its provider.
 fn open<'s, 't>(
+    provider: Provider,
     entries: &'s DeTable<'t>,
     written: &Value<'t>,
     findings: &mut Findings,
 ) -> Result<Section<'s, 't>, Reported> {
-    let provider = provider(&entries["provider"], findings)?;
     let mut keys: Vec<&str> = provider.settings().map(|(want, _)| want.value).collect();
     keys.extend(TOKEN_KEYS.map(|(key, _)| key).into_iter().chain(["provider"]).chain(COMMON_KEYS));
     keys.extend(grants::keys(provider));
@@ -78,7 +114,6 @@ fn open<'s, 't>(
         let message = format!("`{}` is not a key of a [[handler]] with provider = \"{}\"", quoted(name), provider.name);
         outcome = Err(match name {
             "source" => findings.report(key.span(), message, "leave it out: `provider` selects the handler"),
-            "config" => findings.report(key.span(), message, "write its keys directly below `provider`"),
             _ if PASTED_KEYS.contains(&name) => {
                 let help =
                     "a config must not contain secrets: put the token into a file, and name that in `token_file`";
@@ -144,15 +179,13 @@ fn long_form<'t>(
     section.copy(COMMON_KEYS, &mut long);
     insert(&mut long, "source", section.text("provider", format!("builtin:{}", provider.builtin)));
     insert(&mut long, "config", section.nested("provider", config));
-    if provider.wants("dns").next().is_some() {
-        insert(&mut long, "dns", grants::dns(section, token));
-    }
-    let derived = grants::http(section, token, findings)?;
-    // The first grant that fits a request is used, so the operator's own ones come first.
-    match long.get_mut("http").map(Spanned::get_mut) {
-        Some(DeValue::Array(explicit)) => derived.into_iter().for_each(|grant| explicit.push(grant)),
-        Some(_) => {}
-        None => insert(&mut long, "http", section.array("provider", derived)),
+    for (key, derived) in [("http", grants::http(section, token, findings)?), ("dns", grants::dns(section, token))] {
+        // The first grant that fits a request is used, so the operator's own ones come first.
+        match long.get_mut(key).map(Spanned::get_mut) {
+            Some(DeValue::Array(explicit)) => derived.into_iter().for_each(|grant| explicit.push(grant)),
+            Some(_) => {}
+            None => insert(&mut long, key, section.array("provider", derived)),
+        }
     }
     Ok(long)
 }

@@ -97,7 +97,10 @@ pub(super) fn http<'t>(
 }
 
 /// The section's `[[handler.dns]]`: its names, in its zone, at its server.
-pub(super) fn dns<'t>(section: &Section<'_, 't>, token: Option<Token<'_>>) -> Value<'t> {
+pub(super) fn dns<'t>(section: &Section<'_, 't>, token: Option<Token<'_>>) -> Vec<Value<'t>> {
+    if section.provider.wants("dns").next().is_none() {
+        return Vec::new();
+    }
     let settings = section.settings();
     let server = settings.get("server").map_or("", |server| server.trim());
     let host = match server.parse() {
@@ -114,7 +117,7 @@ pub(super) fn dns<'t>(section: &Section<'_, 't>, token: Option<Token<'_>>) -> Va
     if let Some(Token { secret, .. }) = token {
         insert(&mut grant, "secret", section.text("name", secret));
     }
-    section.array("provider", [section.nested("provider", grant)])
+    vec![section.nested("provider", grant)]
 }
 
 /// Reads the value of an `http` want.

@@ -36,6 +36,7 @@ fn short_section_equals_its_long_form() {
         dns-token = { file = "/t" }
     "#;
     assert_eq!(config(CLOUDFLARE), config(long));
+    assert_eq!(config(&CLOUDFLARE.replace("zone_id = \"Z1\"", "config = { zone_id = \"Z1\" }")), config(long));
 }
 
 #[test]
@@ -69,6 +70,20 @@ fn each_service_of_notify_gets_only_its_own_grant() {
     let open = "provider = \"ntfy\"\nurl = \"https://ntfy.sh/servers\"";
     assert_eq!(grants(open), ["allow = https://ntfy.sh; methods = [POST]; paths = [/servers]"]);
     assert_eq!(config(open).handlers[0].config["service"], "ntfy");
+}
+
+#[test]
+fn dynamic_updates_are_granted_for_the_names_alone() {
+    let section = "provider = \"rfc2136\"\nserver = \"10.0.0.53:5353\"\nzone = \"example.org\"\ntoken_file = \"/k\"\n";
+    for (record, names) in [("\"www\"", "\"www\""), ("[\"@\", \"*\"]", "\"@\", \"*\"")] {
+        let long = format!(
+            "name = \"dns\"\nsource = \"builtin:dns-rfc2136\"\n\
+             config = {{ server = \"10.0.0.53:5353\", zone = \"example.org\", record = {record} }}\n\
+             [[handler.dns]]\nserver = \"10.0.0.53:5353\"\nzone = \"example.org\"\nnames = [{names}]\n\
+             secret = \"dns-token\"\nallow_private = [\"10.0.0.53/32\"]\n[secrets]\ndns-token = {{ file = \"/k\" }}"
+        );
+        assert_eq!(config(&format!("{section}record = {record}")), config(&long));
+    }
 }
 
 #[test]
@@ -112,7 +127,8 @@ fn each_mistake_is_reported_once_at_its_line_with_a_remedy() {
         (changed("\"Z1\"", "[\"Z1\", \"Z2\"]"), 3, "`zone_id` cannot be part of a URL"),
         (format!("{CLOUDFLARE}token_env = \"T\""), 6, "both `token_file` and `token_env`"),
         (format!("{CLOUDFLARE}source = \"file:/a.wasm\""), 6, "`provider` selects the handler"),
-        (format!("{CLOUDFLARE}config = {{ ttl = 60 }}"), 6, "directly below `provider`"),
+        (format!("{CLOUDFLARE}config = {{ zone = \"a.org\" }}"), 6, "both in [[handler]] and in"),
+        (format!("{CLOUDFLARE}config = {{ token_env = \"T\" }}"), 6, "is not a setting of the provider"),
         (format!("{CLOUDFLARE}allow_private = [\"x\"]"), 6, "x"),
         (format!("{CLOUDFLARE}name = \"a b\""), 6, "is not a valid name"),
         (format!("{CLOUDFLARE}[[handler]]\n{CLOUDFLARE}"), 7, "two handlers have the name `dns`"),
