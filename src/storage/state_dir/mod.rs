@@ -126,8 +126,15 @@ pub struct StateDir {
 }
 
 /// The small files that are replaced while the daemon runs, each with its initial content.
-const KEPT: [(&str, &str); 6] =
-    [("members", ""), ("maintenance", ""), ("holds", ""), ("claimed", ""), ("receipts", "[]"), (values::FILE, "{}")];
+const KEPT: [(&str, &str); 7] = [
+    ("members", ""),
+    ("maintenance", ""),
+    (orders::NOTES, ""),
+    ("holds", ""),
+    ("claimed", ""),
+    ("receipts", "[]"),
+    (values::FILE, "{}"),
+];
 
 impl StateDir {
     /// Opens and locks the directory, creating it (0700) if it is missing.
@@ -168,8 +175,8 @@ impl StateDir {
                 // Its pins must not be forgotten: see `retain_components`.
                 Some(_) if name == components::LOCK => {}
                 Some(reason) => damage::give_up(path, name, &reason),
-                // Releases up to 0.2.0 create neither, and only the first order creates the second.
-                None if [values::FILE, rollouts::FILE].contains(&name) && !inventory.has(name) => {}
+                // Releases up to 0.2.0 create none of these, and only the first order creates the last.
+                None if [values::FILE, orders::NOTES, rollouts::FILE].contains(&name) && !inventory.has(name) => {}
                 None if is_known => {
                     if let Some(reason) = lost(path, name) {
                         damage::report(path, name, reason, None);

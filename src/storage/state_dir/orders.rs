@@ -16,7 +16,7 @@ use picored_core::types::time::Wall;
 use super::inventory::Moment;
 use super::{FILE_LIMIT, StateDir, whole_lines};
 
-const NOTES: &str = "maintenance-notes";
+pub(super) const NOTES: &str = "maintenance-notes";
 /// Room for the longest name and note of each application.
 const MAX_NOTES_SIZE: u64 = 32 << 10;
 
