@@ -34,7 +34,8 @@ fn run(app: &App, mut answer: impl FnMut(usize, u64) -> (bool, u64)) -> History 
     let at = |ms: u64| Instant::default() + Duration::from_millis(ms);
     let (mut health, mut rng) = (Health::new(at(0), &app.check), StdRng::seed_from_u64(3));
     let (mut history, mut running) = (History::default(), BTreeSet::new());
-    for now in 0..60_000 {
+    // Each millisecond comes twice, because a check may start at the moment when the last one ends.
+    for now in (0..60_000).flat_map(|now| [now, now]) {
         if health.start_check(at(now), now) {
             let (is_good, took) = answer(history.starts.len(), now);
             running.insert((now + took, now, is_good));
