@@ -3,123 +3,46 @@
 //!
 //! There are only values here. The node gives them their meaning.
 
+mod settings;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::{Held, Maintained, Maintenance, RemoteMaintenanceError};
 use crate::cluster::app_health::AppCondition;
 use crate::cluster::dynamic_addresses::AddressChange;
-use crate::config::{AddressSource, App, GovernorRules, Handler, Profile, Seed, TcpCheck, TwoNode};
+use crate::config::App;
 use crate::dispatcher::agreement::Difference;
 use crate::dispatcher::ledger::Delivery;
 use crate::dispatcher::stored_delivery::StoredDelivery;
 use crate::dispatcher::versions::Takeover;
 use crate::protocol::envelope::Refusal;
 use crate::protocol::identity::Place;
-use crate::protocol::keys::Keyring;
-use crate::protocol::node_state::{AppState, MAX_NODE_STATE};
+use crate::protocol::node_state::AppState;
 use crate::protocol::receipt::Receipt;
 use crate::protocol::reports::Notified;
-use crate::protocol::restart::RestartNote;
 use crate::protocol::route::Connection;
 use crate::protocol::values::Store;
 use crate::publisher::governor::Gate;
 use crate::types::address::InterfaceAddress;
 use crate::types::digest::Digest;
 use crate::types::event::{DeliveryId, Event, Outcome, RunEnd};
-use crate::types::maintenance::Term;
-use crate::types::name::{AppName, ClusterName, HandlerName, HoldName, NodeName, ValueKey};
+use crate::types::name::{AppName, HandlerName, NodeName, ValueKey};
 use crate::types::rollout::{Task, TaskEnd};
 use crate::types::snapshot::Snapshot;
 use crate::types::status::{
     Evidence, HeldStatus, LeaderStatus, LockStatus, MissingAsk, NameClaimStatus, Phase, PinStatus, ProblemStatus,
     RenewedStatus,
 };
-use crate::types::tag::{Tags, Text};
-use crate::types::time::Wall;
+use crate::types::tag::Text;
 
-use super::{Held, Maintained, Maintenance, RemoteMaintenanceError};
+pub use self::settings::{Settings, SettingsError};
 
 /// Addresses that members have published, by application, each with its member if that is known. Several members may
 /// have published the same address.
 pub type OwnedAddresses = BTreeMap<AppName, BTreeSet<(IpAddr, Option<NodeName>)>>;
-
-/// Everything that a node starts with.
-#[derive(Clone, Debug)]
-pub struct Settings {
-    /// Unique in the cluster.
-    pub name: NodeName,
-    /// The cluster's name.
-    pub cluster: ClusterName,
-    /// The cluster's keys.
-    pub keys: Keyring,
-    /// Higher than at any start before, and on the disk before the first datagram is sent.
-    pub boot: u64,
-    /// The address that other nodes dial.
-    pub advertise: SocketAddr,
-    /// The source whose address replaces that of `advertise` as soon as it has one.
-    pub advertise_from: Option<AddressSource>,
-    /// Where to look for members.
-    pub seeds: Vec<Seed>,
-    /// The members when this node last ran, with their addresses, as [`Output::Remember`] gave them. While the node
-    /// looks for its cluster it greets them like seeds, but it does not wait for them.
-    pub remembered: Vec<Place>,
-    /// The addresses that members published before this start, by application, as [`Output::KeepClaimed`] gave it.
-    pub claimed: OwnedAddresses,
-    /// The receipts from when this node last ran, as [`Output::KeepReceipts`] gave it.
-    pub receipts: Vec<Receipt>,
-    /// The incidents that notifiers have reported, as [`Output::KeepNotified`] gave them.
-    pub notified: Vec<Notified>,
-    /// How fast the gossip is.
-    pub profile: Profile,
-    /// How many members the cluster has at least.
-    pub expect: usize,
-    /// The rule for the survivor when one of two nodes is missing.
-    pub two_node: TwoNode,
-    /// An address that tells one of two nodes whether its own network works.
-    pub witness: Option<TcpCheck>,
-    /// How careful removals are.
-    pub governor: GovernorRules,
-    /// This node's tags.
-    pub tags: Tags,
-    /// This node's applications.
-    pub apps: Vec<App>,
-    /// Applications in maintenance, and when that ends by itself, as [`Output::Maintain`] gave them.
-    pub maintained: BTreeMap<AppName, Term>,
-    /// Whether the machine was rebooted since `maintained` was kept. Then only its wall clock tells when maintenance
-    /// ends.
-    pub maintained_by_clock: bool,
-    /// The holds of operators on this node, and when each ends by itself, as [`Output::Hold`] gave them.
-    pub held: BTreeMap<HoldName, Option<Wall>>,
-    /// Whether the machine was rebooted since `held` was kept. Then only its wall clock tells when a hold ends.
-    pub held_by_clock: bool,
-    /// Its handlers.
-    pub handlers: Vec<Handler>,
-    /// The cluster-wide values, as [`Output::PersistValues`] gave them.
-    pub values: Store,
-    /// Deliveries left over from the last run of the process: those of [`Output::Keep`] without those of
-    /// [`Output::Settled`].
-    pub letters: Vec<StoredDelivery>,
-    /// The note of the life right before this one, as [`super::Node::end_for_restart`] gave it.
-    pub restart_note: Option<RestartNote>,
-    /// The seed of all its randomness.
-    pub random: [u8; 32],
-}
-
-/// Why a node cannot start, or cannot take another config.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum SettingsError {
-    /// The node's own state is too large to travel.
-    #[error(
-        "the applications and handlers of this server take {0} bytes of what it can tell the others, and {MAX_NODE_STATE} are \
-         possible: use shorter names, fewer of them or fewer publish addresses"
-    )]
-    RecordTooLarge(usize),
-    /// The node is leaving, and does nothing else.
-    #[error("this server is leaving its cluster")]
-    Leaving,
-}
 
 /// An event outside the node.
 #[derive(Clone, Debug)]
