@@ -47,7 +47,12 @@ impl Handler for Gandi {
             let api = Api::configured(NAME, API, &format!("/domains/{}/records", encoded(zone.label())), explain)?;
             let sets = list(&api)?;
             let read = |target: &Target| {
-                let own = sets.iter().filter(|set| target.is_named(&set.rrset_name)).map(|set| {
+                let own = sets.iter().filter(|set| target.is_named(&set.rrset_name));
+                if own.clone().any(|set| set.rrset_type == "ALIAS") {
+                    let problem = format!("`{}` is an ALIAS, so it cannot have addresses", target.label());
+                    return Err(Failure::Permanent(format!("{problem}: delete it at {NAME} first")));
+                }
+                let own = own.map(|set| {
                     let values = set.rrset_values.iter().map(String::as_str);
                     (set.rrset_type.as_str(), set.rrset_ttl.unwrap_or(DEFAULT_TTL), values)
                 });

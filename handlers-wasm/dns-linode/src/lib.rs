@@ -88,7 +88,11 @@ impl Records for Linode {
         }
         // Linode has been seen to drop the TTL of a new record, which resolvers would then keep for a day.
         let Created { id, ttl_sec } = json(&answer.body, Self::NAME)?;
-        if ttl_sec == 0 { self.put_ttl(&id.to_string(), ttl) } else { Ok(()) }
+        if ttl_sec != 0 {
+            return Ok(());
+        }
+        // The address is there even if its TTL is refused, and must not be added again. The next run reports the TTL.
+        self.put_ttl(&id.to_string(), ttl).or_else(|failed| if failed.is_refusal() { Ok(()) } else { Err(failed) })
     }
 
     fn delete(&mut self, entry: &Entry) -> Result<(), Failed> {

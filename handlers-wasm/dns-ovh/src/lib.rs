@@ -12,7 +12,7 @@ use picored_handler::http::{Explained, Failed, encoded, json, send_all};
 use picored_handler::record::{ASKS, Family};
 use picored_handler::rrset::Target;
 use picored_handler::zone::{Api, Entry, Records, WANTS, Zone};
-use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster};
+use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, config, log};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -22,6 +22,8 @@ const API: &str = "https://eu.api.ovh.com/1.0";
 const TTLS: RangeInclusive<u32> = 60..=i32::MAX as u32;
 /// The TTL of a new zone. It stands in for the zone's real one, which the handler may not read.
 const ZONE_TTL: u32 = 3600;
+/// The records that a run reads. The rest of its 100 requests is for listings and writes.
+const MAX_RECORDS: usize = 70;
 
 struct Ovh {
     api: Api,
@@ -52,8 +54,13 @@ impl Handler for Ovh {
             let mut ovh = Self { api: Api::configured(Self::NAME, API, &path, explain)?, has_listed: false };
             let written = zone.write_records(&mut ovh);
             // Also after a failure, because other names may have been written.
-            if ovh.has_listed && !matches!(written, Err(Failure::RetryAfter(_))) {
-                ovh.api.request("POST", "/refresh").send()?;
+            let must_refresh = ovh.has_listed && !matches!(written, Err(Failure::RetryAfter(_)));
+            if must_refresh && let Err(failed) = ovh.api.request("POST", "/refresh").send() {
+                // This failure concerns all names, so it is the one to report.
+                if let Err(Failure::Permanent(reason) | Failure::Retry(reason)) = &written {
+                    log::warn(reason);
+                }
+                return Err(failed.into());
             }
             written
         })
@@ -65,11 +72,21 @@ impl Records for Ovh {
 
     /// A listing has only ids, so each record takes a request. The filter is a pattern and may match other names too.
     fn list(&mut self, zone: &Zone) -> Result<Vec<Entry>, Failure> {
-        let queries = zone.targets.iter().flat_map(|target| {
-            let families = Family::ALL.into_iter().filter(|family| target.wanted.concerns(*family));
-            families.map(|family| format!("?fieldType={}&subDomain={}", family.name(), encoded(target.relative())))
-        });
-        let ids: BTreeSet<u64> = self.get_all::<Vec<u64>>(queries, false)?.into_iter().flatten().collect();
+        let mut queries = Vec::new();
+        for target in &zone.targets {
+            // The apex has no CNAME but many other records, and its empty filter may match the whole zone.
+            if target.relative().is_empty() {
+                let families = Family::ALL.into_iter().filter(|family| target.wanted.concerns(*family));
+                queries.extend(families.map(|family| format!("?fieldType={}&subDomain=", family.name())));
+            } else {
+                queries.push(format!("?subDomain={}", encoded(target.relative())));
+            }
+        }
+        let ids: BTreeSet<u64> = self.get_all::<Vec<u64>>(queries.into_iter(), false)?.into_iter().flatten().collect();
+        if ids.len() > MAX_RECORDS {
+            let problem = format!("OVHcloud lists {} records for these names, the limit is {MAX_RECORDS}", ids.len());
+            return Err(config::invalid("record", format_args!("{problem}: leave out \"@\", or use several handlers")));
+        }
         let records = self.get_all(ids.iter().map(|id| format!("/{id}")), true)?;
         self.has_listed = true;
         let entries = ids.iter().zip(records).map(|(id, Record { sub_domain, field_type, target, ttl })| Entry {

@@ -68,7 +68,8 @@ impl Records for Porkbun {
             let ttl = u32::try_from(number(&ttl)?).unwrap_or(u32::MAX);
             Ok(Entry { id: number(&id)?.to_string(), name, kind: r#type, value: content, ttl })
         };
-        json::<Listing>(&answer, Self::NAME)?.records.into_iter().map(entry).collect()
+        let records = json::<Listing>(&answer, Self::NAME)?.records.into_iter();
+        records.filter(|record| matches!(record.r#type.as_str(), "A" | "AAAA" | "ALIAS" | "CNAME")).map(entry).collect()
     }
 
     fn add(&mut self, target: &Target, address: IpAddr, ttl: u32) -> Result<(), Failed> {

@@ -84,8 +84,9 @@ async fn ovh() {
         zone.deployed.get_or_insert_with(|| zone.records.clone());
         match (request.method.as_str(), &request.below("/domain/zone/example.org")[..]) {
             ("GET", ["record"]) => {
-                let (name, kind) = (request.query("subDomain").unwrap(), request.query("fieldType").unwrap());
-                let found = zone.records.iter().filter(|it| (name.is_empty() || it.name == name) && it.kind == kind);
+                let (name, kind) = (request.query("subDomain").unwrap(), request.query("fieldType"));
+                let found = zone.records.iter().filter(|it| name.is_empty() || it.name == name);
+                let found = found.filter(|it| kind.is_none_or(|kind| it.kind == kind));
                 Ok(found.map(|it| it.id).collect())
             }
             ("GET", ["record", record]) => Ok(FIELDS.show(zone.get(id(record))?)),
