@@ -69,6 +69,8 @@ impl<'a> Session<'a> {
             Kind::Connect => Kind::Connect.because(format!("{}; {server} must be reachable over TCP", error.reason)),
             _ => error,
         })?;
+        // After an ordinary close the kernel would retransmit an update that timed out, long after the fence.
+        stream.set_zero_linger().map_err(|error| Kind::Connect.because(format!("{server}: {error}")))?;
         Ok(Self { egress, grant, key, stream })
     }
 
@@ -111,6 +113,11 @@ impl<'a> Session<'a> {
         let response = self.exchange(&query, &[ResponseCode::NoError, ResponseCode::NXDomain]).await?;
         if !response.metadata.authoritative {
             return Err(error::not_served("its answer is not authoritative", self.grant, &self.key));
+        }
+        let zone = message::name(&self.grant.zone)?;
+        let is_other_zone = |record: &Record| record.record_type() == RecordType::SOA && record.name != zone;
+        if response.answers.is_empty() && response.authorities.iter().any(is_other_zone) {
+            return Err(error::not_served("another zone answers for it", self.grant, &self.key));
         }
         let mut records = response.answers;
         records.retain(|record| record.name == *name && [kind, RecordType::CNAME].contains(&record.record_type()));

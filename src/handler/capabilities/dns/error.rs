@@ -59,7 +59,7 @@ pub(super) fn rejected(rejection: Rejection, op_code: OpCode, grant: &DnsGrant, 
             let text = "did not sign its answer: `server` must be the zone's primary server, not a resolver or a proxy";
             Kind::Protocol.because(format!("{server} {text}")).into()
         }
-        // A forged error does no more harm than a dropped connection, and a real one helps the operator.
+        // Anyone who can forge an error can also block the connection, and a real one helps the operator.
         Rejection::Unsigned(code) => failed(code, op_code, grant, key),
         Rejection::Forged => {
             let text = "has a wrong signature: something on the way changes DNS messages";
