@@ -53,12 +53,15 @@ pub fn follow<F: Floating>(event: &Event, floating: &F) -> Result<Outcome, Failu
         return Ok(Outcome::unchanged(format!("this handler only follows `{app}`")));
     }
     let member = published_member(&app)?;
-    let name = match provider_name(&config::optional("servers")?.unwrap_or_default(), &member)? {
+    let configured = provider_name(&config::optional("servers")?.unwrap_or_default(), &member)?;
+    // A member whose own name is a number is still looked up by name.
+    let id = configured.as_ref().and_then(|name| name.parse().ok());
+    let name = match configured {
         Some(name) => name,
         None if member == FALLBACK => return Ok(Outcome::unchanged("no server is healthy, so the address stays")),
         None => member.clone(),
     };
-    let server = name.parse().or_else(|_| match floating.find(&name)?[..] {
+    let server = id.ok_or(()).or_else(|()| match floating.find(&name)?[..] {
         [id] => Ok(id),
         ref found => Err(Failure::Permanent(format!(
             "{} has {} servers named `{name}`: add \"{member}=ID\" with the right one's ID to the config key `servers`",

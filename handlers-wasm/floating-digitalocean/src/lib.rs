@@ -67,6 +67,7 @@ struct Read {
 struct ReservedIp {
     droplet: Option<Droplet>,
     /// Whether an action is pending.
+    #[serde(default)]
     locked: bool,
 }
 
@@ -109,7 +110,17 @@ impl Floating for DigitalOcean {
         if send(Request::new("POST", &url).json(&Assign { r#type: "assign", droplet_id: server })?)?.is_silent() {
             return Ok(());
         }
-        wait.until(|| Ok((self.settled_holder()? == Some(Some(server))).then_some(())))
+        let mut has_started = false;
+        wait.until(|| match self.settled_holder()? {
+            Some(holder) if holder == Some(server) => Ok(Some(())),
+            Some(_) if has_started => Err(Failure::Retry(
+                "DigitalOcean did not move the address, or the token lacks droplet:read".to_string(),
+            )),
+            holder => {
+                has_started |= holder.is_none();
+                Ok(None)
+            }
+        })
     }
 }
 

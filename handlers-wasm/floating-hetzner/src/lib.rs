@@ -5,7 +5,7 @@
 use floating_common::{Floating, WANTS, Wait, follow};
 use picored_handler::http::{Explained, Request, Response, encoded, json};
 use picored_handler::{Description, Event, Failure, Handler, Outcome, config};
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
 const DEFAULT_API: &str = "https://api.hetzner.cloud/v1";
@@ -78,6 +78,11 @@ struct Assign {
 }
 
 #[derive(Deserialize)]
+struct Running {
+    actions: Vec<IgnoredAny>,
+}
+
+#[derive(Deserialize)]
 struct Started {
     action: Action,
 }
@@ -108,7 +113,10 @@ impl Floating for Hetzner {
         Ok(servers.iter().filter(|server| server.name.eq_ignore_ascii_case(name)).map(|server| server.id).collect())
     }
 
-    fn read(&self, _: &Wait) -> Result<(String, Option<u64>), Failure> {
+    /// A running action may be about to move the address away, so its end is awaited.
+    fn read(&self, wait: &Wait) -> Result<(String, Option<u64>), Failure> {
+        let running = format!("floating_ips/{}/actions?status=running", self.id);
+        wait.until(|| Ok(self.get::<Running>(&running)?.actions.is_empty().then_some(())))?;
         let Read { floating_ip } = self.get(&format!("floating_ips/{}", self.id))?;
         Ok((floating_ip.ip, floating_ip.server))
     }
