@@ -9,12 +9,14 @@ use picored_core::publisher::governor::Gate;
 use picored_core::types::event::RunEnd;
 use picored_core::types::name::{AppName, NodeName};
 use picored_core::types::status::MemberStatus;
-use picored_sim::{MAX_WRITE_DELAY, Mood, RUN_TIMEOUT, Simulation, System, What, node_name};
+use picored_sim::{MAX_WRITE_DELAY, Mood, RUN_TIMEOUT, Simulation, System, Template, What, node_name};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
-use crate::setting::{are_in_time, nodes, nodes_of_two_releases, secs, seeds, settled, with_observers, without_holds};
-use crate::troubles::{Troubles, nothing_is_wrong, what_was_done};
+use crate::setting::{
+    are_in_time, nodes, perhaps_with_backups, secs, seeds, settle, settled, with_observers, without_holds,
+};
+use crate::troubles::{Troubles, is_right, nothing_is_wrong, publishes, what_was_done};
 
 /// A member that fails repeatedly is kept out for at most ten minutes. The checks and a reconcile come on top.
 const HOLDS: u64 = 600 + 300 + 60;
@@ -30,25 +32,13 @@ const MAX_MISSED: u64 = 30;
 /// seconds. That holds even if the node that would write it dies.
 const LEAVES_WITHIN: u64 = 25;
 
-/// A member from before a restart of all nodes has this many seconds to return, if it was not seen since.
-const RETURN_BY: u64 = 240;
-
-/// Whether any node has seen this machine since that node started.
-fn is_known(simulation: &Simulation, machine: usize) -> bool {
-    let name = node_name(machine);
-    let mut nodes = (0..simulation.len()).filter_map(|other| simulation.node(other));
-    nodes.any(|node| node.status().members.iter().any(|member| member.name == name.as_str()))
-}
-
-/// Waits until the DNS record has these members, and keeps them through a regular reconcile.
+/// Waits until the DNS record is right for these healthy machines, and stays so through a regular reconcile.
 #[track_caller]
-fn comes_to_rest(simulation: &mut Simulation, members: &BTreeSet<NodeName>) {
-    let (www, end) = (AppName::new("www").unwrap(), simulation.elapsed() + secs(HOLDS));
-    let is_right = |simulation: &Simulation| simulation.record(&www) == Some(members);
+fn comes_to_rest(simulation: &mut Simulation, healthy: &[usize]) {
+    let end = simulation.elapsed() + secs(HOLDS);
     loop {
-        let took = simulation.run_until(end.saturating_sub(simulation.elapsed()), is_right);
-        assert!(took.is_some(), "{:?} instead of {members:?}", simulation.record(&www));
-        if simulation.run_until(secs(RECONCILES), |simulation| !is_right(simulation)).is_none() {
+        publishes(simulation, healthy, end.saturating_sub(simulation.elapsed()).as_secs());
+        if simulation.run_until(secs(RECONCILES), |simulation| !is_right(simulation, healthy)).is_none() {
             return nothing_is_wrong(simulation);
         }
     }
@@ -65,8 +55,13 @@ fn pending(simulation: &Simulation) -> BTreeSet<(usize, String)> {
 fn no_removal_without_a_majority_and_all_come_back() {
     for seed in seeds(10) {
         let count = 2 + (seed % 6) as usize;
-        // Nothing changes in a cluster of two releases.
-        let mut simulation = if seed % 2 == 0 { nodes(seed, count) } else { nodes_of_two_releases(seed, count) };
+        let mut simulation =
+            Simulation::new(seed, System::Picored, perhaps_with_backups(seed, Template::website()), count);
+        if seed % 2 == 1 {
+            // Nothing changes in a cluster of two releases.
+            simulation.of_tomorrow = (1..count).step_by(2).collect();
+        }
+        let mut simulation = settle(simulation, count);
         let mut troubles = Troubles::default();
         // In half of the cases the provider has its own faults.
         simulation.moods = if simulation.rng().random() { Mood::ALL.to_vec() } else { Vec::new() };
@@ -190,36 +185,31 @@ fn two_servers_that_die_at_once_leave_the_record_at_once() {
     are_in_time(times, secs(8));
 }
 
-/// The servers that return first write the DNS record, and those that are still missing stay in it.
+/// No server leaves the DNS record until a majority is back. Then those that are still missing leave in the usual time.
 #[test]
-fn a_server_that_returns_late_after_a_power_cut_stays_published() {
+fn after_a_power_cut_only_missing_or_failing_servers_leave_the_record() {
     let www = AppName::new("www").unwrap();
     for seed in seeds(40) {
         let count = 3 + (seed % 5) as usize;
         let mut simulation = nodes(seed, count);
-        simulation.run(secs(35));
         let all: BTreeSet<_> = (0..count).map(node_name).collect();
         (0..count).for_each(|machine| simulation.kill(machine));
         let mut order: Vec<_> = (0..count).collect();
         order.shuffle(simulation.rng());
-        let last = order[count - 1];
-        let is_well = simulation.rng().random();
+        let (first, late) = order.split_at(simulation.rng().random_range(count / 2 + 1..=count));
+        let (last, is_well) = (first[first.len() - 1], simulation.rng().random());
         simulation.set_apps(last, is_well);
-        for machine in order {
-            let pause = simulation.rng().random_range(0..30_000);
+        for (started, machine) in first.iter().enumerate() {
+            let pause = simulation.rng().random_range(0..if started * 2 > count { 1000 } else { 30_000 });
             simulation.run(Duration::from_millis(pause));
-            assert_eq!(simulation.record(&www), Some(&all), "{count} nodes: {}", simulation.trace());
-            simulation.start(machine);
+            assert_eq!(simulation.record(&www), Some(&all), "{count} nodes");
+            simulation.start(*machine);
         }
-        // A server that does not answer needs three checks, which take longer.
-        for _ in 0..50 {
-            simulation.run(Duration::from_millis(100));
-            assert_eq!(simulation.record(&www), Some(&all), "{count} nodes: {}", simulation.trace());
-        }
-        simulation.run(secs(60));
-        let left: BTreeSet<_> = (0..count).filter(|it| is_well || *it != last).map(node_name).collect();
-        assert_eq!(simulation.record(&www), Some(&left), "{count} nodes: {}", simulation.trace());
-        nothing_is_wrong(&simulation);
+        let mut healthy: Vec<_> = first.iter().copied().filter(|machine| is_well || *machine != last).collect();
+        publishes(&mut simulation, &healthy, 30);
+        late.iter().for_each(|machine| simulation.start(*machine));
+        healthy.extend(late);
+        publishes(&mut simulation, &healthy, 30);
     }
 }
 
@@ -263,7 +253,7 @@ fn a_deaf_node_is_removed_although_it_still_talks() {
         let others: BTreeSet<_> = (0..count).filter(|it| *it != deaf).map(node_name).collect();
         assert_eq!(simulation.record(&www), Some(&others), "{count} nodes");
         simulation.mend(&cuts);
-        comes_to_rest(&mut simulation, &(0..count).map(node_name).collect());
+        comes_to_rest(&mut simulation, &Vec::from_iter(0..count));
     }
 }
 
@@ -283,7 +273,7 @@ fn a_node_that_is_not_heard_counts_for_no_majority() {
         simulation.run(secs(60));
         nothing_is_wrong(&simulation);
         simulation.mend(&[cut]);
-        comes_to_rest(&mut simulation, &[0, 2].map(node_name).into());
+        comes_to_rest(&mut simulation, &[0, 2]);
     }
 }
 
@@ -395,8 +385,6 @@ fn the_record_is_soon_right_after_any_provider_fault() {
 #[derive(Default)]
 struct Missed {
     seconds: BTreeMap<NodeName, u64>,
-    /// Machines that have left, and have met no leader since.
-    voteless: BTreeSet<usize>,
 }
 
 impl Missed {
@@ -404,11 +392,7 @@ impl Missed {
     fn watch(&mut self, simulation: &mut Simulation, app: &AppName, seconds: u64) {
         for _ in 0..seconds {
             simulation.run(secs(1));
-            self.voteless.retain(|machine| simulation.node(*machine).is_none_or(|node| !node.status().quorum));
-            self.voteless.extend((0..simulation.len()).filter(|machine| simulation.leaves(*machine)));
-            // Only one of them keeps its vote, so none of several can be relied on.
-            let votes = |machine: &usize| self.voteless.len() < 2 || !self.voteless.contains(machine);
-            let live = (0..simulation.len()).filter(|machine| simulation.goes_on(*machine) && votes(machine));
+            let live = (0..simulation.len()).filter(|it| simulation.goes_on(*it) && simulation.is_member(*it));
             let views: Vec<_> = live.map(|machine| simulation.node(machine).unwrap().status().members).collect();
             for name in (0..simulation.len()).map(node_name) {
                 let is_up = |member: &MemberStatus| {
@@ -451,11 +435,7 @@ fn the_record_follows_the_majority_and_is_soon_right() {
         simulation.moods.clear();
         simulation.settle(secs(60)).expect("they meet again");
         simulation.run(secs(30));
-        if (0..count).any(|machine| !is_known(&simulation, machine)) {
-            simulation.run(secs(RETURN_BY));
-        }
-        assert_eq!(simulation.record(&www), Some(&left), "{count} nodes: {}", what_was_done(&simulation));
-        nothing_is_wrong(&simulation);
+        publishes(&mut simulation, &left, 0);
     }
 }
 
@@ -480,6 +460,6 @@ fn the_smaller_part_of_a_large_cluster_removes_nobody() {
         }
         simulation.run(secs(120));
         assert_eq!(simulation.record(&www).map(BTreeSet::len), Some(count));
-        assert_eq!(simulation.report().wrong_removals, 0);
+        assert_eq!(simulation.report().wrong_removals(), 0);
     }
 }

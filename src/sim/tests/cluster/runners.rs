@@ -4,8 +4,8 @@ use picored_core::types::event::RunEnd;
 use picored_sim::{Simulation, System};
 use rand::RngExt;
 
-use crate::setting::{secs, seeds, settle, without_holds};
-use crate::troubles::{Troubles, nothing_is_wrong, publishes};
+use crate::setting::{perhaps_with_backups, secs, seeds, settle, without_holds};
+use crate::troubles::{Troubles, nothing_is_wrong, publishes, regain_votes};
 
 /// The longest pause of a node whose runs have failed, with the time for an election and for the checks.
 const NEXT_TRY: u64 = 60 + 30;
@@ -14,7 +14,7 @@ const NEXT_TRY: u64 = 60 + 30;
 fn one_server_that_can_write_keeps_the_record_right() {
     for seed in seeds(40) {
         let count = 3 + (seed % 3) as usize;
-        let mut simulation = Simulation::new(seed, System::Picored, without_holds(), count);
+        let mut simulation = Simulation::new(seed, System::Picored, perhaps_with_backups(seed, without_holds()), count);
         let writer = simulation.rng().random_range(0..count);
         for machine in (0..count).filter(|machine| *machine != writer) {
             match simulation.rng().random_range(0..3) {
@@ -33,8 +33,7 @@ fn one_server_that_can_write_keeps_the_record_right() {
         troubles.mend(&mut simulation);
         simulation.settle(secs(60)).expect("they meet again");
         publishes(&mut simulation, &Vec::from_iter(0..count), NEXT_TRY);
-        // By then the servers that had left have their votes back.
-        simulation.run(secs(15));
+        regain_votes(&mut simulation);
         let dead = (writer + simulation.rng().random_range(1..count)) % count;
         simulation.kill(dead);
         publishes(&mut simulation, &(0..count).filter(|machine| *machine != dead).collect::<Vec<_>>(), NEXT_TRY);
