@@ -511,5 +511,9 @@ www (www.example.org): 38 of 40 servers in DNS
             "web1 sees 1 of 3 servers; changes nothing. Start the stopped servers. If they are gone for good, run \
              `picored forget web2 web3`. Missing votes: web2 (stopped), web3 (stopped)."
         );
+        assert_eq!(
+            text(&status, "www", false, noon()).matches("picored was stopped there; it keeps its vote").count(),
+            2
+        );
     }
 }

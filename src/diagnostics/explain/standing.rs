@@ -48,6 +48,8 @@ pub(crate) struct Standing {
     #[serde(skip)]
     is_stopping: bool,
     #[serde(skip)]
+    is_missing_voter: bool,
+    #[serde(skip)]
     updates: Updates,
 }
 
@@ -135,6 +137,7 @@ impl Standing {
             agreed: member.agreed.clone(),
             since: app.and_then(|app| app.since.clone()),
             is_stopping: member.stopping,
+            is_missing_voter: status.missing_votes.contains(&member.name),
             updates,
         };
         // If the records of an application differ, the one that is wrong counts.
@@ -181,6 +184,7 @@ impl Standing {
     fn trouble(&self) -> Option<String> {
         let reason = self.check_failure.as_ref().map_or_else(String::new, |reason| format!(" ({reason})"));
         match (self.state.as_str(), self.app_state.as_deref()?) {
+            ("left", _) if self.is_missing_voter => Some("picored was stopped there; it keeps its vote".into()),
             ("left", _) => Some("it left the cluster, was forgotten, or picored was stopped there".into()),
             ("down", _) if self.agreed.is_empty() => Some("the server does not answer".into()),
             ("down", _) => Some(format!("{} cannot reach the server", all(&self.agreed))),
