@@ -265,6 +265,13 @@ impl Suspicions {
         }
     }
 
+    /// Lets a suspect that was asked answer until `until` at least.
+    pub(super) fn keep_waiting(&mut self, name: &NodeName, until: Instant) {
+        if let Some(Question::Asked(held)) = self.by_name.get_mut(name).map(|held| &mut held.question) {
+            *held = until.max(*held);
+        }
+    }
+
     /// Notes that no answer will come.
     pub(super) fn stop_waiting(&mut self, name: &NodeName) {
         if let Some(held) = self.by_name.get_mut(name).filter(|held| matches!(held.question, Question::Asked(_))) {

@@ -4,6 +4,8 @@
 //! which ends the suspicion. The question goes out before the shortest wait is over, so that it does not delay the
 //! verdict. If this node was too late for that, the verdict waits for the answer, but only for one round trip.
 
+use std::time::Duration;
+
 use super::Membership;
 use crate::protocol::identity::Identity;
 use crate::types::name::NodeName;
@@ -11,6 +13,8 @@ use crate::types::time::Instant;
 
 /// The question goes out this many round trips before the verdict: the first packet of a connection may get lost once.
 const ASK_BEFORE: u32 = 3;
+/// On an open connection the answer comes within this many round trips: a member may challenge the question first.
+const ANSWER_WITHIN: u32 = 3;
 
 impl Membership {
     /// When the next suspect is to be asked.
@@ -34,6 +38,13 @@ impl Membership {
     /// The suspects to ask, and the incarnation that is suspected.
     pub fn take_questions(&mut self) -> Vec<(Identity, u16)> {
         std::mem::take(&mut self.questions)
+    }
+
+    /// The suspect's machine has accepted the connection after `round_trip`. A distant member gets the time that its
+    /// answer needs; a frozen one nearby gains nothing.
+    pub fn await_answer(&mut self, now: Instant, member: &NodeName, round_trip: Duration) {
+        let needs = (round_trip * ANSWER_WITHIN).min(self.shortest_suspicion());
+        self.suspicions.keep_waiting(member, now + needs);
     }
 
     /// The question will not be answered.

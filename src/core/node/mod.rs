@@ -166,7 +166,7 @@ impl Node {
                 self.peers(now, |it, known| it.on_frame(known, now, connection, from, &data));
             }
             Input::FrameRefused { from, refusal } => self.peers(now, |it, _| it.refuse(now.at, from, refusal)),
-            Input::Connected { connection } => self.peers(now, |it, _| it.on_connected(connection)),
+            Input::Connected { connection } => self.peers(now, |it, known| it.on_connected(known, now.at, connection)),
             Input::Closed { connection } => self.peers(now, |it, known| it.on_closed(known, now.at, connection)),
             Input::Resolved { name, port, addresses } => {
                 self.peers(now, |it, known| it.on_resolved(known, now.at, name, port, addresses));

@@ -153,11 +153,14 @@ impl Peers {
         }
     }
 
-    pub(crate) fn on_connected(&mut self, connection: Connection) {
+    pub(crate) fn on_connected(&mut self, known: &mut Known, now: Instant, connection: Connection) {
         if let Connection::Dialed(number) = connection
             && let Some(conversation) = self.streams.conversations.get_mut(&number)
         {
             conversation.is_made = true;
+            if let About::Verdict(suspect) = &conversation.about {
+                known.membership.await_answer(now, suspect, now.since(conversation.since));
+            }
         }
     }
 

@@ -196,3 +196,15 @@ fn a_newcomer_waits_for_slow_members() {
         assert_eq!(simulation.report().false_downs(), 0);
     }
 }
+
+/// Its answer over TCP takes two round trips, which is more than the rest of the suspicion.
+#[test]
+fn a_distant_server_that_loses_its_datagrams_stays_published() {
+    for seed in seeds(5) {
+        let mut simulation = nodes(seed, 3);
+        simulation.set_slow(2, Duration::from_millis(450));
+        simulation.bar_datagrams(Some(2));
+        simulation.run(secs(30));
+        assert_eq!(simulation.report().removals.judged, 0);
+    }
+}
