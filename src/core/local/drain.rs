@@ -70,7 +70,7 @@ impl Local {
         let Some(draining) = self.draining.as_ref().filter(|_| !known.is_leaving) else { return };
         match draining.leaves_at {
             _ if draining.is_brief && Self::is_published(known) && !Self::is_removable(known) => {
-                self.out.push(Effect::Leave)
+                self.out.push(Effect::Leave);
             }
             // A receipt of a run that published it came late.
             Some(_) if now < draining.deadline && Self::is_published(known) => {

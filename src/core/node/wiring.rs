@@ -198,12 +198,13 @@ impl Node {
             }
             Message::Claims(claims) => self.local(now, |it, known| it.on_claims(known, claims)),
             Message::MaintenanceRequest { id, order } => {
-                if self.local(now, |it, known| it.on_maintenance_request(known, now, id, &order)) {
+                let is_applied = self.local(now, |it, known| it.on_maintenance_request(known, now, id, &order));
+                if is_applied {
                     self.local(now, |it, known| it.confirm_maintenance(known, from, id));
                 }
             }
             Message::MaintenanceResponse { id, applied_in } => {
-                self.local.on_maintenance_response(&sender, id, applied_in)
+                self.local.on_maintenance_response(&sender, id, applied_in);
             }
             Message::Foreign { handler, app, addresses } => {
                 self.dispatcher.store_foreign(&self.known, now, sender, (handler, app), addresses);

@@ -140,7 +140,7 @@ pub fn path_with_secret(target: &Target, secret: &[u8]) -> Result<String, Refusa
     for byte in secret {
         match byte {
             b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' | b':' => {
-                encoded.push(char::from(*byte))
+                encoded.push(char::from(*byte));
             }
             byte => encoded.push_str(&format!("%{byte:02X}")),
         }
