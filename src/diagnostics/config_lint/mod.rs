@@ -8,6 +8,7 @@ mod addresses;
 mod checks;
 mod fallback;
 mod managed;
+mod records;
 mod seeds;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -163,6 +164,12 @@ pub(crate) async fn of_handler(
                 "handler {name} has an unusual `{key}` of {value}: the provider may refuse it. Usual is {words}"
             ));
         }
+    }
+    for record in records::outside_zone(&handler.config) {
+        doubts.push(format!(
+            "handler {name} would fail each time: `{record}` in `record` does not lie in its `zone`. Write the full name, \
+             and use one [[handler]] for each zone"
+        ));
     }
     let seen: BTreeSet<&AppName> = own.into_iter().chain(&named).filter(|app| handler.sees(app)).collect();
     if let Some((event, snapshot)) = scene(config, handler, &seen)

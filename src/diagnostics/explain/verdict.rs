@@ -73,8 +73,10 @@ fn dns_failure(status: &Status, app: Option<&str>, now: Wall) -> Option<String> 
         _ if failing.iter().all(|dns| is_read(&dns.app, dns.handler.clone())) => "Failover does not work".into(),
         _ => "DNS may be wrong".into(),
     };
+    // A run fails if one of its names does, and the reason says which.
+    let some = if failing.iter().any(|dns| dns.records.len() > 1) { "one or more of " } else { "" };
     let (records, since, handler) = (list(&records, MAX_NAMES), moment(since, now), handler.unwrap_or("The handler"));
-    Some(format!("{state}: updates of {records} have failed since {since}. {handler} on {node}: {reason}"))
+    Some(format!("{state}: updates of {some}{records} have failed since {since}. {handler} on {node}: {reason}"))
 }
 
 /// The summary of a site without problems.
