@@ -102,7 +102,8 @@ impl ChatService {
             }
             Self::Telegram => "Create a bot with @BotFather, copy its token, and add the bot to the chat.",
             Self::Matrix => {
-                "Create a user for picored, join a room without encryption, and copy the user's access token."
+                "Create a user for picored, and join a room without encryption.\n\
+                 Get an access token that does not expire; one from a client such as Element may."
             }
             Self::Teams => "In the channel's Workflows, add one that posts webhook requests, and copy its URL.",
             Self::PagerDuty => {

@@ -11,7 +11,7 @@ use toml::de::DeTable;
 use super::super::error::{Findings, Reported, all};
 use super::Provider;
 use super::section::{Section, Value, insert};
-use crate::permissions::policy::{Cidr, Grant, Host, Origin, PLACEHOLDER, Scheme, Target, quoted};
+use crate::permissions::policy::{Cidr, Grant, Host, Origin, PLACEHOLDER, Scheme, Target, domain, quoted};
 use crate::permissions::wants::{filled, keys_of, scheme_keys};
 
 /// The keys of a grant that a short section can set for all of its grants.
@@ -134,7 +134,8 @@ fn request(
         base_url(key, template.matches('{').count() == 1 && template.ends_with('}'), section, findings)?;
     }
     for (key, default) in keys {
-        let is_fit = match settings.get(key) {
+        // The Punycode form counts, because it turns several Unicode characters into dots.
+        let is_fit = match domain::template_value(settings, key) {
             Some(value) => is_path_part(value.trim()),
             None => default.is_some() && !section.entries.contains_key(key),
         };

@@ -122,6 +122,11 @@ fn each_mistake_is_reported_once_at_its_line_with_a_remedy() {
         (changed("token_file = \"/t\"", "token = \"hunter2\""), 5, "put the token into a file"),
         (changed("/t", "hunter2hunter2hunter2hunter2"), 5, "put the token into a file"),
         (changed("Z1", ".."), 3, "`zone_id` cannot be part of a URL"),
+        (
+            POWERDNS.replace("example.org", "\u{3002}") + "api = \"https://a.example\"",
+            2,
+            "`zone` cannot be part of a URL",
+        ),
         (changed("Z1", "Z1?"), 3, "`zone_id` cannot be part of a URL"),
         (changed("Z1", ""), 3, "`zone_id` cannot be part of a URL"),
         (changed("\"Z1\"", "[\"Z1\", \"Z2\"]"), 3, "`zone_id` cannot be part of a URL"),
