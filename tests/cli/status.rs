@@ -123,6 +123,7 @@ fn status_json_has_everything() {
         "cluster",
         "datagrams",
         "dns",
+        "failed_updates",
         "foreign",
         "handlers",
         "holds",

@@ -1,7 +1,8 @@
 //! The DNS records of the site: their names, their last confirmed content, and whether they can be written.
 //!
 //! Only a DNS handler has records. Its runs name them in their attributes, or its config does (see `compat`). The
-//! receipts of other handlers say nothing about DNS.
+//! receipts of other handlers say nothing about DNS. But such a handler may be what a failover depends on, as for a
+//! floating address, so its failures count like those of DNS updates.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -15,7 +16,7 @@ use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::{Receipt, Scope};
 use crate::types::event::EventKind;
 use crate::types::name::{AppName, HandlerName, NodeName};
-use crate::types::status::{DnsFailure, DnsStatus, ForeignStatus};
+use crate::types::status::{DnsFailure, DnsStatus, FailedUpdate, ForeignStatus};
 
 /// A pause that the provider asks for counts as a failure after this time.
 const MAX_DELAY: Duration = Duration::from_secs(60);
@@ -24,7 +25,7 @@ const MAX_DELAY: Duration = Duration::from_secs(60);
 pub(super) struct Records<'a> {
     pub(super) scope: Scope,
     pub(super) handler: Option<&'a HandlerName>,
-    /// Never empty.
+    /// Empty unless it is a DNS handler.
     pub(super) names: Vec<String>,
     /// Whether the handler's runs have receipts.
     pub(super) has_receipts: bool,
@@ -37,6 +38,18 @@ pub(super) struct Records<'a> {
 }
 
 impl Records<'_> {
+    pub(super) fn is_dns(&self) -> bool {
+        !self.names.is_empty()
+    }
+
+    fn failure_status(&self, known: &Known) -> Option<DnsFailure> {
+        self.failure.map(|failure| DnsFailure {
+            node: failure.node.to_string(),
+            since: known.seen.wall.before(known.seen.at.since(failure.since)).rfc3339(),
+            reason: failure.reason.clone(),
+        })
+    }
+
     fn disabled(&self) -> &[IpAddr] {
         self.success.map_or(&[], |success| &success.dns.disabled)
     }
@@ -67,8 +80,13 @@ impl Dispatcher {
         }
     }
 
-    /// The records of all applications, of handlers that this node or another one has now.
+    /// The DNS records of all applications.
     pub(super) fn records<'a>(&'a self, known: &'a Known) -> Vec<Records<'a>> {
+        self.maintained(known).into_iter().filter(Records::is_dns).collect()
+    }
+
+    /// What the handlers that this node or another one has now maintain, in DNS or elsewhere.
+    pub(super) fn maintained<'a>(&'a self, known: &'a Known) -> Vec<Records<'a>> {
         let (apps, remote): (Vec<_>, _) = (known.view.apps().collect(), known.remote_handlers());
         let own = known.settings.handlers.iter().flat_map(|handler| {
             let tag = ShortDigest::of_name(&handler.name);
@@ -80,11 +98,11 @@ impl Dispatcher {
     }
 
     fn records_of<'a>(&'a self, known: &'a Known, scope: Scope) -> Option<Records<'a>> {
-        let names = Some(self.record_names(known, &scope)).filter(|names| !names.is_empty())?;
         let (now, own, runs) = (known.seen.at, handler_of(known, &scope), self.reports.get(&scope));
         let success = runs.and_then(|runs| runs.success.as_ref());
         let failure = runs.and_then(|runs| runs.failure(known, &scope));
         let has_receipts = own.is_none_or(has_receipts);
+        let names = Some(self.record_names(known, &scope)).filter(|names| has_receipts || !names.is_empty())?;
         let reported_ttl = success.and_then(|it| Some(it.dns.ttl?.max(it.cached_until.since(now))));
         Some(Records {
             handler: own.map(|it| &it.name).or_else(|| known.handlers.remote.get(&scope.0).map(|it| &it.name)),
@@ -118,15 +136,20 @@ impl Dispatcher {
             handler: records.handler.map(ToString::to_string),
             disabled: records.disabled().to_vec(),
             ttl: records.ttl.map(|ttl| ttl.as_millis().div_ceil(1000) as u64),
-            failure: records.failure.map(|failure| DnsFailure {
-                node: failure.node.to_string(),
-                since: known.seen.wall.before(known.seen.at.since(failure.since)).rfc3339(),
-                reason: failure.reason.clone(),
-            }),
+            failure: records.failure_status(known),
             warning: records.success.and_then(|success| success.dns.warning.clone()),
             records: records.names,
         };
         self.records(known).into_iter().map(status).collect()
+    }
+
+    /// The failures that [`Self::dns_status`] does not have.
+    pub(crate) fn failed_updates(&self, known: &Known) -> Vec<FailedUpdate> {
+        let status = |it: Records<'_>| {
+            let failure = it.failure_status(known)?;
+            Some(FailedUpdate { app: it.scope.1.to_string(), handler: it.handler.map(ToString::to_string), failure })
+        };
+        self.maintained(known).into_iter().filter(|it| !it.is_dns()).filter_map(status).collect()
     }
 
     pub(crate) fn foreign_status(&self, known: &Known) -> Vec<ForeignStatus> {

@@ -1,4 +1,4 @@
-//! The result of the last run of each DNS handler, for each application. All nodes know it.
+//! The result of the last run of each handler that has DNS records or receipts, for each application. All nodes know it.
 //!
 //! The runner sends a report to all members after each run, so the next run makes up for a lost message. Failures are
 //! also repeated regularly, and a later receipt ends them. `records` combines the reports with the receipts.
@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use super::records::has_receipts;
 use super::{Dispatcher, compat};
 use crate::cluster::known::Known;
 use crate::config::{Handler, RunOn};
@@ -99,12 +100,13 @@ impl Runs {
 }
 
 impl Dispatcher {
-    /// Stores and sends the report of a run on this node, if its handler maintains DNS records.
+    /// Stores and sends the report of a run on this node, if its handler maintains DNS records or has receipts.
     pub(super) fn report_run(&mut self, known: &Known, now: Now, key: &ScopeKey, end: &RunEnd) {
         let (Some(app), Some(handler)) = (&key.app, known.handler(key)) else { return };
         let scope = (ShortDigest::of_name(&key.handler), app.clone());
         let before = self.reports.get(&scope);
         let names = self.record_names(known, &scope);
+        let is_watched = !names.is_empty() || has_receipts(handler);
         let (dns, failure) = match end {
             RunEnd::Done { text, attributes, .. } => {
                 let reported = DnsReport::from_attributes(attributes).map(|dns| compat::complete(dns, &handler.config));
@@ -112,7 +114,7 @@ impl Dispatcher {
             }
             // A fenced run says nothing about the provider.
             RunEnd::Stopped(StopReason::Fenced, _) => return,
-            _ if names.is_empty() => return,
+            _ if !is_watched => return,
             _ => {
                 let earlier = before.and_then(|runs| runs.failure(known, &scope));
                 let age = earlier.map_or(Duration::ZERO, |earlier| now.at.since(earlier.since));
@@ -122,7 +124,7 @@ impl Dispatcher {
                 (DnsReport { names, ..DnsReport::default() }, Some(failure))
             }
         };
-        if dns == DnsReport::default() && names.is_empty() && before.is_none() {
+        if dns == DnsReport::default() && !is_watched && before.is_none() {
             return;
         }
         let had_foreign = before.and_then(|runs| runs.success.as_ref()).is_some_and(|it| !it.dns.foreign.is_empty());

@@ -56,7 +56,7 @@ pub(crate) fn without_asking(config: &Config, known: Option<usize>) -> Vec<Strin
         .map(str::to_owned)
         .into_iter()
         .chain(unreachable(config))
-        .chain(fallback::warnings(config))
+        .chain(fallback::warnings(config, size))
         .chain(addresses::warnings(config, size))
         .chain(managed::warnings(config))
         .collect()

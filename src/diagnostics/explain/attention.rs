@@ -172,7 +172,8 @@ fn has_stand_in(status: &Status, handler: &str, scope: Option<&str>) -> bool {
     let failing: Vec<_> =
         failing.filter(|it| it.scope.is_none() || it.scope.as_deref() == scope).map(|it| &it.node).collect();
     let mut receipts = status.receipts.iter().filter(|it| concerns(&it.handler, &it.app)).peekable();
-    let still_fails = status.dns.iter().any(|dns| concerns(&dns.handler, &dns.app) && dns.failure.is_some());
+    let still_fails = status.dns.iter().any(|dns| concerns(&dns.handler, &dns.app) && dns.failure.is_some())
+        || status.failed_updates.iter().any(|it| concerns(&it.handler, &it.app));
     !failing.is_empty() && !still_fails && receipts.peek().is_some() && receipts.all(|it| !failing.contains(&&it.node))
 }
 

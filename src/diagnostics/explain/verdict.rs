@@ -49,7 +49,20 @@ pub(crate) fn problems(status: &Status, deliveries: &Deliveries, now: Wall) -> V
 /// Why DNS does not follow the servers' health, and which fallbacks are in force, for `app` or for all
 /// applications. These lines come first.
 pub(crate) fn alarms(status: &Status, app: Option<&str>, now: Wall) -> Vec<String> {
-    dns_failure(status, app, now).into_iter().chain(cut_off(status)).chain(selection::alarms(status, app)).collect()
+    let failures = dns_failure(status, app, now).into_iter().chain(update_failure(status, app, now));
+    failures.chain(cut_off(status)).chain(selection::alarms(status, app)).collect()
+}
+
+/// One line for all failing handlers that have no records.
+fn update_failure(status: &Status, app: Option<&str>, now: Wall) -> Option<String> {
+    let failing = status.failed_updates.iter().filter(|it| app.is_none_or(|app| it.app == app));
+    let first = failing.clone().min_by_key(|it| &it.failure.since)?;
+    let mut apps: Vec<_> = failing.map(|it| it.app.as_str()).collect();
+    apps.sort_unstable();
+    apps.dedup();
+    let (DnsFailure { node, since, reason }, handler) = (&first.failure, first.handler.as_deref());
+    let (apps, since, handler) = (list(&apps, MAX_NAMES), moment(since, now), handler.unwrap_or("The handler"));
+    Some(format!("Updates for {apps} have failed since {since}. {handler} on {node}: {reason}"))
 }
 
 /// One line for all records whose updates fail, because one token usually serves them all.
@@ -84,7 +97,7 @@ pub(crate) fn all_well(status: &Status) -> String {
 
 #[cfg(test)]
 mod tests {
-    use picored_core::types::status::DnsStatus;
+    use picored_core::types::status::{DnsStatus, FailedUpdate};
 
     use super::super::tests::{noon, site};
     use super::*;
@@ -110,6 +123,16 @@ mod tests {
         assert_eq!(alarms(&status, Some("api"), noon()), [""; 0]);
         status.receipts.clear();
         assert!(first(&status).starts_with("DNS may be wrong: "));
+    }
+
+    #[test]
+    fn failing_handler_without_records_is_critical() {
+        let failure = failing(site()).dns.remove(0).failure.unwrap();
+        let failed = FailedUpdate { app: "www".into(), handler: Some("floating".into()), failure };
+        let status = Status { failed_updates: vec![failed], ..site() };
+        let text = "Updates for www have failed since 11:58:00 UTC (2 min ago). floating on web4: status 401";
+        assert_eq!(problems(&status, &Deliveries::default(), noon())[0], (Level::Critical, text.into()));
+        assert_eq!(alarms(&status, Some("api"), noon()), [""; 0]);
     }
 
     #[test]

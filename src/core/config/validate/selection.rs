@@ -59,6 +59,10 @@ fn address(text: &Text<'_>, findings: &mut Findings) -> Result<IpAddr, Reported>
     };
     match not_dialable(address, None) {
         None => Ok(address),
-        Some((what, help)) => Err(findings.report(text.span(), format!("`fallback` has {what}: {address}"), help)),
+        Some((what, help)) => {
+            let is_misspelled = address != address.to_canonical();
+            let help = if is_misspelled { help } else { "write the address of the fallback page".into() };
+            Err(findings.report(text.span(), format!("`fallback` has {what}: {address}"), help))
+        }
     }
 }

@@ -234,29 +234,31 @@ impl<'a> Assessment<'a> {
         })
     }
 
-    /// The next notice about DNS updates. Records that fail together, as with one revoked token, share it.
-    pub(super) fn dns(&mut self) -> Option<Notice> {
+    /// The next notice about DNS updates, and the updates of handlers `without_records`. Those that fail together, as
+    /// with one revoked token, share it. All are one incident, because a handler may name its records only once it works.
+    pub(super) fn updates(&mut self, without_records: &'a [Records<'a>]) -> Option<Notice> {
         let key = |records: &Records<'_>| ShortDigest::of_records(records.scope.0, &records.scope.1);
-        let seen = self.records.iter().filter(|records| self.handler.sees(&records.scope.1));
+        let seen = self.records.iter().chain(without_records).filter(|records| self.handler.sees(&records.scope.1));
         let (open, others): (Vec<_>, Vec<_>) = seen.partition(|records| self.open.contains_key(&key(records)));
         let failing: Vec<_> = others.into_iter().filter(|records| records.failure.is_some()).collect();
         let (working, left): (Vec<_>, Vec<_>) = open.into_iter().partition(|records| records.works);
         let is_unsettled = !left.is_empty() || working.iter().any(|records| self.is_changing(records));
         let (state, text, records, reported) = if failing.iter().any(|it| lasting_failure(self.known, it).is_some()) {
-            ("open", wording::dns_failure(self.known, self.facts, &failing), failing, Some(Reported::default()))
+            ("open", wording::update_failure(self.known, self.facts, &failing), failing, Some(Reported::default()))
         } else if working.is_empty() || is_unsettled && self.may_wait(None) {
             return None;
         } else {
             let state = if left.is_empty() { "resolved" } else { "update" };
-            (state, wording::dns_recovery(self.known, &working, &left), working, None)
+            (state, wording::update_recovery(self.known, &working, &left), working, None)
         };
+        let cause = if records[0].is_dns() { "dns" } else { "handler" };
         Some(Notice {
             kind: EventKind::Reconcile,
             app: Some(records[0].scope.1.clone()),
             server: None,
             incident: "dns".into(),
             state,
-            attributes: vec![("cause".into(), "dns".into()), wording::message(&text)],
+            attributes: vec![("cause".into(), cause.into()), wording::message(&text)],
             changes: records.iter().map(|records| (key(records), reported)).collect(),
         })
     }

@@ -164,7 +164,7 @@ impl Dispatcher {
             self.incidents.notifiers.entry(key.handler).or_default().waiting = waited;
             return None;
         }
-        let records = self.records(known);
+        let (records, others): (Vec<_>, Vec<_>) = self.maintained(known).into_iter().partition(|it| it.is_dns());
         let notified = self.incidents.notified.get(&ShortDigest::of_name(&handler.name));
         let mut assessment = Assessment {
             known,
@@ -178,7 +178,7 @@ impl Dispatcher {
             waiting: BTreeMap::new(),
         };
         let is_subject = handler.run_on == RunOn::Subject;
-        let mut first = if is_subject { None } else { assessment.dns().or_else(|| assessment.fallback()) };
+        let mut first = if is_subject { None } else { assessment.updates(&others).or_else(|| assessment.fallback()) };
         // Every server is assessed, so that each wait continues.
         for (server, member) in known.view.members().iter().filter(|(it, _)| !is_subject || **it == known.settings.name)
         {

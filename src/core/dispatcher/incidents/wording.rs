@@ -126,7 +126,14 @@ fn obstacle(obstacle: Obstacle<'_>) -> String {
 }
 
 fn names(records: &[&Records<'_>]) -> String {
-    list(&records.iter().flat_map(|it| &it.names).collect::<Vec<_>>(), MAX_RECORDS)
+    let names = |it: &&Records<'_>| if it.is_dns() { it.names.clone() } else { vec![scope(it)] };
+    list(&records.iter().flat_map(names).collect::<Vec<_>>(), MAX_RECORDS)
+}
+
+/// `www (handler floating)`
+fn scope(records: &Records<'_>) -> String {
+    let app = &records.scope.1;
+    records.handler.map_or_else(|| app.to_string(), |handler| format!("{app} (handler {handler})"))
 }
 
 /// The servers that the last successful run wrote or found.
@@ -154,8 +161,26 @@ fn contents(known: &Known, records: &[&Records<'_>]) -> String {
     records.iter().take(MAX_RECORDS).map(content).chain(more).collect::<Vec<_>>().join("; ")
 }
 
+/// Describes handlers that fail.
+pub(super) fn update_failure(known: &Known, facts: &Facts<'_>, failing: &[&Records<'_>]) -> String {
+    let (dns, others): (Vec<&Records<'_>>, Vec<_>) = failing.iter().copied().partition(|it| it.is_dns());
+    let of_dns = (!dns.is_empty()).then(|| dns_failure(known, facts, &dns));
+    let of_others = (!others.is_empty())
+        .then(|| format!("Updates fail for {}, so a failover has no effect there.{}", names(&others), error(&others)));
+    of_dns.into_iter().chain(of_others).collect::<Vec<_>>().join(" ")
+}
+
+/// A sentence with the first error, to be appended to another.
+fn error(records: &[&Records<'_>]) -> String {
+    let Some((handler, failure)) = records.iter().find_map(|it| Some((it.handler, it.failure?))) else {
+        return String::new();
+    };
+    let handler = handler.map_or_else(|| "The handler".into(), |name| format!("Handler {name}"));
+    format!(" {handler} on {} reports: {}", failure.node, failure.reason)
+}
+
 /// Describes records whose handlers fail, and how they differ from the published sets.
-pub(super) fn dns_failure(known: &Known, facts: &Facts<'_>, records: &[&Records<'_>]) -> String {
+fn dns_failure(known: &Known, facts: &Facts<'_>, records: &[&Records<'_>]) -> String {
     let (mut stale, mut missing, mut is_known) = (Vec::new(), Vec::new(), true);
     for records in records {
         let wanted: Vec<_> = facts.governor.published(&records.scope.1).collect();
@@ -177,11 +202,7 @@ pub(super) fn dns_failure(known: &Known, facts: &Facts<'_>, records: &[&Records<
         _ if is_known => "DNS was right at the last update, but a failover would not work now.".into(),
         _ => "DNS may be wrong.".into(),
     };
-    let error = records.iter().find_map(|it| Some((it.handler, it.failure?))).map(|(handler, failure)| {
-        let handler = handler.map_or_else(|| "The handler".into(), |name| format!("Handler {name}"));
-        format!(" {handler} on {} reports: {}", failure.node, failure.reason)
-    });
-    format!("DNS updates fail for {}. {state}{}", names(records), error.unwrap_or_default())
+    format!("DNS updates fail for {}. {state}{}", names(records), error(records))
 }
 
 /// Describes that the fallback of `app` is in force with these endpoints, or has ended.
@@ -196,11 +217,15 @@ pub(super) fn fallback(known: &Known, app: &AppName, active: Option<&[Endpoint]>
     if records.is_empty() { state + "." } else { format!("{state}: {}.", contents(known, records)) }
 }
 
-/// Describes records whose handlers work again, while those of `left` do not yet.
-pub(super) fn dns_recovery(known: &Known, records: &[&Records<'_>], left: &[&Records<'_>]) -> String {
-    let contents = contents(known, records);
+/// Describes handlers that work again, while those of `left` do not yet.
+pub(super) fn update_recovery(known: &Known, records: &[&Records<'_>], left: &[&Records<'_>]) -> String {
+    let works = if records.iter().all(|it| it.is_dns()) {
+        format!("DNS updates work again: {}", contents(known, records))
+    } else {
+        format!("updates work again for {}", names(records))
+    };
     match left {
-        [] => format!("All clear: DNS updates work again: {contents}."),
-        _ => format!("Update: some DNS updates work again: {contents}. None has succeeded yet for {}.", names(left)),
+        [] => format!("All clear: {works}."),
+        _ => format!("Update: some {works}. None has succeeded yet for {}.", names(left)),
     }
 }

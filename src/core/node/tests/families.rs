@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use super::net::{Net, address, names, published, seeds};
+use crate::config::Mode;
 use crate::node::Settings;
 use crate::types::event::EventKind;
 
@@ -109,4 +110,64 @@ fn an_observers_restart_does_not_bring_a_broken_family_back() {
     net.run(60_000);
     assert_eq!(missing(&net), [of(2, IPV6)]);
     assert!(net.runs().iter().all(|(_, _, run)| run.snapshot.apps.values().all(|set| set.endpoints.len() == 5)));
+}
+
+/// web1 is the primary, web2 and web3 follow in this order.
+fn with_backups(seed: u64, mode: Mode) -> Net {
+    let mut net = Net::new(seed);
+    net.observers = 2;
+    for slot in 0..3 {
+        net.start_with(slot, |settings| {
+            both_families(slot, settings);
+            (settings.apps[0].selection.priority, settings.apps[0].selection.mode) = (slot as u8 + 1, mode);
+        });
+    }
+    net.run(50_000);
+    assert_eq!(after_breaking(&mut net, &[]), [(0, IPV4), (0, IPV6)]);
+    net
+}
+
+/// What the record has a while after exactly these families of these slots have broken.
+fn after_breaking(net: &mut Net, broken: &[(usize, usize)]) -> Vec<(usize, usize)> {
+    net.broken = broken.iter().map(|&(slot, family)| of(slot, family)).collect();
+    net.run(40_000);
+    let all = (0..3).flat_map(|slot| [(slot, IPV4), (slot, IPV6)]);
+    all.filter(|&(slot, family)| net.endpoints.contains(&of(slot, family))).collect()
+}
+
+#[test]
+fn a_backup_enters_for_a_primary_with_broken_ipv4() {
+    for seed in seeds(2) {
+        let net = &mut with_backups(seed, Mode::All);
+        assert_eq!(after_breaking(net, &[(0, IPV4)]), [(0, IPV6), (1, IPV4), (1, IPV6)]);
+        assert_eq!(after_breaking(net, &[(0, IPV4), (1, IPV4)]), [(0, IPV6), (1, IPV6), (2, IPV4), (2, IPV6)]);
+        assert_eq!(after_breaking(net, &[]), [(0, IPV4), (0, IPV6)]);
+        assert_eq!(after_breaking(net, &[(0, IPV6)]), [(0, IPV4)], "clients use IPv4 instead");
+    }
+}
+
+#[test]
+fn a_single_server_with_broken_ipv4_is_replaced_by_one_that_works() {
+    for seed in seeds(2) {
+        let net = &mut with_backups(seed, Mode::Single);
+        assert_eq!(after_breaking(net, &[(1, IPV4)]), [(0, IPV4), (0, IPV6)]);
+        assert_eq!(after_breaking(net, &[(0, IPV4), (1, IPV4)]), [(2, IPV4), (2, IPV6)]);
+        assert!(net.node(1).status().members[0].apps[0].standby);
+        assert_eq!(after_breaking(net, &[]), [(2, IPV4), (2, IPV6)]);
+        for (_, _, run) in net.runs() {
+            assert!(run.snapshot.apps.values().all(|set| set.endpoints.len() == 2), "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn a_primary_with_broken_ipv4_stays_if_it_is_held_or_no_backup_is_better() {
+    for mode in [Mode::All, Mode::Single] {
+        let net = &mut with_backups(1, mode);
+        after_breaking(net, &[(1, IPV4), (2, IPV4)]);
+        assert_eq!(after_breaking(net, &[(0, IPV4), (1, IPV4), (2, IPV4)]), [(0, IPV4), (0, IPV6)]);
+        let now = net.now();
+        net.slots[0].node.as_mut().unwrap().hold(now, &"web1".parse().unwrap(), None).unwrap();
+        assert_eq!(after_breaking(net, &[(0, IPV4)]), [(0, IPV4), (0, IPV6)]);
+    }
 }

@@ -249,6 +249,51 @@ fn site_without_a_dns_handler_is_not_described_in_dns_terms() {
     assert!(status.dns.is_empty() && status.receipts.iter().all(|receipt| receipt.record.is_none()));
 }
 
+const FLOATING: Change = |_, settings| {
+    settings.handlers[0].config.clear();
+    settings.handlers[0].name = HandlerName::new("floating").unwrap();
+    settings.apps[0].selection.mode = crate::config::Mode::Single;
+};
+const MOVES_AGAIN: &str = "All clear: updates work again for www (handler floating).";
+
+/// A site whose floating address must move and cannot, after the notices about that.
+fn with_failing_move() -> Net {
+    let mut net = Net::with_chat(1, FLOATING);
+    net.refuse_writes();
+    (0..2).for_each(|slot| net.set_app(slot, false));
+    let mut messages = net.messages(120);
+    messages.retain(|message| !message.starts_with("www is down"));
+    let [message] = &messages[..] else { panic!("{messages:?}") };
+    assert!(
+        message.starts_with("Updates fail for www (handler floating), so") && message.ends_with(REFUSED),
+        "{message}"
+    );
+    net
+}
+
+#[test]
+fn failing_handler_without_records_is_an_incident_and_in_every_status() {
+    let mut net = with_failing_move();
+    for slot in 0..3 {
+        let status = net.node(slot).status();
+        let [failed] = &status.failed_updates[..] else { panic!("{:?}", status.failed_updates) };
+        assert_eq!((failed.handler.as_deref(), &*failed.failure.reason), (Some("floating"), REFUSED));
+        assert_eq!(status.dns, []);
+    }
+    net.run_ends.clear();
+    assert_eq!(net.messages(330), [MOVES_AGAIN]);
+    assert!((0..3).all(|slot| net.node(slot).status().failed_updates.is_empty()));
+}
+
+#[test]
+fn incident_of_a_handler_without_records_ends_after_a_restart_of_all_nodes() {
+    let mut net = with_failing_move();
+    (0..3).for_each(|slot| net.kill(slot));
+    net.run_ends.clear();
+    (0..3).for_each(|slot| net.start_with_chat(slot, FLOATING));
+    assert_eq!(net.messages(90).iter().filter(|message| *message == MOVES_AGAIN).count(), 1);
+}
+
 #[test]
 fn node_without_the_handlers_names_them_and_knows_the_record() {
     let mut net = Net::with_chat(1, |slot, settings| settings.handlers.retain(|_| slot != 2));

@@ -1,14 +1,29 @@
 //! Withdraws one address family of a published member, if its observers reach it only over the other.
 //!
 //! A client whose name has no `AAAA` record uses IPv4, so all IPv6 addresses may leave. Many clients have nothing but
-//! IPv4, so those addresses leave only while another published member has a working one.
+//! IPv4, so those addresses leave only while another published member has a working one. If a policy keeps
+//! such a member on standby, it is brought in.
 
 use std::collections::BTreeMap;
 
 use super::Published;
-use crate::cluster::app_health::AppHealth;
+use super::policy::Candidates;
+use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::types::address::Family;
 use crate::types::name::NodeName;
+
+/// The candidates that a policy must replace, because their IPv4 is broken while that of another candidate works.
+pub(super) fn to_replace<'a>(candidates: &Candidates<'a>, claims: &BTreeMap<NodeName, AppHealth>) -> Vec<&'a NodeName> {
+    let Candidates { serving, reserved, available } = candidates;
+    let all = || serving.iter().chain(reserved).chain(available).filter_map(|it| Some((*it, claims.get(*it)?)));
+    let is_broken = |claim: &AppHealth| claim.unreached_family == Some(Family::Ipv4);
+    let has_ipv4 = |claim: &AppHealth| claim.endpoints.iter().any(|it| it.address.is_ipv4());
+    if !all().any(|(_, claim)| !claim.standing.has_failed() && !is_broken(claim) && has_ipv4(claim)) {
+        return Vec::new();
+    }
+    let broken = all().filter(|(_, claim)| claim.standing == AppCondition::Up && is_broken(claim));
+    broken.filter(|(member, claim)| !(claim.is_held && serving.contains(member))).map(|(member, _)| member).collect()
+}
 
 pub(super) fn withdraw_unreached(published: &mut Published, claims: &BTreeMap<NodeName, AppHealth>) {
     let unreached = |member: &NodeName| claims.get(member).and_then(|claim| claim.unreached_family);

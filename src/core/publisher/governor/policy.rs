@@ -61,13 +61,18 @@ impl Policy {
         self.mode == Mode::All && self.priorities.values().all(|other| *other >= self.priority(member))
     }
 
-    pub(super) fn choose<'a>(&self, candidates: &Candidates<'a>) -> Choice<'a> {
-        let Candidates { serving, reserved, available } = candidates;
+    /// The `impaired` candidates serve only some clients. They may be published next to others, but take nobody's place.
+    pub(super) fn choose<'a>(&self, candidates: &Candidates<'a>, impaired: &[&NodeName]) -> Choice<'a> {
+        let sound = |members: &[&'a NodeName]| -> Vec<&'a NodeName> {
+            members.iter().copied().filter(|member| !impaired.contains(member)).collect()
+        };
+        let (serving, available) = (&sound(&candidates.serving), &sound(&candidates.available));
+        let reserved = &candidates.reserved;
         match self.mode {
             Mode::All => {
                 // A reserved member keeps backups from entering. But only members that are up can displace one.
                 let enough = self.cutoff(serving.iter().chain(available).chain(reserved).copied());
-                let entering = available.iter().copied().filter(|it| self.priority(it) <= enough).collect();
+                let entering = candidates.available.iter().copied().filter(|it| self.priority(it) <= enough).collect();
                 Choice { entering, needed: Needed::UpTo(self.cutoff(serving.iter().chain(available).copied())) }
             }
             Mode::Single => match self.best(serving).or_else(|| self.best(reserved)) {

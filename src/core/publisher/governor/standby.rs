@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::policy::{Candidates, Policy};
-use super::{Conditions, Gate, Governed, Governor, Published, Role};
+use super::{Conditions, Gate, Governed, Governor, Published, Role, family};
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::config::Mode;
 use crate::types::name::{AppName, NodeName};
@@ -101,7 +101,7 @@ impl Governed {
             reserved: claims.iter().filter(|it| self.is_reserved(*it)).map(|(name, _)| name).collect(),
             available,
         };
-        let mut choice = policy.choose(&candidates);
+        let mut choice = policy.choose(&candidates, &family::to_replace(&candidates, claims));
         let surplus = self.published.keys().filter(|member| policy.is_surplus(&choice, member));
         let mut surplus: Vec<_> = surplus.cloned().collect();
         if self.standby.is_waiting {

@@ -23,7 +23,18 @@ pub struct DnsStatus {
     pub warning: Option<String>,
 }
 
-/// A DNS handler whose runs fail.
+/// A handler that keeps something other than DNS records in step with an application, and whose last run failed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedUpdate {
+    /// The application.
+    pub app: String,
+    /// The handler, if its name is known.
+    pub handler: Option<String>,
+    /// Why the last run on any node failed.
+    pub failure: DnsFailure,
+}
+
+/// A series of failed runs of a handler.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DnsFailure {
     /// The node of the last run.

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 pub use self::app::{MaintenanceStatus, UnreachedFamily};
-pub use self::dns::{DnsFailure, DnsStatus};
+pub use self::dns::{DnsFailure, DnsStatus, FailedUpdate};
 pub use self::handler::{
     FailingStatus, GainStatus, HandlerStatus, HeldStatus, LastRun, LastUpgrade, LockStatus, MismatchStatus, MissingAsk,
     PinStatus, RolledBackStatus,
@@ -78,6 +78,9 @@ pub struct Status {
     /// The DNS records that handlers on any node maintain. Empty for a site without a DNS handler.
     #[serde(default)]
     pub dns: Vec<DnsStatus>,
+    /// The handlers without DNS records that fail to follow an application, such as those of floating addresses.
+    #[serde(default)]
+    pub failed_updates: Vec<FailedUpdate>,
     /// Handlers that other nodes have and this one lacks, except those that manage their own server.
     #[serde(default)]
     pub absent_handlers: Vec<AbsentHandler>,
