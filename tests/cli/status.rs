@@ -46,6 +46,7 @@ fn members_is_json_for_programs() {
                     "state": "up",
                     "publish": ["203.0.113.5", "2001:db8::5"],
                     "wanted": false,
+                    "standby": false,
                     "unreached_by": [],
                     "observed_down": false,
                 }],
