@@ -26,6 +26,8 @@ use crate::types::time::{Instant, Now};
 
 /// A node asks again after this part of a lease.
 pub(super) const AGAIN: u32 = 12;
+/// The shortest pause before a voter that has not heard of a hand-over yet is asked again.
+const MIN_RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// How long a lease is. It must not depend on the size of the cluster, as nodes may see different sizes.
 const fn lease(profile: Profile) -> Duration {
@@ -55,6 +57,8 @@ pub(crate) struct State {
     /// When it first asked what it asks now: answers to earlier questions do not count. And when it asked last.
     round: Instant,
     asked: Instant,
+    /// When to ask again before the usual time.
+    early_retry: Option<Instant>,
     /// When this node last led, or was elected.
     led: Instant,
     /// The ballot of the last leader that handed over.
@@ -91,7 +95,7 @@ impl Election {
             let is_done = self.is_answered() && !facts.is_asking;
             Some(if is_done { self.attempts.round + self.lead.lease() / 2 } else { again })
         } else if self.lead.is_candidate() {
-            Some(again.min(self.attempts.next_try))
+            Some(self.attempts.early_retry.unwrap_or(again).min(again).min(self.attempts.next_try))
         } else {
             self.campaigns_at(known, facts)
         }
@@ -207,7 +211,7 @@ impl Election {
 
     /// Asks this node's own voter and the others. To renew a lease, it asks only as many as a majority needs, in turns.
     fn ask_voters(&mut self, known: &Known, now: Now, is_renewal: bool) {
-        self.attempts.asked = now.at;
+        (self.attempts.asked, self.attempts.early_retry) = (now.at, None);
         let own = known.settings.name.clone();
         let Some(ask) = self.lead.ask(now.at, &own) else { return };
         let answer = self.lead.on_ask(now.at, &ask);
@@ -397,8 +401,12 @@ impl Election {
         }
         self.out.push(Effect::Close(from));
         let leads = self.lead.leads(now.at);
-        // A hand-over reaches the voters at different times, so at first a bound voter is asked again.
-        let is_early = now.at.since(self.attempts.round) < self.lead.lease() / AGAIN;
+        // A hand-over reaches the voters at different times, so at first a bound voter is asked again, with backoff.
+        let age = now.at.since(self.attempts.round);
+        let is_early = age < self.lead.lease() / AGAIN;
+        if is_early && !answer.granted && self.attempts.resigned.is_some() {
+            self.attempts.early_retry.get_or_insert(now.at + age.max(MIN_RETRY_PAUSE));
+        }
         if !leads && answer.promised.as_ref().is_some_and(|promised| *promised > answer.ballot || !is_early) {
             self.lead.give_up();
         }
