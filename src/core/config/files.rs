@@ -212,7 +212,7 @@ source = \"builtin:dns-powerdns\"
             (&[""][..], "main, line 7, column 1: [[app]] has no `publish`"),
             (&[PUBLISH, "bnid = 1"], "b, line 1, column 1: `bnid` is not a key of the config"),
             (&[PUBLISH, "# é\n[node]\nbind = 5"], "b, line 3, column 8: `bind` takes text, not a whole number"),
-            (&["[[app]]\nname = \"www\"\npublish = [\n\"x\"]"], "a, line 4, column 1: "),
+            (&["[[app]]\nname = \"www\"\npublish = [\n\"192.0.2.999\"]"], "a, line 4, column 1: "),
             (&["[node", PUBLISH], "a, line 1, column 6: "),
             (&[PUBLISH, PUBLISH], "b, line 3, column 1: `app.www.publish` is already set in a, line 3"),
             (
