@@ -95,7 +95,8 @@ fn idle_cluster_sends_nothing_for_rollouts() {
         if has_orders {
             net.roll_out(0, 10, [2, 1]);
         }
-        net.run(10_000);
+        // The new version's first receipt has spread by then.
+        net.run(30_000);
         let before = net.sent + net.tcp.frames;
         net.run(90_000);
         net.sent + net.tcp.frames - before

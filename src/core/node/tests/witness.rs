@@ -131,7 +131,9 @@ fn two_separated_nodes_never_empty_the_record_and_soon_settle() {
                 }
                 assert!(!net.record.is_empty());
             }
-            assert!(changes.len() <= 6, "{restarts:?} {changes:?}");
+            // After a start each node writes three times: when it leads, when it stops waiting for the other one, and
+            // when the runs of any earlier leader are over. One regular reconcile may follow.
+            assert!(changes.len() <= 7, "{restarts:?} {changes:?}");
             assert!(changes.last().is_none_or(|(at, _)| at - start < 400_000), "it settles: {restarts:?} {changes:?}");
             net.cut.clear();
             net.run_until("both are back", 60_000, |net| net.all_see_up(2));
