@@ -122,7 +122,7 @@ pub struct StateDir {
     /// Writes the files that change while the daemon runs.
     writer: Writer,
     /// Hold the lock. The system releases it when the process ends, however it ends.
-    _locks: Vec<File>,
+    _locks: Vec<Lock>,
 }
 
 /// The small files that are replaced while the daemon runs, each with its initial content.
@@ -352,9 +352,20 @@ fn judge(path: &Path) -> Result<u32, StateError> {
     Ok(mode)
 }
 
+/// A locked file.
+#[derive(Debug)]
+struct Lock(File);
+
+impl Drop for Lock {
+    /// Closing is not enough: a child process shares the lock between its fork and its exec.
+    fn drop(&mut self) {
+        let _ = self.0.unlock();
+    }
+}
+
 /// Locks both the directory itself, which cannot be damaged, and the file `lock`, which names the process and is the
 /// one that earlier versions of picored check. On a file system without locking, the daemon starts without locks.
-fn lock(dir: &Path) -> Result<Vec<File>, StateError> {
+fn lock(dir: &Path) -> Result<Vec<Lock>, StateError> {
     let path = dir.join("lock");
     let open = || OpenOptions::new().read(true).write(true).create(true).truncate(false).mode(0o600).open(&path);
     let file = open().or_else(|error| match error.kind() {
@@ -371,7 +382,7 @@ fn lock(dir: &Path) -> Result<Vec<File>, StateError> {
                 pid: text.and_then(|text| text.trim().parse().ok()),
             });
         }
-        locks.push(file);
+        locks.push(Lock(file));
     }
     Ok(locks)
 }
