@@ -29,8 +29,9 @@ async fn values_and_tags_reach_every_server_and_survive_restarts() {
     let mut first = setup(1).handler("deploy", &fixture("ok"), READS_RELEASE);
     let third = setup(3).handler("deploy", &fixture("trap"), READS_RELEASE);
     let (web1, web2, web3) = (site.start(&first), site.start(&setup(2)), site.start(&third));
-    web1.sees(&["web1", "web2", "web3"]).await;
-    web2.sees(&["web1", "web2", "web3"]).await;
+    for node in [&web1, &web2, &web3] {
+        node.sees(&["web1", "web2", "web3"]).await;
+    }
 
     first.node = "tags = { zone = \"fra\" }".into();
     site.write(&first);
@@ -60,7 +61,10 @@ async fn values_and_tags_reach_every_server_and_survive_restarts() {
     assert_eq!(web3.told(&["get", "release"]).await.1, "v2\n");
     assert_eq!(web3.told(&["get"]).await.1, "KEY      VALUE  SET ON\nrelease  v2     web2\n");
 
-    assert_eq!(web3.told(&["unset", "release"]).await.0, Some(0));
+    // A node can have the value before it has joined, but it cannot write one until then.
+    web3.joined().await;
+    let (code, _, error) = web3.told(&["unset", "release"]).await;
+    assert_eq!(code, Some(0), "{error}");
     web1.logs("the removal", 1, |line| is(line, "picored::event", "value-unset")).await;
     let (code, _, error) = web1.told(&["get", "release"]).await;
     assert!(code == Some(1) && error.contains("release is not set"), "{error}");
