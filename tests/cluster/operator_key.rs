@@ -22,6 +22,7 @@ async fn cluster<'s>(site: &'s Site, laptop: &Laptop, more: [&str; 2]) -> [Node<
     let web2 = site.start(&setup("web2", more[1]).seed(web1.address().await));
     for node in [&web1, &web2] {
         node.sees(&["web1", "web2"]).await;
+        node.shows("a quorum", |status| status.quorum.then_some(())).await;
         node.shows_handler("own", "that it is ready", |it| it.state == "ready").await;
     }
     [web1, web2]

@@ -31,6 +31,7 @@ async fn values_and_tags_reach_every_server_and_survive_restarts() {
     let (web1, web2, web3) = (site.start(&first), site.start(&setup(2)), site.start(&third));
     for node in [&web1, &web2, &web3] {
         node.sees(&["web1", "web2", "web3"]).await;
+        node.shows("a quorum", |status| status.quorum.then_some(())).await;
     }
 
     first.node = "tags = { zone = \"fra\" }".into();
@@ -38,7 +39,8 @@ async fn values_and_tags_reach_every_server_and_survive_restarts() {
     assert_eq!(web1.reload(&[]).await.0, Some(0));
     web2.shows("the tag", |status| status.members[0].tags.get("zone").cloned()).await;
     let (_, listed, _) = web2.told(&["members", "--tag", "zone=fra"]).await;
-    assert!(listed.contains("web1") && listed.contains("zone=fra") && !listed.contains("web2"), "{listed}");
+    let rows: Vec<_> = listed.lines().skip(1).take_while(|line| !line.is_empty()).collect();
+    assert!(matches!(rows[..], [row] if row.starts_with("web1") && row.contains("zone=fra")), "{listed}");
 
     let (code, json, error) = web2.told(&["set", "release", "v1+a", "--wait", "--json"]).await;
     let results = serde_json::from_str::<Value>(&json).unwrap_or_else(|_| panic!("{error}"))["results"].clone();
@@ -61,10 +63,7 @@ async fn values_and_tags_reach_every_server_and_survive_restarts() {
     assert_eq!(web3.told(&["get", "release"]).await.1, "v2\n");
     assert_eq!(web3.told(&["get"]).await.1, "KEY      VALUE  SET ON\nrelease  v2     web2\n");
 
-    // A node can have the value before it has joined, but it cannot write one until then.
-    web3.joined().await;
-    let (code, _, error) = web3.told(&["unset", "release"]).await;
-    assert_eq!(code, Some(0), "{error}");
+    assert_eq!(web3.told(&["unset", "release"]).await.0, Some(0));
     web1.logs("the removal", 1, |line| is(line, "picored::event", "value-unset")).await;
     let (code, _, error) = web1.told(&["get", "release"]).await;
     assert!(code == Some(1) && error.contains("release is not set"), "{error}");
