@@ -1,7 +1,7 @@
 //! The current addresses of the interfaces and of `auto` in this node's `publish` and `advertise`.
 //!
 //! Each source has at most one address of each family. An interface's comes from the shell's reports. That of `auto`
-//! comes from a [`Survey`] of the members, which `peers::survey` runs:
+//! comes from a `Survey` of the members, which `peers::survey` runs:
 //!
 //! - The address stays while two members confirm it.
 //! - Another one replaces it if at least two members name it, and they are most of those that name any.
