@@ -41,7 +41,7 @@ impl Publisher {
 
     /// Keeps the last receipt from before this node had a leader. Later ones lack the members that have not returned yet,
     /// although their addresses are still in the DNS record.
-    fn note_record(&mut self, known: &Known, time: Now, app: &AppName) {
+    fn keep_last_receipt(&mut self, known: &Known, time: Now, app: &AppName) {
         if !known.awaits_returns {
             self.found.clear();
         } else if !known.sees_majority()
@@ -61,7 +61,7 @@ impl Publisher {
         app: &AppName,
         claims: &BTreeMap<NodeName, AppHealth>,
     ) {
-        self.note_record(known, time, app);
+        self.keep_last_receipt(known, time, app);
         let met = self.met.entry(app.clone()).or_default();
         let new: BTreeSet<_> = claims.keys().filter(|member| met.insert((*member).clone())).cloned().collect();
         let is_settled = facts.role == Role::Leads && !self.must_adopt;

@@ -1,4 +1,4 @@
-//! Who could reach whom, and when. It follows from the faults alone, never from what the nodes report.
+//! Which machines could reach each other, and when. It follows from the faults alone, never from what the nodes report.
 //!
 //! Time is divided into periods in which nothing changes. They are evaluated only when a removal is judged.
 

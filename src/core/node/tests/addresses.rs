@@ -53,7 +53,7 @@ impl Net {
     }
 }
 
-/// Three nodes, of which the last publishes its interface.
+/// Three nodes. The last one publishes its interface.
 fn with_interface(seed: u64) -> Net {
     let mut net = Net::new(seed);
     (0..2).for_each(|slot| net.start(slot));

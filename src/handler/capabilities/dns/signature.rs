@@ -32,7 +32,7 @@ pub(super) enum Rejection {
     UnknownKey,
     /// The server has other bytes for the key.
     WrongKey,
-    /// The server's clock is so many seconds ahead.
+    /// The server's clock is ahead by this number of seconds.
     Clock { ahead: i64 },
     /// The response has this code, and no signature.
     Unsigned(ResponseCode),

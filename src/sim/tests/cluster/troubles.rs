@@ -150,7 +150,7 @@ impl Troubles {
 
     /// Resumes one paused machine, and starts one that is down.
     fn restart(&mut self, simulation: &mut Simulation) {
-        // Servers that have left are new servers when they start. Behind a cut, so many may found a cluster of their own.
+        // Servers that have left are new servers when they start. Behind a cut, half of them could form a new cluster.
         if self.left.len() * 2 >= simulation.len() {
             simulation.mend(&std::mem::take(&mut self.cuts));
         }
