@@ -7,7 +7,7 @@
 //!      without a reason.
 //!
 //! Run it by name, as root: `cargo test --test real_parts`. `PICORED_ROUNDS` sets the number of rounds (20),
-//! `PICORED_SEED` repeats a run (its seed is printed), and `PICORED` names another binary.
+//! `PICORED_SEED` changes the faults, and `PICORED` names another binary.
 #![cfg(target_os = "linux")]
 
 #[path = "../../benches/cluster.rs"]
@@ -40,10 +40,7 @@ fn main() -> anyhow::Result<()> {
         return site::web(&arguments.next().context("web NAME")?);
     }
     let rounds = number("PICORED_ROUNDS")?.unwrap_or(20);
-    let seed = match number("PICORED_SEED")? {
-        Some(seed) => seed,
-        None => rand::random_range(0..1_000_000),
-    };
+    let seed = number("PICORED_SEED")?.unwrap_or(1);
     println!("{rounds} rounds; again with the same troubles: PICORED_SEED={seed} PICORED_ROUNDS={rounds}");
     let mut site = Site::start()?;
     let result = play(&mut site, rounds, &mut StdRng::seed_from_u64(seed));

@@ -121,6 +121,21 @@ impl Health {
         (self.running, self.overlap) = (Vec::new(), None);
     }
 
+    /// Makes an application that is up unknown, if a result was due while this node was paused. One good result makes
+    /// it up again. Returns whether the state changed.
+    pub fn expire_result(&mut self, now: Instant) -> bool {
+        let is_overdue = !self.running.is_empty() || self.poll_timeout().is_some_and(|due| due <= now);
+        if self.state != AppState::Up || !is_overdue {
+            return false;
+        }
+        self.state = AppState::Unknown;
+        if !self.running.is_empty() {
+            // Their answers may be from before the pause.
+            (self.running, self.overlap, self.turn) = (Vec::new(), None, Turn::Due(now));
+        }
+        true
+    }
+
     /// The application's state.
     pub fn state(&self) -> AppState {
         self.state

@@ -36,6 +36,17 @@ impl Local {
         }
     }
 
+    /// Withdraws the good results from before a pause, so that they do not put this node back into DNS.
+    pub(crate) fn expire_results(&mut self, now: Instant) {
+        for health in &mut self.health {
+            let running = health.running();
+            if health.expire_result(now) {
+                self.out.outputs(running.map(|number| Output::EndCheck { number }));
+                self.out.push(Effect::Announce);
+            }
+        }
+    }
+
     /// Reports a changed verdict on the application at `index`.
     pub(super) fn verdict_changed(&mut self, known: &Known, index: usize) {
         let (app, health) = (known.settings.apps[index].name.clone(), &self.health[index]);

@@ -153,7 +153,7 @@ impl Node {
     pub fn handle_all(&mut self, now: Now, inputs: impl IntoIterator<Item = Input>) {
         let mut inputs = inputs.into_iter().peekable();
         if inputs.peek().is_some() {
-            self.peers(now, |it, known| it.record_standstill(known, now));
+            self.detect_pause(now);
             inputs.for_each(|input| self.take(now, input));
             self.settle(now);
         }
@@ -211,7 +211,7 @@ impl Node {
 
     /// Does everything that is due.
     pub fn handle_timeout(&mut self, now: Now) {
-        self.peers(now, |it, known| it.record_standstill(known, now));
+        self.detect_pause(now);
         self.local(now, |it, known| it.follow_clock(known, now));
         self.known.membership.handle_timeout(now.at, &self.known.node_states);
         self.local(now, |it, known| it.handle_timeout(known, now));
@@ -245,6 +245,14 @@ impl Node {
             }
         }
         self.settle(now);
+    }
+
+    /// Doubts what this node knew before it was paused.
+    fn detect_pause(&mut self, now: Now) {
+        if Peers::was_paused(&self.known, now.at) {
+            self.local(now, |it, _| it.expire_results(now.at));
+            self.peers(now, |it, known| it.record_standstill(known, now));
+        }
     }
 
     fn housekeeping(&mut self, now: Now) {

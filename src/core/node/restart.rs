@@ -7,7 +7,7 @@ use crate::types::time::{Instant, Now};
 impl Node {
     /// Hands over the lead, and returns the note for the next start. The node must get no input after this.
     pub fn end_for_restart(&mut self, now: Now) -> RestartNote {
-        self.peers(now, |it, known| it.record_standstill(known, now));
+        self.detect_pause(now);
         self.election(now, |it, known, _| it.hand_over(known, now.at));
         RestartNote {
             node: self.known.settings.name.clone(),

@@ -52,13 +52,14 @@ impl Peers {
         self.hearing.heard.get(member).copied()
     }
 
-    /// Finds out whether this node stood still for a while. Then it has heard nobody, other nodes may have acted, and what
-    /// arrives now may have waited. So no handler runs before one of them has sent what it holds.
+    /// Whether this node stood still since its last input.
+    pub(crate) fn was_paused(known: &Known, now: Instant) -> bool {
+        now.since(known.seen.at) > known.membership.probe_period() * SILENT_PROBES
+    }
+
+    /// Goes on after a standstill. This node has heard nobody, other nodes may have acted, and what arrives now may have
+    /// waited. So no handler runs before one of them has sent what it holds.
     pub(crate) fn record_standstill(&mut self, known: &mut Known, now: Now) {
-        let silence = known.membership.probe_period() * SILENT_PROBES;
-        if now.at.since(known.seen.at) <= silence {
-            return;
-        }
         (self.hearing.old_until, self.hearing.awake_since) = (Some(now.at + OLD_DATAGRAMS), now.at);
         if !known.is_member() {
             return;

@@ -12,7 +12,7 @@ use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::known::Known;
 use crate::node::boundary::Notice;
 use crate::node::effect::Effect;
-use crate::protocol::node_state::ShortDigest;
+use crate::protocol::node_state::{AppState, ShortDigest};
 use crate::publisher::governor::{Conditions, Role};
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::MemberState;
@@ -75,8 +75,14 @@ impl Publisher {
     ) -> BTreeMap<NodeName, AppHealth> {
         let (mut claims, timeout) = (known.view.claims(app), Self::decided_within(known));
         let published: BTreeSet<_> = self.governor.published(app).cloned().collect();
-        for (member, claim) in claims.iter_mut().filter(|(member, _)| **member != known.settings.name) {
+        let is_unchecked = |member: &NodeName| known.view.members()[member].apps[app].state == AppState::Unknown;
+        for (member, claim) in &mut claims {
             match claim.standing {
+                // The view keeps it up through a restart or a pause. That is enough to stay, but not to enter.
+                AppCondition::Up if !published.contains(member) && is_unchecked(member) => {
+                    claim.standing = AppCondition::Unknown;
+                }
+                _ if *member == known.settings.name => {}
                 AppCondition::Up if !published.contains(member) => {
                     let failure = self.governor.failure(app, member, now);
                     let since = failure.map(|(ago, _)| now.before(ago)).unwrap_or_default();

@@ -88,7 +88,10 @@ impl Publisher {
 
     /// A member that was not heard since it failed is heard.
     pub(crate) fn record_heard(&mut self, member: &NodeName) {
-        self.has_news |= self.unheard.remove(member).is_some();
+        // The next look drops the entry unless the member is still suspected. A new entry would ask it again at once.
+        if let Some(unheard) = self.unheard.get_mut(member) {
+            (unheard.looked, self.has_news) = (Instant::default(), true);
+        }
     }
 
     /// This node has been elected. What the leader before it has decided counts, not what this node believed.

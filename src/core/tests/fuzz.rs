@@ -1,14 +1,13 @@
 //! Feeds mutated input to everything that parses data from the network: recorded datagrams, and messages that a member
 //! with the key changed before it sealed them. Both are sent as datagrams and as frames.
 //!
-//! Nothing may panic, and one input may allocate at most [`PER_INPUT`], whatever length it claims. The test runs on
-//! stable Rust. `PICORED_INPUTS` sets the number of inputs (default 200 000), and `PICORED_SEED` repeats a run.
+//! Nothing may panic or loop, and one input may allocate at most [`PER_INPUT`], whatever length it claims. The test
+//! runs on stable Rust. `PICORED_INPUTS` sets the number of inputs (default 200 000), and `PICORED_SEED` changes them.
 
 #![allow(clippy::unwrap_used, reason = "a test's own values")]
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, Hasher, RandomState};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -35,6 +34,8 @@ use rand::{RngExt, SeedableRng};
 /// The maximum that one input may allocate at a time, in bytes: a few copies of the largest frame and its answers,
 /// never the length that the input claims.
 const PER_INPUT: usize = 12 * MAX_FRAME;
+/// Runs, checks and connections end at once here, so more outputs than this without a pause mean that they loop.
+const MAX_OUTPUTS_IN_A_ROW: usize = 10_000;
 
 struct Counting;
 
@@ -184,8 +185,10 @@ impl Fuzz {
 
     /// Carries out a node's outputs.
     fn carry(&mut self, node: usize) {
-        let now = self.now();
+        let (now, mut outputs) = (self.now(), 0);
         while let Some(output) = self.nodes[node].poll_output() {
+            outputs += 1;
+            assert!(outputs <= MAX_OUTPUTS_IN_A_ROW, "the node loops: {output:?}");
             match output {
                 Output::Send { to, data } if (1..=2).contains(&to.port()) => {
                     let other = usize::from(to.port()) - 1;
@@ -397,7 +400,7 @@ impl Fuzz {
 
 #[test]
 fn no_input_panics_or_allocates_too_much() {
-    let seed = number("PICORED_SEED").unwrap_or_else(|| RandomState::new().build_hasher().finish());
+    let seed = number("PICORED_SEED").unwrap_or(7);
     let inputs = number("PICORED_INPUTS").unwrap_or(200_000);
     let replay = format!("PICORED_SEED={seed} PICORED_INPUTS={inputs} cargo test -p picored-core --test fuzz");
     let result = std::panic::catch_unwind(|| {

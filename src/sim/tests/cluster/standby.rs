@@ -45,6 +45,24 @@ fn a_backup_enters_with_the_removal_of_the_server_that_it_replaces() {
 }
 
 #[test]
+fn a_primary_that_broke_during_a_pause_does_not_displace_its_backup() {
+    for seed in seeds(12) {
+        let (mut simulation, mut healthy) = drawn_site(seed);
+        let www = simulation.template().apps[0].name.clone();
+        let is_published = |machine: &usize| simulation.record(&www).unwrap().contains(&node_name(*machine));
+        let paused = healthy.remove(healthy.iter().position(is_published).unwrap());
+        simulation.pause(paused);
+        publishes(&mut simulation, &healthy, CHANGES_WITHIN);
+        simulation.run(secs(30));
+        let writes = simulation.report().writes;
+        simulation.set_apps(paused, false);
+        simulation.resume(paused);
+        simulation.run(secs(30));
+        assert_eq!(simulation.report().writes, writes, "{}", explained(&simulation, &healthy));
+    }
+}
+
+#[test]
 fn the_fallback_comes_after_its_time_and_leaves_when_a_server_returns() {
     for seed in seeds(12) {
         let (count, mut template) = (3 + (seed % 3) as usize, with_backups(seed, without_holds()));
