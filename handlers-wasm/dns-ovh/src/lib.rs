@@ -27,7 +27,8 @@ const MAX_RECORDS: usize = 70;
 
 struct Ovh {
     api: Api,
-    has_listed: bool,
+    /// How many records the next listing will have. `None` before the first.
+    count: Option<usize>,
 }
 
 picored_handler::export!(Ovh);
@@ -51,10 +52,10 @@ impl Handler for Ovh {
         cluster::publish("app", &event, |app| {
             let zone = Zone::configured(app, 60, TTLS)?.round_ttl(|ttl| if ttl == 0 { ZONE_TTL } else { ttl });
             let path = format!("/domain/zone/{}", encoded(zone.label()));
-            let mut ovh = Self { api: Api::configured(Self::NAME, API, &path, explain)?, has_listed: false };
+            let mut ovh = Self { api: Api::configured(Self::NAME, API, &path, explain)?, count: None };
             let written = zone.write_records(&mut ovh);
             // Also after a failure, because other names may have been written.
-            let must_refresh = ovh.has_listed && !matches!(written, Err(Failure::RetryAfter(_)));
+            let must_refresh = ovh.count.is_some() && !matches!(written, Err(Failure::RetryAfter(_)));
             if must_refresh && let Err(failed) = ovh.api.request("POST", "/refresh").send() {
                 // This failure concerns all names, so it is the one to report.
                 if let Err(Failure::Permanent(reason) | Failure::Retry(reason)) = &written {
@@ -85,10 +86,10 @@ impl Records for Ovh {
         let ids: BTreeSet<u64> = self.get_all::<Vec<u64>>(queries.into_iter(), false)?.into_iter().flatten().collect();
         if ids.len() > MAX_RECORDS {
             let problem = format!("OVHcloud lists {} records for these names, the limit is {MAX_RECORDS}", ids.len());
-            return Err(config::invalid("record", format_args!("{problem}: leave out \"@\", or use several handlers")));
+            return Err(too_many(&problem));
         }
         let records = self.get_all(ids.iter().map(|id| format!("/{id}")), true)?;
-        self.has_listed = true;
+        self.count = Some(ids.len());
         let entries = ids.iter().zip(records).map(|(id, Record { sub_domain, field_type, target, ttl })| Entry {
             id: id.to_string(),
             name: sub_domain.unwrap_or_default(),
@@ -100,12 +101,21 @@ impl Records for Ovh {
     }
 
     fn add(&mut self, target: &Target, address: IpAddr, ttl: u32) -> Result<(), Failed> {
+        if self.count >= Some(MAX_RECORDS) {
+            // No later run could read the records. It counts as a refusal, so that dead addresses are still removed.
+            let failure = too_many(&format!("{address} would exceed the limit of {MAX_RECORDS} records"));
+            return Err(Failed { kind: "status".into(), failure });
+        }
         let record = json!({ "fieldType": Family::of(address).name(), "subDomain": target.relative(), "target": address, "ttl": ttl });
-        self.api.request("POST", "/record").json(&record)?.send().map(drop)
+        self.api.request("POST", "/record").json(&record)?.send()?;
+        self.count = self.count.map(|count| count + 1);
+        Ok(())
     }
 
     fn delete(&mut self, entry: &Entry) -> Result<(), Failed> {
-        self.api.request("DELETE", &format!("/record/{}", entry.id)).retry_on(404).send().map(drop)
+        self.api.request("DELETE", &format!("/record/{}", entry.id)).retry_on(404).send()?;
+        self.count = self.count.map(|count| count - 1);
+        Ok(())
     }
 
     fn set_ttl(&mut self, entry: &Entry, ttl: u32) -> Result<(), Failed> {
@@ -141,6 +151,10 @@ struct Record {
 #[derive(Deserialize)]
 struct Refusal {
     message: String,
+}
+
+fn too_many(problem: &str) -> Failure {
+    config::invalid("record", format_args!("{problem}: leave out \"@\", or use several handlers"))
 }
 
 fn explain(answer: &[u8]) -> Option<Explained> {

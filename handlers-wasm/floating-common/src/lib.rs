@@ -58,7 +58,9 @@ pub fn follow<F: Floating>(event: &Event, floating: &F) -> Result<Outcome, Failu
     let id = configured.as_ref().and_then(|name| name.parse().ok());
     let name = match configured {
         Some(name) => name,
-        None if member == FALLBACK => return Ok(Outcome::unchanged("no server is healthy, so the address stays")),
+        None if member == FALLBACK && cluster::members().iter().all(|server| server.name != FALLBACK) => {
+            return Ok(Outcome::unchanged("no server is healthy, so the address stays"));
+        }
         None => member.clone(),
     };
     let server = id.ok_or(()).or_else(|()| match floating.find(&name)?[..] {

@@ -16,7 +16,7 @@ const WORD_JOINER: char = '\u{2060}';
 pub(crate) fn slack(text: &str) -> Result<Request, Failure> {
     // These three would begin a link or a mention.
     let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-    Request::new("POST", &config::required("url")?).json(&json!({ "text": text }))
+    Request::new("POST", &config::required("url")?).json(&json!({ "text": text, "mrkdwn": false }))
 }
 
 pub(crate) fn discord(text: &str) -> Result<Request, Failure> {

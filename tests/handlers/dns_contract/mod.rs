@@ -56,6 +56,7 @@ pub(crate) async fn check(loaded: &Arc<Loaded>, provider: &Provider, writes: Wri
     contract.needs_few_writes(writes).await;
     contract.refused_name_holds_up_no_other().await;
     contract.refused_ttl_keeps_no_dead_address().await;
+    contract.large_set_keeps_no_dead_address().await;
 }
 
 struct Contract<'a> {
@@ -115,6 +116,18 @@ impl Contract<'_> {
             "{end:?}"
         );
         ALL_REPLACED.assert_complete(history.last().unwrap(), &NAMES, OLD_TTL);
+    }
+
+    /// A handler may refuse to publish this many, but must be able to read what it has written.
+    async fn large_set_keeps_no_dead_address(&self) {
+        let addresses: Vec<_> = (1..=24).map(|number| format!("192.0.2.{number}")).collect();
+        let addresses: Vec<_> = addresses.iter().map(String::as_str).collect();
+        let has_first = || self.provider.state().zone.served().iter().any(|it| it.value == addresses[0]);
+        *self.provider.state() = zone::State::default();
+        let end = run_in(self.loaded, cluster(&addresses, &addresses)).await;
+        assert!(has_first(), "{end:?}");
+        let end = run_in(self.loaded, cluster(&addresses[1..], &addresses)).await;
+        assert!(!has_first(), "{end:?}");
     }
 
     /// Runs the handler on `start`, and checks the zone after each request. Returns those zones.

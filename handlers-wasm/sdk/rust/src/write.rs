@@ -113,7 +113,7 @@ fn written<C: PartialEq>(
     // If only one record needed a change, that change was already refused. So a written record implies a second one.
     let note = match (written.as_slice(), removed_dead) {
         ([], false) => String::new(),
-        ([], true) => "; dead addresses were removed, and nothing was added".to_string(),
+        ([], true) => "; dead addresses were removed, but a healthy one is missing".to_string(),
         ([one], _) => {
             let (one, other) = (one.name(), one.other().name());
             let rest = if removed_dead { "only lost its dead addresses" } else { "stays as it was" };
@@ -182,7 +182,7 @@ mod tests {
     #[test]
     fn refused_change_falls_back_to_smaller_extents() {
         const NO: &str = "status 400: no";
-        const REMOVED: &str = "status 400: no; dead addresses were removed, and nothing was added";
+        const REMOVED: &str = "status 400: no; dead addresses were removed, but a healthy one is missing";
         const A_ALONE: &str = "status 400: no; the A record was written, the AAAA record stays as it was";
         const A_AND_REMOVED: &str =
             "status 400: no; the A record was written, the AAAA record only lost its dead addresses";

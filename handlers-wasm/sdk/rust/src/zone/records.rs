@@ -3,6 +3,7 @@
 //! A name first gets its new addresses, then loses the dead ones, and its TTL comes last. So a run that ends after any
 //! request leaves the name with all healthy addresses that it had. Foreign records are never changed.
 
+use std::cell::RefCell;
 use std::net::IpAddr;
 
 use super::{Sequence, Zone};
@@ -53,6 +54,15 @@ enum Write<'a> {
     SetTtl(&'a Entry, u32),
 }
 
+/// The requests of one extent.
+#[derive(Debug, PartialEq)]
+struct Change<'a> {
+    writes: Vec<Write<'a>>,
+    /// Whether the other addresses are still added after one is refused. Before the last extents, a refusal more
+    /// likely concerns all of them.
+    tries_each: bool,
+}
+
 /// The records of one name and type, each with its address.
 type Set<'a> = Vec<(&'a Entry, IpAddr)>;
 
@@ -65,16 +75,12 @@ impl Zone {
         entries.dedup_by(|a, b| a.id == b.id);
         self.each(|target| {
             let sets = find(P::NAME, target, &entries)?;
-            let mut sequence =
-                Sequence::new(|a, b| matches!((a, b), (Write::Add(a, _), Write::Add(b, _)) if a == b) || a == b);
-            let step = |extent| Ok(compare(target, &sets, extent));
-            let outcome = write(P::NAME, step, |writes| {
-                sequence.send(writes.iter().copied(), |write| match *write {
-                    Write::Add(address, ttl) => provider.add(target, address, ttl),
-                    Write::Delete(entry) => provider.delete(entry),
-                    Write::SetTtl(entry, ttl) => provider.set_ttl(entry, ttl),
-                })
-            })?;
+            let sequence = RefCell::new(Sequence::new(|a, b| {
+                matches!((a, b), (Write::Add(a, _), Write::Add(b, _)) if a == b) || a == b
+            }));
+            let step = |extent| Ok(compare(target, &sets, &sequence.borrow().done, extent));
+            let outcome = write(P::NAME, step, |change| send(provider, target, &mut sequence.borrow_mut(), change))?;
+            let sequence = sequence.into_inner();
             let used = sets.iter().flatten().filter(|(_, address)| target.wanted.concerns(Family::of(*address)));
             let written = sequence.done.iter().map(|write| match write {
                 Write::Add(_, ttl) | Write::SetTtl(_, ttl) => *ttl,
@@ -86,6 +92,24 @@ impl Zone {
             Ok(Outcome { changed, ..outcome }.with_dns_record(&target.record, foreign).with_dns_ttl(ttl))
         })
     }
+}
+
+fn send<'a>(
+    provider: &mut impl Records,
+    target: &Target,
+    sequence: &mut Sequence<Write<'a>>,
+    change: &Change<'a>,
+) -> Result<(), Failed> {
+    let mut request = |write: &Write<'_>| match *write {
+        Write::Add(address, ttl) => provider.add(target, address, ttl),
+        Write::Delete(entry) => provider.delete(entry),
+        Write::SetTtl(entry, ttl) => provider.set_ttl(entry, ttl),
+    };
+    for add in change.writes.iter().filter(|write| change.tries_each && matches!(write, Write::Add(..))) {
+        // The sequence remembers a refusal, and returns it below.
+        sequence.send([*add], &mut request).or_else(|failed| if failed.is_refusal() { Ok(()) } else { Err(failed) })?;
+    }
+    sequence.send(change.writes.iter().copied(), request)
 }
 
 /// The A and the AAAA records of `target`. An alias at the name is an error.
@@ -104,18 +128,28 @@ fn find<'a>(provider: &str, target: &Target, entries: &'a [Entry]) -> Result<[Se
     Ok(sets)
 }
 
-fn compare<'a>(target: &Target, sets: &[Set<'a>; 2], extent: Extent) -> Step<Vec<Write<'a>>> {
+/// The change of `extent`. `sets` are from before the run, and `done` are its accepted requests.
+fn compare<'a>(target: &Target, sets: &[Set<'a>; 2], done: &[Write<'a>], extent: Extent) -> Step<Change<'a>> {
+    let record = |family: Family| {
+        let mut record = record(&sets[family as usize]);
+        // An address that this run has added lets the dead ones go.
+        record.values.extend(done.iter().filter_map(|write| match (write, extent) {
+            (Write::Add(address, _), Extent::Removal(_)) if Family::of(*address) == family => Some(*address),
+            _ => None,
+        }));
+        record
+    };
     let (mut adds, mut deletes, mut ttls, mut words) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for family in Family::ALL {
         let (set, published) = (&sets[family as usize], target.wanted.published(family));
         let staying = set.iter().filter(|(_, address)| extent == Extent::Whole && published.contains(address));
         let outdated: Vec<_> = staying.map(|(entry, _)| *entry).filter(|entry| entry.ttl != target.ttl).collect();
-        let mut current = record(set);
+        let mut current = record(family);
         if extent == Extent::Whole {
             // Each record has its own TTL, and only those of published addresses are corrected.
             current.ttl = outdated.first().map_or(target.ttl, |entry| entry.ttl);
         }
-        let other = record(&sets[family.other() as usize]);
+        let other = record(family.other());
         let Some(plan) = plan(&target.wanted, extent, family, &current, &other, target.ttl) else { continue };
         adds.extend(plan.added.iter().map(|address| Write::Add(*address, plan.ttl)));
         let dead = set.iter().filter(|(_, address)| plan.removed.contains(address));
@@ -124,7 +158,8 @@ fn compare<'a>(target: &Target, sets: &[Set<'a>; 2], extent: Extent) -> Step<Vec
         words.push(plan.to_string());
     }
     let writes = [adds, deletes, ttls].concat();
-    Step { change: (!writes.is_empty()).then_some(writes), text: format!("{} {}", target.label(), words.join(", ")) }
+    let change = (!writes.is_empty()).then_some(Change { writes, tries_each: matches!(extent, Extent::Alone(_)) });
+    Step { change, text: format!("{} {}", target.label(), words.join(", ")) }
 }
 
 fn record(set: &Set<'_>) -> Record {
