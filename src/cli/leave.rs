@@ -43,8 +43,10 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         })
         .and_then(|(answer, end)| {
             let node = &answer.node;
-            let Some(last) = end else { bail!("{node} was restarted before it had left, and is still in the cluster. Try again") };
-            let still = last.may_be_published_here(|app| !answer.kept.iter().any(|kept| kept == app));
+            let Some((last, unconfirmed)) = end else { bail!("{node} was restarted before it had left, and is still in the cluster. Try again") };
+            let must_leave = |app: &str| !answer.kept.iter().any(|kept| kept == app);
+            let unconfirmed = unconfirmed.iter().map(String::as_str).find(|app| must_leave(app));
+            let still = last.may_be_published_here(must_leave).or(unconfirmed);
             if let Some(app) = still.filter(|_| !args.now) {
                 bail!("{node} has left, but its addresses for {app} may still be in DNS. Run `picored why {app}` on another server");
             }
@@ -53,15 +55,25 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Waits until the daemon has stopped, and returns its last status; `None` if another has taken its place.
-async fn wait_until_gone(socket: &Path) -> Option<Status> {
-    let mut last = Status::default();
+/// Waits until the daemon has stopped. Returns its last status and the applications whose DNS updates failed all the
+/// time; `None` if another daemon has taken its place.
+async fn wait_until_gone(socket: &Path) -> Option<(Status, Vec<String>)> {
+    let (mut last, mut unconfirmed) = (Status::default(), None::<Vec<String>>);
     loop {
         match client::status(socket).await {
             Ok(answer) if !matches!(answer.status.state.as_str(), "draining" | "leaving") => return None,
-            Ok(answer) => last = answer.status,
-            Err(ClientError::Missing(_) | ClientError::NobodyListens(_) | ClientError::Ended(_)) => return Some(last),
-            Err(ClientError::Refused { status: 503, .. }) => return Some(last),
+            Ok(answer) => {
+                last = answer.status;
+                let failing = last.unconfirmed_apps(&last.node).map(str::to_owned);
+                unconfirmed =
+                    Some(failing.filter(|app| unconfirmed.as_ref().is_none_or(|it| it.contains(app))).collect());
+            }
+            Err(
+                ClientError::Missing(_)
+                | ClientError::NobodyListens(_)
+                | ClientError::Ended(_)
+                | ClientError::Refused { status: 503, .. },
+            ) => return Some((last, unconfirmed.unwrap_or_default())),
             // It is alive, but busy.
             Err(_) => {}
         }

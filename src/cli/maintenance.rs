@@ -5,12 +5,14 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use anyhow::bail;
 use picored_core::config::{Drain, Spoken, parse_duration};
+use picored_core::protocol::node_state::AppState;
 use picored_core::types::maintenance::Note;
 use picored_core::types::name::{AppName, NodeName};
 
 use super::client::Daemon;
-use crate::admin::client::{self, ClientError};
+use crate::admin::client;
 use crate::admin::{Maintained, Maintenance};
 use crate::telemetry::log::printable;
 
@@ -22,7 +24,7 @@ use crate::telemetry::log::printable;
 ///
 /// With --wait the command ends when no visitor is sent there any more. It waits at most 30 s until the addresses are out
 /// of DNS, and then until resolvers have forgotten them. That takes the TTL of the DNS record, or 60 s if no
-/// handler has reported one. To wait for another time, write --wait=10m.
+/// handler has reported one. To wait for another time, write --wait=10m. It fails if the server may still be in DNS.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  picored maintenance on www --for 1h\n  picored maintenance on --wait && systemctl restart \
@@ -69,23 +71,20 @@ pub(super) fn duration(text: &str) -> Result<Duration, &'static str> {
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     if args.switch == Switch::Off && args.limit.is_some() {
-        anyhow::bail!("--for goes with `on` only: leave it out");
+        bail!("--for goes with `on` only: leave it out");
     }
     if args.switch == Switch::Off && args.wait.is_some() {
-        anyhow::bail!("--wait goes with `on` only: leave it out");
+        bail!("--wait goes with `on` only: leave it out");
     }
     if args.switch == Switch::Off && args.note.is_some() {
-        anyhow::bail!("--note goes with `on` only: leave it out");
+        bail!("--note goes with `on` only: leave it out");
     }
     let (on, server) = (args.switch == Switch::On, args.server.as_ref());
     let order =
         Maintenance { server: server.cloned(), app: args.app.clone(), on, limit: args.limit, note: args.note.clone() };
     let answer = args.daemon.send(&order)?;
     if let Some(wait) = args.wait {
-        let apps: Vec<_> = answer.iter().filter(|it| !it.kept).map(|it| it.app.as_str()).collect();
-        if !apps.is_empty() {
-            args.daemon.ask(async |socket| wait_until_gone(&socket, server, &apps, wait).await)??;
-        }
+        args.daemon.ask(async |socket| Ok(wait_until_gone(&socket, server, &answer, wait).await))??;
     }
     if args.daemon.json {
         super::print_json(&answer)?;
@@ -109,30 +108,47 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Waits until `apps` of `server` are out of DNS, and then for `wait` or as long as resolvers may remember the records.
+/// Waits until the `maintained` applications of `server` are out of DNS, and then for `wait` or as long as resolvers may
+/// remember the records.
 async fn wait_until_gone(
     socket: &Path,
     server: Option<&NodeName>,
-    apps: &[&str],
+    maintained: &[Maintained],
     wait: Option<Duration>,
-) -> Result<anyhow::Result<()>, ClientError> {
-    let deadline = Instant::now() + MAX_RECEIPT_WAIT;
-    let ttl = loop {
-        let status = client::status(socket).await?.status;
-        let server = server.map_or(status.node.as_str(), NodeName::as_str);
-        let Some(app) = status.may_be_published_on(server, |app| apps.contains(&app)) else {
-            break status.dns.iter().filter(|dns| apps.contains(&dns.app.as_str())).filter_map(|dns| dns.ttl).max();
-        };
+) -> anyhow::Result<()> {
+    let mut status = client::status(socket).await?.status;
+    let name = server.map_or_else(|| status.node.clone(), NodeName::to_string);
+    let is_kept = |app: &str| maintained.iter().any(|it| it.kept && it.app == app);
+    if let Some(app) = status.may_be_published_on(&name, is_kept) {
+        bail!(
+            "{app} is in maintenance, but stays in DNS because it is healthy on no other server: see `picored why {app}`"
+        );
+    }
+    let apps: Vec<_> = maintained.iter().filter(|it| !it.kept).map(|it| it.app.as_str()).collect();
+    if apps.is_empty() {
+        return Ok(());
+    }
+    let (deadline, is_one) = (Instant::now() + MAX_RECEIPT_WAIT, |app: &str| apps.contains(&app));
+    loop {
+        let unconfirmed = status.unconfirmed_apps(&name).find(|app| is_one(app));
+        let Some(app) = status.may_be_published_on(&name, is_one).or(unconfirmed) else { break };
         if Instant::now() >= deadline {
-            let error = anyhow::anyhow!("{app} is in maintenance, but may still be published: see `picored why {app}`");
-            return Ok(Err(error));
+            bail!("{app} is in maintenance, but may still be published: see `picored why {app}`");
         }
         tokio::time::sleep(LOOK_EVERY).await;
-    };
+        status = client::status(socket).await?.status;
+    }
+    let ttl = status.dns.iter().filter(|dns| is_one(&dns.app)).filter_map(|dns| dns.ttl).max();
     let wait = wait.or(ttl.map(Duration::from_secs)).unwrap_or(Drain::DEFAULT_TTL);
-    // The wait goes on if nobody reads this.
     let server = server.map_or("this server", NodeName::as_str);
+    // The wait goes on if nobody reads this.
     let _ = writeln!(std::io::stderr(), "waiting {} until resolvers have forgotten {server}", Spoken(wait));
     tokio::time::sleep(wait).await;
-    Ok(Ok(()))
+
+    let members = client::status(socket).await?.status.members;
+    let mut own = members.iter().filter(|member| member.name == name).flat_map(|member| &member.apps);
+    if let Some(app) = own.find(|app| is_one(&app.name) && app.state != AppState::Maintenance.as_str()) {
+        bail!("the maintenance of {} ended during the wait: --for must be longer than {}", app.name, Spoken(wait));
+    }
+    Ok(())
 }

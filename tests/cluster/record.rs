@@ -167,6 +167,18 @@ async fn a_leaving_node_waits_until_it_is_out_of_the_record() {
     let (code, text, error) = running[0].0.told(&["maintenance", "on", "--wait=1s"]).await;
     assert_eq!((code, error.as_str()), (Some(0), "waiting 1s until resolvers have forgotten this server\n"), "{text}");
     holds("the second is out", &["192.0.2.3"]).await;
+
+    let (second, third) = (&running[0].0, &running[1].0);
+    let is_out = |status: &Status| status.members.iter().any(|it| it.name == "n2" && it.apps[0].state == "maintenance");
+    third.shows("the maintenance of n2", |status| is_out(status).then_some(())).await;
+    let (code, _, error) = second.told(&["maintenance", "on", "--for", "4s", "--wait=6s"]).await;
+    assert!(code == Some(1) && error.contains("--for must be longer than 6s"), "{error}");
+
+    third.shows("the return of n2", |status| (!is_out(status)).then_some(())).await;
+    assert_eq!(second.told(&["maintenance", "on"]).await.0, Some(0));
+    third.shows("the next maintenance of n2", |status| is_out(status).then_some(())).await;
+    let (code, _, error) = third.told(&["maintenance", "on", "--wait"]).await;
+    assert!(code == Some(1) && error.contains("stays in DNS because it is healthy on no other server"), "{error}");
 }
 
 #[tokio::test]

@@ -117,10 +117,20 @@ impl Dispatcher {
         })
     }
 
+    /// The DNS records of this node's applications.
+    fn own_records<'a>(&'a self, known: &'a Known) -> impl Iterator<Item = Records<'a>> {
+        let is_own = |records: &Records<'_>| known.settings.apps.iter().any(|app| app.name == records.scope.1);
+        self.records(known).into_iter().filter(is_own)
+    }
+
     /// For how long resolvers may use an earlier answer for one of this node's applications, if that is known.
     pub(crate) fn own_ttl(&self, known: &Known) -> Option<Duration> {
-        let is_own = |records: &Records<'_>| known.settings.apps.iter().any(|app| app.name == records.scope.1);
-        self.records(known).into_iter().filter(is_own).filter_map(|records| records.ttl).max()
+        self.own_records(known).filter_map(|records| records.ttl).max()
+    }
+
+    /// Whether the DNS updates for one of this node's applications fail.
+    pub(crate) fn own_updates_fail(&self, known: &Known) -> bool {
+        self.own_records(known).any(|records| records.failure.is_some())
     }
 
     /// The names of the DNS records that `receipt` is about.

@@ -66,7 +66,8 @@ impl Local {
     }
 
     /// Advances the drain. `ttl` is the longest TTL of the DNS records of this node's applications, if it is known.
-    pub(crate) fn drain_due(&mut self, known: &Known, now: Instant, ttl: Option<Duration>) {
+    /// While their updates `are_failing`, some names may have addresses that no receipt lists.
+    pub(crate) fn drain_due(&mut self, known: &Known, now: Instant, ttl: Option<Duration>, are_failing: bool) {
         let Some(draining) = self.draining.as_ref().filter(|_| !known.is_leaving) else { return };
         match draining.leaves_at {
             _ if draining.is_brief && Self::is_published(known) && !Self::is_removable(known) => {
@@ -79,7 +80,7 @@ impl Local {
             Some(at) if at <= now => self.out.push(Effect::Leave),
             Some(_) => {}
             None => {
-                let is_out = !Self::is_published(known);
+                let is_out = !Self::is_published(known) && (draining.is_brief || !are_failing);
                 if is_out || draining.deadline <= now {
                     // If no handler publishes the applications, no client has to forget them. Otherwise `SHOWN` lets
                     // the waiting command see the result.

@@ -238,6 +238,10 @@ fn no_majority(status: &Status) -> Option<String> {
     let counts = format!("{node} sees {seen} of {}", plural(*size, "server"));
     match status.state.as_str() {
         _ if status.quorum => None,
+        "joining" if unseen.is_empty() && *size == 2 => Some(format!(
+            "{counts}; changes nothing until one of its seeds answers. To go on alone after the other server was stopped, \
+             empty `seeds`, remove `expect` and run `picored reload`."
+        )),
         "joining" if unseen.is_empty() => Some(format!("{counts}; changes nothing until one of its seeds answers.")),
         "joining" => Some(format!(
             "{counts}; changes nothing until it finds another one. If the others are gone for good, run {}.",
@@ -490,7 +494,11 @@ www (www.example.org): 38 of 40 servers in DNS
         status.known_size = 2;
         assert!(told(&status).contains("run `picored forget web2 web3 web4`"));
         status.state = "joining".into();
-        assert_eq!(told(&status), "web1 sees 1 of 2 servers; changes nothing until one of its seeds answers.");
+        assert_eq!(
+            told(&status),
+            "web1 sees 1 of 2 servers; changes nothing until one of its seeds answers. To go on alone after the other server \
+             was stopped, empty `seeds`, remove `expect` and run `picored reload`."
+        );
         status.members.truncate(1);
         status.unseen = vec!["web7".into()];
         assert_eq!(

@@ -91,6 +91,26 @@ fn a_draining_node_leaves_when_its_time_is_up() {
 }
 
 #[test]
+fn a_receipt_from_before_failed_runs_does_not_end_a_drain() {
+    for seed in seeds(3) {
+        let mut net = Net::new(seed);
+        net.settle_with(3, |_, settings| {
+            settings.handlers[0].config = [("record".into(), "www.example.org".into())].into();
+        });
+        net.set_app(2, false);
+        net.run(30_000);
+        // These runs publish the node under all names but one.
+        net.run_ends.extend((0..3).map(|slot| (slot, RunEnd::Permanent("one name is refused".into()))));
+        net.set_app(2, true);
+        net.run(30_000);
+        net.begin_drain(2);
+        net.run_until("it leaves", 60_000, |net| net.has_left(2));
+        let is_unconfirmed = |what: &What| matches!(what, What::Notice(Notice::Drained { is_out: false, .. }));
+        assert!(net.trace.iter().any(|line| is_unconfirmed(&line.what)));
+    }
+}
+
+#[test]
 fn draining_the_last_node_reports_that_it_stays_published() {
     let mut net = Net::settled(1, 2);
     net.set_app(1, false);

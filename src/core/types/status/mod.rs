@@ -125,6 +125,14 @@ impl Status {
         elsewhere.chain(here).any(|time| *time > letter.time)
     }
 
+    /// The applications of `server` whose DNS updates fail. A failed run may have written some names, so the receipts do
+    /// not show that the server is out.
+    pub fn unconfirmed_apps(&self, server: &str) -> impl Iterator<Item = &str> {
+        let apps = self.members.iter().filter(move |member| member.name == server).flat_map(|member| &member.apps);
+        let is_failing = |app: &&str| self.dns.iter().any(|dns| dns.app == *app && dns.failure.is_some());
+        apps.map(|app| app.name.as_str()).filter(is_failing)
+    }
+
     /// One of these applications for which this node is still published, or whose DNS record could never be read.
     pub fn may_be_published_here(&self, is_one: impl Fn(&str) -> bool) -> Option<&str> {
         self.may_be_published_on(&self.node, is_one)
