@@ -28,7 +28,7 @@ pub(crate) fn fixture(name: &str) -> PathBuf {
 
 /// A free gossip address at `ip`.
 pub(crate) fn free_address(ip: &str) -> SocketAddr {
-    SocketAddr::new(ip.parse().unwrap(), free_port(&[ip]))
+    SocketAddr::new(ip.parse().unwrap(), free_port())
 }
 
 /// A cluster's folder and the logs of its nodes.

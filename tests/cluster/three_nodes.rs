@@ -11,11 +11,11 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 
+use crate::node::die_with_test;
 use crate::ports;
 use crate::wait::CEILING;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/three-nodes");
-const HOSTS: [&str; 4] = ["127.0.0.1", "127.0.0.11", "127.0.0.12", "127.0.0.13"];
 
 /// A process that ends with the test, whatever its result.
 struct Running(Child);
@@ -46,7 +46,7 @@ fn copy(folder: &Path, ports: &[(&str, u16)]) {
 
 #[test]
 fn the_commands_of_the_readme_work() {
-    let ports = ["5300", "8081", "8080", "7946"].map(|used| (used, ports::free_port(&HOSTS)));
+    let ports = ["5300", "8081", "8080", "7946"].map(|used| (used, ports::free_port()));
     let folder = tempfile::tempdir().unwrap();
     copy(folder.path(), &ports);
     let readme = fs::read_to_string(format!("{FOLDER}/README.md")).unwrap();
@@ -62,6 +62,7 @@ fn the_commands_of_the_readme_work() {
         let log = folder.path().join(format!("{}.log", running.len()));
         let mut process = Command::new(env!("CARGO_BIN_EXE_picored"));
         process.args(&words).current_dir(folder.path()).stdin(Stdio::null());
+        die_with_test(&mut process);
         match words[0] {
             "demo" | "run" => {
                 let zone_server = words.get(1) == Some(&"dns");

@@ -110,9 +110,7 @@ impl Server {
         let records: Vec<_> =
             records.iter().map(|(content, off)| json!({ "content": content, "disabled": off })).collect();
         let set = json!({ "name": name, "type": kind, "changetype": "REPLACE", "ttl": ttl, "records": records });
-        let (status, said) =
-            self.exchange(Method::PATCH, &format!("{ZONES}/example.org."), &json!({ "rrsets": [set] })).await;
-        assert_eq!(status, 204, "{said}");
+        self.patch(&[set]).await;
     }
 
     /// Replaces the A record of a name by a CNAME in one request, so that no handler can write in between.
@@ -120,8 +118,14 @@ impl Server {
         let delete = json!({ "name": name, "type": "A", "changetype": "DELETE" });
         let records = json!([{ "content": target, "disabled": false }]);
         let add = json!({ "name": name, "type": "CNAME", "changetype": "REPLACE", "ttl": 60, "records": records });
-        let (status, said) =
-            self.exchange(Method::PATCH, &format!("{ZONES}/example.org."), &json!({ "rrsets": [delete, add] })).await;
+        self.patch(&[delete, add]).await;
+    }
+
+    async fn patch(&self, sets: &[Value]) {
+        let (path, body) = (format!("{ZONES}/example.org."), json!({ "rrsets": sets }));
+        // With SQLite, PowerDNS answers 500 while a handler's write has locked the database.
+        let answer = found(async || Some(self.exchange(Method::PATCH, &path, &body).await).filter(|it| it.0 != 500));
+        let (status, said) = until("PowerDNS can write", String::new, answer).await;
         assert_eq!(status, 204, "{said}");
     }
 

@@ -2,21 +2,22 @@
 //!
 //! Test programs include this file as a module.
 
-use std::net::{TcpListener, UdpSocket};
+use std::fs;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 /// The kernel gives higher ports to sockets that ask for any, so one of them could get a chosen port before its server.
 const FIRST: u16 = 10_000;
 const COUNT: u16 = 22_000;
 
-/// A port that is free for UDP and TCP at each of `ips`. The process gets it once.
-pub(crate) fn free_port(ips: &[&str]) -> u16 {
+/// A port that is free for UDP and TCP at every address. The process gets it once.
+pub(crate) fn free_port() -> u16 {
     static TAKEN: AtomicU16 = AtomicU16::new(0);
     // Test programs that run side by side begin at different ports.
     let begin = std::process::id().wrapping_mul(101) % u32::from(COUNT);
-    let free = |port: &u16| {
-        ips.iter().all(|ip| UdpSocket::bind((*ip, *port)).is_ok() && TcpListener::bind((*ip, *port)).is_ok())
-    };
+    // No trial bind: a child that another thread forks would inherit the socket, and hold the port until its exec.
+    let table = |name| fs::read_to_string(format!("/proc/thread-self/net/{name}")).unwrap_or_default();
+    let sockets = ["tcp", "tcp6", "udp", "udp6"].map(table).concat();
+    let free = |port: &u16| !sockets.contains(&format!(":{port:04X} "));
     (0..COUNT)
         .map(|_| u32::from(TAKEN.fetch_add(1, Ordering::Relaxed)))
         .map(|taken| FIRST + u16::try_from((begin + taken) % u32::from(COUNT)).unwrap())
