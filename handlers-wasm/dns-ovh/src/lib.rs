@@ -23,12 +23,17 @@ const TTLS: RangeInclusive<u32> = 60..=i32::MAX as u32;
 /// The TTL of a new zone. It stands in for the zone's real one, which the handler may not read.
 const ZONE_TTL: u32 = 3600;
 /// The records that a run reads. The rest of its 100 requests is for listings and writes.
+const MAX_LISTED: usize = 80;
+/// The records that may remain after a run. Up to [`MAX_LISTED`], there is room to add before dead ones are deleted.
 const MAX_RECORDS: usize = 70;
 
 struct Ovh {
     api: Api,
-    /// How many records the next listing will have. `None` before the first.
-    count: Option<usize>,
+    has_listed: bool,
+    /// How many records a listing would have now.
+    count: usize,
+    /// How many of them are not about to be deleted.
+    staying: usize,
 }
 
 picored_handler::export!(Ovh);
@@ -52,10 +57,15 @@ impl Handler for Ovh {
         cluster::publish("app", &event, |app| {
             let zone = Zone::configured(app, 60, TTLS)?.round_ttl(|ttl| if ttl == 0 { ZONE_TTL } else { ttl });
             let path = format!("/domain/zone/{}", encoded(zone.label()));
-            let mut ovh = Self { api: Api::configured(Self::NAME, API, &path, explain)?, count: None };
+            let mut ovh = Self {
+                api: Api::configured(Self::NAME, API, &path, explain)?,
+                has_listed: false,
+                count: 0,
+                staying: 0,
+            };
             let written = zone.write_records(&mut ovh);
             // Also after a failure, because other names may have been written.
-            let must_refresh = ovh.count.is_some() && !matches!(written, Err(Failure::RetryAfter(_)));
+            let must_refresh = ovh.has_listed && !matches!(written, Err(Failure::RetryAfter(_)));
             if must_refresh && let Err(failed) = ovh.api.request("POST", "/refresh").send() {
                 // This failure concerns all names, so it is the one to report.
                 if let Err(Failure::Permanent(reason) | Failure::Retry(reason)) = &written {
@@ -84,12 +94,11 @@ impl Records for Ovh {
             }
         }
         let ids: BTreeSet<u64> = self.get_all::<Vec<u64>>(queries.into_iter(), false)?.into_iter().flatten().collect();
-        if ids.len() > MAX_RECORDS {
+        if ids.len() > MAX_LISTED {
             let problem = format!("OVHcloud lists {} records for these names, the limit is {MAX_RECORDS}", ids.len());
             return Err(too_many(&problem));
         }
         let records = self.get_all(ids.iter().map(|id| format!("/{id}")), true)?;
-        self.count = Some(ids.len());
         let entries = ids.iter().zip(records).map(|(id, Record { sub_domain, field_type, target, ttl })| Entry {
             id: id.to_string(),
             name: sub_domain.unwrap_or_default(),
@@ -97,24 +106,27 @@ impl Records for Ovh {
             value: target,
             ttl: ttl.filter(|ttl| *ttl > 0).unwrap_or(ZONE_TTL),
         });
-        Ok(entries.collect())
+        let entries: Vec<_> = entries.collect();
+        let staying = entries.iter().filter(|entry| !zone.targets.iter().any(|target| is_dead(target, entry)));
+        (self.has_listed, self.count, self.staying) = (true, entries.len(), staying.count());
+        Ok(entries)
     }
 
     fn add(&mut self, target: &Target, address: IpAddr, ttl: u32) -> Result<(), Failed> {
-        if self.count >= Some(MAX_RECORDS) {
-            // No later run could read the records. It counts as a refusal, so that dead addresses are still removed.
+        if self.staying >= MAX_RECORDS || self.count >= MAX_LISTED {
+            // Later runs must be able to read all records. This counts as a refusal, so that dead addresses are still removed.
             let failure = too_many(&format!("{address} would exceed the limit of {MAX_RECORDS} records"));
             return Err(Failed { kind: "status".into(), failure });
         }
         let record = json!({ "fieldType": Family::of(address).name(), "subDomain": target.relative(), "target": address, "ttl": ttl });
         self.api.request("POST", "/record").json(&record)?.send()?;
-        self.count = self.count.map(|count| count + 1);
+        (self.count, self.staying) = (self.count + 1, self.staying + 1);
         Ok(())
     }
 
     fn delete(&mut self, entry: &Entry) -> Result<(), Failed> {
         self.api.request("DELETE", &format!("/record/{}", entry.id)).retry_on(404).send()?;
-        self.count = self.count.map(|count| count - 1);
+        self.count -= 1;
         Ok(())
     }
 
@@ -151,6 +163,14 @@ struct Record {
 #[derive(Deserialize)]
 struct Refusal {
     message: String,
+}
+
+/// Whether `entry` is an address of `target` that picored has published, and does not publish now.
+fn is_dead(target: &Target, entry: &Entry) -> bool {
+    let Ok(address) = entry.value.parse() else { return false };
+    let (family, wanted) = (Family::of(address), &target.wanted);
+    let is_own = entry.kind == family.name() && wanted.concerns(family) && wanted.foreign([address]).is_empty();
+    target.is_named(&entry.name) && is_own && !wanted.published(family).contains(&address)
 }
 
 fn too_many(problem: &str) -> Failure {

@@ -57,6 +57,7 @@ pub(crate) async fn check(loaded: &Arc<Loaded>, provider: &Provider, writes: Wri
     contract.refused_name_holds_up_no_other().await;
     contract.refused_ttl_keeps_no_dead_address().await;
     contract.large_set_keeps_no_dead_address().await;
+    contract.crowded_names_fail_over().await;
 }
 
 struct Contract<'a> {
@@ -128,6 +129,21 @@ impl Contract<'_> {
         assert!(has_first(), "{end:?}");
         let end = run_in(self.loaded, cluster(&addresses[1..], &addresses)).await;
         assert!(!has_first(), "{end:?}");
+    }
+
+    /// With 70 records, which is the lowest limit of any handler.
+    async fn crowded_names_fail_over(&self) {
+        let mut start = Zone::default();
+        for name in NAMES {
+            start.add(name, "A", "192.0.2.2", TTL).unwrap();
+        }
+        for number in NAMES.len()..70 {
+            start.add("www", "A", &format!("198.51.100.{number}"), TTL).unwrap();
+        }
+        *self.provider.state() = zone::State { zone: start, ..zone::State::default() };
+        let end = run_in(self.loaded, cluster(&["192.0.2.1"], &CLAIMED)).await;
+        let has_dead = self.provider.state().zone.served().iter().any(|it| it.value == "192.0.2.2");
+        assert!(matches!(end, RunEnd::Done { changed: true, .. }) && !has_dead, "{end:?}");
     }
 
     /// Runs the handler on `start`, and checks the zone after each request. Returns those zones.
