@@ -84,7 +84,10 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         Maintenance { server: server.cloned(), app: args.app.clone(), on, limit: args.limit, note: args.note.clone() };
     let answer = args.daemon.send(&order)?;
     if let Some(wait) = args.wait {
-        args.daemon.ask(async |socket| Ok(wait_until_gone(&socket, server, &answer, wait).await))??;
+        // The answer also lists what was in maintenance before.
+        let is_ordered = |it: &&Maintained| args.app.as_ref().is_none_or(|app| app.as_str() == it.app);
+        let ordered: Vec<_> = answer.iter().filter(is_ordered).collect();
+        args.daemon.ask(async |socket| Ok(wait_until_gone(&socket, server, &ordered, wait).await))??;
     }
     if args.daemon.json {
         super::print_json(&answer)?;
@@ -113,7 +116,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
 async fn wait_until_gone(
     socket: &Path,
     server: Option<&NodeName>,
-    maintained: &[Maintained],
+    maintained: &[&Maintained],
     wait: Option<Duration>,
 ) -> anyhow::Result<()> {
     let mut status = client::status(socket).await?.status;
