@@ -121,18 +121,19 @@ impl Health {
         (self.running, self.overlap) = (Vec::new(), None);
     }
 
-    /// Makes an application that is up unknown, if a result was due while this node was paused. One good result makes
-    /// it up again. Returns whether the state changed.
+    /// Makes an application that is up unknown after this node was paused, until one good result. A beat cannot be asked
+    /// for, so it stands until its `ttl` ends. Returns whether the state changed.
     pub fn expire_result(&mut self, now: Instant) -> bool {
-        let is_overdue = !self.running.is_empty() || self.poll_timeout().is_some_and(|due| due <= now);
-        if self.state != AppState::Up || !is_overdue {
-            return false;
+        match self.turn {
+            _ if self.state != AppState::Up => return false,
+            Turn::Beat(by) | Turn::LastCall(by) if now < by => return false,
+            Turn::Beat(_) | Turn::LastCall(_) | Turn::Late => {}
+            // The answers of running checks may be from before the pause.
+            Turn::Due(_) | Turn::Running(_) | Turn::Passed => {
+                (self.running, self.overlap, self.turn) = (Vec::new(), None, Turn::Due(now));
+            }
         }
         self.state = AppState::Unknown;
-        if !self.running.is_empty() {
-            // Their answers may be from before the pause.
-            (self.running, self.overlap, self.turn) = (Vec::new(), None, Turn::Due(now));
-        }
         true
     }
 
@@ -325,6 +326,24 @@ mod tests {
     fn an_application_starts_unknown_and_rises_quickly() {
         assert_eq!(Health::new(Instant::default(), &app().check).state(), AppState::Unknown);
         assert_eq!(run(20_000, |_| (true, 10)), [(2010, AppState::Up)]);
+    }
+
+    #[test]
+    fn a_pause_expires_a_check_at_once_and_a_beat_after_its_ttl() {
+        let (at, ttl) = (|seconds| Instant::from_origin(Duration::from_secs(seconds)), Duration::from_secs(60));
+        let (app, rng) = (App { interval: ttl, ..app() }, &mut StdRng::seed_from_u64(3));
+        let mut checked = Health::new(at(0), &app.check);
+        let mut pass = |health: &mut Health, second| {
+            assert!(health.start_check(at(second), second));
+            health.finish_check(at(second), second, &app, &Ok(()), rng)
+        };
+        assert!(!pass(&mut checked, 0) && pass(&mut checked, 2));
+        assert!(checked.expire_result(at(10)) && checked.state() == AppState::Unknown);
+        assert!(pass(&mut checked, 10) && checked.state() == AppState::Up);
+
+        let mut beating = Health::new(at(0), &Check::Ttl(ttl));
+        assert!(!beating.beat(at(0), &app, ttl, &Ok(())) && beating.beat(at(2), &app, ttl, &Ok(())));
+        assert!(!beating.expire_result(at(10)) && beating.expire_result(at(70)));
     }
 
     #[test]
