@@ -22,6 +22,9 @@ use crate::types::snapshot::MemberState;
 use crate::types::status::LeaderStatus;
 use crate::types::time::{Instant, Now, Wall};
 
+/// A busy node asks for a new permit when this part of a lease is left.
+const RENEWAL: u32 = 4;
+
 #[derive(Debug, Default)]
 pub(crate) struct State {
     /// When the leader last told this node that it leads.
@@ -71,12 +74,17 @@ impl Election {
     /// Until when this node may act for the cluster: as the leader, or by the leader's last answer. No other node leads
     /// before.
     pub(crate) fn acts_until(&self, known: &Known, now: Instant) -> Option<Instant> {
-        self.lead.leads_until(now).or_else(|| self.may_act(known, now).then_some(self.follow.permit))
+        self.lead.leads_until(now).or_else(|| Some(self.follow.permit).filter(|it| now < *it && self.follows(known)))
     }
 
-    /// Whether this node may act for the cluster now.
-    pub(crate) fn may_act(&self, known: &Known, now: Instant) -> bool {
-        self.leads(now) || now < self.follow.permit && self.follows(known)
+    /// Whether this node may start a run for the cluster. A follower needs enough time left to renew its permit, or the
+    /// run would be fenced while the leader's answer is on its way.
+    pub(crate) fn may_start_run(&self, known: &Known, now: Instant) -> bool {
+        self.leads(now) || now < self.renewal_at() && self.follows(known)
+    }
+
+    fn renewal_at(&self) -> Instant {
+        self.follow.permit.before(self.lead.lease() / RENEWAL)
     }
 
     /// Whether a majority has the leader's decisions as this node knows them, so that a handler may write them.
@@ -110,7 +118,7 @@ impl Election {
         let lease = self.lead.lease();
         let again = self.follow.questioned + lease / AGAIN;
         if facts.is_busy {
-            Some(if self.is_accepted() { again.max(self.follow.permit.before(lease / 4)) } else { again })
+            Some(if self.is_accepted() { again.max(self.renewal_at()) } else { again })
         } else if self.lead.is_voter(&known.settings.name) {
             // The leader renews its lease with the voters that get datagrams.
             let is_degraded = known.view.members().get(self.leader(known)?)?.state == MemberState::Degraded;

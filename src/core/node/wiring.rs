@@ -53,7 +53,7 @@ pub(super) fn dispatcher_facts<'a>(
         is_stable: publisher.is_decided(known, now),
         leader: election.leader(known),
         has_quorum: election.has_quorum(known, now),
-        may_start: known.is_ready() && !peers.is_reuniting() && election.may_act(known, now),
+        may_start: known.is_ready() && !peers.is_reuniting() && election.may_start_run(known, now),
         told_until: election.told_until(now),
         is_one_of_two: election.is_one_of_two(known),
         unseen: peers.unseen(),

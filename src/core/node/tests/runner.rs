@@ -465,3 +465,23 @@ fn patterns_choose_the_applications_that_a_handler_sees() {
     assert_eq!(scopes, ["shop-eu".to_owned(), www().to_string()].into());
     assert!(net.runs().iter().all(|(_, _, run)| run.snapshot.apps.len() == 2));
 }
+
+#[test]
+fn a_follower_starts_no_run_with_a_permit_that_is_about_to_end() {
+    let mut net = running_on(1, 3, RunOn::Every);
+    net.run_takes = Duration::from_millis(20);
+    let handler = net.settings(0).handlers[0].name.clone();
+    for slot in 0..3 {
+        net.run_now(slot, &handler, EventKind::Reconcile).unwrap();
+        net.run(100);
+        // The permit of that run is still valid, but it ends before the leader could renew it.
+        let left = net.node(slot).acts_until(net.now().at).unwrap().since(net.now().at);
+        net.run(u64::try_from(left.as_millis()).unwrap() - 1);
+        net.trace.clear();
+        net.run_now(slot, &handler, EventKind::Reconcile).unwrap();
+        net.run_until("it runs", 1000, |net| !net.runs().is_empty());
+        let left = net.node(slot).acts_until(net.now().at).unwrap().since(net.now().at);
+        assert!(left > Duration::from_millis(300), "node {slot} may act for {left:?}");
+        net.run(100);
+    }
+}
