@@ -131,7 +131,7 @@ impl Dispatcher {
             self.offer_cause(known, facts, now, key, cause);
         } else if cause == Cause::Majority {
             // What this node saw of the others in the meantime may never have happened.
-            self.undelivered.retain(|(_, other, _)| *other != key);
+            self.undelivered.retain(|it| it.key != key);
             for delivery in self.ledger.cancel(|other| *other == key) {
                 self.end(delivery, Outcome::Cancelled, None, Duration::ZERO);
             }

@@ -51,7 +51,7 @@ impl Dispatcher {
             for (key, event) in Self::scopes_of(known, facts, handler, event) {
                 let is_own = self.runs(known, facts, &key, event.member.as_ref());
                 if is_one_shot && (handler.run_on == RunOn::One || is_own && has_single_scope(handler)) {
-                    self.undelivered.push_front((now.at, key, event));
+                    self.keep_undelivered(known, now.at, key, event);
                 } else if is_own {
                     self.enqueue(now, key, event);
                 }

@@ -48,7 +48,7 @@ use crate::protocol::receipt::Receipt;
 use crate::protocol::reports::Notified;
 use crate::protocol::values::Store;
 use crate::publisher::governor::Governor;
-use crate::types::event::{DeliveryId, Event};
+use crate::types::event::DeliveryId;
 use crate::types::name::{HandlerName, NodeName};
 use crate::types::status::{HeldStatus, LastRun, LastUpgrade, LockStatus, MissingAsk, PinStatus};
 use crate::types::time::{Instant, Wall};
@@ -117,7 +117,7 @@ pub(crate) struct Dispatcher {
     /// The scopes that this node runs.
     own_scopes: BTreeSet<ScopeKey>,
     /// Events for handlers that subscribe to single events only, until this node or another one has delivered them.
-    undelivered: VecDeque<(Instant, ScopeKey, Event)>,
+    undelivered: VecDeque<one_shot::Undelivered>,
     /// Scopes of this node that may have had another runner until now, and when that runner's last run is over.
     look_again: BTreeMap<ScopeKey, Instant>,
     /// The scopes whose DNS record was changed lately.

@@ -80,6 +80,17 @@ impl Dispatcher {
     /// handler, a node that writes something else does as much harm as a second runner of one scope. The exception is
     /// a handler that works for its own node alone.
     pub(super) fn runner<'a>(&self, known: &'a Known, facts: &Facts<'_>, key: &ScopeKey) -> Option<&'a NodeName> {
+        self.runner_among(known, facts, key, |_| true)
+    }
+
+    /// Like [`Self::runner`], but if one node runs the scope for all, it is one of those that are eligible.
+    pub(super) fn runner_among<'a>(
+        &self,
+        known: &'a Known,
+        facts: &Facts<'_>,
+        key: &ScopeKey,
+        is_eligible: impl Fn(&NodeName) -> bool + Copy,
+    ) -> Option<&'a NodeName> {
         let handler = known.handler(key)?;
         if is_per_node(handler) {
             return Some(&known.settings.name);
@@ -93,6 +104,7 @@ impl Dispatcher {
                 // Word that the leader is ready may come later than word that it leads.
                 let is_ready = |claim: &&Candidate<'_>| claim.ready || claim.node == leader;
                 let may_run = claims.iter().filter(is_ready).filter(|claim| agreed.includes(claim.tag));
+                let may_run = may_run.filter(|claim| is_eligible(claim.node));
                 let able = may_run.clone().filter(|claim| !include(claim.failing, key));
                 let failing = may_run.clone().count() - able.clone().count();
                 let able: Vec<_> = able.map(|claim| claim.node).collect();

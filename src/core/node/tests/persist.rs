@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use super::super::{ManualError, Notice};
+use super::super::{Invocation, ManualError, Notice, Settings};
 use super::net::{Net, What, node_name, seeds, www};
 use crate::config::{Pattern, TwoNode};
 use crate::dispatcher::ledger::MAX_ATTEMPTS;
@@ -223,6 +223,59 @@ fn single_events_are_delivered_after_the_runner_has_changed() {
         start(&mut net, first);
         net.run(60_000);
         assert_eq!(net.outcomes(), [Outcome::Retry, Outcome::Done]);
+    }
+}
+
+#[test]
+fn an_event_that_a_restarting_leader_missed_is_delivered_once() {
+    for seed in seeds(3) {
+        let mut net = Net::new(seed);
+        let single_events = |settings: &mut Settings| settings.handlers[0].on = vec![EventKind::AppDown];
+        net.settle_with(5, |_, settings| single_events(settings));
+        let leader = (0..5).find(|slot| net.node(*slot).dispatcher.runs_an_app()).unwrap();
+        let failing = (leader + 1) % 5;
+        net.set_app(failing, false);
+        let has_failed = |net: &Net| net.events(EventKind::AppDown).iter().any(|(node, _)| *node == failing);
+        net.run_until("its own server knows", 20_000, has_failed);
+        net.kill(leader);
+        net.run(500);
+        net.start_with(leader, single_events);
+        net.run(60_000);
+        assert!(net.node(leader).dispatcher.runs_an_app(), "it leads again");
+        let runs = net.runs();
+        let is_failure = |run: &Invocation| run.delivery.event.member == Some(node_name(failing));
+        assert_eq!(runs.iter().filter(|(_, _, run)| is_failure(run)).count(), 1, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_follower_delivers_no_events_that_it_saw_while_it_was_cut_off() {
+    for seed in seeds(3) {
+        let mut net = Net::new(seed);
+        net.settle_with(3, |_, it| it.handlers[0].on = vec![EventKind::MemberDown, EventKind::MemberUp]);
+        let follower = (0..3).find(|slot| !net.node(*slot).dispatcher.runs_an_app()).unwrap();
+        net.isolate(follower);
+        net.run(40_000);
+        net.cut.clear();
+        net.run(60_000);
+        assert!(net.events(EventKind::MemberDown).iter().any(|(node, _)| *node == follower));
+        assert!(net.runs().iter().all(|(_, node, _)| *node != follower), "seed {seed}");
+    }
+}
+
+#[test]
+fn the_other_of_two_reports_the_death_of_the_leader_and_its_return() {
+    for seed in seeds(3) {
+        let mut net = Net::new(seed);
+        let on = |it: &mut Settings| it.handlers[0].on = vec![EventKind::MemberDown, EventKind::MemberUp];
+        net.settle_with(2, |_, settings| on(settings));
+        let leader = (0..2).find(|slot| net.node(*slot).dispatcher.runs_an_app()).unwrap();
+        net.kill(leader);
+        net.run(40_000);
+        net.start_with(leader, on);
+        net.run(60_000);
+        let kinds: Vec<_> = net.runs().iter().map(|(_, _, run)| run.delivery.event.kind).collect();
+        assert_eq!(kinds, [EventKind::MemberDown, EventKind::MemberUp], "seed {seed}");
     }
 }
 
