@@ -1,7 +1,6 @@
 //! `picored handler sync`: makes each handler run the component that the config names.
 
 use std::process::ExitCode;
-use std::time::Duration;
 
 use anyhow::{Context, bail};
 use picored_core::config::diff::Kind;
@@ -14,9 +13,6 @@ use super::upgrade;
 use crate::admin::{Approve, HandlerChange, Provenance, Reload, client};
 use crate::cli::client::Daemon;
 use crate::telemetry::log::printable;
-
-/// How often a daemon that has just started is asked whether its handlers are compiled.
-const POLL: Duration = Duration::from_millis(200);
 
 /// Make what runs equal to the config, for configuration management
 ///
@@ -66,7 +62,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     })?;
     let mut report = Report { changed: false, reloaded: false, handlers: Vec::new() };
     // A reload would take a new file without announcing a downgrade, or refuse one that asks for more. So these come first.
-    let before = compiled_handlers(daemon)?;
+    let before = upgrade::loaded_handlers(daemon, |_| true)?;
     let (files, others): (Vec<_>, Vec<_>) = config.handlers.iter().partition(|handler| {
         matches!(handler.source, Source::File(_)) && find(&before, handler).is_some_and(has_component)
     });
@@ -77,7 +73,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         bail!("only a restart can apply a change of {}: restart picored", reload.plan.restart.join(", "));
     }
     crate::cli::warn(&reload.warnings);
-    let after = compiled_handlers(daemon)?;
+    let after = upgrade::loaded_handlers(daemon, |_| true)?;
     let rollouts = daemon.ask(async |socket| client::status(&socket).await)?.status.rollouts;
     let is_removed_by_order = |handler: &Handler| {
         find(&after, handler).is_none() && rollouts.iter().any(|rollout| rollout.handler == handler.name.as_str())
@@ -101,19 +97,6 @@ fn find<'a>(handlers: &'a [HandlerStatus], handler: &Handler) -> Option<&'a Hand
 /// Whether the handler runs something that an upload can replace.
 fn has_component(status: &HandlerStatus) -> bool {
     status.version.is_some() && !status.watched
-}
-
-/// The daemon's handlers, once none is being compiled. Compilations have a time limit.
-fn compiled_handlers(daemon: &Daemon) -> anyhow::Result<Vec<HandlerStatus>> {
-    daemon.ask(async |socket| {
-        loop {
-            let handlers = client::handlers(&socket).await?;
-            if handlers.iter().all(|handler| !handler.state.is_empty()) {
-                return Ok(handlers);
-            }
-            tokio::time::sleep(POLL).await;
-        }
-    })
 }
 
 fn sync(args: &Args, config: &Config, handler: &Handler, status: Option<&HandlerStatus>) -> Synced {

@@ -1,6 +1,7 @@
 //! `picored handler upgrade`: replaces the component of a handler on a running node.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::bail;
 use picored_core::config::{Config, Reference, Signers, Source};
@@ -13,6 +14,9 @@ use super::verify::minisign_keys;
 use crate::admin::client::{self, ClientError};
 use crate::admin::{HandlerChange, Provenance, Upgrade};
 use crate::cli::client::Daemon;
+
+/// How often a daemon that has just started is asked whether its handlers are loaded.
+const POLL: Duration = Duration::from_millis(200);
 
 /// Replace the component of a handler while the daemon runs
 ///
@@ -63,8 +67,24 @@ pub(super) fn run(Args { name, source, daemon, cluster, flags }: &Args) -> anyho
 
 /// The handler as the running node has it. If it has none, it says so itself when it is sent something.
 fn running(name: &HandlerName, daemon: &Daemon) -> anyhow::Result<HandlerStatus> {
-    let handlers = daemon.ask(async |socket| client::handlers(&socket).await)?;
-    Ok(handlers.into_iter().find(|handler| handler.name == name.as_str()).unwrap_or_default())
+    Ok(loaded_handlers(daemon, |handler| handler.name == name.as_str())?.pop().unwrap_or_default())
+}
+
+/// The selected handlers, once the daemon has tried to load each. Compilations have a time limit.
+pub(super) fn loaded_handlers(
+    daemon: &Daemon,
+    is_selected: impl Fn(&HandlerStatus) -> bool,
+) -> anyhow::Result<Vec<HandlerStatus>> {
+    daemon.ask(async |socket| {
+        loop {
+            let mut handlers = client::handlers(&socket).await?;
+            handlers.retain(&is_selected);
+            if handlers.iter().all(|handler| !handler.state.is_empty()) {
+                return Ok(handlers);
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    })
 }
 
 /// Where it has its component from: its source, and what was installed over that.
