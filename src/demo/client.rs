@@ -22,8 +22,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 /// From the start of one request to the start of the next.
 const EVERY: Duration = Duration::from_millis(50);
-/// The timeout for the DNS answer, and again for the page.
-const TIMEOUT: Duration = Duration::from_millis(500);
+/// The timeout of a visitor who measures outages.
+pub const TIMEOUT: Duration = Duration::from_millis(500);
 /// The largest page read, in bytes.
 const MAX_PAGE_BYTES: usize = 4096;
 
@@ -82,6 +82,8 @@ pub struct Visit {
     pub name: Name,
     /// The port that the site answers at.
     pub port: u16,
+    /// The timeout for the DNS answer, and again for the page.
+    pub timeout: Duration,
 }
 
 /// Visits until dropped, and updates `tally` after each request.
@@ -101,11 +103,11 @@ pub async fn visit_repeatedly(visit: Visit, tally: watch::Sender<Tally>) {
 /// # Errors
 /// If DNS or the site does not answer in time, or answers with an error.
 pub async fn visit_once(visit: &Visit) -> anyhow::Result<String> {
-    let addresses = timeout(TIMEOUT, resolve(visit.dns, &visit.name)).await.context("DNS did not answer")??;
+    let addresses = timeout(visit.timeout, resolve(visit.dns, &visit.name)).await.context("DNS did not answer")??;
     ensure!(!addresses.is_empty(), "{} has no address", visit.name);
     let choice = usize::from(random_u16()?) % addresses.len();
     let address = SocketAddr::new(addresses[choice], visit.port);
-    timeout(TIMEOUT, fetch(address, &visit.name)).await.with_context(|| format!("{address} did not answer"))?
+    timeout(visit.timeout, fetch(address, &visit.name)).await.with_context(|| format!("{address} did not answer"))?
 }
 
 /// Asks the server at `dns` for the IPv4 addresses of `name`, in the order of the answer.

@@ -152,9 +152,14 @@ impl Logs {
         })
     }
 
+    /// When a run's event was first logged. A `reconcile`, such as that of a new leader, is never logged: its cause is the
+    /// first change of a member or an application.
     fn first_notice(&self, event_id: &str, since: SystemTime) -> Option<SystemTime> {
-        let facts = self.facts.iter().filter(|fact| matches!(&fact.kind, FactKind::Event { id } if id == event_id));
-        facts.map(|fact| fact.at).filter(|at| *at >= since).min()
+        let first = |is_cause: &dyn Fn(&str) -> bool| {
+            let facts = self.facts.iter().filter(|fact| matches!(&fact.kind, FactKind::Event { id } if is_cause(id)));
+            facts.map(|fact| fact.at).filter(|at| *at >= since).min()
+        };
+        first(&|id| id == event_id).or_else(|| first(&|id| id.starts_with("member-") || id.starts_with("app-")))
     }
 }
 
@@ -262,6 +267,13 @@ mod tests {
         assert_eq!(run.noticed, None);
         let logs = logs(&[("web1", 1.0, NOTICED), ("web1", 1.0, STARTED), ("web1", 1.2, ENDED)]);
         assert_eq!(logs.run_around(at(1.05), at(1.1)).unwrap().noticed, None, "noticed before");
+    }
+
+    #[test]
+    fn a_reconcile_is_traced_to_the_change_before_it() {
+        let (elected, died) = (NOTICED.replace("e1", "leader/web1"), NOTICED.replace("e1", "member-down/web2"));
+        let lines = [("web1", 0.5, &*elected), ("web1", 0.8, &*died), ("web1", 1.0, STARTED), ("web1", 1.2, ENDED)];
+        assert_eq!(logs(&lines).run_around(at(0.0), at(1.1)).unwrap().noticed, Some(at(0.8)));
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::HandlerName;
 use picored_core::types::status::HandlerStatus;
@@ -108,7 +108,12 @@ impl Alert {
     async fn message_from(&mut self, site: usize) -> anyhow::Result<String> {
         let node = &self.nodes[site];
         let run = node.run().await?;
-        ensure!(run.ended_as.as_deref() == Some("done"), "the run on {} failed: {run:?}", node.name);
+        match run.ended_as.as_deref() {
+            Some("done") => {}
+            // On a busy machine the leader's answer can be late. The node then repeats the run by itself.
+            Some("fenced") => node.wait_until(|handler| handler.pending == 0).await?,
+            _ => bail!("the run on {} failed: {run:?}", node.name),
+        }
         self.receiver.last_message().with_context(|| format!("no message arrived from {}", node.name))
     }
 

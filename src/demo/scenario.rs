@@ -92,7 +92,7 @@ async fn run_steps(
     let without = |gone: IpAddr| all.iter().copied().filter(|address| *address != gone).collect();
 
     let name = RECORD.parse::<Name>().expect("the record's name is a name");
-    let visit = Visit { dns: testbed.dns, name, port: testbed.web_port };
+    let visit = Visit { dns: testbed.dns, name, port: testbed.web_port, timeout: super::client::TIMEOUT };
     let visits_begin = Instant::now();
     visitor.spawn(visit_repeatedly(visit, tally.clone()));
 

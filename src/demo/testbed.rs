@@ -1,12 +1,11 @@
 //! Everything the demo sets up: a folder, a key, the DNS zone with its two servers, and three sites, each a node and a
 //! web server on a loopback address of its own.
 //!
-//! [`super::scenario`] starts and kills processes through it, and waits for the record and the logs. The kernel picks the
-//! ports, so that two demos can run at once.
+//! [`super::scenario`] starts and kills processes through it, and waits for the record and the logs.
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -19,6 +18,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::logs::{Logs, Run};
+use super::ports::Ports;
 use super::process::Process;
 use super::scratch::Scratch;
 use super::zone::{Contents, Zone, absolute};
@@ -35,8 +35,6 @@ const NAMES: [&str; 3] = ["web1", "web2", "web3"];
 const FIRST_HOST: u8 = 11;
 /// The file with the API key, which the nodes' configs name as a secret.
 const API_KEY_FILE: &str = "api.key";
-/// Attempts to find a port that is free on all required addresses and protocols.
-const MAX_PORT_TRIES: usize = 64;
 
 /// A node and its web server.
 #[derive(Debug)]
@@ -68,6 +66,7 @@ pub struct Testbed {
     zone: Arc<Zone>,
     logs: watch::Sender<Logs>,
     _servers: JoinSet<()>,
+    _ports: Ports,
     // The last field, so that it is dropped when no process writes to it any more.
     scratch: Scratch,
 }
@@ -80,17 +79,13 @@ impl Testbed {
     pub async fn set_up() -> anyhow::Result<Self> {
         let scratch = Scratch::new(&random_hex::<6>()?, "web1.sock")?;
         let logs = watch::Sender::new(Logs::default());
-        // Held until the nodes have their ports: a node could get the same one.
-        let web = free_web_port()?;
-        let web_port = web[0].local_addr()?.port();
-        let mut sites = Vec::new();
-        for (index, name) in (0..).zip(NAMES) {
-            let address = host(index);
-            let (gossip, page) = (free_gossip_address(address)?, free_gossip_address(address)?);
-            sites.push(Site { name, address, gossip, page, node: None, web: None });
-        }
-        let sites = <[Site; 3]>::try_from(sites).expect("as many sites as names");
-        drop(web);
+        let ports = Ports::reserve(&[0, 1, 2].map(host))?;
+        let sites = [0, 1, 2].map(|index| {
+            let (name, address) = (NAMES[usize::from(index)], host(index));
+            let [gossip, page] = [ports.gossip, ports.page].map(|port| SocketAddr::from((address, port)));
+            Site { name, address, gossip, page, node: None, web: None }
+        });
+        let web_port = ports.web;
 
         let local = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let dns_server = dns::Server::bind(local).await.context("the DNS server cannot listen")?;
@@ -113,7 +108,7 @@ impl Testbed {
         spawn_server(&mut servers, "dns", &logs, async move { dns_server.serve(for_dns).await });
         spawn_server(&mut servers, "api", &logs, async move { api::serve(api_listener, for_api, &api_key).await });
         let record = absolute(RECORD)?;
-        Ok(Self { sites, web_port, dns, record, zone, logs, _servers: servers, scratch })
+        Ok(Self { sites, web_port, dns, record, zone, logs, _servers: servers, _ports: ports, scratch })
     }
 
     /// Starts the node of `site`.
@@ -239,31 +234,6 @@ fn spawn_server(
 /// The address of the site at `index`.
 fn host(index: u8) -> Ipv4Addr {
     Ipv4Addr::new(127, 0, 0, FIRST_HOST + index)
-}
-
-/// Listeners on a port that is free at all three addresses: clients use the same port for every address of a name.
-fn free_web_port() -> anyhow::Result<Vec<TcpListener>> {
-    for _ in 0..MAX_PORT_TRIES {
-        let first = TcpListener::bind((host(0), 0)).with_context(|| format!("{} cannot be used", host(0)))?;
-        let port = first.local_addr()?.port();
-        let others = (1..).zip(&NAMES[1..]).map(|(index, _)| TcpListener::bind((host(index), port)));
-        if let Ok(others) = others.collect::<Result<Vec<_>, _>>() {
-            return Ok(std::iter::once(first).chain(others).collect());
-        }
-    }
-    bail!("no port is free at {}, {} and {}", host(0), host(1), host(2))
-}
-
-/// A port of `address` that is free for UDP and TCP.
-fn free_gossip_address(address: Ipv4Addr) -> anyhow::Result<SocketAddr> {
-    for _ in 0..MAX_PORT_TRIES {
-        let udp = UdpSocket::bind((address, 0)).with_context(|| format!("{address} cannot be used"))?;
-        let bound = udp.local_addr()?;
-        if TcpListener::bind(bound).is_ok() {
-            return Ok(bound);
-        }
-    }
-    bail!("no port is free at {address}")
 }
 
 fn random_hex<const BYTES: usize>() -> anyhow::Result<String> {

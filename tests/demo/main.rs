@@ -4,5 +4,7 @@
 #[cfg(target_os = "linux")]
 mod end_to_end;
 mod parts;
+#[path = "../ports/mod.rs"]
+mod ports;
 #[path = "../wait/mod.rs"]
 mod wait;

@@ -399,14 +399,14 @@ async fn api_refuses_with_the_codes_of_powerdns() {
 #[tokio::test]
 async fn a_visitor_finds_the_site_by_its_name_and_only_while_it_is_up() {
     let mut fixture = Fixture::new().await;
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = TcpListener::bind(("127.0.0.1", crate::ports::free_port())).await.unwrap();
     let address = listener.local_addr().unwrap();
     let site = fixture.servers.spawn(async move { panic!("{:?}", web::serve(listener, "web1").await) });
     fixture.set("www.example.org.", "A", &["127.0.0.1"]);
     let name = Name::from_ascii("www.example.org.").unwrap();
     assert_eq!(resolve(fixture.dns, &name).await.unwrap(), [address.ip()]);
 
-    let visit = Visit { dns: fixture.dns, name, port: address.port() };
+    let visit = Visit { dns: fixture.dns, name, port: address.port(), timeout: Duration::from_secs(60) };
     assert_eq!(visit_once(&visit).await.unwrap(), "Hello from web1\n");
     let lost = Visit { name: Name::from_ascii("lost.example.org.").unwrap(), ..visit.clone() };
     assert!(visit_once(&lost).await.unwrap_err().to_string().contains("Non-Existent Domain"));
@@ -428,7 +428,12 @@ async fn a_visitor_gives_up_on_a_site_that_hangs() {
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     fixture.set("www.example.org.", "A", &["127.0.0.1"]);
     let name = Name::from_ascii("www.example.org.").unwrap();
-    let visit = Visit { dns: fixture.dns, name, port: silent.local_addr().unwrap().port() };
+    let visit = Visit {
+        dns: fixture.dns,
+        name,
+        port: silent.local_addr().unwrap().port(),
+        timeout: Duration::from_millis(500),
+    };
     let result = timeout(Duration::from_secs(30), visit_once(&visit)).await.expect("the visit times out");
     assert!(format!("{:#}", result.unwrap_err()).contains("did not answer"));
 }

@@ -72,7 +72,7 @@ impl Watch {
             match namespace.enter().and_then(|()| Ok(runtime?)) {
                 Ok(runtime) => {
                     let _ = ready.send(Ok(()));
-                    let visit = Visit { dns, name: name.clone(), port: 80 };
+                    let visit = Visit { dns, name: name.clone(), port: 80, timeout: picored::demo::client::TIMEOUT };
                     let looks = look_all_along(dns, &name, &found, &known);
                     runtime.block_on(async { tokio::join!(visit_repeatedly(visit, tally), looks) });
                 }
