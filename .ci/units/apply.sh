@@ -49,6 +49,7 @@ kill -0 "$(cat /tmp/background.pid)" || fail "the action's background process wa
 # request USER GROUP: asks for the file's text.
 request() {
     setpriv --reuid "$1" --regid "$2" --clear-groups perl -MIO::Socket::UNIX -e '
+        $SIG{PIPE} = "IGNORE";
         $socket = IO::Socket::UNIX->new("/run/picored-apply.sock") or die "$!\n";
         print $socket q({"read": {"file": "backends"}});
         shutdown $socket, 1;

@@ -22,7 +22,7 @@ use crate::telemetry::metrics::Metrics;
 use crate::telemetry::status::StatusReader;
 
 /// A timeout that the test expects to expire.
-const SHORT: Duration = Duration::from_millis(200);
+const SHORT: Duration = Duration::from_secs(1);
 /// A timeout that never expires during a test.
 const LONG: Duration = Duration::from_secs(3600);
 
@@ -395,7 +395,8 @@ async fn socket_has_mode_0660_and_is_removed_on_drop() {
 #[tokio::test]
 async fn stale_socket_is_replaced_and_a_live_one_is_not() {
     let fixture = Fixture::new();
-    drop(std::os::unix::net::UnixListener::bind(fixture.path()).unwrap());
+    // A listener could live on in a child that another thread is starting.
+    tokio::net::UnixSocket::new_stream().unwrap().bind(fixture.path()).unwrap();
     assert!(matches!(client::status(&fixture.path()).await, Err(ClientError::NobodyListens(_))));
     let _server = fixture.serve();
     client::status(&fixture.path()).await.unwrap();

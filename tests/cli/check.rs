@@ -77,8 +77,8 @@ fn check_warns_two_nodes_without_a_witness() {
         let decided = two.replace("[cluster]", &format!("[cluster]\n{decided}"));
         assert!(said(&["check", "--config", &site.config(&decided)]).starts_with("ok: "));
     }
-    drop(witness);
-    let silent = site.config(&two.replace("[cluster]", &format!("[cluster]\n{named}")));
+    let (closed, _socket) = crate::init::silent();
+    let silent = site.config(&two.replace("[cluster]", &format!("[cluster]\nwitness = \"{closed}\"")));
     let warning = warnings(&silent);
     assert!(warning.starts_with("warning: the witness 127.0.0.1:") && warning.contains("does not answer"), "{warning}");
 }

@@ -1,10 +1,10 @@
 //! `picored handler dev`, on a project whose build tool is a shell script.
 
-use std::fs::{self, File, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::fs::{self, File};
 use std::path::Path;
 use std::process::Child;
 
+use crate::executable::write_script;
 use crate::{command, wait};
 
 /// It also writes into the project, and saves the source again when that says so.
@@ -43,8 +43,7 @@ fn each_save_is_built_and_tested_once() {
     };
     fs::create_dir_all(at(".venv/bin")).unwrap();
     for tool in [".venv/bin/make", ".venv/bin/wasm-tools"] {
-        save(tool, MAKE);
-        fs::set_permissions(at(tool), Permissions::from_mode(0o755)).unwrap();
+        write_script(&at(tool), MAKE);
     }
     fs::copy(Path::new(env!("CARGO_MANIFEST_DIR")).join("handlers-wasm/dist/webhook.wasm"), at(".component")).unwrap();
     save("Makefile", "NAME ?= hook\n");

@@ -63,7 +63,7 @@ impl Server {
 }
 
 /// An address that is the test's own and refuses connections, for as long as the socket lives.
-fn silent() -> (String, OwnedFd) {
+pub(crate) fn silent() -> (String, OwnedFd) {
     let socket = socket(AddressFamily::INET, SocketType::STREAM, None).unwrap();
     bind(&socket, &SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let address = SocketAddr::try_from(getsockname(&socket).unwrap()).unwrap();

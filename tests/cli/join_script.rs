@@ -1,11 +1,12 @@
 //! `picored join-script`: its output is run by a real shell, with an `ssh` that stays on this machine.
 
-use std::fs::{self, Permissions};
+use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output};
 
 use crate::check::Site;
+use crate::executable::write_script;
 use crate::{command, complaint};
 
 /// Runs commands for the first server as they are. For the new one, `$NEW` takes the place of the root directory.
@@ -23,8 +24,7 @@ fn join_script(config: &str, arguments: &[&str]) -> (String, String) {
 }
 
 fn run(script: &str, site: &Site, new: &Path) -> Output {
-    fs::write(site.at("ssh"), SSH).unwrap();
-    fs::set_permissions(site.at("ssh"), Permissions::from_mode(0o755)).unwrap();
+    write_script(site.at("ssh").as_ref(), SSH);
     let programs = Path::new(env!("CARGO_BIN_EXE_picored")).parent().unwrap();
     let path = format!("{}:{}:/usr/bin:/bin", site.dir.path().display(), programs.display());
     Command::new("sh")

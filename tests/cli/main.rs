@@ -8,6 +8,8 @@ mod cases;
 mod check;
 mod dev;
 mod drop_ins;
+#[path = "../executable/mod.rs"]
+mod executable;
 mod handler;
 mod init;
 mod join_script;

@@ -6,6 +6,7 @@ use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
 use picored_core::types::status::Status;
+use rustix::net::{AddressFamily, SocketAddrUnix, SocketType, bind, socket};
 
 use crate::check::Site;
 use crate::node::{Node, status};
@@ -178,7 +179,9 @@ fn a_missing_daemon_is_reported_with_a_remedy() {
         assert!(error.contains(shown) && error.contains("picored run"), "{error}");
     }
 
-    drop(std::os::unix::net::UnixListener::bind(&path).unwrap());
+    // A listener could live on in a child that another thread is starting.
+    let stale = socket(AddressFamily::UNIX, SocketType::STREAM, None).unwrap();
+    bind(&stale, &SocketAddrUnix::new(&path).unwrap()).unwrap();
     assert!(complaint(1, &["members", "--socket", shown]).contains("no daemon listens"));
 
     fs::remove_file(&path).unwrap();

@@ -12,6 +12,7 @@ use picored_core::types::event::EventKind;
 use picored_core::types::name::{AppName, HandlerName};
 use picored_core::types::status::DeliveryStatus;
 use rustix::process::Signal;
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::site::{Setup, Site, fixture};
@@ -22,7 +23,7 @@ const APPS: [&str; 3] = ["a0", "a1", "a2"];
 const APP: &str = "interval = \"100ms\"\nrise = 1";
 /// No such events come, so the handlers only run on command.
 const QUIET: &str = "on = [\"member-left\"]";
-/// The longest time to the kill after the node has joined, or in every fourth run, after its first answer.
+/// The longest time to the kill after the node has begun to lead, or in every fourth run, after its first answer.
 const LIFE: Duration = Duration::from_millis(400);
 
 /// The results that were reported before a kill, and so must survive it.
@@ -73,30 +74,28 @@ async fn run(setup: &Setup, handler: &str, app: &str) -> Option<HandlerRun> {
 }
 
 /// Keeps all handlers busy until the node ends.
-async fn work(setup: &Setup, promised: &mut Promised) {
-    let Promised { runs, retries, dead } = promised;
+async fn work(setup: &Setup, promised: &watch::Sender<Promised>) {
     let count = async {
         while let Some(ran) = run(setup, "state", "a0").await {
             assert_eq!(ran.outcome.as_deref(), Some("done"), "{ran:?}");
             let now = ran.text.strip_prefix("run ").unwrap().parse().unwrap();
-            assert!(now > *runs, "run {runs} was promised: {ran:?}");
-            *runs = now;
+            let runs = promised.borrow().runs;
+            assert!(now > runs, "run {runs} was promised: {ran:?}");
+            promised.send_modify(|it| it.runs = now);
         }
     };
     let retry = async {
         for app in APPS.iter().cycle() {
-            if let Some((_, is_open)) = retries.get_mut(app) {
-                *is_open = true;
-            }
+            promised.send_modify(|it| it.retries.get_mut(app).into_iter().for_each(|(_, is_open)| *is_open = true));
             let Some(ran) = run(setup, "later", app).await else { break };
             assert_eq!(ran.outcome.as_deref(), Some("retry"), "{ran:?}");
-            retries.insert(app, (number_of(&ran.delivery.unwrap()), false));
+            promised.send_modify(|it| _ = it.retries.insert(app, (number_of(&ran.delivery.unwrap()), false)));
         }
     };
     let give_up = async {
         while let Some(ran) = run(setup, "never", "a1").await {
             assert_eq!(ran.outcome.as_deref(), Some("permanent"), "{ran:?}");
-            dead.push(number_of(&ran.delivery.unwrap()));
+            promised.send_modify(|it| it.dead.push(number_of(&ran.delivery.unwrap())));
         }
     };
     tokio::join!(count, retry, give_up);
@@ -116,37 +115,31 @@ async fn deliveries_and_data_survive_a_kill_at_any_moment() {
         .handler("state", &fixture("state"), QUIET)
         .handler("later", &fixture("fail"), &config("failure = \"retry-after\"\nmilliseconds = \"3600000\""))
         .handler("never", &fixture("fail"), &config("failure = \"permanent\""));
-    let mut promised = Promised::default();
+    let promised = watch::Sender::new(Promised::default());
     for number in 0..kills {
         let node = site.start(&setup);
         let ask = async || client::deliveries(&setup.socket).await.ok();
         let owed = site.until(&format!("life {number} shows its deliveries"), found(ask)).await;
-        promised.check(&owed.pending, &owed.dead);
+        promised.borrow().check(&owed.pending, &owed.dead);
         dice = dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         let life = LIFE.mul_f64((dice >> 33) as f64 / f64::from(1_u32 << 31));
         // The first run waits until there is data that could be lost.
         let kill = async {
             if number % 4 != 3 {
-                node.joined().await;
+                node.shows("that it leads", |status| status.quorum.then_some(())).await;
             }
             if number == 0 {
-                node.shows_handler("never", "dead letters", |shown| shown.dead > 2).await;
-                node.shows_handler("later", "a retry for each", |shown| shown.pending >= APPS.len()).await;
-                node.shows_handler("state", "a run", |shown| shown.last.is_some()).await;
+                let has_all = |it: &Promised| it.runs > 0 && it.retries.len() == APPS.len() && it.dead.len() > 2;
+                site.until("results of each kind", promised.subscribe().wait_for(has_all)).await.unwrap();
             }
             let _ = timeout(life, std::future::pending::<()>()).await;
             node.signal(Signal::KILL);
         };
-        tokio::join!(work(&setup, &mut promised), kill);
+        tokio::join!(work(&setup, &promised), kill);
         node.end().await;
     }
-    println!(
-        "{kills} kills: {} runs counted, {} retries, {} given up",
-        promised.runs,
-        promised.retries.len(),
-        promised.dead.len()
-    );
-    assert!(promised.runs > 0 && promised.retries.len() == APPS.len() && promised.dead.len() > 2);
+    let (runs, dead) = (promised.borrow().runs, promised.borrow().dead.len());
+    println!("{kills} kills: {runs} runs counted, {dead} given up");
 
     let node = site.start(&setup);
     let dead = site.until("the last life", found(async || client::deliveries(&setup.socket).await.ok())).await.dead;

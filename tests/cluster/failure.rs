@@ -7,14 +7,15 @@ use picored_core::types::status::{HandlerStatus, Status};
 use rustix::process::Signal;
 
 use crate::node::{Node, alive, is, is_event};
-use crate::site::{Setup, Site, fixture};
+use crate::site::{Setup, Site, fixture, free_address};
 use crate::website::Website;
 
 /// Starts three nodes that see each other. The seed of n2 and n3 is n1.
 async fn three<'s>(site: &'s Site, prepare: impl Fn(Setup) -> Setup) -> [Node<'s>; 3] {
     let first = site.start(&prepare(site.setup("n1", "127.0.0.1:0")));
     let seed = first.address().await;
-    let [second, third] = ["n2", "n3"].map(|name| site.start(&prepare(site.setup(name, "127.0.0.1:0")).seed(seed)));
+    let start = |name| site.start(&prepare(site.setup(name, free_address("127.0.0.1"))).seed(seed));
+    let [second, third] = ["n2", "n3"].map(start);
     for node in [&first, &second, &third] {
         node.sees(&["n1", "n2", "n3"]).await;
         // The first two may elect a leader, which gives the third one its vote a moment later.
@@ -40,6 +41,11 @@ async fn a_killed_node_is_down_once_and_can_return() {
     for node in [&first, &second] {
         node.notices("member-down", "n3").await;
     }
+    let done = |status: &Status| status.handlers[0].outcomes.get("done").copied();
+    let runner = tokio::select! {
+        _ = first.shows("the delivery done", done) => &first,
+        _ = second.shows("the delivery done", done) => &second,
+    };
     // By now, both nodes have decided whether the delivery is their own.
     let count = |status: &Status| {
         let known = status.members.iter().any(|member| member.name == "n3" && member.state == "down");
@@ -50,11 +56,6 @@ async fn a_killed_node_is_down_once_and_can_return() {
         deliveries += node.shows("n3 down", count).await;
     }
     assert_eq!(deliveries, 1, "{}", site.last_lines());
-    let done = |status: &Status| status.handlers[0].outcomes.get("done").copied();
-    let runner = tokio::select! {
-        _ = first.shows("the delivery done", done) => &first,
-        _ = second.shows("the delivery done", done) => &second,
-    };
     let id = format!("member-down/n3/{generation}");
     let started = runner.logs("the start", 1, |line| is(line, "picored::delivery", "started")).await;
     assert_eq!((started.len(), &started[0]["event_id"], &started[0]["attempt"]), (1, &id.into(), &1.into()));
@@ -129,7 +130,7 @@ async fn a_clock_that_was_set_back_and_a_quick_restart_do_no_harm() {
     let seed = first.address().await;
     // As if the clock had been a day ahead in the last run.
     let tomorrow = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64 + 86_400_000;
-    let mut setup = site.setup("n2", "127.0.0.1:0").seed(seed);
+    let setup = site.setup("n2", free_address("127.0.0.1")).seed(seed);
     fs::create_dir(&setup.state_dir).unwrap();
     fs::write(setup.state_dir.join("generation"), format!("{tomorrow}\n")).unwrap();
 
@@ -138,7 +139,6 @@ async fn a_clock_that_was_set_back_and_a_quick_restart_do_no_harm() {
     first.sees(&["n1", "n2"]).await;
     let mut generation = second.generation().await;
     assert!(generation > tomorrow);
-    setup.bind = second.address().await.to_string();
     second.signal(Signal::KILL);
     second.end().await;
     for _ in 0..2 {

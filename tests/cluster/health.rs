@@ -11,7 +11,7 @@ use serde_json::Value;
 use tokio::net::TcpListener;
 
 use crate::node::program;
-use crate::site::Site;
+use crate::site::{Site, free_address};
 use crate::wait::found;
 use crate::website::{Answer, Website};
 
@@ -22,12 +22,12 @@ async fn an_application_that_accepts_and_hangs_goes_down_within_fall_checks() {
     // It is good at first, and then hangs for exactly as many checks as are needed.
     let hangs = 2..2 + FALL;
     let website = Website::start(move |n| if hangs.contains(&n) { Answer::Never } else { Answer::Good }).await;
-    let more = format!("interval = \"200ms\"\ntimeout = \"1s\"\nrise = 2\nfall = {FALL}");
+    let more = format!("interval = \"200ms\"\ntimeout = \"3s\"\nrise = 2\nfall = {FALL}");
     let node = site.start(&site.setup("n1", "127.0.0.1:0").app(&website, "192.0.2.1", &more));
     let verdicts = node.logs("up, down and up", 3, |line| line["target"] == "picored::health").await;
     let states: Vec<_> = verdicts.iter().map(|line| line["state"].as_str().unwrap()).collect();
     assert_eq!(states, ["up", "down", "up"]);
-    assert_eq!(verdicts[1]["reason"], Value::from("timed out after 1s waiting for the response"));
+    assert_eq!(verdicts[1]["reason"], Value::from("timed out after 3s waiting for the response"));
     assert_eq!(website.swallowed(), FALL);
 }
 
@@ -36,9 +36,9 @@ async fn applications_of_one_node_go_down_and_return_each_by_itself() {
     let site = Site::new();
     let website = Website::start(|_| Answer::Good).await;
     // A database and a mail server: the check only needs a connection.
-    let database = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let mail = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (database_at, mail_at) = (database.local_addr().unwrap(), mail.local_addr().unwrap());
+    let (database_at, mail_at) = (free_address("127.0.0.1"), free_address("127.0.0.1"));
+    let database = TcpListener::bind(database_at).await.unwrap();
+    let mail = TcpListener::bind(mail_at).await.unwrap();
     let quick = "interval = \"200ms\"\ntimeout = \"5s\"\nrise = 1\nfall = 2";
     let owner = site.setup("n1", "127.0.0.1:0").app(&website, "192.0.2.1", quick);
     let owner = owner.tcp_app("db", database_at, quick).tcp_app("mail", mail_at, quick);
@@ -61,9 +61,9 @@ async fn applications_of_one_node_go_down_and_return_each_by_itself() {
     let _database = TcpListener::bind(database_at).await.unwrap();
     peer.shows("db up again", states([("db", "up"), ("mail", "down"), ("www", "up")])).await;
 
-    let verdicts = owner.logged(|line| line["target"] == "picored::health");
-    let downs: Vec<_> = verdicts.iter().filter(|line| line["state"] == "down").collect();
-    assert_eq!(downs.len(), 2, "{verdicts:?}");
+    let downs =
+        owner.logs("both failures", 2, |line| line["target"] == "picored::health" && line["state"] == "down").await;
+    assert_eq!(downs.len(), 2, "{downs:?}");
     assert!(downs.iter().all(|line| line["reason"] == "connection refused"), "{downs:?}");
 }
 

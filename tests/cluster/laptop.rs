@@ -1,10 +1,10 @@
 //! An operator's computer: it has a private key, but no config and no daemon. Its `ssh` runs the command on this machine.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use crate::executable::write_script;
 use crate::node::Node;
 use crate::site::Site;
 
@@ -19,11 +19,7 @@ impl Laptop {
     pub(crate) fn new(site: &Site, name: &str) -> Self {
         let laptop = Self { home: site.path(name) };
         fs::create_dir_all(laptop.path("bin")).unwrap();
-        // Another thread's child process could inherit a descriptor that is open for writing, and make `ssh` busy.
-        let written =
-            Command::new("sh").args(["-c", "printf %s \"$0\" > \"$1\"", SSH]).arg(laptop.path("bin/ssh")).status();
-        assert!(written.unwrap().success());
-        fs::set_permissions(laptop.path("bin/ssh"), PermissionsExt::from_mode(0o755)).unwrap();
+        write_script(&laptop.path("bin/ssh"), SSH);
         laptop.keygen(".config/picored/operator.key");
         laptop
     }

@@ -12,6 +12,8 @@ mod components;
 mod connections;
 mod drop_ins;
 mod durable;
+#[path = "../executable/mod.rs"]
+mod executable;
 mod failure;
 mod fence;
 mod files;

@@ -20,14 +20,10 @@ use crate::website::Website;
 async fn releases_run_side_by_side() {
     const NAMES: [&str; 3] = ["n1", "n2", "n3"];
     let site = Site::new();
-    let mut nodes = vec![site.start(&site.setup("n1", "127.0.0.1:0"))];
-    let mut setups = vec![site.setup("n1", nodes[0].address().await)];
-    for name in &NAMES[1..] {
-        let setup = site.setup(name, "127.0.0.1:0").seed(nodes[0].address().await);
-        let node = site.start(&setup);
-        setups.push(site.setup(name, node.address().await).seed(nodes[0].address().await));
-        nodes.push(node);
-    }
+    let seed = free_address("127.0.0.1");
+    let other = |name| site.setup(name, free_address("127.0.0.1")).seed(seed);
+    let setups = [site.setup("n1", seed), other("n2"), other("n3")];
+    let mut nodes: Vec<_> = setups.iter().map(|setup| site.start(setup)).collect();
     nodes[0].sees(&NAMES).await;
     let today = nodes[0].status().await.members[0].protocol.unwrap();
     for is_way_back in [false, true] {

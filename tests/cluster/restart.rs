@@ -65,6 +65,7 @@ async fn a_node_starts_on_a_full_disk() {
     let generation = site.path("n1.state/generation");
     fs::write(&generation, "1\n").unwrap();
     let node = site.start_by(on_a_full_disk(), &setup);
+    node.joined().await;
     node.sees(&["n1"]).await;
     let names = |line: &Line, file: &str| line["error"].as_str().is_some_and(|error| error.contains(file));
     for file in ["n1.state/lock", "n1.state/generation"] {
@@ -83,6 +84,7 @@ async fn a_node_starts_with_a_damaged_state_dir_and_logs_it() {
         fs::write(site.path("n1.state").join(file), [0xff; 9]).unwrap();
     }
     let node = site.start(&setup);
+    node.joined().await;
     node.sees(&["n1"]).await;
     for file in files {
         let told =
@@ -101,7 +103,7 @@ async fn a_node_starts_with_a_newer_journal_and_leaves_it_alone() {
     fs::write(&journal, later).unwrap();
     let node = site.start(&setup);
     node.sees(&["n1"]).await;
-    let told = node.logged(|line| is(line, "picored::store", "the journal cannot be used"));
+    let told = node.logs("why", 1, |line| is(line, "picored::store", "the journal cannot be used")).await;
     assert!(told[0]["error"].as_str().unwrap().contains("has version 99"), "{told:?}");
     stop(node).await;
     assert_eq!(fs::read_to_string(&journal).unwrap(), later);

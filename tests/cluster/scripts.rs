@@ -85,7 +85,8 @@ async fn watched_script_takes_over_when_saved_unless_it_is_broken() {
             "import {{ storage }} from 'picored';\nexport default () => ({count}, '{mark} ' + storage.get('runs'));"
         )
     };
-    let node = site.start(&setup(&site, script("old").as_bytes(), "watch = true"));
+    // The recheck that follows a start by the handler's timeout would count as one more run.
+    let node = site.start(&setup(&site, script("old").as_bytes(), "watch = true\ntimeout = \"10m\""));
     said(&node, "old +").await;
 
     fs::write(site.path("hook.js"), "\n\nexport default (").unwrap();

@@ -267,7 +267,8 @@ async fn a_handler_that_tries_to_leak_secrets_leaks_none() {
         let daemon = Daemon(command.spawn().unwrap());
         let is_end = |line: &str, handler: &str| {
             let named = [format!("handler={handler} "), format!("\"handler\":\"{handler}\"")];
-            line.contains("ended") && line.contains("run_ms") && named.iter().any(|name| line.contains(name))
+            let has_ended = line.contains("ended") && line.contains("run_ms") && !line.contains("fenced");
+            has_ended && named.iter().any(|name| line.contains(name))
         };
         let all_ended = async || {
             let said = fs::read_to_string(&log).unwrap_or_default();

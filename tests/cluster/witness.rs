@@ -4,7 +4,7 @@ use rustix::process::Signal;
 use tokio::net::TcpListener;
 
 use crate::node::{holds, is};
-use crate::site::{Site, fixture};
+use crate::site::{Site, fixture, free_address};
 use crate::website::Website;
 
 const APP: &str = "interval = \"100ms\"\nrise = 1\nfall = 1";
@@ -19,13 +19,12 @@ async fn the_survivor_of_two_acts_while_the_witness_answers() {
     let ((first, _), (second, _)) = (Website::switched().await, Website::switched().await);
     let line = format!("witness = \"{witness}\"");
     let of = |name: &str, website: &Website, address: &str| {
-        let setup = site.setup(name, "127.0.0.1:0").in_cluster(&line).app(website, address, APP);
+        let setup = site.setup(name, free_address("127.0.0.1")).in_cluster(&line).app(website, address, APP);
         setup.handler("dns", &fixture("ok"), HANDLER)
     };
     let n1 = site.start(&of("n1", &first, "192.0.2.1"));
-    let mut setup = of("n2", &second, "192.0.2.2").seed(n1.address().await);
+    let setup = of("n2", &second, "192.0.2.2").seed(n1.address().await);
     let n2 = site.start(&setup);
-    setup.bind = n2.address().await.to_string();
     holds(&n1, &["n1", "n2"]).await;
 
     n2.signal(Signal::KILL);

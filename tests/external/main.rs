@@ -8,6 +8,8 @@ mod addresses;
 mod alerts;
 mod checks;
 mod dns_powerdns;
+#[path = "../executable/mod.rs"]
+mod executable;
 mod generated;
 mod init;
 mod maintenance;

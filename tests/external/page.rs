@@ -23,6 +23,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
 use tokio::sync::watch;
 
+use crate::ports::free_port;
 use crate::wait::{found, until};
 
 /// A name that would run a script if it ever became markup.
@@ -39,7 +40,7 @@ struct Browser {
 impl Browser {
     async fn start() -> Self {
         let mut command = Command::new("chromedriver");
-        command.arg("--port=0").stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true);
+        command.arg(format!("--port={}", free_port())).stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true);
         let mut process = command.spawn().expect("apt-get install chromium chromium-driver");
         let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
         let port = async {

@@ -51,6 +51,11 @@ fn short() -> Limits {
     Limits { cpu: Duration::from_millis(300), ..Limits::default() }
 }
 
+/// Enough CPU time that the thread which interrupts guests gets its turn on a busy machine.
+fn one_second() -> Limits {
+    Limits { cpu: Duration::from_secs(1), ..Limits::default() }
+}
+
 /// Runs a fixture that takes its behaviour from the number of the attempt.
 async fn attempt(name: &str, number: u32, limits: Limits) -> RunEnd {
     let loaded = host(limits).load(&handler(fixture(name))).await.unwrap();
@@ -100,36 +105,36 @@ one_thread! {
     }
 
     async fn an_endless_loop_ends_at_its_cpu_time() {
-        let loaded = host(short()).load(&handler(fixture("spin"))).await.unwrap();
+        let loaded = host(one_second()).load(&handler(fixture("spin"))).await.unwrap();
         let (end, other) = beside(&loaded).await;
-        stopped(&end, StopReason::Cpu, "300ms of CPU time");
+        stopped(&end, StopReason::Cpu, "1s of CPU time");
         assert!(other >= 10, "other work ran {other} times");
     }
 
     async fn an_endless_loop_ends_at_its_deadline_too() {
         let limited = picored_core::config::Handler {
-            timeout: Duration::from_millis(100),
+            timeout: Duration::from_secs(1),
             ..handler(fixture("spin"))
         };
         let loaded = host(Limits { cpu: Duration::from_secs(60), ..Limits::default() }).load(&limited).await.unwrap();
         let (end, other) = beside(&loaded).await;
-        stopped(&end, StopReason::Timeout, "100ms: if the provider is slow, raise `timeout`");
+        stopped(&end, StopReason::Timeout, "1s: if the provider is slow, raise `timeout`");
         assert!(other >= 3, "other work ran {other} times");
     }
 
     async fn a_guest_that_sleeps_ends_at_its_deadline_and_uses_no_cpu_time() {
         let limited = picored_core::config::Handler {
-            timeout: Duration::from_millis(500),
+            timeout: Duration::from_secs(2),
             ..handler(fixture("sleep"))
         };
         let loaded = host(short()).load(&limited).await.unwrap();
         let (end, other) = beside(&loaded).await;
-        stopped(&end, StopReason::Timeout, "500ms");
+        stopped(&end, StopReason::Timeout, "2s");
         assert!(other >= 10, "other work ran {other} times");
     }
 
     async fn a_guest_that_asks_the_host_over_and_over_pays_with_cpu_time() {
-        let loaded = host(short()).load(&configured("sleep", &[("how", "poll")], vec![])).await.unwrap();
+        let loaded = host(one_second()).load(&configured("sleep", &[("how", "poll")], vec![])).await.unwrap();
         let (end, other) = beside(&loaded).await;
         stopped(&end, StopReason::Cpu, "CPU time");
         assert!(other >= 10, "other work ran {other} times");

@@ -284,9 +284,7 @@ async fn all_bodies_of_a_run_together_are_bounded() {
 #[tokio::test]
 async fn a_failed_connection_says_why() {
     let server = Server::start("").await;
-    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = closed.local_addr().unwrap();
-    drop(closed);
+    let (address, _socket) = crate::server::closed_port();
     let origin = format!("http://{address}");
     let said = ask(&[("url", &format!("{origin}/"))], &[grant(&origin, &["GET"], &["/"], LOOPBACK)]).await;
     refused(&said, "connect", "ConnectionRefused");

@@ -9,6 +9,7 @@ use picored_core::config::{Handler, Source};
 use picored_core::types::event::{RunEnd, StopReason};
 use tempfile::TempDir;
 
+use crate::executable::write_script;
 use crate::support::{done, fixture, handler, host, host_in, host_with, run};
 use crate::wait;
 
@@ -110,8 +111,7 @@ struct Compiler {
 impl Compiler {
     fn new(directory: &Path, then: &str) -> Self {
         let (program, log) = (directory.join("compiler"), directory.join("calls"));
-        fs::write(&program, format!("#!/bin/sh\necho call >> '{}'\n{then}\n", log.display())).unwrap();
-        fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
+        write_script(&program, &format!("#!/bin/sh\necho call >> '{}'\n{then}\n", log.display()));
         Self { program, log }
     }
 

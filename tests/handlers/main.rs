@@ -11,6 +11,8 @@ mod dns_cloudflare;
 mod dns_contract;
 mod dns_hetzner;
 mod dns_powerdns;
+#[path = "../executable/mod.rs"]
+mod executable;
 mod fit;
 mod frozen;
 mod hostile;

@@ -51,10 +51,9 @@ async fn a_proxy_opens_no_private_address_and_not_itself() {
 
 #[tokio::test]
 async fn a_proxy_that_does_not_answer_is_named() {
-    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let (closed, _socket) = crate::server::closed_port();
     let origin = "http://api.example.invalid";
-    let proxy = format!("http://{}", closed.local_addr().unwrap());
-    drop(closed);
+    let proxy = format!("http://{closed}");
     let granted = Grant { proxy: Some(proxy.parse().unwrap()), ..grant(origin, &["GET"], &["/"], &[]) };
     let said = ask(origin, &granted).await;
     assert!(said.starts_with(&format!("error connect: the proxy {proxy}: ")), "{said}");

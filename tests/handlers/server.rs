@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 /// A server on a loopback address. Dropped, it is gone with its runtime.
 pub(crate) struct Server {
@@ -103,4 +103,11 @@ pub(crate) async fn read(stream: &mut TcpStream) -> Option<String> {
             return Some(text.into_owned());
         }
     }
+}
+
+/// An address that refuses connections. No other test can get it while the socket lives.
+pub(crate) fn closed_port() -> (SocketAddr, TcpSocket) {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
+    (socket.local_addr().unwrap(), socket)
 }

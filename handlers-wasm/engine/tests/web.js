@@ -211,12 +211,12 @@ async function timers() {
   await check(async () => {
     /** @type {string[]} */
     const order = [];
-    setTimeout((word) => order.push(word), 30, "late");
+    setTimeout((word) => order.push(word), 1000, "late");
     clearTimeout(setTimeout(() => order.push("cleared"), 1));
     setTimeout(() => (order.push("first"), queueMicrotask(() => order.push("its microtask"))));
     setTimeout(() => order.push("second"));
     Promise.resolve().then(() => order.push("microtask"));
-    await sleep(60);
+    await sleep(1100);
     return order;
   }, ["microtask", "first", "its microtask", "second", "late"]);
   await check(async () => {

@@ -21,8 +21,15 @@ use super::*;
 
 /// A timeout long enough for any server that responds at all.
 pub(super) const PATIENT: Duration = Duration::from_secs(60);
-/// The timeout for servers that never respond.
-pub(super) const SHORT: Duration = Duration::from_millis(200);
+/// The timeout for servers that never respond. Even a busy machine reaches the phase that hangs within it.
+pub(super) const SHORT: Duration = Duration::from_secs(1);
+
+/// An address that refuses connections. No other test can get it while the socket lives.
+fn closed_port() -> (SocketAddr, TcpSocket) {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+    (socket.local_addr().unwrap(), socket)
+}
 
 pub(super) fn check(address: SocketAddr) -> HttpCheck {
     HttpCheck {
@@ -244,7 +251,7 @@ async fn timeout_names_the_stalled_phase() {
     // The kernel completes the connection even though the listener never accepts it.
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let silent = check(listener.local_addr().unwrap());
-    assert_eq!(probe(&silent, SHORT).await, Err("timed out after 200ms waiting for the response".into()));
+    assert_eq!(probe(&silent, SHORT).await, Err("timed out after 1s waiting for the response".into()));
 
     // The server sends a partial response and holds the connection open forever.
     for (said, doing) in [
@@ -253,7 +260,7 @@ async fn timeout_names_the_stalled_phase() {
     ] {
         let (mut check, task) = server(said, Some("")).await;
         check.expect_body = Some("OK".into());
-        assert_eq!(probe(&check, SHORT).await, Err(format!("timed out after 200ms {doing}")));
+        assert_eq!(probe(&check, SHORT).await, Err(format!("timed out after 1s {doing}")));
         task.abort();
     }
 }
@@ -271,16 +278,14 @@ async fn trickling_response_does_not_extend_the_timeout() {
             tick.tick().await;
         }
     });
-    assert_eq!(probe(&check, SHORT).await, Err("timed out after 200ms waiting for the response".into()));
+    assert_eq!(probe(&check, SHORT).await, Err("timed out after 1s waiting for the response".into()));
     dripping.await.unwrap();
 }
 
 #[tokio::test]
 async fn refused_and_unreachable_are_told_apart() {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let closed = check(listener.local_addr().unwrap());
-    drop(listener);
-    assert_eq!(probe(&closed, PATIENT).await, Err("connection refused".into()));
+    let (closed, _socket) = closed_port();
+    assert_eq!(probe(&check(closed), PATIENT).await, Err("connection refused".into()));
 }
 
 #[cfg(target_os = "linux")]
@@ -292,13 +297,13 @@ async fn connecting_counts_against_the_timeout() {
     let full = socket.listen(1).unwrap();
     let address = full.local_addr().unwrap();
     let _queued = [TcpStream::connect(address).await.unwrap(), TcpStream::connect(address).await.unwrap()];
-    let timed_out = Err("timed out after 200ms connecting".to_owned());
+    let timed_out = Err("timed out after 1s connecting".to_owned());
     assert_eq!(probe(&check(address), SHORT).await, timed_out);
     assert_eq!(probe_tcp("127.0.0.1", address.port(), SHORT).await, timed_out);
 
     // A name's other addresses get their share of the timeout, even after a closed one.
     let open = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let closed = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap().local_addr().unwrap();
+    let (closed, _socket) = closed_port();
     let addresses = [closed, address, open.local_addr().unwrap()];
     let stream = dial(&addresses, Instant::now() + 5 * SHORT).await.unwrap();
     assert_eq!(stream.peer_addr().unwrap(), addresses[2]);
@@ -364,10 +369,8 @@ async fn response_counts_even_if_the_request_was_not_read() {
 
 #[tokio::test]
 async fn a_tcp_check_says_what_was_wrong() {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let port = listener.local_addr().unwrap().port();
-    drop(listener);
-    assert_eq!(probe_tcp("127.0.0.1", port, PATIENT).await, Err("connection refused".into()));
+    let (closed, _socket) = closed_port();
+    assert_eq!(probe_tcp("127.0.0.1", closed.port(), PATIENT).await, Err("connection refused".into()));
     // A name with an empty label fails without a DNS query.
     assert_eq!(probe_tcp("a..b", 80, PATIENT).await, Err("cannot resolve a..b".into()));
 }
@@ -386,7 +389,7 @@ async fn abandoned_lookups_block_new_ones_until_one_finishes() {
     let lookup = std::future::pending::<io::Result<()>>();
     assert!(timeout(SHORT, in_turn(prober.lookups_of(&app.name), lookup, &mut doing)).await.is_err());
 
-    let reason = "timed out after 200ms waiting for earlier DNS lookups".to_owned();
+    let reason = "timed out after 1s waiting for earlier DNS lookups".to_owned();
     assert_eq!(prober.probe(&app).await, Err(reason));
     let other = App { name: AppName::new("other").unwrap(), timeout: PATIENT, ..app.clone() };
     assert_eq!(prober.probe(&other).await, Ok(()), "it is held up by its own alone");

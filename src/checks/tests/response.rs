@@ -58,7 +58,7 @@ async fn body_that_breaks_off_fails() {
 
 #[tokio::test]
 async fn body_that_hangs_fails_unless_it_is_a_stream() {
-    let timed_out = Err("timed out after 200ms reading the body".to_owned());
+    let timed_out = Err("timed out after 1s reading the body".to_owned());
     for rest in ["Content-Length: 7\r\n\r\n<html>", "Transfer-Encoding: chunked\r\n\r\n6\r\n<html>\r\n", "\r\n<html>"] {
         let response = format!("HTTP/1.1 200 OK\r\n{rest}");
         let plain = serving(&response, Then::StayOpen).await;
@@ -80,7 +80,7 @@ async fn body_that_hangs_fails_unless_it_is_a_stream() {
 #[tokio::test]
 async fn timeout_on_an_event_stream_names_the_key() {
     let check = serving("HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n", Then::StayOpen).await;
-    let reason = "timed out after 200ms reading an event stream, which needs `stream = true`";
+    let reason = "timed out after 1s reading an event stream, which needs `stream = true`";
     assert_eq!(probe(&check, SHORT).await, Err(reason.into()));
 }
 

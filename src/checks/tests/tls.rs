@@ -211,11 +211,11 @@ async fn stalls_during_and_after_the_handshake_have_distinct_reasons() {
     // The kernel completes the connection even though the listener never accepts it.
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let silent = check(listener.local_addr().unwrap(), "localhost", trusting("ca.pem"));
-    assert_eq!(probe(&silent, SHORT).await, Err("timed out after 200ms in the TLS handshake".into()));
+    assert_eq!(probe(&silent, SHORT).await, Err("timed out after 1s in the TLS handshake".into()));
 
     let (address, task) = server("cert.pem", "HTTP/1.1 200 OK\r\nX-Half: ", Some("")).await;
     let said = probe(&check(address, "localhost", trusting("ca.pem")), SHORT).await;
-    assert_eq!(said, Err("timed out after 200ms waiting for the response".into()));
+    assert_eq!(said, Err("timed out after 1s waiting for the response".into()));
     task.abort();
 }
 

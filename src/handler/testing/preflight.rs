@@ -25,12 +25,12 @@ impl Loaded {
         tokio::select! {
             biased;
             () = first_call.notified() => None,
-            () = tokio::time::sleep(TIMEOUT) => None,
             (end, _) = run => match end {
                 RunEnd::Permanent(reason) => Some(reason),
                 RunEnd::Stopped(reason, text) if !matches!(reason, StopReason::Load | StopReason::Fenced) => Some(text),
                 _ => None,
             },
+            () = tokio::time::sleep(TIMEOUT) => None,
         }
     }
 }

@@ -145,16 +145,15 @@ fn the_file_stays_small_under_many_changes() {
 fn a_full_disk_loses_no_values() {
     const CHILD: &str = "PICORED_TEST_FULL_DISK";
     if std::env::var_os(CHILD).is_none() {
-        let name = "journal::tests::a_full_disk_loses_no_values";
         // A write beyond the limit must fail, not kill the process.
         let child = std::process::Command::new("sh")
             .args(["-c", "trap '' XFSZ; exec \"$0\" --exact \"$1\" --nocapture"])
             .arg(std::env::current_exe().unwrap())
-            .arg(name)
+            .arg(std::thread::current().name().unwrap())
             .env(CHILD, "1")
             .output()
             .unwrap();
-        assert!(child.status.success(), "{}", String::from_utf8_lossy(&child.stderr));
+        assert!(child.status.success() && String::from_utf8_lossy(&child.stdout).contains(" 1 passed"), "{child:?}");
         return;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();

@@ -46,10 +46,12 @@ async fn order_reaches_five_nodes_and_failing_versions_end_on_the_old_one() {
     order.submit(&nodes[2]).await.unwrap();
     let refused = order.settles(&nodes[2], &[Phase::Refused]).await;
     assert!(refused.reason.contains("the dry run of the new version failed: trap"), "{refused:?}");
+    order.settles(&nodes[3], &[Phase::Refused]).await;
 
     // This one may not write, which shows only when the record has to change.
     let order = fleet.operator.sign("dns", (&dns, &fleet.dns_keys("\"GET\"")), Goal::Config);
     assert_eq!(order.roll_out(&nodes[3]).await, [Step::Done; 5]);
+    order.settles(&nodes[0], &[Phase::Probation]).await;
     nodes[0].shows("a successful run", |status| status.rollouts[0].has_succeeded.then_some(())).await;
     let (_, text, _) = nodes[0].told(&["status"]).await;
     assert!(text.contains("overrides the config") && text.contains("dns: probation (5 done)"), "{text}");
@@ -98,6 +100,7 @@ async fn kill_at_any_moment_ends_with_one_version_and_no_lost_delivery() {
         let event = nodes[others[0]].logs("the failure", failures + 1, is_failure).await.remove(failures);
         let is_delivery = |line: &Line| line["event_id"] == event["id"] && line["outcome"] == "done";
         fleet.logs("the delivery", |line| has_ended(line, "hook") && is_delivery(line)).await;
+        fleet.publishes(&(0..5).filter(|node| *node != failing).collect::<Vec<_>>()).await;
         fleet.set_healthy(failing, true);
         fleet.publishes(&[0, 1, 2, 3, 4]).await;
         for node in &nodes {

@@ -68,10 +68,9 @@ async fn send_requests(servers: &[Server<'_>], count: &Cell<usize>) {
     }
 }
 
-/// The number of reloads that nginx and HAProxy have logged.
+/// The number of reloads that nginx and HAProxy were sent.
 fn reloads(server: &Server<'_>) -> [usize; 2] {
-    let count = |log: &str, line: &str| server.read(log).matches(line).count().saturating_sub(1);
-    [count("/run/nginx.log", "start worker processes"), count("/run/haproxy.log", "Loading success")]
+    ["nginx", "haproxy"].map(|name| server.read(&format!("/run/{name}.reloads")).lines().count())
 }
 
 #[tokio::test]

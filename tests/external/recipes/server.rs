@@ -11,16 +11,18 @@ use picored::storage::state_dir::create_key_file;
 
 use super::programs::Program;
 use crate::components::version;
+use crate::executable::write_script;
 use crate::node::{Node, is};
 use crate::site::{Setup, Site};
 use crate::support::{guest, handler, host_with};
 
 const NODE_KEY: [u8; 32] = [9; 32];
 
-/// Sends the signal of Debian's `ExecReload`, and succeeds while the service is stopped.
+/// Records a reload, and sends the signal of Debian's `ExecReload`. It succeeds while the service is stopped.
 const SYSTEMCTL: &str = r#"#!/bin/sh -e
 [ "$1" = try-reload-or-restart ]
 [ -e "/run/$2.main" ] || exit 0
+echo reload >> "/run/$2.reloads"
 case $2 in haproxy) signal=USR2 ;; *) signal=HUP ;; esac
 kill -s $signal "$(cat "/run/$2.main")"
 "#;
@@ -64,9 +66,12 @@ impl<'s> Server<'s> {
     pub(super) fn install(&self, path: &str, text: &str) -> PathBuf {
         self.create_dir(path.rsplit_once('/').unwrap().0);
         let path = self.path(path);
-        fs::write(&path, self.adapt(text)).unwrap();
-        let mode = if text.starts_with("#!") { 0o755 } else { 0o644 };
-        fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
+        if text.starts_with("#!") {
+            write_script(&path, &self.adapt(text));
+        } else {
+            fs::write(&path, self.adapt(text)).unwrap();
+            fs::set_permissions(&path, Permissions::from_mode(0o644)).unwrap();
+        }
         path
     }
 

@@ -13,6 +13,7 @@ use super::server::{Server, assert_no_failed_run, block, sections};
 use super::{becomes, enter_network};
 use crate::node::{Line, Node, has_ended};
 use crate::site::Site;
+use crate::wait::found;
 
 const HOSTS: &str = "127.0.0.1 localhost\n192.0.2.9 printer\n";
 const NSD_CONF: &str = r#"server:
@@ -35,7 +36,6 @@ struct Services<'s> {
     site: &'s Site,
     server: &'s Server<'s>,
     _programs: [Program; 2],
-    _database: TcpListener,
 }
 
 impl<'s> Services<'s> {
@@ -63,7 +63,9 @@ impl<'s> Services<'s> {
         becomes(site, "the address of ns2", "203.0.113.2", async || dig(&["ns2.example.org", "A"]).join(" ")).await;
         server.register("nsd", &nsd);
 
-        Self { site, server, _programs: [prometheus, nsd], _database: TcpListener::bind(DATABASE).await.unwrap() }
+        let database = TcpListener::bind(DATABASE).await.unwrap();
+        tokio::spawn(async move { while database.accept().await.is_ok() {} });
+        Self { site, server, _programs: [prometheus, nsd] }
     }
 
     /// Waits until the firewall, the resolver and Prometheus know exactly these servers.
@@ -76,13 +78,12 @@ impl<'s> Services<'s> {
         becomes(self.site, "the targets of Prometheus", &targets, scraped).await;
     }
 
-    /// Waits until nsd answers with exactly these servers, and returns the zone's serial.
-    async fn publish(&self, numbers: &[u8]) -> u32 {
+    /// Waits until nsd answers with exactly these servers.
+    async fn publish(&self, numbers: &[u8]) {
         let addresses = |network: &'static str| numbers.iter().map(move |number| format!("{network}{number}"));
         let expected = addresses("2001:db8::").chain(addresses("203.0.113.")).collect::<Vec<_>>().join(" ");
         let answer = async || dig(&["www.example.org", "A", "www.example.org", "AAAA"]).join(" ");
         becomes(self.site, "the addresses of www", &expected, answer).await;
-        dig(&["example.org", "SOA"])[0].split(' ').nth(2).unwrap().parse().unwrap()
     }
 
     /// All hosts that the C library finds in the server's file, which is mounted in a private namespace.
@@ -100,6 +101,11 @@ fn dig(questions: &[&str]) -> Vec<String> {
     let mut lines: Vec<String> = String::from_utf8_lossy(&said.stdout).lines().map(str::to_owned).collect();
     lines.sort();
     lines
+}
+
+/// The zone's serial. During a reload, nsd's old processes may still answer.
+fn serial() -> u32 {
+    dig(&["example.org", "SOA"])[0].split(' ').nth(2).unwrap().parse().unwrap()
 }
 
 /// The addresses that can connect to the database, of the three servers and a stranger.
@@ -162,7 +168,7 @@ async fn services_follow_a_server_that_dies_misses_a_deploy_and_leaves() {
     let _backends = servers.each_ref().map(Server::start_backend);
     let [node1, node2, node3] = setups.each_ref().map(|setup| site.start(setup));
     services.know(&[1, 2, 3]).await;
-    let first_serial = services.publish(&[1, 2, 3]).await;
+    services.publish(&[1, 2, 3]).await;
 
     let (code, said) = deploy(&node2, "v1").await;
     assert_eq!((code, servers.each_ref().map(release)), (Some(0), ["v1"; 3].map(String::from)), "{said}");
@@ -171,8 +177,10 @@ async fn services_follow_a_server_that_dies_misses_a_deploy_and_leaves() {
     assert_eq!(owner, "www-data\n");
 
     // A dead server leaves DNS, but stays in the firewall, the hosts file and Prometheus.
+    let first_serial = serial();
     drop(node3);
-    assert!(services.publish(&[1, 2]).await > first_serial);
+    services.publish(&[1, 2]).await;
+    site.until("the serial grows", found(async || (serial() > first_serial).then_some(()))).await;
     services.know(&[1, 2, 3]).await;
     let (code, said) = deploy(&node1, "v2").await;
     assert_eq!((code, servers.each_ref().map(release)), (Some(1), ["v2", "v2", "v1"].map(String::from)), "{said}");

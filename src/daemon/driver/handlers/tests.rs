@@ -1,7 +1,6 @@
 //! What only a compiler that can be held up shows: what happens while a version is being prepared.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use picored_core::config::Config;
@@ -17,9 +16,11 @@ const COMPONENT: &[u8] = b"\0asm\x0d\0\x01\0";
 /// Handlers `a` and `b`, whose compiler waits until somebody writes to the pipe, and then fails.
 fn handlers(dir: &Path) -> (Handlers, mpsc::Receiver<Report>) {
     let (compiler, pipe) = (dir.join("compiler"), dir.join("pipe"));
-    assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
-    fs::write(&compiler, format!("#!/bin/sh\nread line < '{}'\necho no >&2\nexit 1\n", pipe.display())).unwrap();
-    fs::set_permissions(&compiler, PermissionsExt::from_mode(0o755)).unwrap();
+    let script = format!("#!/bin/sh\nread line < '{}'\necho no >&2\nexit 1\n", pipe.display());
+    // A child writes the script: if this process had it open while another thread forks, it could not be executed.
+    let create = r#"printf %s "$0" > "$1" && chmod 755 "$1" && mkfifo "$2""#;
+    let created = std::process::Command::new("sh").args(["-c", create, &script]).args([&compiler, &pipe]).status();
+    assert!(created.unwrap().success());
     let text = "[node]\nname = \"n\"\nbind = \"127.0.0.1:7946\"\n[cluster]\nname = \"c\"\n\
                 [[handler]]\nname = \"a\"\nsource = \"file:/none\"\n[[handler]]\nname = \"b\"\nsource = \"file:/none\"\n";
     let config = Config::parse(text).unwrap();
