@@ -22,7 +22,8 @@ fn the_service_manager_hears_of_start_loop_and_end() {
     let hear = || {
         let mut buffer = [0; 64];
         manager.set_read_timeout(Some(std::time::Duration::from_secs(60))).unwrap();
-        let length = manager.recv(&mut buffer).expect("the manager is told");
+        let length =
+            rustix::io::retry_on_intr(|| rustix::io::read(&manager, &mut buffer)).expect("the manager is told");
         String::from_utf8_lossy(&buffer[..length]).into_owned()
     };
     assert_eq!([hear(), hear(), hear()], ["READY=1", "WATCHDOG=1", "WATCHDOG=1"]);

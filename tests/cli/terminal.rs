@@ -61,7 +61,8 @@ impl Terminal {
     /// Reads what is shown next. Nothing more comes once the program has closed the terminal.
     fn look(&mut self) -> bool {
         let mut ready = [PollFd::new(&self.keyboard, PollFlags::IN)];
-        assert!(poll(&mut ready, Some(&PATIENCE)).unwrap() > 0, "it waits for something else:\n{}", self.shown);
+        let count = rustix::io::retry_on_intr(|| poll(&mut ready, Some(&PATIENCE))).unwrap();
+        assert!(count > 0, "it waits for something else:\n{}", self.shown);
         let mut buffer = [0; 4096];
         match self.keyboard.read(&mut buffer) {
             Ok(0) => false,

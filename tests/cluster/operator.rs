@@ -29,7 +29,9 @@ async fn run(setup: &Setup, handler: &str, dry_run: bool) -> Result<HandlerRun, 
 async fn run_when_ready(site: &Site, setup: &Setup, handler: &str, dry_run: bool) -> HandlerRun {
     let ran = async || match run(setup, handler, dry_run).await {
         Ok(ran) => Some(ran),
-        Err(ClientError::Refused { status: 404 | 409, .. } | ClientError::Missing(_)) => None,
+        Err(ClientError::Refused { status: 404 | 409, .. }) => None,
+        // The socket's file exists a moment before the node listens.
+        Err(ClientError::Missing(_) | ClientError::NobodyListens(_)) => None,
         Err(error) => panic!("{error}{}", site.last_lines()),
     };
     site.until(&format!("{handler} runs"), found(ran)).await

@@ -1,10 +1,8 @@
 //! A site of real programs: five servers with picored and a web server each, in network namespaces, and Debian's
 //! PowerDNS. In every round, random servers get into trouble. They crash, hang, leave, come back, are cut off in one or
-//! both directions, have their clocks set, or lose the provider's API. Sometimes PowerDNS hangs or answers changes with
-//! status
-//! 500. After each round the DNS record must soon be right, and every node must be able to explain it. All the time, a
-//!      visitor resolves the name and fetches the page. The record may never be empty, and no address may change
-//!      without a reason.
+//! both directions, have their clocks set, or lose the provider's API. Sometimes PowerDNS hangs or refuses changes.
+//! After each round the DNS record must soon be right, and every node must be able to explain it. All the time, a visitor
+//! resolves the name and fetches the page. The record may never be empty, and no address may change without a reason.
 //!
 //! Run it by name, as root: `cargo test --test real_parts`. `PICORED_ROUNDS` sets the number of rounds (20),
 //! `PICORED_SEED` changes the faults, and `PICORED` names another binary.

@@ -360,10 +360,10 @@ impl Site {
                 Some(Trouble::NodeLeaves) => told["state"] == "left",
                 Some(trouble) if trouble.is_silence() => {
                     // Nodes that were there know whose probes failed. Nodes that came later only heard that it is down, and
-                    // gossip may bring a verdict sooner than the accusations.
+                    // gossip may bring another node's verdict without the accusations.
                     let was_there = self.servers[asked].touched < self.servers[server].touched;
                     let accusers = if was_there { " to web" } else { "" };
-                    let is_evidence = |it: &str| it.contains(accusers) || it.contains("reported it down after 0.");
+                    let is_evidence = |it: &str| it.contains(accusers) || it.contains("another server reported");
                     told["state"] == "down" && told["evidence"].as_str().is_some_and(is_evidence)
                 }
                 Some(_) => told["state"] == "alive" && told["app_state"] == "down",
