@@ -90,7 +90,8 @@ async fn a_published_component_is_tested_signed_and_installable() {
     let setup = site.setup("n1", "127.0.0.1:0").in_cluster(&sections);
     let node = site.start(&setup);
     node.joined().await;
-    assert_eq!(handler(&site.write(&setup), &["sync"]).await.status.code(), Some(0));
+    let synced = handler(&site.write(&setup), &["sync"]).await;
+    assert!(synced.status.success(), "{synced:?}");
     runs(&node, &component).await;
     assert!(node.status().await.handlers[0].pinned.as_ref().unwrap().signer.is_some());
 

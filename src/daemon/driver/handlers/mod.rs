@@ -47,6 +47,8 @@ pub(super) struct Handlers {
     /// Handlers that the start has not loaded yet.
     to_load: VecDeque<HandlerName>,
     is_started: bool,
+    /// Orders that wait until their handler's load has ended.
+    deferred: BTreeMap<HandlerName, (Order, Reply<HandlerChange>)>,
     metrics: Metrics,
     reports: mpsc::Sender<Report>,
     pub(super) runs: Runs,
@@ -89,7 +91,18 @@ impl Handlers {
         to_load.sort_by_key(|it| (!is_dns_handler(it), !matches!(it.source, Source::Builtin(_))));
         let to_load = to_load.into_iter().map(|handler| handler.name.clone()).collect();
         let runs = Runs::new(state, metrics.clone(), reports.clone());
-        Self { host, state_dir, slots, sections, to_load, is_started: false, metrics, reports, runs }
+        Self {
+            host,
+            state_dir,
+            slots,
+            sections,
+            to_load,
+            is_started: false,
+            deferred: BTreeMap::new(),
+            metrics,
+            reports,
+            runs,
+        }
     }
 
     /// Loads the handlers one after the other, DNS handlers and then stock handlers first, and watches their files.
@@ -191,6 +204,12 @@ impl Handlers {
             return None;
         }
         let slot = self.slots.get_mut(&name)?;
+        // The new version's rights are compared with those of the running one, so that must be known first.
+        if slot.is_loading || (slot.current.is_none() && self.to_load.contains(&name)) {
+            self.load(&name);
+            self.deferred.insert(name, (order, reply));
+            return None;
+        }
         slot.is_changing = true;
         let (host, components, config) = (self.host.clone(), slot.components.clone(), slot.config.clone());
         let before = slot.current.clone();
@@ -224,12 +243,8 @@ impl Handlers {
                     format!("this server has no handler {name}; if its config has one now, run `picored reload`");
                 Err(Refusal::new(StatusCode::NOT_FOUND, reason))
             }
-            Some(slot) if slot.is_changing => {
+            Some(slot) if slot.is_changing || self.deferred.contains_key(name) => {
                 conflict(format!("another upgrade or rollback of {name} is under way: wait for its end"))
-            }
-            // What it may do is compared with the running version.
-            Some(slot) if slot.is_loading || (slot.current.is_none() && self.to_load.contains(name)) => {
-                conflict(format!("{name} is being loaded: try again when it is ready"))
             }
             Some(slot) if slot.config.watch && matches!(order, Order::Upgrade(..)) => {
                 let source = &slot.config.source;
@@ -288,6 +303,7 @@ impl Handlers {
     /// Loads a handler, unless it is loaded or being loaded.
     pub(super) fn load(&mut self, name: &HandlerName) {
         let Some(slot) = self.slots.get_mut(name).filter(|slot| slot.current.is_none()) else { return };
+        self.to_load.retain(|other| other != name);
         if !std::mem::replace(&mut slot.is_loading, true) {
             let (host, components, config) = (self.host.clone(), slot.components.clone(), slot.config.clone());
             let (config, signed) = (Box::new(config), self.sections.get(name).cloned().map(Box::new));
@@ -316,6 +332,11 @@ impl Handlers {
         } else {
             self.begin(&config.name, found)
         };
+        if let Some((order, reply)) = self.deferred.remove(&config.name)
+            && let Some(input) = self.change(config.name.clone(), order, reply)
+        {
+            self.report(async { Report::Node(input) });
+        }
         if self.slots.values().all(|slot| !slot.is_loading) {
             self.load_next();
         }

@@ -57,14 +57,28 @@ fn upgrade(dir: &Path, handler: &'static str, number: u8) -> Change {
 }
 
 #[tokio::test]
+async fn a_change_waits_until_its_handler_is_loaded() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut handlers, mut ended) = handlers(dir.path());
+    let (_, mut early) = tell(&mut handlers, ("b", Order::Rollback));
+    let (_, second) = tell(&mut handlers, upgrade(dir.path(), "b", 0));
+    assert_eq!(second.await.unwrap().unwrap_err().code, StatusCode::CONFLICT);
+
+    let loaded = handlers.take(ended.recv().await.unwrap());
+    assert!(matches!(loaded, Some(Input::HandlerState { handler, .. }) if handler.as_str() == "b"));
+    assert!(early.try_recv().is_err(), "it was answered before the load ended");
+    while handlers.is_busy() {
+        handlers.take(ended.recv().await.unwrap());
+    }
+    assert!(early.try_recv().unwrap().unwrap_err().reason.starts_with("there is nothing to go back to"));
+}
+
+#[tokio::test]
 async fn a_handler_is_changed_once_at_a_time() {
     let dir = tempfile::tempdir().unwrap();
     let (mut handlers, mut ended) = handlers(dir.path());
     let rollback = || ("a", Order::Rollback);
 
-    // As long as nothing is loaded there is nothing to compare the rights of another with.
-    let (_, early) = tell(&mut handlers, upgrade(dir.path(), "b", 0));
-    assert!(early.await.unwrap().unwrap_err().reason.starts_with("b is being loaded"));
     handlers.start();
     for name in ["a", "b"] {
         let report = ended.recv().await.unwrap();
