@@ -34,6 +34,8 @@ pub(super) struct Undelivered {
     event: Event,
     /// The generations at the time of the event.
     generations: Generations,
+    /// Whether this node has been without a leader since. Then it may have been cut off, and the event may be false.
+    is_doubtful: bool,
 }
 
 impl Undelivered {
@@ -53,7 +55,7 @@ impl Dispatcher {
             |it: &&Undelivered| it.event.kind == EventKind::MemberDown && it.event.member == event.member;
         let death = self.undelivered.iter().find(is_its_death).filter(|_| event.kind == EventKind::MemberUp);
         let generations = death.map_or_else(|| self.generations(known), |death| death.generations.clone());
-        self.undelivered.push_front(Undelivered { since, key, event, generations });
+        self.undelivered.push_front(Undelivered { since, key, event, generations, is_doubtful: false });
     }
 
     /// The members' current generations. The events of a burst share one list.
@@ -66,7 +68,10 @@ impl Dispatcher {
 
     /// The node that delivers the event: the scope's runner, chosen among those that can have seen it.
     fn deliverer<'a>(&self, known: &'a Known, facts: &Facts<'_>, it: &Undelivered) -> Option<&'a NodeName> {
-        let has_seen = |node: &NodeName| *node == known.settings.name || !it.has_restarted(known, node);
+        // A doubtful event is true at least if its own subject has restarted.
+        let is_certain = |node: &NodeName| !it.is_doubtful || it.event.member.as_ref() == Some(node);
+        let has_seen =
+            |node: &NodeName| *node == known.settings.name || !(is_certain(node) && it.has_restarted(known, node));
         self.runner_among(known, facts, &it.key, has_seen)
     }
 
@@ -97,7 +102,8 @@ impl Dispatcher {
     pub(crate) fn deliver_one_shot_events(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
         let told_until = facts.told_until.map(|until| until.before(KNOWN_BY_ALL));
         let mut left = VecDeque::new();
-        while let Some(it) = self.undelivered.pop_back() {
+        while let Some(mut it) = self.undelivered.pop_back() {
+            it.is_doubtful |= !facts.has_quorum;
             let deliverer = self.deliverer(known, facts, &it);
             let is_own = deliverer == Some(&known.settings.name);
             let has_room = self.undelivered.len() + left.len() < MAX_UNDELIVERED;

@@ -249,17 +249,23 @@ fn an_event_that_a_restarting_leader_missed_is_delivered_once() {
 }
 
 #[test]
-fn a_follower_delivers_no_events_that_it_saw_while_it_was_cut_off() {
-    for seed in seeds(3) {
+fn a_follower_delivers_no_false_events_that_it_saw_while_it_was_cut_off() {
+    for (seed, offset) in seeds(3).into_iter().flat_map(|seed| [(seed, 1), (seed, 2)]) {
         let mut net = Net::new(seed);
-        net.settle_with(3, |_, it| it.handlers[0].on = vec![EventKind::MemberDown, EventKind::MemberUp]);
-        let follower = (0..3).find(|slot| !net.node(*slot).dispatcher.runs_an_app()).unwrap();
+        let on = |it: &mut Settings| it.handlers[0].on = vec![EventKind::MemberDown, EventKind::MemberUp];
+        net.settle_with(3, |_, settings| on(settings));
+        let leader = (0..3).find(|slot| net.node(*slot).dispatcher.runs_an_app()).unwrap();
+        let (follower, healthy) = ((leader + offset) % 3, (leader + 2 * offset) % 3);
         net.isolate(follower);
-        net.run(40_000);
+        net.run(20_000);
+        net.kill(leader);
+        net.start_with(leader, on);
+        net.run(20_000);
         net.cut.clear();
         net.run(60_000);
-        assert!(net.events(EventKind::MemberDown).iter().any(|(node, _)| *node == follower));
-        assert!(net.runs().iter().all(|(_, node, _)| *node != follower), "seed {seed}");
+        assert_eq!(net.events(EventKind::MemberDown).iter().filter(|(node, _)| *node == follower).count(), 2);
+        let is_false = |run: &Invocation| run.delivery.event.member == Some(node_name(healthy));
+        assert!(!net.runs().iter().any(|(_, _, run)| is_false(run)), "seed {seed}");
     }
 }
 
