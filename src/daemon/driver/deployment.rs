@@ -37,6 +37,8 @@ pub(super) struct Slot {
     pub(super) is_loading: bool,
     /// An upgrade or a rollback is under way.
     pub(super) is_changing: bool,
+    /// Whether that change is the daemon's own reaction to new contents of the file.
+    pub(super) is_reading_file: bool,
     /// An upgrade or a rollback has ended since a reload started.
     pub(super) is_changed: bool,
     /// Runs that wait for the first version, and since when. The ledger starts one a scope.
@@ -54,6 +56,7 @@ impl Slot {
             source: None,
             is_loading: false,
             is_changing: false,
+            is_reading_file: false,
             is_changed: false,
             waiting: Vec::new(),
             watcher: JoinSet::new(),

@@ -47,7 +47,7 @@ pub(super) struct Handlers {
     /// Handlers that the start has not loaded yet.
     to_load: VecDeque<HandlerName>,
     is_started: bool,
-    /// Orders that wait until their handler's load has ended.
+    /// Orders that wait until the daemon has loaded their handler, or tried its new file.
     deferred: BTreeMap<HandlerName, (Order, Reply<HandlerChange>)>,
     metrics: Metrics,
     reports: mpsc::Sender<Report>,
@@ -143,7 +143,8 @@ impl Handlers {
     /// The handler among `names` whose upgrade or rollback is under way, or has ended since [`Self::standing`] was
     /// called. A reload that was prepared meanwhile does not fit it.
     pub(super) fn changing<'n>(&self, mut names: impl Iterator<Item = &'n str>) -> Option<&'n str> {
-        names.find(|name| self.slots.get(*name).is_some_and(|slot| slot.is_changing || slot.is_changed))
+        let is_changing = |name: &str| self.slots.get(name).is_some_and(|slot| slot.is_changing || slot.is_changed);
+        names.find(|name| is_changing(name) || self.deferred.contains_key(*name))
     }
 
     /// Whether a component may be about to be pinned.
@@ -205,8 +206,11 @@ impl Handlers {
         }
         let slot = self.slots.get_mut(&name)?;
         // The new version's rights are compared with those of the running one, so that must be known first.
-        if slot.is_loading || (slot.current.is_none() && self.to_load.contains(&name)) {
-            self.load(&name);
+        let is_queued = slot.current.is_none() && self.to_load.contains(&name);
+        if is_queued || slot.is_loading || slot.is_reading_file {
+            if is_queued {
+                self.load(&name);
+            }
             self.deferred.insert(name, (order, reply));
             return None;
         }
@@ -234,6 +238,14 @@ impl Handlers {
         None
     }
 
+    fn resume_deferred(&mut self, name: &HandlerName) {
+        if let Some((order, reply)) = self.deferred.remove(name)
+            && let Some(input) = self.change(name.clone(), order, reply)
+        {
+            self.report(async { Report::Node(input) });
+        }
+    }
+
     fn may_change(&self, name: &HandlerName, order: &Order) -> Result<(), Refusal> {
         let conflict = |reason: String| Err(Refusal::new(StatusCode::CONFLICT, reason));
         self.check_unsigned(name)?;
@@ -243,7 +255,7 @@ impl Handlers {
                     format!("this server has no handler {name}; if its config has one now, run `picored reload`");
                 Err(Refusal::new(StatusCode::NOT_FOUND, reason))
             }
-            Some(slot) if slot.is_changing || self.deferred.contains_key(name) => {
+            Some(slot) if (slot.is_changing && !slot.is_reading_file) || self.deferred.contains_key(name) => {
                 conflict(format!("another upgrade or rollback of {name} is under way: wait for its end"))
             }
             Some(slot) if slot.config.watch && matches!(order, Order::Upgrade(..)) => {
@@ -278,7 +290,11 @@ impl Handlers {
         match report {
             Report::Node(input) => Some(input),
             Report::Loaded { config, order, found } => self.loaded(&config, order, found),
-            Report::Prepared { handler, takeover, found, reply } => self.finish(handler, takeover, found, reply),
+            Report::Prepared { handler, takeover, found, reply } => {
+                let input = self.finish(handler.clone(), takeover, found, reply);
+                self.resume_deferred(&handler);
+                input
+            }
             Report::FileChanged { handler, taken } => {
                 let slot = self.slots.get(&handler).filter(|slot| slot.config.watch)?;
                 // The operator can ask again.
@@ -294,6 +310,7 @@ impl Handlers {
     pub(super) fn look(&mut self, name: &HandlerName) {
         let Some(slot) = self.slots.get_mut(name) else { return };
         if !std::mem::replace(&mut slot.is_changing, true) {
+            slot.is_reading_file = true;
             let (components, config, current) = (slot.components.clone(), slot.config.clone(), slot.current.clone());
             let found = versions::of_file(self.host.clone(), components, config, current, slot.source);
             self.prepare(name.clone(), Takeover::Upgrade, None, found);
@@ -332,11 +349,7 @@ impl Handlers {
         } else {
             self.begin(&config.name, found)
         };
-        if let Some((order, reply)) = self.deferred.remove(&config.name)
-            && let Some(input) = self.change(config.name.clone(), order, reply)
-        {
-            self.report(async { Report::Node(input) });
-        }
+        self.resume_deferred(&config.name);
         if self.slots.values().all(|slot| !slot.is_loading) {
             self.load_next();
         }
@@ -422,7 +435,7 @@ impl Handlers {
         // An order may have taken over while this version was being prepared.
         let found = self.check_unsigned(&name).and(found);
         let slot = self.slots.get_mut(&name)?;
-        (slot.is_changing, slot.is_changed) = (false, true);
+        (slot.is_changing, slot.is_reading_file, slot.is_changed) = (false, false, true);
         let ran = slot.current.as_ref().map(|loaded| loaded.digest());
         let done = found.and_then(|found| found.map(|found| slot.take_over(found, takeover)).transpose());
         slot.components.tidy();

@@ -64,6 +64,8 @@ async fn a_change_waits_until_its_handler_is_loaded() {
     let (_, second) = tell(&mut handlers, upgrade(dir.path(), "b", 0));
     assert_eq!(second.await.unwrap().unwrap_err().code, StatusCode::CONFLICT);
 
+    assert_eq!(handlers.changing(["a", "b"].into_iter()), Some("b"), "a reload must not overtake it");
+
     let loaded = handlers.take(ended.recv().await.unwrap());
     assert!(matches!(loaded, Some(Input::HandlerState { handler, .. }) if handler.as_str() == "b"));
     assert!(early.try_recv().is_err(), "it was answered before the load ended");
@@ -71,6 +73,15 @@ async fn a_change_waits_until_its_handler_is_loaded() {
         handlers.take(ended.recv().await.unwrap());
     }
     assert!(early.try_recv().unwrap().unwrap_err().reason.starts_with("there is nothing to go back to"));
+
+    // It also waits while the daemon tries a new file.
+    handlers.look(&HandlerName::new("b").unwrap());
+    let (_, mut behind) = tell(&mut handlers, ("b", Order::Rollback));
+    assert!(behind.try_recv().is_err(), "it was answered before the file was read");
+    while handlers.is_busy() {
+        handlers.take(ended.recv().await.unwrap());
+    }
+    assert!(behind.try_recv().unwrap().unwrap_err().reason.starts_with("there is nothing to go back to"));
 }
 
 #[tokio::test]
