@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """Lets picored, PowerDNS's `ifurlup` and gdnsd watch the same three websites, and prints what their DNS answers do.
 
-Exits with 1 if picored is slower than another in the median, or removes a healthy server. Needs root, ip, util-linux,
-pdns-server with its SQLite backend, and gdnsd.
+Exits with 1 if picored takes over half of PowerDNS's check interval in the median to remove a website that refuses
+connections, if more than one in ten shared stalls shrinks its record, or if it removes a healthy server. Needs root, ip,
+util-linux, pdns-server with its SQLite backend, and gdnsd.
 """
 
 import argparse
@@ -36,6 +37,7 @@ PERIOD_SECONDS = 5
 ONE_FAILURE_SECONDS = 25
 # gdnsd needs ten failed checks, ten seconds apart.
 CUT_SECONDS = 120
+STALLS, STALL_SECONDS = 10, 4
 
 Delays = dict[str, float]
 
@@ -90,6 +92,24 @@ class Bench:
                 results[name].append(delay)
         return results
 
+    def shared_stalls(self) -> dict[str, int]:
+        """Lets all websites hang at once, again and again. Returns in how many stalls each answer lacked a server."""
+        shrunk = dict.fromkeys(("picored", "PowerDNS"), 0)
+        for _ in range(STALLS):
+            self.wait_until_complete(shrunk)
+            time.sleep(random.random())
+            lacking: set[str] = set()
+            for change, seconds in ((Website.hang, STALL_SECONDS), (Website.recover, 2 * PERIOD_SECONDS)):
+                for website in self.websites.values():
+                    change(website)
+                deadline = time.monotonic() + seconds
+                while time.monotonic() < deadline:
+                    lacking.update(name for name in shrunk if self.answer(name) not in (None, ALL_ADDRESSES))
+                    time.sleep(POLL_SECONDS)
+            for name in lacking:
+                shrunk[name] += 1
+        return shrunk
+
     def one_failed_check(self) -> Delays:
         victim = SERVERS[0]
         clients = self.websites[victim].fail_once_for
@@ -133,10 +153,12 @@ def main() -> None:
         stack.enter_context(checkers.powerdns(hosts[POWERDNS], directory))
         for node in SERVERS:
             stack.enter_context(checkers.picored(args.picored, node, hosts[node], directory))
+        refused = bench.failures(Website.refuse, args.rounds, args.gdnsd_rounds)
         timed = {
-            "refused connection, until removed": bench.failures(Website.refuse, args.rounds, args.gdnsd_rounds),
+            "refused connection, until removed": refused,
             "hang, until removed": bench.failures(Website.hang, args.rounds, args.gdnsd_rounds),
         }
+        shrunk = bench.shared_stalls()
         healthy = {
             "one failed check": bench.one_failed_check(),
             f"its own link to a healthy server cut for {CUT_SECONDS} s": bench.cut_link(
@@ -147,12 +169,15 @@ def main() -> None:
     print(f"| | {' | '.join(NAMES)} |\n|---|---|---|---|")
     for row, results in timed.items():
         print(f"| {row} | {' | '.join(figures(results[name]) for name in NAMES)} |")
+    cells = [f"{shrunk[name]} of {STALLS}" if name in shrunk else "" for name in NAMES]
+    print(f"| all hang for {STALL_SECONDS} s, answers that shrank | {' | '.join(cells)} |")
     for row, delays in healthy.items():
         cells = [f"removed after {delays[name]:.1f} s" if name in delays else "stays" for name in NAMES]
         print(f"| {row} | {' | '.join(cells)} |")
-    medians = [{name: statistics.median(delays) for name, delays in results.items()} for results in timed.values()]
-    if any(row["picored"] > min(row.values()) for row in medians):
-        sys.exit("picored is not the fastest")
+    if statistics.median(refused["picored"]) > PERIOD_SECONDS / 2:
+        sys.exit(f"picored takes over {PERIOD_SECONDS / 2} s to remove a website that refuses connections")
+    if shrunk["picored"] * 10 > STALLS:
+        sys.exit("picored shrinks the record when all websites stall")
     if any("picored" in delays for delays in healthy.values()):
         sys.exit("picored removed a healthy server")
 

@@ -21,7 +21,7 @@ mod template;
 mod trace;
 
 pub use network::{Conditions, CutId, Network, Packets};
-pub use oracle::{CAUSE_WINDOW, Cause, Removals};
+pub use oracle::{CAUSE_WINDOW, Cause, Removals, SETTLE_TIME};
 pub use program::System;
 pub use provider::{MAX_WRITE_DELAY, Mood, RUN_TIMEOUT};
 pub use report::Report;

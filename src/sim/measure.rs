@@ -329,6 +329,7 @@ impl Measures {
         heals.extend(last.flatten());
         let outstanding = self.crashes.values().map(|crash| crash.waiting.len() as u64).sum::<u64>();
         let undelivered = self.changes.values().filter(|change| !change.news.waiting.is_empty()).count() as u64;
+        let (settled_records, stranded_records) = oracle.record_counts(truth, &self.records);
         Report {
             seed,
             nodes: truth.machines.len(),
@@ -345,6 +346,8 @@ impl Measures {
             removals: oracle.removals.clone(),
             illegal_sets: oracle.illegal_sets,
             empty_records: self.empty_records,
+            settled_records,
+            stranded_records,
             dead_restored: self.dead_restored,
             double_outcomes: self.double_outcomes,
             runs: self.runs,

@@ -40,6 +40,10 @@ pub struct Report {
     pub illegal_sets: u64,
     /// How often the DNS record of an application became empty.
     pub empty_records: u64,
+    /// How often the DNS records were judged after faults had settled, with a majority.
+    pub settled_records: u64,
+    /// How often one of them had only dead or unreachable servers then, although a better one ran.
+    pub stranded_records: u64,
     /// How often a DNS record got back a machine that had been down for more than a minute.
     pub dead_restored: u64,
     /// How many deliveries ended more than once in one life of a node.

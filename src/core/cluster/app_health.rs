@@ -26,6 +26,11 @@ impl AppCondition {
         matches!(self, Self::MemberDown | Self::CheckFailed | Self::Unreached)
     }
 
+    /// Whether its member runs, but its own check or those of its observers fail.
+    pub const fn fails_check(self) -> bool {
+        matches!(self, Self::CheckFailed | Self::Unreached)
+    }
+
     /// An explanation for people.
     pub const fn explanation(self) -> &'static str {
         match self {
@@ -44,6 +49,12 @@ impl AppCondition {
 pub struct AppHealth {
     /// Its standing.
     pub standing: AppCondition,
+    /// Whether its member is neither down nor stopped.
+    pub is_running: bool,
+    /// Whether all other members have shared its current failure.
+    pub is_shared: bool,
+    /// Whether a handler cannot publish it, as when a provider does not know the server.
+    pub is_unusable: bool,
     /// Whether an operator holds it: then it stays published even if it fails.
     pub is_held: bool,
     /// Whether its member still answers most of the voters, although the leader does not hear it.

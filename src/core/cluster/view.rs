@@ -165,12 +165,15 @@ impl View {
                 (_, _, AppState::Down) => AppCondition::CheckFailed,
                 (_, _, AppState::Up) => AppCondition::Unreached,
             };
-            let (member, port) = (name, app.port);
+            let (is_running, member, port) = (member.state.is_active(), name, app.port);
             let endpoints = app.publish.iter().map(|&address| Endpoint { member: member.clone(), address, port });
             (
                 name.clone(),
                 AppHealth {
                     standing,
+                    is_running,
+                    is_shared: false,
+                    is_unusable: false,
                     is_held,
                     is_unconfirmed: false,
                     unreached_family,

@@ -36,6 +36,7 @@ impl Local {
         if health.beat(now.at, own, ttl, result) {
             self.verdict_changed(known, index);
         }
+        self.answer_check_requests(known, now.at);
         let state = self.health[index].state();
         Ok(if known.settings.maintained.contains_key(app) { AppState::Maintenance } else { state })
     }

@@ -32,6 +32,8 @@ pub struct Health {
     state: AppState,
     in_a_row: u32,
     last_was_good: Option<bool>,
+    /// When the check with that result started, or the beat came.
+    last_started: Option<Instant>,
     reason: String,
     /// When the latest check started.
     started: Instant,
@@ -84,6 +86,7 @@ impl Health {
             state: AppState::Unknown,
             in_a_row: 0,
             last_was_good: None,
+            last_started: None,
             reason: String::new(),
             started: now,
             turn: Turn::first(now, check),
@@ -142,6 +145,18 @@ impl Health {
         self.state
     }
 
+    /// The last result, if its check started at `since` or later. The first failures of an application that is still up
+    /// count whenever they were.
+    pub fn result_since(&self, since: Instant) -> Option<bool> {
+        let is_failing = self.state == AppState::Up && self.failures() > 0;
+        self.last_was_good.filter(|_| is_failing || self.last_started.is_some_and(|started| started >= since))
+    }
+
+    /// Whether the last result agrees with the state, so that the next check waits for the `interval`.
+    pub fn is_settled(&self) -> bool {
+        self.state == if self.last_was_good == Some(true) { AppState::Up } else { AppState::Down }
+    }
+
     /// The reason of the last failed check.
     pub fn reason(&self) -> &str {
         &self.reason
@@ -195,7 +210,7 @@ impl Health {
         let (_, started) = self.running.remove(index);
         let mut changed = false;
         if self.turn != Turn::Passed {
-            changed = self.count(result, app.rise, app.fall);
+            (changed, self.last_started) = (self.count(result, app.rise, app.fall), Some(started));
             if self.state != AppState::Up || !app.check.may_overlap() {
                 self.overlap = None;
             } else if result.is_ok() {
@@ -205,8 +220,7 @@ impl Health {
             }
         }
         if self.running.is_empty() {
-            let says = if self.last_was_good == Some(true) { AppState::Up } else { AppState::Down };
-            let wait = if self.state == says {
+            let wait = if self.is_settled() {
                 app.interval.mul_f64(rng.random_range(0.9..=1.1))
             } else {
                 app.retry_interval()
@@ -218,7 +232,7 @@ impl Health {
 
     /// Takes in a beat of the application, which has this `ttl`. Returns whether the state changed.
     pub fn beat(&mut self, now: Instant, app: &App, ttl: Duration, result: &Result<(), String>) -> bool {
-        self.turn = Turn::Beat(now + ttl);
+        (self.turn, self.last_started) = (Turn::Beat(now + ttl), Some(now));
         self.count(result, app.rise, 1)
     }
 

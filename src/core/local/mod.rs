@@ -2,6 +2,7 @@
 
 mod beat;
 mod changes;
+mod check_requests;
 mod clock;
 mod drain;
 mod forget;
@@ -38,6 +39,7 @@ pub(crate) struct Local {
     /// In the order of the applications in the settings.
     health: Vec<Health>,
     checks_started: u64,
+    check_requests: check_requests::State,
     observe: observe::State,
     orders: remote_maintenance::State,
     witness: Option<witness::Witness>,
@@ -60,6 +62,7 @@ impl Local {
         Self {
             health: settings.apps.iter().map(|app| Health::new(now.at, &app.check)).collect(),
             checks_started: 0,
+            check_requests: check_requests::State::default(),
             observe: observe::State::default(),
             orders: remote_maintenance::State::default(),
             witness: settings.witness.clone().map(|check| witness::Witness::new(now.at, check)),
@@ -78,6 +81,7 @@ impl Local {
     /// Starts the checks that are due, and ends the orders whose time is over.
     pub(crate) fn handle_timeout(&mut self, known: &mut Known, now: Now) {
         if !known.is_leaving {
+            self.answer_check_requests(known, now.at);
             self.start_checks(known, now.at);
             self.ask_witness(now.at);
             self.start_observing(now.at);
@@ -92,7 +96,7 @@ impl Local {
         let orders = [Self::maintenance_ends(known), Self::hold_ends(known), self.drain_ends(known)];
         let health = self.health.iter().filter_map(Health::poll_timeout).min();
         let witness = self.witness.as_ref().and_then(|witness| witness.poll_timeout(known.seen.at));
-        let checks = [health, witness, self.observe.poll_timeout()];
+        let checks = [health, witness, self.observe.poll_timeout(), self.check_requests.poll_timeout()];
         // A leaving node checks nothing.
         let checks = checks.into_iter().filter(|_| !known.is_leaving);
         orders.into_iter().chain(checks).chain([self.orders.poll_timeout()]).flatten().min()

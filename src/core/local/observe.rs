@@ -7,7 +7,8 @@
 //! application counts as down there. Similar majorities are used by Route 53 (18% of its checkers) and Cloudflare (most
 //! of its regions).
 //!
-//! They judge IPv4 and IPv6 separately (`sight`), and the same majority can report one family alone.
+//! They judge IPv4 and IPv6 separately (`sight`), and the same majority can report one family alone. The leader
+//! upholds their verdict until one of them reports that it reaches the application again (`publisher::verdicts`).
 //!
 //! Observers never overrule an owner that calls its application down. An observer that never reached the application
 //! says nothing, as the fault may be its own.
@@ -23,14 +24,13 @@ use crate::dispatcher::rendezvous;
 use crate::local::health::Health;
 use crate::node::boundary::{Notice, Output};
 use crate::node::effect::Effect;
-use crate::protocol::node_state::{MAX_SEES_DOWN, NodeState, ShortDigest, Version};
+use crate::protocol::node_state::{MAX_SEES_DOWN, ShortDigest, Version};
 use crate::protocol::restart::Checked;
+use crate::protocol::verdicts::Verdicts;
+use crate::protocol::vote::Out;
 use crate::types::address::Family;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
-
-/// Fewer observers than these decide nothing.
-const ENOUGH: usize = 2;
 
 /// The members that observe an application, and how many observers each of them wants.
 type Observers = BTreeMap<NodeName, u8>;
@@ -39,11 +39,6 @@ type Observers = BTreeMap<NodeName, u8>;
 type Unreached = BTreeMap<NodeName, BTreeMap<AppName, Version>>;
 /// The members of each application that their observers reach over one family only, with the other family.
 type UnreachedFamilies = BTreeMap<AppName, BTreeMap<NodeName, Family>>;
-
-/// How a node state names an application on a member, or one family of it.
-fn tag(app: &AppName, member: &NodeName, family: Option<Family>) -> ShortDigest {
-    family.map_or_else(|| ShortDigest::of_sight(app, member), |family| ShortDigest::of_family(app, member, family))
-}
 
 #[derive(Debug, Default)]
 pub(crate) struct State {
@@ -110,8 +105,9 @@ impl Local {
         let mut ended = Vec::new();
         for (key, app) in apps {
             let reported = |family| {
-                let tag = tag(&key.0, &key.1, family);
-                known.view.members().values().any(|it| it.state.is_active() && it.sees_down.contains(&tag))
+                let tag = ShortDigest::of_observation(&key.0, &key.1, family);
+                known.verdicts.since(tag).is_some()
+                    || known.view.members().values().any(|it| it.state.is_active() && it.sees_down.contains(&tag))
             };
             let recalled = self.observe.recalled.get(&key).map(Vec::as_slice).unwrap_or_default();
             let mut sight = before.remove(&key).unwrap_or_default();
@@ -152,21 +148,26 @@ impl Local {
     /// Changes this node's state if what it observes has changed.
     fn publish_observations(&mut self, known: &Known) {
         let said = known.node_states.get(&known.settings.name).map(|record| &record.sees_down);
-        if said.is_some_and(|said| *said != self.sees_down_tags()) {
+        if said.is_some_and(|said| *said != self.sees_down_tags(known)) {
             self.out.push(Effect::Announce);
         }
     }
 
-    /// What this node reports as down in its node state, whole applications first. If there is no room for a report, the
-    /// owner's word counts.
-    pub(super) fn sees_down_tags(&self) -> Vec<ShortDigest> {
-        let mut down = BTreeSet::new();
+    /// What this node reports in its node state: the verdicts that it ends, then the applications that are down, then
+    /// single families. If there is no room for a report, the owner's word counts.
+    pub(super) fn sees_down_tags(&self, known: &Known) -> Vec<ShortDigest> {
+        let (mut recovered, mut down) = (Vec::new(), BTreeSet::new());
         for (key, sight) in &self.observe.sights {
+            let families = std::iter::once(None).chain(Family::ALL.map(Some));
+            let reached = families.filter(|family| !known.verdicts.is_empty() && sight.is_reached(*family));
+            let reached = reached.map(|family| ShortDigest::of_observation(&key.0, &key.1, family));
+            recovered.extend(reached.filter_map(|tag| known.verdicts.recovery_tag(tag, &known.settings.name)));
             down.extend(sight.is_down().then_some((None, key)));
             down.extend(sight.failed_family().map(|family| (Some(family), key)));
         }
         down.extend(self.observe.recalled.iter().filter_map(|(key, it)| Some((recalled_verdict(it)?, key))));
-        down.into_iter().map(|(family, (app, member))| tag(app, member, family)).take(MAX_SEES_DOWN).collect()
+        let down = down.into_iter().map(|(family, (app, member))| ShortDigest::of_observation(app, member, family));
+        recovered.into_iter().chain(down).take(MAX_SEES_DOWN).collect()
     }
 
     /// The failing checks behind this node's reports.
@@ -183,40 +184,27 @@ impl Local {
         observed.into_iter().flat_map(|(key, results)| results.into_iter().map(move |it| (key.clone(), it))).collect()
     }
 
-    /// What most observers report, from the current members and node states. There are nearly always no reports, and
-    /// then nothing is computed.
+    /// Takes over the verdicts of the leader's last decision. Returns whether they have changed.
+    pub(crate) fn adopt_verdicts(known: &mut Known, decision: &[Out]) -> bool {
+        let verdicts = Verdicts::find(decision);
+        let has_changed = verdicts != known.verdicts;
+        if has_changed {
+            (known.verdicts, known.dirty) = (verdicts, Dirty::All);
+        }
+        has_changed
+    }
+
+    /// What most observers report, or the leader upholds.
     pub(super) fn observed_down(known: &Known) -> (Unreached, UnreachedFamilies) {
         let (mut down, mut families) = (Unreached::new(), UnreachedFamilies::new());
-        if known.node_states.iter().all(|record| record.sees_down.is_empty()) {
-            return (down, families);
-        }
-        let own = known.node_states.get(&known.settings.name).filter(|_| !known.is_leaving);
-        let others = known.membership.active().filter(|identity| !known.node_states.has_left(identity));
-        let others = others.filter_map(|identity| known.node_states.get(&identity.name));
-        let active: Vec<&NodeState> = own.into_iter().chain(others).collect();
-        let observed =
-            |record: &&NodeState, app: &AppName| record.apps.iter().any(|it| it.name == *app && it.observers > 0);
-        let names: BTreeSet<&AppName> = active.iter().flat_map(|record| &record.apps).map(|app| &app.name).collect();
-        for app in names {
-            let observers: BTreeMap<&NodeName, &NodeState> =
-                active.iter().filter(|record| observed(record, app)).map(|record| (&record.node, *record)).collect();
-            for (member, record) in &observers {
-                // The newest report, if most of the member's observers agree.
-                let agreed = |family| {
-                    let tag = tag(app, member, family);
-                    observers.values().find(|it| it.sees_down.contains(&tag))?;
-                    let count = record.app(app).map_or(0, |it| it.observers);
-                    let chosen = rendezvous::observers(app, member, observers.keys().copied(), count.into());
-                    let reports = chosen.iter().map(|name| observers[name]).filter(|it| it.sees_down.contains(&tag));
-                    let reports: Vec<Version> = reports.map(NodeState::version).collect();
-                    reports.iter().copied().max().filter(|_| chosen.len() >= ENOUGH && reports.len() * 2 > chosen.len())
-                };
-                if let Some(newest) = agreed(None) {
-                    down.entry((*member).clone()).or_default().insert(app.clone(), newest);
-                }
-                if let Some(family) = Family::ALL.into_iter().find(|family| agreed(Some(*family)).is_some()) {
-                    families.entry(app.clone()).or_default().insert((*member).clone(), family);
-                }
+        for tally in known.tallies() {
+            let upheld = known.verdicts.since(tally.tag).map(|since| (since, 0));
+            let Some(version) = upheld.or_else(|| tally.majority()) else { continue };
+            let (app, member) = (tally.app.clone(), tally.member.clone());
+            if let Some(family) = tally.family {
+                families.entry(app).or_default().entry(member).or_insert(family);
+            } else {
+                down.entry(member).or_default().insert(app, version);
             }
         }
         (down, families)

@@ -34,6 +34,7 @@ impl Local {
         if let Some(index) = apps.position(|(app, health)| health.finish_check(now, number, app, &result, rng)) {
             self.verdict_changed(known, index);
         }
+        self.answer_check_requests(known, now);
     }
 
     /// Withdraws the good results from before a pause, so that they do not put this node back into DNS.
@@ -88,7 +89,7 @@ impl Local {
             keys: Some(known.settings.keys.fingerprints()).filter(|keys| !keys.primary.is_of_no_key()),
             rollouts: None,
             holding: Self::holding_tags(known),
-            sees_down: self.sees_down_tags(),
+            sees_down: self.sees_down_tags(known),
             release: Release::OWN,
             tags: known.settings.tags.clone(),
             is_stopping: self.draining.is_some(),

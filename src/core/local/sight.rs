@@ -102,6 +102,13 @@ impl Sight {
         self.probes.iter().find(|probe| probe.was_up && probe.fails_alone).map(|probe| probe.family)
     }
 
+    /// Whether the application is reached over this family, or over any.
+    pub(super) fn is_reached(&self, family: Option<Family>) -> bool {
+        self.probes
+            .iter()
+            .any(|it| family.is_none_or(|family| family == it.family) && it.health.state() == AppState::Up)
+    }
+
     /// The checks that explain a report.
     pub(super) fn failure(&self) -> Option<&Health> {
         let probe = self.probes.iter().find(|probe| self.is_down() || self.failed_family() == Some(probe.family));

@@ -264,7 +264,11 @@ impl Node {
         for name in self.election.dropped_voters(now.at) {
             Local::end_vote(&mut self.known, now.at, &name);
         }
+        let awaited_returns = self.known.awaits_returns;
         let overdue = self.known.end_wait_for_returns(now.at);
+        if awaited_returns != self.known.awaits_returns {
+            self.publisher.look_again();
+        }
         if !overdue.is_empty() {
             self.carry_out(now, Effect::Reconcile(overdue));
         }

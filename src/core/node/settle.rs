@@ -3,6 +3,7 @@
 use super::Node;
 use super::effect::{Effect, GivenUp};
 use crate::cluster::known::{MAX_SETTLE_TIME, PERIOD};
+use crate::local::Local;
 use crate::publisher;
 use crate::publisher::governor::Role;
 use crate::types::event::Event;
@@ -25,19 +26,13 @@ impl Node {
             it.may_go_on_alone(known, facts)
         });
         self.known.led_since = self.election.led_since();
-        let mut has_changed = !self.known.dirty.is_empty();
-        if has_changed {
-            let events = self.look(now);
-            self.advance_rollouts(now);
-            let changed = self.govern(now);
-            self.deliver(now, &events, &changed);
-            // A new member must not wait for its vote: until then it cannot replace one that dies.
-            self.election(now, |it, known, _| it.update_voters(known, now));
-        }
-        if self.publisher.govern_due(&self.known, now.at) || self.election.recount_at().is_some_and(|at| at <= now.at) {
-            let changed = self.govern(now);
-            self.carry_out(now, Effect::Reconcile(changed));
-            has_changed = true;
+        Local::adopt_verdicts(&mut self.known, &self.election.decisions().out);
+        let mut has_changed = self.follow_changes(now);
+        // The leader's own verdicts and its answers to itself arrive without an input.
+        while Local::adopt_verdicts(&mut self.known, &self.election.decisions().out)
+            || self.publisher.has_check_result()
+        {
+            has_changed |= self.follow_changes(now);
         }
         if self.rollouts.poll_timeout().is_some_and(|at| at <= now.at) {
             self.advance_rollouts(now);
@@ -71,6 +66,25 @@ impl Node {
         debug_assert!(outboxes.iter().all(|out| out.is_empty()), "each call of an owner has its effects");
     }
 
+    /// Updates the view and the published sets if that is due, and returns whether it was.
+    fn follow_changes(&mut self, now: Now) -> bool {
+        let mut has_changed = !self.known.dirty.is_empty();
+        if has_changed {
+            let events = self.look(now);
+            self.advance_rollouts(now);
+            let changed = self.govern(now);
+            self.deliver(now, &events, &changed);
+            // A new member must not wait for its vote: until then it cannot replace one that dies.
+            self.election(now, |it, known, _| it.update_voters(known, now));
+        }
+        if self.publisher.govern_due(&self.known, now.at) || self.election.recount_at().is_some_and(|at| at <= now.at) {
+            let changed = self.govern(now);
+            self.carry_out(now, Effect::Reconcile(changed));
+            has_changed = true;
+        }
+        has_changed
+    }
+
     /// Brings the view up to date, and returns what has happened.
     fn look(&mut self, now: Now) -> Vec<Event> {
         let dirty = std::mem::take(&mut self.known.dirty);
@@ -93,7 +107,8 @@ impl Node {
         let (decisions, heard) = (self.election.decisions(), self.peers.heard_at());
         let awake = self.peers.awake_since();
         let was_away = awake > self.known.started && now.at.since(awake) < PERIOD;
-        let facts = &publisher::Facts { role, was_away, decisions, given_up: &given_up, heard };
+        let unusable = &Default::default();
+        let facts = &publisher::Facts { role, was_away, decisions, given_up: &given_up, heard, unusable };
         let changed = self.publisher.govern(&self.known, facts, now);
         self.publisher.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
         changed

@@ -94,8 +94,6 @@ impl Node {
     /// The state of an application of `member`.
     fn app_status(&self, member: &NodeName, state: &Member, app: &AppName) -> AppStatus {
         let tag = ShortDigest::of_sight(app, member);
-        let says_so = |it: &Member| it.state.is_active() && it.sees_down.contains(&tag);
-        let unreached_by = self.known.view.members().iter().filter(|(_, it)| says_so(it));
         let seen = &state.apps[app];
         let report = self.known.node_states.get(member).and_then(|record| record.app(app));
         let own_failure = self.local.check_failure(&self.known, app).filter(|_| *member == self.known.settings.name);
@@ -111,7 +109,7 @@ impl Node {
             publish: seen.publish.clone(),
             port: Some(seen.port).filter(|port| *port != 0),
             tags: report.map(|report| report.tags.clone()).unwrap_or_default(),
-            unreached_by: unreached_by.map(|(name, _)| name.to_string()).collect(),
+            unreached_by: self.reporters(tag),
             observed_down: seen.observed.is_some(),
             unreached_family: self.unreached_family(member, seen, app),
             maintenance: report.and_then(|report| report.maintenance.as_ref()).map(|term| MaintenanceStatus {
@@ -122,16 +120,21 @@ impl Node {
         }
     }
 
+    /// The observers that report this failure. While the leader upholds it, those that are away count too.
+    fn reporters(&self, tag: ShortDigest) -> Vec<String> {
+        let is_upheld = self.known.verdicts.since(tag).is_some();
+        let reports = |it: &Member| (is_upheld || it.state.is_active()) && it.sees_down.contains(&tag);
+        self.known.view.members().iter().filter(|(_, it)| reports(it)).map(|(name, _)| name.to_string()).collect()
+    }
+
     fn unreached_family(&self, member: &NodeName, seen: &MemberApp, app: &AppName) -> Option<UnreachedFamily> {
         let family = *self.known.view.unreached_families.get(app)?.get(member).filter(|_| seen.up)?;
-        let tag = ShortDigest::of_family(app, member, family);
-        let by = self.known.view.members().iter().filter(|(_, it)| it.state.is_active() && it.sees_down.contains(&tag));
         let wanted = self.publisher.governor().wanted(app).unwrap_or_default().iter().filter(|it| it.member == *member);
         let wanted: Vec<_> = wanted.map(|endpoint| endpoint.address).collect();
         let withdrawn = seen.publish.iter().filter(|it| Family::of(**it) == family && !wanted.contains(*it));
         Some(UnreachedFamily {
             family,
-            by: by.map(|(name, _)| name.to_string()).collect(),
+            by: self.reporters(ShortDigest::of_observation(app, member, Some(family))),
             reason: self.known.check_failure(app, member).map(str::to_owned),
             withdrawn: withdrawn.copied().collect(),
         })

@@ -123,6 +123,11 @@ impl Node {
                 let message = self.with_owed(now.at, message);
                 self.peers(now, |it, _| it.send(to, &message));
             }
+            Effect::Tell(member, message @ (Message::CheckRequest(_) | Message::CheckResponse { .. }))
+                if member == self.known.settings.name =>
+            {
+                self.receive(now, self.known.settings.advertise.into(), member, message);
+            }
             Effect::Tell(member, message) => {
                 let message = self.with_owed(now.at, message);
                 self.peers(now, |it, known| it.tell(known, now.at, &member, &message));
@@ -205,6 +210,12 @@ impl Node {
             }
             Message::MaintenanceResponse { id, applied_in } => {
                 self.local.on_maintenance_response(&sender, id, applied_in);
+            }
+            Message::CheckRequest(request) => {
+                self.local(now, |it, known| it.on_check_request(known, now.at, &sender, &request));
+            }
+            Message::CheckResponse { id, has_passed } => {
+                self.publisher.on_check_response(now.at, &sender, id, has_passed);
             }
             Message::Foreign { handler, app, addresses } => {
                 self.dispatcher.store_foreign(&self.known, now, sender, (handler, app), addresses);

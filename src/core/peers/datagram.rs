@@ -175,6 +175,8 @@ impl Peers {
             | Message::Claims(_)
             | Message::MaintenanceRequest { .. }
             | Message::MaintenanceResponse { .. }
+            | Message::CheckRequest(_)
+            | Message::CheckResponse { .. }
             | Message::ValuesRequest { .. }
             | Message::ValuesPage(_)
             | Message::ResultRequest(_)

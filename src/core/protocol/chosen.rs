@@ -1,4 +1,4 @@
-//! The members that the leader has chosen for an application with backups or a fallback.
+//! The members that the leader has chosen for an application with backups or a fallback, or without a healthy member.
 //!
 //! The list travels among the [`Out`] entries of a decision, under digests that name no application and no member.
 //! So a voter of release 0.2.0 stores it and passes it on, which it would not do with a new field. A leader of that

@@ -191,6 +191,26 @@ pub enum Message {
         /// A node state of the sender that has its effect.
         applied_in: Version,
     },
+    /// From the leader: asks for a fresh check of one of the receiver's applications.
+    CheckRequest(CheckRequest),
+    /// The answer to that.
+    CheckResponse {
+        /// The request's number.
+        id: u64,
+        /// The result; `None` only acknowledges the request.
+        has_passed: Option<bool>,
+    },
+}
+
+/// A request for a check that starts after the request has arrived.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CheckRequest {
+    /// A number that copies of the request share.
+    pub id: u64,
+    /// The application.
+    pub app: AppName,
+    /// Whether the application gets about one check interval to recover first.
+    pub is_delayed: bool,
 }
 
 /// Starts or ends the maintenance of one node's applications.

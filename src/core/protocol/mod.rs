@@ -15,5 +15,6 @@ pub mod restart;
 pub mod rollout;
 pub mod route;
 pub mod values;
+pub(crate) mod verdicts;
 pub mod vote;
 pub mod wire;

@@ -186,10 +186,21 @@ impl ShortDigest {
         Self::of_bytes([app.as_str(), member.as_str()].join("\0").as_bytes())
     }
 
-    /// The digest of one address family of an application on a member.
-    pub(crate) fn of_family(app: &AppName, member: &NodeName, family: Family) -> Self {
+    /// The digest under which observers report an application on a member, or one address family of it.
+    pub(crate) fn of_observation(app: &AppName, member: &NodeName, family: Option<Family>) -> Self {
+        let Some(family) = family else { return Self::of_sight(app, member) };
         let family = if family == Family::Ipv4 { "4" } else { "6" };
         Self::of_bytes([app.as_str(), member.as_str(), family].join("\0").as_bytes())
+    }
+
+    /// The digest of an observer that did not join the verdict on an observation.
+    pub(crate) fn of_dissent(observation: Self, observer: &NodeName) -> Self {
+        Self::of_bytes(&[b"\0dissent\0", &observation.0[..], observer.as_str().as_bytes()].concat())
+    }
+
+    /// The digest under which an observer reports the end of the verdict that stands `since` then.
+    pub(crate) fn of_recovery(observation: Self, since: u64) -> Self {
+        Self::of_bytes(&[b"\0recovery\0", &observation.0[..], &since.to_be_bytes()].concat())
     }
 
     /// The digest of a handler's scope.
@@ -273,6 +284,11 @@ impl Release {
     pub fn has_leader(self) -> bool {
         (self.major, self.minor) >= (0, 2)
     }
+
+    /// Whether nodes of this release answer requests for a fresh check, and report as observers that a verdict is over.
+    pub fn confirms_checks(self) -> bool {
+        (self.major, self.minor) >= (0, 4)
+    }
 }
 
 const fn number(text: &str) -> u16 {
@@ -314,7 +330,7 @@ pub struct NodeState {
     /// [`MAX_HOLDING`].
     pub holding: Vec<ShortDigest>,
     /// The applications of other members that the owner observes and cannot reach any more, at all or over one
-    /// address family. At most [`MAX_SEES_DOWN`].
+    /// address family. Other digests name the verdicts that it ends by reaching one again. At most [`MAX_SEES_DOWN`].
     pub sees_down: Vec<ShortDigest>,
     /// The release that the owner runs.
     pub release: Release,

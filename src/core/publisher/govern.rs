@@ -2,14 +2,16 @@
 //!
 //! The leader decides which members are published, and the other nodes take over its decisions. A member that is down is
 //! taken out once it does not answer a majority of the voters either. A member that was out returns when the leader has
-//! heard it itself, as others may be wrong about it.
+//! heard it itself, as others may be wrong about it. A failed check counts once `comparison` has confirmed it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::comparison::Asker;
 use super::{Facts, Publisher, Unheard};
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::known::Known;
+use crate::config::Mode;
 use crate::node::boundary::Notice;
 use crate::node::effect::Effect;
 use crate::protocol::node_state::{AppState, ShortDigest};
@@ -25,7 +27,8 @@ impl Publisher {
     /// Whether the published sets may change although nothing happened since the last look.
     pub(crate) fn govern_due(&self, known: &Known, now: Instant) -> bool {
         let has_waited = !self.waiting.is_empty() && !known.awaits_returns;
-        self.has_news || has_waited || self.govern_timeout(known).is_some_and(|due| due <= now)
+        let has_news = self.has_news || self.has_check_result;
+        has_news || has_waited || self.govern_timeout(known).is_some_and(|due| due <= now)
     }
 
     /// When to look at the published sets although nothing happened.
@@ -35,7 +38,8 @@ impl Publisher {
         let asked = self.unheard.values().filter_map(|it| it.asked);
         let asked = asked.map(|at| at + known.membership.probe_period());
         let doubts = doubts.filter(|at| *at > looked);
-        [self.governor.poll_timeout(), doubts.min(), asked.min()].into_iter().flatten().min()
+        let compared = self.comparisons.values().filter_map(|comparison| comparison.poll_timeout());
+        [self.governor.poll_timeout(), doubts.min(), asked.min(), compared.min()].into_iter().flatten().min()
     }
 
     /// Since when the leader has asked about the member that was last doubted.
@@ -112,6 +116,25 @@ impl Publisher {
         claims
     }
 
+    /// Marks shared failures. The leader also hides the failed checks that it has not confirmed yet.
+    fn compare(
+        &mut self,
+        known: &Known,
+        role: Role,
+        time: Now,
+        app: &AppName,
+        claims: &mut BTreeMap<NodeName, AppHealth>,
+    ) {
+        let comparison = self.comparisons.entry(app.clone()).or_default();
+        comparison.mark_shared(claims);
+        if role == Role::Leads && claims.values().any(|claim| claim.standing.fails_check()) {
+            let asker = &mut Asker { known, app, time, last_id: &mut self.last_request, out: &mut self.out };
+            comparison.update(asker, claims, &self.governor.published(app).collect(), self.governor.policy(app));
+        } else {
+            comparison.cancel();
+        }
+    }
+
     /// Asks the members that may return once they are heard.
     fn ask_unheard(&mut self, known: &Known, now: Instant) {
         let period = known.membership.probe_period();
@@ -126,7 +149,7 @@ impl Publisher {
     /// Updates the published sets, and returns the applications whose set changed.
     pub(crate) fn govern(&mut self, known: &Known, facts: &Facts<'_>, time: Now) -> Vec<AppName> {
         let now = time.at;
-        (self.has_news, self.looked) = (false, now);
+        (self.has_news, self.has_check_result, self.looked) = (false, false, now);
         let Facts { role, given_up, .. } = *facts;
         let is_down = |name: &NodeName| known.view.members().get(name).is_some_and(|it| it.state == MemberState::Down);
         self.unconfirmed.retain(|name, _| role == Role::Leads && is_down(name));
@@ -145,7 +168,13 @@ impl Publisher {
         for app in apps {
             let claims = known.view.claims(&app);
             self.adopt_with_policy(known, facts, time, &app, &claims);
-            let claims = if role == Role::Leads { self.app_claims(known, facts, now, &app) } else { claims };
+            self.governor.set_abandoned(&app, is_abandoned(known, time, &app, &claims));
+            let mut claims = if role == Role::Leads { self.app_claims(known, facts, now, &app) } else { claims };
+            self.compare(known, role, time, &app, &mut claims);
+            let is_single = self.governor.policy(&app).is_some_and(|policy| policy.mode == Mode::Single);
+            if let Some(unusable) = facts.unusable.get(&app).filter(|_| is_single) {
+                claims.iter_mut().for_each(|(member, claim)| claim.is_unusable = unusable.contains(member));
+            }
             seen.push((app, claims));
         }
         self.must_adopt &= role != Role::Leads;
@@ -173,7 +202,9 @@ impl Publisher {
         let period = known.membership.probe_period();
         let may_return = self.unheard.values().any(|it| it.looked == now && now.since(it.since) < period);
         let is_told_soon = role == Role::Follows && self.governor.is_undecided();
-        let is_undecided = self.is_asking(known, now) || may_return || is_told_soon;
+        let doubted = self.comparisons.values().flat_map(|comparison| comparison.doubted()).map(|(_, since)| since).max();
+        let is_comparing = doubted.is_some_and(|since| now.since(since) < Self::decided_within(known));
+        let is_undecided = self.is_asking(known, now) || is_comparing || may_return || is_told_soon;
         self.undecided_since = self.undecided_since.or(Some(now)).filter(|_| is_undecided);
         if role == Role::Leads {
             self.ask_unheard(known, now);
@@ -187,4 +218,15 @@ impl Publisher {
         }
         changed
     }
+}
+
+/// Whether the last receipt of `app` lists only servers that do not run, and that have had their time to return.
+fn is_abandoned(known: &Known, time: Now, app: &AppName, claims: &BTreeMap<NodeName, AppHealth>) -> bool {
+    if known.awaits_returns || claims.values().any(|claim| claim.standing == AppCondition::Up) {
+        return false;
+    }
+    known.newest_receipt(time, app).is_some_and(|(_, receipt)| {
+        !receipt.is_fallback()
+            && !claims.iter().any(|(member, claim)| claim.is_running && receipt.has_published(member))
+    })
 }

@@ -1,16 +1,19 @@
 //! Which members are published for each application. The leader decides, and the other nodes follow it.
 
+mod comparison;
 mod govern;
 pub mod governor;
 mod selection;
 mod status;
 mod takeover;
+mod verdicts;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::known::Known;
 use crate::node::effect::{GivenUp, Outbox};
 use crate::protocol::receipt::Receipt;
+use crate::publisher::comparison::Comparison;
 use crate::publisher::governor::{Governor, Role};
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::Instant;
@@ -26,6 +29,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) was_away: bool,
     /// When this node last heard each member itself.
     pub(crate) heard: &'a BTreeMap<NodeName, Instant>,
+    /// The members of each application that a handler cannot publish.
+    pub(crate) unusable: &'a BTreeMap<AppName, BTreeSet<NodeName>>,
 }
 
 /// A member that may return, and that the leader has not heard itself since it failed.
@@ -58,6 +63,12 @@ pub(crate) struct Publisher {
     given_up: BTreeSet<NodeName>,
     /// Members that may return once they are heard.
     unheard: BTreeMap<NodeName, Unheard>,
+    /// Whether the failed checks of each application are shared.
+    comparisons: BTreeMap<AppName, Comparison>,
+    /// The number of the last request for a check.
+    last_request: u64,
+    /// Whether a requested check has had a result since the last look.
+    has_check_result: bool,
     /// The applications that wait for a member that was published before all nodes restarted.
     waiting: BTreeSet<AppName>,
     /// Since when a decision is about to be made.
@@ -92,6 +103,17 @@ impl Publisher {
         if let Some(unheard) = self.unheard.get_mut(member) {
             (unheard.looked, self.has_news) = (Instant::default(), true);
         }
+    }
+
+    /// Records a member's response to a request for a fresh check.
+    pub(crate) fn on_check_response(&mut self, now: Instant, member: &NodeName, id: u64, has_passed: Option<bool>) {
+        let is_result = self.comparisons.values_mut().any(|it| it.record_response(now, member, id, has_passed));
+        self.has_check_result |= is_result;
+    }
+
+    /// Whether a requested check has had a result since the last look.
+    pub(crate) const fn has_check_result(&self) -> bool {
+        self.has_check_result
     }
 
     /// This node has been elected. What the leader before it has decided counts, not what this node believed.

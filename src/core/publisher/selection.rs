@@ -2,10 +2,11 @@
 //!
 //! A decision lists the members that are out, so a member that the leader has not met yet counts as published. That is
 //! wrong for a backup. For these applications the leader therefore also lists the members that are in ([`Chosen`]).
+//! It does the same while no member is healthy, because other nodes do not add a failing member by themselves.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::governor::{FALLBACK, Policy, Role};
+use super::governor::{FALLBACK, Gate, Policy, Role};
 use super::{Facts, Publisher};
 use crate::cluster::app_health::AppHealth;
 use crate::cluster::known::Known;
@@ -63,7 +64,13 @@ impl Publisher {
     ) {
         let Some(policy) = policy(known, app) else {
             self.governor.set_policy(app, None, false);
-            return self.adopt(known, facts, time, app, claims);
+            self.adopt(known, facts, time, app, claims);
+            let is_settled = facts.role == Role::Leads && !self.must_adopt;
+            let chosen = Chosen::find(&facts.decisions.out, app).filter(|_| !is_settled);
+            if let Some(chosen) = chosen.filter(|chosen| claims.keys().any(|member| chosen.has(app, member))) {
+                self.governor.adopt_exactly(app, claims, |member| chosen.has(app, member), false);
+            }
+            return;
         };
         let before: BTreeSet<_> = self.governor.published(app).cloned().collect();
         self.adopt(known, facts, time, app, claims);
@@ -109,9 +116,12 @@ impl Publisher {
         }
     }
 
-    /// The entries of a decision: what the leader has chosen for the applications with a policy, and who is out.
+    /// The entries of a decision: what the leader has chosen, who is out, and the verdicts of observers.
     pub(super) fn decision(&self, known: &Known, facts: &Facts<'_>, time: Now) -> Vec<Out> {
-        let apps = known.view.apps().filter(|app| self.governor.policy(app).is_some() && !self.waiting.contains(*app));
+        let is_listed = |app: &&AppName| {
+            self.governor.policy(app).is_some() || self.governor.delays(app).any(|(_, gate)| gate == Gate::NeverEmpty)
+        };
+        let apps = known.view.apps().filter(|app| is_listed(app) && !self.waiting.contains(*app));
         let list = |app| Chosen::entries(app, self.governor.published(app), self.governor.fallback(app).is_some());
         let (mut lists, mut entries) = (apps.map(list).collect::<Vec<_>>(), Vec::new());
         lists.sort_by_key(Vec::len);
@@ -122,6 +132,7 @@ impl Publisher {
             }
         }
         entries.extend(self.outs(known, facts, time));
+        entries.extend(self.verdicts(known, time));
         entries.truncate(MAX_OUT);
         entries
     }

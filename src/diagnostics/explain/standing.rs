@@ -77,6 +77,11 @@ fn in_maintenance(term: Option<&MaintenanceStatus>) -> String {
     format!("it is in maintenance{}{}", until.unwrap_or_default(), note.unwrap_or_default())
 }
 
+/// A verdict stands also while its observers restart, and report nothing.
+fn observers(names: &[String]) -> String {
+    if names.is_empty() { "its observers".to_owned() } else { all(names) }
+}
+
 fn half_reached(UnreachedFamily { family, by, reason, withdrawn }: &UnreachedFamily) -> String {
     let reason = reason.as_ref().map(|why| format!(" ({})", why.trim_start_matches(&format!("over {family}: "))));
     let withdrawn: Vec<_> = withdrawn.iter().map(ToString::to_string).collect();
@@ -85,7 +90,7 @@ fn half_reached(UnreachedFamily { family, by, reason, withdrawn }: &UnreachedFam
         1 => format!("{} is left out", withdrawn[0]),
         _ => format!("{} are left out", all(&withdrawn)),
     };
-    format!("{} cannot reach it over {family}{}; {result}", all(by), reason.unwrap_or_default())
+    format!("{} cannot reach it over {family}{}; {result}", observers(by), reason.unwrap_or_default())
 }
 
 impl Standing {
@@ -110,7 +115,7 @@ impl Standing {
         let explain = |gate: Gate| {
             let text = match gate {
                 _ if !receipts.is_empty() => gate.explanation(),
-                Gate::NeverEmpty => "it stays published: no server is healthy, and the last set is kept".into(),
+                Gate::NeverEmpty => "it stays published: no server is healthy, and the set is never emptied".into(),
                 Gate::Flap => format!("it is not published yet: {}", gate.reason()),
                 _ => format!("it stays published: {}", gate.reason()),
             };
@@ -156,6 +161,11 @@ impl Standing {
         self.trouble().is_none()
     }
 
+    /// Whether its server runs, and its own check or those of its observers fail.
+    fn fails_check(&self) -> bool {
+        !self.is_healthy() && !self.is_planned() && self.state != "down"
+    }
+
     /// Whether it is healthy, not needed, and not in DNS.
     pub(crate) fn is_on_standby(&self) -> bool {
         self.standby && self.is_healthy() && self.published != Some(true)
@@ -189,7 +199,7 @@ impl Standing {
             ("down", _) if self.agreed.is_empty() => Some("the server does not answer".into()),
             ("down", _) => Some(format!("{} cannot reach the server", all(&self.agreed))),
             (_, "up") if self.observed_down => {
-                Some(format!("its own check passes, but {} cannot reach it{reason}", all(&self.unreached_by)))
+                Some(format!("its own check passes, but {} cannot reach it{reason}", observers(&self.unreached_by)))
             }
             (_, "up") => None,
             (_, "down") => Some(format!("its check fails{reason}")),
@@ -210,6 +220,9 @@ impl Standing {
             (Some(false), true, Updates::Fail) => Some("it is healthy and should be in DNS, but DNS updates fail"),
             (Some(false), true, Updates::Disabled) => Some("it is healthy, but its addresses are disabled in the zone"),
             (Some(true), false, _) if !is_known => None,
+            (Some(true), false, Updates::Work) if self.wanted && self.fails_check() => {
+                Some("it will be removed if it still fails after another server has passed")
+            }
             (Some(true), false, Updates::Work) => Some("it will be removed next"),
             (Some(true), false, Updates::NoMajority) => Some("it will be removed when there is a majority"),
             (Some(true), false, Updates::Fail) => Some("it should be out of DNS, but DNS updates fail"),

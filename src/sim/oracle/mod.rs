@@ -5,9 +5,11 @@
 //! Causes follow from the faults and from the answers to checks. What a node believes is never a cause.
 //!
 //! A removal is judged once, when a run first asks for it. A retry or a correction of a late write is the same removal.
+//! `stranding` judges what stays in a record.
 
 mod checks;
 mod history;
+mod stranding;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,6 +20,8 @@ use picored_core::types::time::Instant;
 
 use self::checks::Checks;
 use self::history::History;
+pub use self::stranding::SETTLE_TIME;
+use self::stranding::Stranding;
 use crate::measure::Truth;
 use crate::provider::{Asked, Sets};
 use crate::template::{Template, fallback_name};
@@ -96,6 +100,10 @@ pub(crate) struct Oracle {
     pub(crate) removals: Removals,
     /// How many runs saw a published set that the config rules out.
     pub(crate) illegal_sets: u64,
+    stranding: Stranding,
+    /// How often the records were judged after faults had settled, and how often one was stranded.
+    settled_records: u64,
+    stranded_records: u64,
 }
 
 impl Oracle {
@@ -107,12 +115,37 @@ impl Oracle {
             wanted: Sets::new(),
             removals: Removals::default(),
             illegal_sets: 0,
+            stranding: Stranding::default(),
+            settled_records: 0,
+            stranded_records: 0,
         }
     }
 
     /// Records that a machine or the network has changed.
     pub(crate) fn on_change(&mut self, truth: &Truth<'_>) {
         self.history.record(truth);
+    }
+
+    /// Records that something goes wrong or is repaired now, at a server or at the provider.
+    pub(crate) fn on_fault(&mut self, truth: &Truth<'_>) {
+        self.stranding.record_fault(truth);
+    }
+
+    /// Judges the `records` just before a fault or a write. Returns the mistakes.
+    pub(crate) fn judge_records(&mut self, truth: &Truth<'_>, records: &Sets) -> Vec<String> {
+        (self.settled_records, self.stranded_records) = self.record_counts(truth, records);
+        let stranded = self.stranded(truth, records).unwrap_or_default();
+        stranded.into_iter().map(|app| format!("the record of {app} has only dead or unreachable servers")).collect()
+    }
+
+    /// How often the records were judged and found stranded, including now.
+    pub(crate) fn record_counts(&self, truth: &Truth<'_>, records: &Sets) -> (u64, u64) {
+        let (settled, stranded) = self.stranded(truth, records).map_or((0, 0), |apps| (1, apps.len() as u64));
+        (self.settled_records + settled, self.stranded_records + stranded)
+    }
+
+    fn stranded<'a>(&self, truth: &Truth<'_>, records: &'a Sets) -> Option<Vec<&'a AppName>> {
+        self.stranding.judge(truth, &self.history, self.scaled(SETTLE_TIME), records)
     }
 
     /// Records that a machine is about to start or to be resumed.
@@ -145,6 +178,9 @@ impl Oracle {
                 self.removals.judged += 1;
                 if let Some(cause) = self.cause(truth, app, subject) {
                     *self.removals.causes.entry(cause).or_default() += 1;
+                    if cause == Cause::Observers {
+                        self.stranding.record_unreachable(subject);
+                    }
                 } else {
                     self.removals.wrong += 1;
                     mistakes.push(format!("removes {app} on {name} without a cause"));
@@ -189,6 +225,10 @@ impl Oracle {
     }
 
     fn window(&self) -> Duration {
-        if self.template.profile == Profile::Wan { CAUSE_WINDOW * 5 } else { CAUSE_WINDOW }
+        self.scaled(CAUSE_WINDOW)
+    }
+
+    fn scaled(&self, time: Duration) -> Duration {
+        if self.template.profile == Profile::Wan { time * 5 } else { time }
     }
 }

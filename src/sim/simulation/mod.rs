@@ -246,7 +246,17 @@ impl Simulation {
     }
 
     fn fault(&mut self, machine: Option<usize>, text: impl Into<String>) {
+        self.judge_records();
+        self.oracle.on_fault(&Truth { now: self.now, machines: &self.machines, network: &self.network });
         self.note(machine, What::Fault(text.into()));
+    }
+
+    /// Lets the oracle judge the DNS records before they or the faults change.
+    fn judge_records(&mut self) {
+        let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
+        for mistake in self.oracle.judge_records(&truth, self.measures.records()) {
+            self.note(None, What::Wrong(mistake));
+        }
     }
 
     /// Whether every running node sees exactly the other running nodes as up.

@@ -33,6 +33,9 @@ impl Simulation {
             Some(delay) => Answer::late(delay),
             None => provider::answer(&self.moods, &mut self.rng, self.run_takes),
         };
+        if answer.failure.is_some() || self.run_ends.contains_key(&machine) {
+            self.oracle.on_fault(&Truth { now: self.now, machines: &self.machines, network: &self.network });
+        }
         if let Some(after) = answer.late.filter(|_| !self.run_ends.contains_key(&machine)) {
             self.arrivals.push(self.now + after, Arrival::Late(asked));
         }
@@ -67,6 +70,7 @@ impl Simulation {
         }
         let changed = sets.iter().any(|(app, members)| self.record(app) != Some(members));
         if changed {
+            self.judge_records();
             self.note(machine, What::Written(listed(&sets)));
         }
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };

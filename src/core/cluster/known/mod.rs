@@ -2,6 +2,7 @@
 
 mod evidence;
 mod handlers;
+mod observers;
 mod published;
 
 use std::collections::BTreeSet;
@@ -9,6 +10,7 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 
+pub(crate) use self::observers::Tally;
 use crate::cluster::dirty::Dirty;
 use crate::cluster::dynamic_addresses::DynamicAddresses;
 use crate::cluster::view::View;
@@ -22,6 +24,7 @@ use crate::protocol::identity::Identity;
 use crate::protocol::node_state::{NodeState, NodeStates};
 use crate::protocol::receipt::Receipts;
 use crate::protocol::route::{Connection, Route};
+use crate::protocol::verdicts::Verdicts;
 use crate::protocol::wire::Later;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::{Instant, Now};
@@ -47,6 +50,8 @@ pub(crate) struct Known {
     /// The members whose entry in the view may be wrong.
     pub(crate) dirty: Dirty,
     pub(crate) receipts: Receipts,
+    /// The observers' verdicts in the leader's last decision.
+    pub(crate) verdicts: Verdicts,
     pub(crate) handlers: handlers::Handlers,
     /// The addresses that members have published, also before this node's start.
     pub(crate) claims: OwnedAddresses,
@@ -94,6 +99,7 @@ impl Known {
             view: View::default(),
             dirty: Dirty::All,
             receipts: Receipts::default(),
+            verdicts: Verdicts::default(),
             handlers: handlers::Handlers::default(),
             claims: std::mem::take(&mut settings.claimed),
             seen: now,
@@ -115,6 +121,11 @@ impl Known {
     /// For how long there has been a leader without a break.
     pub(crate) fn majority_for(&self, now: Instant) -> Duration {
         self.led_since.map_or(Duration::ZERO, |since| now.since(since))
+    }
+
+    /// How long it takes to find a dead member.
+    pub(crate) fn failover_time(&self) -> Duration {
+        self.membership.probe_period() * 2 + self.membership.shortest_suspicion()
     }
 
     /// Whether there was a leader at the last look.

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::Known;
-use crate::cluster::app_health::AppCondition;
+use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::view::Member;
 use crate::config::{Handler, RunOn};
 use crate::protocol::node_state::ShortDigest;
@@ -19,7 +19,7 @@ impl Known {
     /// Ends the wait for the members from before this node's start, once there has been a leader for as long as it takes
     /// to find a dead member. Returns the applications whose records may now lose addresses.
     pub(crate) fn end_wait_for_returns(&mut self, now: Instant) -> Vec<AppName> {
-        let failover = self.membership.probe_period() * 2 + self.membership.shortest_suspicion();
+        let failover = self.failover_time();
         // A member that is back may not have said yet which addresses it has.
         let is_arriving = |member: &Member| member.state.is_active() && member.handlers.is_none();
         if !self.awaits_returns || self.majority_for(now) < failover || self.view.members().values().any(is_arriving) {
@@ -31,13 +31,15 @@ impl Known {
     }
 
     /// Every address that a member ever claimed for `app`. Addresses from before this node's start are left out while
-    /// their member may still return with them. They are also left out while nothing is up here, as they may be all
-    /// that is left, unless there is a fallback.
+    /// their member may still return with them. They are also left out while no running member has been checked, as
+    /// they may be all that is left, unless there is a fallback.
     pub(crate) fn claimed(&self, app: &AppName) -> Vec<IpAddr> {
         let mut claimed: BTreeSet<_> = self.view.claimed(app).map(|(address, _)| *address).collect();
-        let is_up = self.view.claims(app).values().any(|claim| claim.standing == AppCondition::Up);
+        let is_checked = |claim: &AppHealth| claim.standing == AppCondition::Up || claim.standing.fails_check();
+        let has_server = self.view.claims(app).values().any(is_checked);
         let mut selections = self.node_states.iter().filter_map(|record| record.app(app)?.selection.as_deref());
-        if let Some(kept) = self.claims.get(app).filter(|_| is_up || selections.any(|it| !it.fallback.is_empty())) {
+        if let Some(kept) = self.claims.get(app).filter(|_| has_server || selections.any(|it| !it.fallback.is_empty()))
+        {
             // A member that is back has said what it publishes now, and nobody waits for one that was forgotten.
             let members = self.view.members();
             let is_back = |name: &NodeName| members.get(name).is_some_and(|member| member.handlers.is_some());

@@ -112,6 +112,24 @@ fn an_observers_restart_does_not_bring_a_broken_family_back() {
     assert!(net.runs().iter().all(|(_, _, run)| run.snapshot.apps.values().all(|set| set.endpoints.len() == 5)));
 }
 
+#[test]
+fn a_broken_family_stays_out_while_its_observers_reboot() {
+    let mut net = dual_stack(1);
+    net.broken = [of(2, IPV6)].into();
+    net.run(60_000);
+    net.trace.clear();
+    for slot in [0, 1] {
+        net.kill(slot);
+        net.run(30_000);
+        net.start_with(slot, |settings| both_families(slot, settings));
+        net.run(30_000);
+    }
+    let has_it = |set: &crate::types::snapshot::EndpointSet| set.endpoints.iter().any(|it| it.address == of(2, IPV6));
+    assert!(!net.runs().iter().any(|(.., run)| run.snapshot.apps.values().any(has_it)));
+    net.broken.clear();
+    net.run_until("it is back", 30_000, |net| missing(net).is_empty());
+}
+
 /// web1 is the primary, web2 and web3 follow in this order.
 fn with_backups(seed: u64, mode: Mode) -> Net {
     let mut net = Net::new(seed);

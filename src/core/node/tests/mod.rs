@@ -29,6 +29,7 @@ mod rollouts;
 mod runner;
 #[cfg(test)]
 pub(crate) mod seeds;
+mod shared_failure;
 mod signed_values;
 mod single_scope;
 mod stand_in;

@@ -133,14 +133,47 @@ fn a_restarted_observer_starts_from_what_the_others_report() {
     }
 }
 
+/// web1 is out, and one of its two observers has died since. Returns the other one.
+fn with_one_observer_left(seed: u64) -> (Net, usize) {
+    let mut net = observed(seed, 3, 2);
+    net.dark = [0].into();
+    net.run_until("it is out", 60_000, |net| net.record == names([1, 2]));
+    let (dying, other) = if seed % 2 == 0 { (2, 1) } else { (1, 2) };
+    net.kill(dying);
+    net.run(60_000);
+    assert_eq!(net.record, names([other]));
+    (net, other)
+}
+
 #[test]
-fn a_server_returns_when_one_of_its_two_observers_dies() {
+fn a_verdict_outlasts_an_observer_until_the_other_one_reaches_the_server() {
     for seed in seeds(10) {
-        let mut net = observed(seed, 3, 2);
-        net.dark = [0].into();
-        net.run_until("it is out", 60_000, |net| net.record == names([1, 2]));
-        let (dying, other) = if net.node(1).leads(net.now().at) { (2, 1) } else { (1, 2) };
-        net.kill(dying);
-        net.run_until("one observer alone decides nothing", 60_000, |net| net.record == names([0, other]));
+        let (mut net, other) = with_one_observer_left(seed);
+        for slot in [0, other] {
+            let app = app_on(&net, slot, 0);
+            assert_eq!((app.observed_down, app.unreached_by), (true, names([1, 2])));
+        }
+        net.dark.clear();
+        net.run_until("it is back", 15_000, |net| net.record == names([0, other]));
+    }
+}
+
+#[test]
+fn a_hold_ends_a_verdict_that_has_lost_its_majority() {
+    let (mut net, other) = with_one_observer_left(1);
+    let now = net.now();
+    net.slots[other].node.as_mut().unwrap().hold(now, &"web1".parse().unwrap(), None).unwrap();
+    net.run_until("it is back", 5000, |net| net.record == names([0, other]));
+}
+
+#[test]
+fn an_observer_that_was_outvoted_does_not_end_the_verdict() {
+    for seed in seeds(5) {
+        let mut net = observed(seed, 4, 3);
+        net.unreached = [(1, 0), (2, 0)].into();
+        net.run_until("it is out", 60_000, |net| net.record == names(1..4));
+        net.kill(1);
+        net.run(60_000);
+        assert_eq!(net.record, names(2..4));
     }
 }

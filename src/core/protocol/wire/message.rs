@@ -2,7 +2,9 @@
 
 use super::{Wire, alone, fields, kinds, read_sized, write_sized};
 use crate::protocol::identity::Identity;
-use crate::protocol::message::{Digest, DigestLine, Entry, MaintenanceOrder, Message, Part, Rest, Standing};
+use crate::protocol::message::{
+    CheckRequest, Digest, DigestLine, Entry, MaintenanceOrder, Message, Part, Rest, Standing,
+};
 use crate::protocol::reports::{HandlerInfo, Notified, Reported, RunFailure, RunReport};
 use crate::types::dns_report::DnsReport;
 
@@ -18,6 +20,7 @@ fields!(growing DnsReport { foreign, names, ttl, warning, disabled });
 fields!(growing RunFailure { age, is_delay, reason });
 fields!(growing HandlerInfo { name, is_notifier });
 fields!(growing MaintenanceOrder { app, on, limit, note });
+fields!(growing CheckRequest { id, app, is_delayed });
 fields!(fixed Notified { handler, epoch, open });
 
 /// One bit for each field.
@@ -69,6 +72,8 @@ kinds!(Message {
     33 AddressResponse { nonce, address },
     34 MaintenanceRequest { id, order },
     35 MaintenanceResponse { id, applied_in },
+    36 CheckRequest(request),
+    37 CheckResponse { id, has_passed },
 });
 
-alone!(Message, 36 kinds);
+alone!(Message, 38 kinds);

@@ -11,8 +11,8 @@
 //! | its own node reports that its check fails | also: panic |
 //! | most of its observers do not reach it | also: budget |
 //!
-//! Additions pass at once, except for a member that has failed several times lately. A gate opens by itself when its
-//! cause is over.
+//! Additions pass at once, except for a member that has failed several times lately (`flap`). A gate opens by itself when
+//! its cause is over. While no member is healthy, `outage` chooses the members that `never empty` keeps.
 //!
 //! Other programs have the same gates:
 //! - never an empty answer: external-dns once deleted a whole zone
@@ -24,6 +24,8 @@
 //! and `family` may withdraw one address family.
 
 mod family;
+mod flap;
+mod outage;
 mod policy;
 mod standby;
 
@@ -31,9 +33,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use self::flap::Failure;
 pub use self::policy::{FALLBACK, Policy};
 use crate::cluster::app_health::{AppCondition, AppHealth};
-use crate::config::{GovernorRules, MAX_FLAP_HOLD};
+use crate::config::GovernorRules;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::Endpoint;
 use crate::types::time::Instant;
@@ -42,15 +45,11 @@ use crate::types::time::Instant;
 const BUDGET_WINDOW: Duration = Duration::from_secs(300);
 /// The panic gate needs at least this many members: in a smaller cluster one or two failed checks would close it.
 const PANIC_FROM: usize = 6;
-/// The weight of a member's failures halves in this time.
-const HALF_LIFE: Duration = Duration::from_secs(600);
-/// A member whose failures weigh this much must stay up for a while before it is published again.
-const FLAPS: f64 = 1.5;
 
 /// The gate that delays a change of the published set. If several gates are closed, the first one in this order counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Gate {
-    /// The application is up nowhere: the last set stays.
+    /// The application is up nowhere, so members that fail are published.
     NeverEmpty,
     /// An operator holds the application or the member.
     Operator,
@@ -137,38 +136,6 @@ pub struct Update {
     pub released: Vec<(NodeName, Gate)>,
 }
 
-/// A member that was removed because of a failure.
-#[derive(Clone, Copy, Debug)]
-struct Failure {
-    at: Instant,
-    /// How much the member's failures weighed at that time: one each, halved every [`HALF_LIFE`].
-    weight: f64,
-    /// When the member came up again, if it is not published yet.
-    up_since: Option<Instant>,
-    /// Whether the member has been published again since.
-    is_back: bool,
-}
-
-impl Failure {
-    fn weight(&self, now: Instant) -> f64 {
-        self.weight * libm::exp2(-now.since(self.at).as_secs_f64() / HALF_LIFE.as_secs_f64())
-    }
-
-    /// When the member may be published again, if it stays up.
-    fn returns_at(&self, rules: &GovernorRules) -> Option<Instant> {
-        Some(self.up_since? + self.flap_delay(rules))
-    }
-
-    /// How long the member must stay up before it is published again.
-    fn flap_delay(&self, rules: &GovernorRules) -> Duration {
-        if self.weight < FLAPS {
-            return Duration::ZERO;
-        }
-        let doublings = (self.weight - FLAPS).floor().clamp(0.0, 16.0) as u32;
-        rules.flap_hold.saturating_mul(1 << doublings).min(MAX_FLAP_HOLD)
-    }
-}
-
 /// What other nodes have done with a member.
 #[derive(Clone, Copy, Debug)]
 pub enum Past {
@@ -196,6 +163,8 @@ struct Governed {
     displaced: Vec<NodeName>,
     /// Whether the leader is about to publish or remove a member.
     is_undecided: bool,
+    /// See [`Governor::set_abandoned`].
+    is_abandoned: bool,
 }
 
 /// The published sets of all applications.
@@ -300,7 +269,7 @@ impl Governed {
         self.update_failures(now, claims);
         let standing = |member: &NodeName| claims.get(member).map_or(AppCondition::TakenOut, |claim| claim.standing);
         let mut delays = BTreeMap::new();
-        let (mut published, mut available) = (Published::new(), Vec::new());
+        let (mut published, mut available, mut flapping) = (Published::new(), Vec::new(), Vec::new());
         let is_flapping = |member: &NodeName| self.delays.get(member) == Some(&Gate::Flap);
         for (member, claim) in claims {
             match claim.standing {
@@ -308,16 +277,16 @@ impl Governed {
                     published.insert(member.clone(), claim.endpoints.clone());
                 }
                 AppCondition::Up if self.may_return(conditions, member) => available.push(member),
-                AppCondition::Up => drop(delays.insert(member.clone(), Gate::Flap)),
+                AppCondition::Up => flapping.push(member),
                 AppCondition::Unknown if is_flapping(member) => drop(delays.insert(member.clone(), Gate::Flap)),
                 _ => {}
             }
         }
-        if published.is_empty() && available.is_empty() && leads {
-            // A member that may fail again is better than an empty set.
-            delays.clear();
-            available.extend(claims.keys().filter(|member| standing(member) == AppCondition::Up));
+        let others = || published.keys().chain(available.iter().copied()).collect();
+        if leads && !flapping.is_empty() && self.needs_flapping(others(), &flapping) {
+            available.append(&mut flapping);
         }
+        delays.extend(flapping.into_iter().map(|member| (member.clone(), Gate::Flap)));
         self.watch_outage(now, claims);
         let entering = self.select(conditions.role, claims, available, &mut published, &mut delays);
         if leads {
@@ -334,65 +303,74 @@ impl Governed {
             delays.extend(blocked.map(|member| (member.clone(), Gate::Quorum)));
         } else if published.is_empty() && self.fall_back(conditions, claims) {
             delays.clear();
-        } else if published.is_empty() && !is_reserved {
-            // A member that an operator takes out is removed all the same, if a member that an operator holds is left.
-            let is_left = |member: &NodeName| standing(member) != AppCondition::TakenOut;
-            let is_held = |member: &NodeName| claims.get(member).is_some_and(|claim| claim.is_held);
-            let has_held = self.published.keys().any(|member| is_left(member) && is_held(member));
-            published = self.published.clone();
-            published.retain(|member, _| is_left(member) || !has_held);
-            let down = published.keys().filter(|member| standing(member) != AppCondition::Unknown);
-            delays.extend(down.map(|member| (member.clone(), Gate::NeverEmpty)));
         } else {
-            let mut budget = self.budget(conditions, claims, &published);
-            let mut left = published.len() + self.published.keys().filter(|it| !published.contains_key(*it)).count();
-            left += self.standby.members.len();
-            let mut leaving: Vec<_> = self.published.iter().filter(|it| standing(it.0) != AppCondition::Up).collect();
-            // Certain failures use up the budget before uncertain ones.
-            leaving.sort_by_key(|(member, _)| standing(member));
-            for (member, endpoints) in leaving {
-                let is_held = claims.get(member).is_some_and(|claim| claim.is_held);
-                let is_unconfirmed = claims.get(member).is_some_and(|claim| claim.is_unconfirmed);
-                let gate = match standing(member) {
-                    AppCondition::TakenOut => None,
-                    AppCondition::Unknown | AppCondition::Up => {
-                        published.insert(member.clone(), endpoints.clone());
-                        continue;
-                    }
-                    _ if is_held => Some(Gate::Operator),
-                    _ if conditions.role == Role::Waits || is_unconfirmed => Some(Gate::Quorum),
-                    AppCondition::Unreached if budget == 0 => Some(Gate::Budget),
-                    AppCondition::CheckFailed | AppCondition::Unreached
-                        if is_panic(&conditions.rules, size(claims), left - 1) =>
-                    {
-                        Some(Gate::Panic)
-                    }
-                    _ if conditions.role == Role::Follows => {
-                        published.insert(member.clone(), endpoints.clone());
-                        self.is_undecided = true;
-                        continue;
-                    }
-                    AppCondition::MemberDown | AppCondition::CheckFailed | AppCondition::Unreached => {
-                        budget = budget.saturating_sub(1);
-                        self.displaced.push(member.clone());
-                        None
-                    }
-                };
-                match gate {
-                    None => left -= 1,
-                    Some(gate) => {
-                        delays.insert(member.clone(), gate);
-                        published.insert(member.clone(), endpoints.clone());
-                    }
-                }
+            if published.is_empty() && !is_reserved {
+                published = self.last_resort(conditions.role, claims);
+                let down = published.keys().filter(|member| standing(member) != AppCondition::Unknown);
+                delays.extend(down.map(|member| (member.clone(), Gate::NeverEmpty)));
             }
+            self.pass_gates(conditions, claims, &mut published, &mut delays);
         }
+        self.forgive_shared_failures(claims, &published);
         for member in std::mem::take(&mut self.displaced) {
-            let before = self.failures.get(&member).map_or(0.0, |failure| failure.weight(now));
-            self.failures.insert(member, Failure { at: now, weight: before + 1.0, up_since: None, is_back: false });
+            let is_shared = claims.get(&member).is_some_and(|claim| claim.is_shared);
+            self.record_failure(now, member, is_shared);
         }
         family::withdraw_unreached(&mut published, claims);
         self.take(published, delays, standing)
+    }
+
+    /// Adds the members to `published` that should leave, but that a gate keeps.
+    fn pass_gates(
+        &mut self,
+        conditions: &Conditions,
+        claims: &BTreeMap<NodeName, AppHealth>,
+        published: &mut Published,
+        delays: &mut BTreeMap<NodeName, Gate>,
+    ) {
+        let standing = |member: &NodeName| claims.get(member).map_or(AppCondition::TakenOut, |claim| claim.standing);
+        let mut budget = self.budget(conditions, claims, published);
+        let mut leaving: Vec<_> =
+            self.published.iter().filter(|(member, _)| !published.contains_key(*member)).collect();
+        let mut left = published.len() + leaving.len() + self.standby.members.len();
+        // Certain failures use up the budget before uncertain ones.
+        leaving.sort_by_key(|(member, _)| standing(member));
+        for (member, endpoints) in leaving {
+            let is_held = claims.get(member).is_some_and(|claim| claim.is_held);
+            let is_unconfirmed = claims.get(member).is_some_and(|claim| claim.is_unconfirmed);
+            let gate = match standing(member) {
+                AppCondition::TakenOut => None,
+                AppCondition::Unknown | AppCondition::Up => {
+                    published.insert(member.clone(), endpoints.clone());
+                    continue;
+                }
+                _ if is_held => Some(Gate::Operator),
+                _ if conditions.role == Role::Waits || is_unconfirmed => Some(Gate::Quorum),
+                AppCondition::Unreached if budget == 0 => Some(Gate::Budget),
+                AppCondition::CheckFailed | AppCondition::Unreached
+                    if is_panic(&conditions.rules, size(claims), left - 1) =>
+                {
+                    Some(Gate::Panic)
+                }
+                _ if conditions.role == Role::Follows => {
+                    published.insert(member.clone(), endpoints.clone());
+                    self.is_undecided = true;
+                    continue;
+                }
+                AppCondition::MemberDown | AppCondition::CheckFailed | AppCondition::Unreached => {
+                    budget = budget.saturating_sub(1);
+                    self.displaced.push(member.clone());
+                    None
+                }
+            };
+            match gate {
+                None => left -= 1,
+                Some(gate) => {
+                    delays.insert(member.clone(), gate);
+                    published.insert(member.clone(), endpoints.clone());
+                }
+            }
+        }
     }
 
     fn take(
@@ -425,19 +403,6 @@ impl Governed {
         wanted.sort();
         let before = std::mem::replace(&mut self.wanted, wanted);
         self.reported.get_or_insert(before);
-    }
-
-    fn update_failures(&mut self, now: Instant, claims: &BTreeMap<NodeName, AppHealth>) {
-        self.failures.retain(|member, failure| {
-            let standing = claims.get(member).map(|claim| claim.standing);
-            let is_up = standing == Some(AppCondition::Up);
-            // A member whose state is unknown at the moment has not failed again.
-            let is_unbroken = is_up || standing == Some(AppCondition::Unknown);
-            failure.up_since = failure.up_since.filter(|_| is_unbroken).or(is_up.then_some(now));
-            failure.is_back |= self.published.contains_key(member) || self.standby.members.contains(member);
-            // A failure that weighs next to nothing no longer counts for the budget either.
-            failure.weight(now) >= 0.1
-        });
     }
 
     fn may_return(&self, conditions: &Conditions, member: &NodeName) -> bool {

@@ -52,7 +52,7 @@ enum Needed<'a> {
 
 impl Policy {
     /// A member that no longer has the application comes last.
-    fn priority(&self, member: &NodeName) -> u8 {
+    pub fn priority(&self, member: &NodeName) -> u8 {
         self.priorities.get(member).copied().unwrap_or(u8::MAX)
     }
 
@@ -84,6 +84,11 @@ impl Policy {
                 }
             },
         }
+    }
+
+    /// Those of `members` that would be published if they alone were up.
+    pub(super) fn needed<'a>(&self, members: Vec<&'a NodeName>) -> Vec<&'a NodeName> {
+        self.choose(&Candidates { serving: Vec::new(), reserved: Vec::new(), available: members }, &[]).entering
     }
 
     /// Whether a published member is not needed any more.

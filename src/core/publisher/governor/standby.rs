@@ -20,9 +20,9 @@ pub(super) struct State {
     /// The endpoints of the fallback, while it is in force.
     pub(super) fallback: Vec<Endpoint>,
     /// Since when no member has been up.
-    down_since: Option<Instant>,
+    pub(super) down_since: Option<Instant>,
     /// Whether a member that was published before all nodes restarted may still return.
-    is_waiting: bool,
+    pub(super) is_waiting: bool,
 }
 
 impl State {
@@ -101,7 +101,12 @@ impl Governed {
             reserved: claims.iter().filter(|it| self.is_reserved(*it)).map(|(name, _)| name).collect(),
             available,
         };
-        let mut choice = policy.choose(&candidates, &family::to_replace(&candidates, claims));
+        let mut impaired = family::to_replace(&candidates, claims);
+        let healthy = || candidates.serving.iter().chain(&candidates.available).copied();
+        if healthy().any(|member| !claims[member].is_unusable && !impaired.contains(&member)) {
+            impaired.extend(healthy().filter(|member| claims[*member].is_unusable));
+        }
+        let mut choice = policy.choose(&candidates, &impaired);
         let surplus = self.published.keys().filter(|member| policy.is_surplus(&choice, member));
         let mut surplus: Vec<_> = surplus.cloned().collect();
         if self.standby.is_waiting {

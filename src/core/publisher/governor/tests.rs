@@ -12,6 +12,10 @@ struct Site {
     rules: GovernorRules,
     /// The members that an operator holds.
     held: &'static str,
+    /// The members that are taken out because they have stopped.
+    stopped: &'static str,
+    /// The members whose failure is shared.
+    shared: &'static str,
 }
 
 fn at(seconds: u64) -> Instant {
@@ -46,6 +50,9 @@ impl Site {
                 member,
                 AppHealth {
                     standing: *standing,
+                    is_running: *standing != MemberDown && !self.stopped.contains(name),
+                    is_shared: self.shared.contains(name),
+                    is_unusable: false,
                     is_held: self.held.contains(name),
                     is_unconfirmed: false,
                     unreached_family: None,
@@ -295,6 +302,55 @@ fn a_flapping_member_is_published_if_no_other_is_up() {
 }
 
 #[test]
+fn flapping_members_are_published_while_fewer_than_half_serve() {
+    for (size, flapping, published) in [(2, 1, 1), (3, 2, 3), (4, 2, 2), (5, 3, 5)] {
+        let (mut site, failed) = (Site::of(size), [vec![CheckFailed; flapping], vec![Up; size - flapping]].concat());
+        site.see(&failed);
+        site.after(10).see(&vec![Up; size]);
+        site.after(10).see(&failed);
+        assert_eq!(site.after(10).see(&vec![Up; size]).len(), published, "{flapping} of {size}");
+    }
+}
+
+#[test]
+fn a_shared_failure_does_not_count_as_flapping() {
+    let mut site = Site::of(3);
+    for _ in 0..3 {
+        site.shared = "";
+        assert_eq!(site.see(&[CheckFailed, Up, Up]), "bc");
+        site.shared = "abc";
+        assert_eq!(site.after(10).see(&[CheckFailed; 3]), "abc");
+        assert_eq!(site.after(10).see(&[CheckFailed, Up, Up]), "bc", "it recovers late");
+        assert_eq!(site.after(10).see(&[Up; 3]), "abc");
+    }
+}
+
+#[test]
+fn without_a_healthy_member_those_of_the_same_failure_return() {
+    let mut site = Site::of(5);
+    for (failed, pause) in [(1, 61), (2, 50), (3, 50), (4, 50)] {
+        site.see(&[vec![CheckFailed; failed], vec![Up; 5 - failed]].concat());
+        site.after(pause);
+    }
+    assert_eq!(site.see(&[CheckFailed, Unreached, TakenOut, MemberDown, CheckFailed]), "be");
+    assert_eq!(site.delayed(), "b never-empty, e never-empty");
+}
+
+#[test]
+fn without_a_healthy_member_running_ones_replace_those_that_are_off() {
+    for (last, stopped, expected) in
+        [(MemberDown, "", "a"), (TakenOut, "c", "a"), (TakenOut, "", "c"), (Unknown, "", "c")]
+    {
+        let mut site = Site { stopped, ..Site::of(3) };
+        site.see(&[CheckFailed, TakenOut, Up]);
+        site.no_quorum = true;
+        assert_eq!(site.after(600).see(&[CheckFailed, TakenOut, last]), "c", "only a leader decides that");
+        site.no_quorum = false;
+        assert_eq!(site.see(&[CheckFailed, TakenOut, last]), expected, "{last:?}");
+    }
+}
+
+#[test]
 fn the_rules_can_switch_gates_off() {
     let rules = GovernorRules { budget_ratio: 1.0, panic_ratio: 0.0, flap_hold: Duration::ZERO };
     let mut site = Site { rules, ..Site::of(6) };
@@ -314,6 +370,9 @@ fn a_changed_address_is_no_removal() {
         member,
         AppHealth {
             standing: Up,
+            is_running: true,
+            is_shared: false,
+            is_unusable: false,
             is_held: false,
             is_unconfirmed: false,
             unreached_family: None,

@@ -13,6 +13,7 @@ mod growth;
 mod healing;
 mod leader;
 mod oracle;
+mod outage;
 mod reboots;
 mod releases;
 mod restart;

@@ -179,6 +179,25 @@ fn a_dead_server_that_is_published_again_is_counted() {
 }
 
 #[test]
+fn a_record_with_only_dead_or_unreachable_servers_is_counted() {
+    let stranded = |fault: fn(&mut Simulation)| {
+        let mut simulation = settled(1, System::Picored, with_observers(), 5);
+        fault(&mut simulation);
+        simulation.run(secs(40));
+        simulation.bug = Some(|output| {
+            with_endpoints(output, |endpoints| {
+                *endpoints = vec![Endpoint { member: node_name(4), ..endpoints[0].clone() }]
+            })
+        });
+        simulation.run(secs(RECONCILE));
+        simulation.report().stranded_records
+    };
+    assert_eq!(stranded(|_| {}), 0);
+    assert_eq!(stranded(|simulation| simulation.kill(4)), 1);
+    assert_eq!(stranded(|simulation| simulation.set_hidden(4, true)), 1);
+}
+
+#[test]
 fn deliveries_that_end_twice_or_never_are_counted() {
     let after = |bug| {
         let mut simulation = nodes(1, 3);

@@ -52,6 +52,34 @@ impl Troubles {
         }
     }
 
+    /// A storm in which most faults hit the applications: all at once, or only as observers see them.
+    pub(crate) fn stir_applications(&mut self, simulation: &mut Simulation) {
+        let count = simulation.len();
+        let (machine, is_good) = (simulation.rng().random_range(0..count), simulation.rng().random_bool(0.3));
+        match simulation.rng().random_range(0..10) {
+            0 | 1 => Self::share_failure(simulation),
+            2 => (0..count).for_each(|machine| simulation.set_apps(machine, is_good)),
+            3 => simulation.set_apps(machine, is_good),
+            4 | 5 => simulation.set_hidden(machine, !is_good),
+            _ => self.storm(simulation),
+        }
+    }
+
+    /// All applications fail, at once or within seconds, and most of them recover.
+    fn share_failure(simulation: &mut Simulation) {
+        for is_over in [false, true] {
+            let max_gap = if simulation.rng().random() { 50 } else { 8000 };
+            for machine in 0..simulation.len() {
+                let answers = is_over && simulation.rng().random_bool(0.8);
+                simulation.set_apps(machine, answers);
+                let gap = simulation.rng().random_range(0..max_gap);
+                simulation.run(Duration::from_millis(gap));
+            }
+            let length = simulation.rng().random_range(0..20);
+            simulation.run(secs(length));
+        }
+    }
+
     fn stir_at(&mut self, simulation: &mut Simulation, machine: usize) {
         let count = simulation.len();
         let other = (machine + simulation.rng().random_range(1..count)) % count;
@@ -79,6 +107,7 @@ impl Troubles {
                 self.killed.insert(machine);
             }
             17 => self.reboot_several(simulation),
+            18 => Self::share_failure(simulation),
             14 if is_whole => {
                 let away = simulation.rng().random_range(100..2500);
                 if away % 3 == 0 {
@@ -171,7 +200,10 @@ impl Troubles {
         while !self.paused.is_empty() || !self.killed.is_empty() {
             self.restart(simulation);
         }
-        (0..simulation.len()).for_each(|machine| simulation.set_apps(machine, true));
+        for machine in 0..simulation.len() {
+            simulation.set_apps(machine, true);
+            simulation.set_hidden(machine, false);
+        }
     }
 
     /// Ends all faults. In half of the cases one is added that stays: a machine is down, or its application. Returns
@@ -203,10 +235,11 @@ pub(crate) fn nothing_is_wrong(simulation: &Simulation) {
         report.wrong_removals(),
         report.empty_records,
         report.illegal_sets,
+        report.stranded_records,
         report.dead_restored,
         report.double_outcomes,
     ];
-    assert_eq!(wrong, [0; 5], "{}", what_was_done(simulation));
+    assert_eq!(wrong, [0; 6], "{}", what_was_done(simulation));
     assert_eq!(simulation.lost_deliveries(), [], "each ends, or waits");
 }
 

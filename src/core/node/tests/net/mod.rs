@@ -97,6 +97,8 @@ pub(super) struct Net {
     /// Nodes whose application no other node reaches, and nodes that reach no other application.
     pub(super) dark: BTreeSet<usize>,
     pub(super) blind: BTreeSet<usize>,
+    /// Observers, each with a node whose application it does not reach.
+    pub(super) unreached: BTreeSet<(usize, usize)>,
     /// Published addresses that no observer reaches.
     pub(super) broken: BTreeSet<std::net::IpAddr>,
     /// The addresses in the DNS record of `www`, sorted.
@@ -177,6 +179,7 @@ impl Net {
             observers: 0,
             dark: BTreeSet::new(),
             blind: BTreeSet::new(),
+            unreached: BTreeSet::new(),
             asked_witness: 0,
             ended_checks: Vec::new(),
             generations: BTreeMap::new(),
@@ -333,7 +336,9 @@ impl Net {
                     let subject = self.slots.iter().position(|it| published(it.address).contains(&app.publish[0]));
                     let subject = subject.filter(|_| !self.broken.contains(&app.publish[0]));
                     let good = subject.is_some_and(|subject| {
-                        let is_dark = self.dark.contains(&subject) || self.blind.contains(&slot);
+                        let is_dark = self.dark.contains(&subject)
+                            || self.blind.contains(&slot)
+                            || self.unreached.contains(&(slot, subject));
                         self.slots[subject].node.is_some() && self.slots[subject].app_good && !is_dark
                     });
                     let took = if good { Duration::from_millis(5) } else { app.timeout };

@@ -1,0 +1,241 @@
+//! Tells one member's failure from a failure that all members share, before a failed check removes anything.
+//!
+//! Members check at different moments. So at the start of a shared failure some still count as healthy, and at its end
+//! some still count as failed. The leader therefore asks for fresh checks in two steps:
+//!
+//! 1. A healthy member, the *reference*, must pass a check after the leader has learnt of the failure.
+//! 2. The failed member, the *subject*, must fail another check after that.
+//!
+//! Until then the governor sees the subject as unknown, so it stays published and no backup replaces it. The second check
+//! is delayed by about one interval if the failure was shared, so that the subject can recover with the others. It is also
+//! delayed if only observers report the failure, so that their reports about the other members can arrive.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::governor::Policy;
+use crate::cluster::app_health::{AppCondition, AppHealth};
+use crate::cluster::known::Known;
+use crate::node::effect::{Effect, Outbox};
+use crate::protocol::message::{CheckRequest, Message};
+use crate::types::name::{AppName, NodeName};
+use crate::types::time::{Instant, Now};
+
+/// How many healthy members are asked at a time.
+const MAX_REFERENCES: usize = 3;
+
+type Claims = BTreeMap<NodeName, AppHealth>;
+
+/// A request for a fresh check.
+#[derive(Debug)]
+struct Question {
+    id: u64,
+    is_delayed: bool,
+    sent: Option<Instant>,
+    /// When the member last acknowledged it, or when it was first asked.
+    heard: Instant,
+    has_passed: Option<bool>,
+}
+
+/// A published member whose check fails.
+#[derive(Debug)]
+struct Subject {
+    failed_at: Instant,
+    step: Step,
+}
+
+#[derive(Debug)]
+enum Step {
+    /// It needs a reference that was asked at this time or later.
+    AwaitsReference(Instant),
+    Asked(Question),
+    Confirmed,
+}
+
+/// The comparison among the members of one application.
+#[derive(Debug, Default)]
+pub(super) struct Comparison {
+    subjects: BTreeMap<NodeName, Subject>,
+    /// The members that are being asked in step 1, and when that began.
+    references: BTreeMap<NodeName, Question>,
+    references_asked: Instant,
+    /// The references that failed when they were last asked. They must not take a subject's place.
+    failed_references: BTreeSet<NodeName>,
+    /// The members whose current failure was shared by all others at some time. Every node tracks them, as it may lead next.
+    shared: BTreeSet<NodeName>,
+    next_update: Option<Instant>,
+}
+
+/// Sends the questions about one application.
+pub(super) struct Asker<'a> {
+    pub(super) known: &'a Known,
+    pub(super) app: &'a AppName,
+    pub(super) time: Now,
+    pub(super) last_id: &'a mut u64,
+    pub(super) out: &'a mut Outbox,
+}
+
+impl Asker<'_> {
+    fn resend_interval(&self) -> Duration {
+        self.known.membership.probe_period() / 2
+    }
+
+    fn question(&mut self, is_delayed: bool) -> Question {
+        // The wall clock keeps the ids of two boots apart.
+        *self.last_id = self.time.wall.0.max(*self.last_id + 1);
+        Question { id: *self.last_id, is_delayed, sent: None, heard: self.time.at, has_passed: None }
+    }
+
+    /// Sends `question` if that is due. A member that cannot answer is `assumed` to confirm its node state: one of an
+    /// earlier release, or one that stays silent for longer than it takes to find a dead member.
+    fn ask(&mut self, member: &NodeName, question: &mut Question, assumed: bool) -> Option<bool> {
+        let (known, now) = (self.known, self.time.at);
+        let can_answer = known.node_states.get(member).is_some_and(|record| record.release.confirms_checks());
+        if !can_answer || now.since(question.heard) >= known.failover_time() {
+            question.has_passed.get_or_insert(assumed);
+        }
+        if question.has_passed.is_none() && question.sent.is_none_or(|sent| now.since(sent) >= self.resend_interval()) {
+            question.sent = Some(now);
+            let request = CheckRequest { id: question.id, app: self.app.clone(), is_delayed: question.is_delayed };
+            self.out.push(Effect::Tell(member.clone(), Message::CheckRequest(request)));
+        }
+        question.has_passed
+    }
+}
+
+impl Comparison {
+    /// Marks the failures that all members share or have shared.
+    pub(super) fn mark_shared(&mut self, claims: &mut Claims) {
+        let is_unchecked = |claim: &AppHealth| claim.standing == AppCondition::Unknown && claim.is_running;
+        self.shared.retain(|member| claims.get(member).is_some_and(|it| it.standing.fails_check() || is_unchecked(it)));
+        if !claims.values().any(|claim| claim.standing == AppCondition::Up || is_unchecked(claim)) {
+            self.shared.extend(claims.iter().filter(|(_, it)| it.standing.fails_check()).map(|(name, _)| name.clone()));
+        }
+        claims.iter_mut().for_each(|(member, claim)| claim.is_shared = self.shared.contains(member));
+    }
+
+    /// Ends all questions.
+    pub(super) fn cancel(&mut self) {
+        *self = Self { shared: std::mem::take(&mut self.shared), ..Self::default() };
+    }
+
+    /// Advances the comparison on the leader, and makes the claims unknown that it still doubts.
+    pub(super) fn update(
+        &mut self,
+        asker: &mut Asker<'_>,
+        claims: &mut Claims,
+        published: &BTreeSet<&NodeName>,
+        policy: Option<&Policy>,
+    ) {
+        let now = asker.time.at;
+        let is_subject = |member: &NodeName| {
+            published.contains(member) && claims.get(member).is_some_and(|it| it.standing.fails_check() && !it.is_held)
+        };
+        self.subjects.retain(|member, _| is_subject(member));
+        for member in claims.keys().filter(|member| is_subject(member)) {
+            self.subjects.entry(member.clone()).or_insert(Subject { failed_at: now, step: Step::AwaitsReference(now) });
+        }
+        // Without a healthy member, the governor removes no running one.
+        if self.subjects.is_empty() || claims.values().all(|claim| claim.standing != AppCondition::Up) {
+            return self.cancel();
+        }
+        let passed_since = self.ask_references(asker, claims, published, policy);
+        self.ask_subjects(asker, claims, passed_since);
+
+        let failed_references = self.failed_references.iter().filter(|member| !published.contains(member));
+        for member in self.doubted().map(|(member, _)| member).chain(failed_references) {
+            claims.get_mut(member).into_iter().for_each(|claim| claim.standing = AppCondition::Unknown);
+        }
+        let is_over = self.doubted().next().is_none();
+        self.next_update =
+            Some(now + asker.resend_interval()).filter(|_| !is_over || !self.failed_references.is_empty());
+        if is_over {
+            (self.references, self.failed_references) = Default::default();
+        }
+    }
+
+    /// Step 1. When it has succeeded, returns the time at which it began.
+    fn ask_references(
+        &mut self,
+        asker: &mut Asker<'_>,
+        claims: &Claims,
+        published: &BTreeSet<&NodeName>,
+        policy: Option<&Policy>,
+    ) -> Option<Instant> {
+        let now = asker.time.at;
+        let is_up = |member: &NodeName| claims.get(member).is_some_and(|claim| claim.standing == AppCondition::Up);
+        self.references.retain(|member, _| is_up(member));
+        let is_due = |subject: &Subject| matches!(subject.step, Step::AwaitsReference(since) if since <= now);
+        if self.references.is_empty() && self.subjects.values().any(is_due) {
+            // The best members come first, because one of them would succeed the subject.
+            let mut healthy: Vec<_> = claims.keys().filter(|member| is_up(member)).collect();
+            healthy.sort_by_key(|member| policy.map(|policy| policy.priority(member)));
+            healthy.truncate(MAX_REFERENCES);
+            self.references = healthy.into_iter().map(|member| (member.clone(), asker.question(false))).collect();
+            self.references_asked = now;
+        }
+        let (mut has_passed, mut is_open, mut is_successor_open) = (false, false, false);
+        for (member, question) in &mut self.references {
+            let answer = asker.ask(member, question, true);
+            has_passed |= answer == Some(true);
+            is_open |= answer.is_none();
+            is_successor_open |= answer.is_none() && !published.contains(member);
+        }
+        if self.references.is_empty() || is_successor_open || is_open && !has_passed {
+            return None;
+        }
+        let references = std::mem::take(&mut self.references).into_iter();
+        self.failed_references = references.filter(|(_, it)| it.has_passed == Some(false)).map(|it| it.0).collect();
+        for (member, subject) in self.subjects.iter_mut().filter(|(_, subject)| !has_passed && is_due(subject)) {
+            self.shared.insert(member.clone());
+            subject.step = Step::AwaitsReference(now + asker.resend_interval());
+        }
+        has_passed.then_some(self.references_asked)
+    }
+
+    /// Step 2, for the subjects that failed before `passed_since` and those that have been asked already.
+    fn ask_subjects(&mut self, asker: &mut Asker<'_>, claims: &Claims, passed_since: Option<Instant>) {
+        for (member, subject) in &mut self.subjects {
+            let is_unreached = claims[member].standing == AppCondition::Unreached;
+            let is_delayed = is_unreached || self.shared.contains(member);
+            let must_ask = match &subject.step {
+                Step::AwaitsReference(since) => passed_since.is_some_and(|passed| passed >= *since),
+                Step::Asked(question) => question.is_delayed != is_delayed,
+                Step::Confirmed => false,
+            };
+            if must_ask {
+                subject.step = Step::Asked(asker.question(is_delayed));
+            }
+            let Step::Asked(question) = &mut subject.step else { continue };
+            match asker.ask(member, question, false) {
+                Some(true) if !is_unreached => {
+                    subject.step = Step::AwaitsReference(asker.time.at + asker.resend_interval());
+                }
+                Some(_) => subject.step = Step::Confirmed,
+                None => {}
+            }
+        }
+    }
+
+    /// Records a member's acknowledgement or result. Returns whether it is a result that was missing.
+    pub(super) fn record_response(&mut self, now: Instant, member: &NodeName, id: u64, result: Option<bool>) -> bool {
+        let as_subject = self.subjects.get_mut(member).and_then(|subject| match &mut subject.step {
+            Step::Asked(question) => Some(question),
+            Step::AwaitsReference(_) | Step::Confirmed => None,
+        });
+        let mut questions = as_subject.into_iter().chain(self.references.get_mut(member));
+        let Some(question) = questions.find(|it| it.id == id && it.has_passed.is_none()) else { return false };
+        (question.heard, question.has_passed) = (now, result);
+        result.is_some()
+    }
+
+    /// The subjects that are not confirmed yet, and when the leader learnt of each failure.
+    pub(super) fn doubted(&self) -> impl Iterator<Item = (&NodeName, Instant)> {
+        let open = self.subjects.iter().filter(|(_, subject)| !matches!(subject.step, Step::Confirmed));
+        open.map(|(member, subject)| (member, subject.failed_at))
+    }
+
+    pub(super) const fn poll_timeout(&self) -> Option<Instant> {
+        self.next_update
+    }
+}

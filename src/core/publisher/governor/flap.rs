@@ -1,0 +1,93 @@
+//! The past failures of members, and the gate `flap`, which keeps a member out that has failed several times lately.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::{Governed, Published};
+use crate::cluster::app_health::{AppCondition, AppHealth};
+use crate::config::{GovernorRules, MAX_FLAP_HOLD};
+use crate::types::name::NodeName;
+use crate::types::time::Instant;
+
+/// The weight of a member's failures halves in this time.
+const HALF_LIFE: Duration = Duration::from_secs(600);
+/// A member whose failures weigh this much must stay up for a while before it is published again.
+const FLAPS: f64 = 1.5;
+/// Failures that weigh less are forgotten.
+const MIN_WEIGHT: f64 = 0.1;
+/// A removal after a shared failure is remembered with at least this weight, but adds none.
+const SHARED_WEIGHT: f64 = 0.25;
+
+/// A member that was removed because of a failure.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Failure {
+    pub(super) at: Instant,
+    /// How much the member's failures weighed at that time: one each, halved every [`HALF_LIFE`].
+    pub(super) weight: f64,
+    /// When the member came up again, if it is not published yet.
+    pub(super) up_since: Option<Instant>,
+    /// Whether the member has been published again since.
+    pub(super) is_back: bool,
+}
+
+impl Failure {
+    fn weight(&self, now: Instant) -> f64 {
+        self.weight * libm::exp2(-now.since(self.at).as_secs_f64() / HALF_LIFE.as_secs_f64())
+    }
+
+    /// When the member may be published again, if it stays up.
+    pub(super) fn returns_at(&self, rules: &GovernorRules) -> Option<Instant> {
+        Some(self.up_since? + self.flap_delay(rules))
+    }
+
+    /// How long the member must stay up before it is published again.
+    fn flap_delay(&self, rules: &GovernorRules) -> Duration {
+        if self.weight < FLAPS {
+            return Duration::ZERO;
+        }
+        let doublings = (self.weight - FLAPS).floor().clamp(0.0, 16.0) as u32;
+        rules.flap_hold.saturating_mul(1 << doublings).min(MAX_FLAP_HOLD)
+    }
+}
+
+impl Governed {
+    /// Records that `member` is removed because it has failed.
+    pub(super) fn record_failure(&mut self, now: Instant, member: NodeName, is_shared: bool) {
+        let before = self.failures.get(&member).map_or(0.0, |failure| failure.weight(now));
+        let weight = if is_shared { before.max(SHARED_WEIGHT) } else { before + 1.0 };
+        self.failures.insert(member, Failure { at: now, weight, up_since: None, is_back: false });
+    }
+
+    /// Follows the recovery of the members that have failed.
+    pub(super) fn update_failures(&mut self, now: Instant, claims: &BTreeMap<NodeName, AppHealth>) {
+        self.failures.retain(|member, failure| {
+            let claim = claims.get(member);
+            let is_up = claim.is_some_and(|it| it.standing == AppCondition::Up);
+            // A member whose state is unknown at the moment has not failed again.
+            let is_unbroken = is_up || claim.is_some_and(|it| it.standing == AppCondition::Unknown);
+            failure.up_since = failure.up_since.filter(|_| is_unbroken).or(is_up.then_some(now));
+            failure.is_back |= self.published.contains_key(member) || self.standby.members.contains(member);
+            failure.weight(now) >= MIN_WEIGHT
+        });
+    }
+
+    /// Takes back the last failure of each member that is published again because all others share that failure.
+    pub(super) fn forgive_shared_failures(&mut self, claims: &BTreeMap<NodeName, AppHealth>, published: &Published) {
+        for (member, failure) in self.failures.iter_mut().filter(|(_, failure)| !failure.is_back) {
+            if published.contains_key(member) && claims.get(member).is_some_and(|claim| claim.is_shared) {
+                (failure.weight, failure.is_back) = (failure.weight - 1.0, true);
+            }
+        }
+    }
+
+    /// Whether the `flapping` members must enter, because the `others` that are up would serve with fewer than half of
+    /// the members that could.
+    pub(super) fn needs_flapping(&self, others: Vec<&NodeName>, flapping: &[&NodeName]) -> bool {
+        let count = |members: Vec<&NodeName>| match &self.standby.policy {
+            Some(policy) => policy.needed(members).len(),
+            None => members.len(),
+        };
+        let with_flapping = count([&others, flapping].concat());
+        count(others) * 2 < with_flapping
+    }
+}

@@ -1,0 +1,110 @@
+//! What is published while no member is healthy and no fallback is in force.
+//!
+//! A check can be wrong about a site that works, but a server that is off serves nobody. So the first of these that is not
+//! empty is published:
+//!
+//! 1. The running members that were published before the failure began.
+//! 2. The other running members, as far as the policy would publish them.
+//! 3. The last members, although they are off.
+//!
+//! A member that an operator has taken out may stay, but is never added.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::{Governed, Governor, Published, Role};
+use crate::cluster::app_health::{AppCondition, AppHealth};
+use crate::config::Mode;
+use crate::types::name::{AppName, NodeName};
+
+/// Removals that follow each other within this time belong to one failure, as when load moves from server to server.
+const MAX_GAP: Duration = Duration::from_secs(60);
+
+impl Governor {
+    /// Sets whether the DNS record of `app` has only servers that are gone. A node that has started since does not know
+    /// them as members.
+    pub fn set_abandoned(&mut self, app: &AppName, is_abandoned: bool) {
+        self.apps.entry(app.clone()).or_default().is_abandoned = is_abandoned;
+    }
+}
+
+impl Governed {
+    /// The members to publish although none is healthy. The other published members leave through the gates.
+    pub(super) fn last_resort(&self, role: Role, claims: &BTreeMap<NodeName, AppHealth>) -> Published {
+        let mut kept = self.published.clone();
+        // An operator's order to take a member out applies if another member is held.
+        let is_taken_out =
+            |member: &NodeName| claims.get(member).is_none_or(|it| it.standing == AppCondition::TakenOut);
+        if kept.keys().any(|member| !is_taken_out(member) && claims[member].is_held) {
+            kept.retain(|member, _| !is_taken_out(member));
+        }
+        let mut running = kept.clone();
+        running.retain(|member, _| claims.get(member).is_some_and(|claim| claim.is_running));
+        if role == Role::Leads && self.may_add(claims) {
+            let added = self.additions(claims, &running);
+            running.extend(added.into_iter().map(|member| (member.clone(), claims[member].endpoints.clone())));
+        }
+        for (member, endpoints) in &mut running {
+            // A server that has moved is not at its old addresses.
+            let current = &claims[member].endpoints;
+            if claims[member].standing.fails_check()
+                && !current.is_empty()
+                && !current.iter().any(|it| endpoints.contains(it))
+            {
+                endpoints.clone_from(current);
+            }
+        }
+        if running.is_empty() { kept } else { running }
+    }
+
+    /// Whether it is certain that the record has no healthy server. An application that was never up has no record.
+    fn may_add(&self, claims: &BTreeMap<NodeName, AppHealth>) -> bool {
+        let has_record = !self.published.is_empty() || self.is_abandoned && self.standby.fallback.is_empty();
+        let may_be_healthy = |(member, claim): (&NodeName, &AppHealth)| {
+            self.published.contains_key(member) && (claim.standing == AppCondition::Unknown || claim.is_unconfirmed)
+        };
+        has_record && !self.standby.is_waiting && !claims.iter().any(may_be_healthy)
+    }
+
+    /// The failing members to publish beside those that are published and `running`.
+    fn additions<'a>(&self, claims: &'a BTreeMap<NodeName, AppHealth>, running: &Published) -> Vec<&'a NodeName> {
+        let failing = claims.iter().filter(|(member, claim)| {
+            claim.standing.fails_check() && !claim.endpoints.is_empty() && !self.published.contains_key(*member)
+        });
+        let mut failing: Vec<_> = failing.map(|(member, _)| member).collect();
+        let policy = self.standby.policy.as_ref();
+        let is_held = claims.iter().any(|it| self.is_reserved(it));
+        if policy.is_none_or(|policy| policy.mode == Mode::All) {
+            let recent = self.removed_in_this_failure();
+            let restored: Vec<_> = failing.iter().copied().filter(|member| recent.contains(member)).collect();
+            if !restored.is_empty() {
+                return restored;
+            }
+        }
+        match policy {
+            _ if !running.is_empty() => Vec::new(),
+            // No backup enters for a member that an operator holds.
+            Some(_) if is_held => Vec::new(),
+            Some(policy) => {
+                if failing.iter().any(|member| !claims[*member].is_unusable) {
+                    failing.retain(|member| !claims[*member].is_unusable);
+                }
+                policy.needed(failing)
+            }
+            None => failing,
+        }
+    }
+
+    /// The members whose removals led up to the moment since which no member is healthy.
+    fn removed_in_this_failure(&self) -> Vec<&NodeName> {
+        let Some(mut next) = self.standby.down_since else { return Vec::new() };
+        let mut removed: Vec<_> = self.failures.iter().filter(|(_, failure)| !failure.is_back).collect();
+        removed.sort_by_key(|(_, failure)| std::cmp::Reverse(failure.at));
+        let chain = removed.into_iter().take_while(|(_, failure)| {
+            let gap = next.since(failure.at);
+            next = next.min(failure.at);
+            gap <= MAX_GAP
+        });
+        chain.map(|(member, _)| member).collect()
+    }
+}
