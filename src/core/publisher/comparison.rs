@@ -104,11 +104,11 @@ impl Asker<'_> {
 }
 
 impl Comparison {
-    /// Marks the failures that all members share or have shared.
-    pub(super) fn mark_shared(&mut self, claims: &mut Claims) {
+    /// Marks the failures that all members share or have shared. Without a majority this node may miss the healthy ones.
+    pub(super) fn mark_shared(&mut self, claims: &mut Claims, has_majority: bool) {
         let is_unchecked = |claim: &AppHealth| claim.standing == AppCondition::Unknown && claim.is_running;
         self.shared.retain(|member| claims.get(member).is_some_and(|it| it.standing.fails_check() || is_unchecked(it)));
-        if !claims.values().any(|claim| claim.standing == AppCondition::Up || is_unchecked(claim)) {
+        if has_majority && !claims.values().any(|claim| claim.standing == AppCondition::Up || is_unchecked(claim)) {
             self.shared.extend(claims.iter().filter(|(_, it)| it.standing.fails_check()).map(|(name, _)| name.clone()));
         }
         claims.iter_mut().for_each(|(member, claim)| claim.is_shared = self.shared.contains(member));

@@ -126,7 +126,7 @@ impl Publisher {
         claims: &mut BTreeMap<NodeName, AppHealth>,
     ) {
         let comparison = self.comparisons.entry(app.clone()).or_default();
-        comparison.mark_shared(claims);
+        comparison.mark_shared(claims, role != Role::Waits);
         if role == Role::Leads && claims.values().any(|claim| claim.standing.fails_check()) {
             let asker = &mut Asker { known, app, time, last_id: &mut self.last_request, out: &mut self.out };
             comparison.update(asker, claims, &self.governor.published(app).collect(), self.governor.policy(app));

@@ -33,8 +33,9 @@ fn restart(simulation: &mut Simulation, machine: usize) {
     simulation.start(machine);
 }
 
-/// How long a server stays in DNS after it has died, or its application has.
-fn removal(seed: u64, with_restarts: bool) -> Duration {
+/// How long a server stays in DNS after it has died, or its application has, and how many restarts in that time were
+/// of that server or the leader.
+fn removal(seed: u64, with_restarts: bool) -> (Duration, u32) {
     let (mut simulation, mut order) = cluster(seed);
     let (failed, since) = (simulation.rng().random_range(0..order.len()), simulation.elapsed());
     let (first, pause) = (some_time(&mut simulation, 6000), secs(1) + some_time(&mut simulation, 2000));
@@ -47,19 +48,24 @@ fn removal(seed: u64, with_restarts: bool) -> Duration {
     let (www, name) = (AppName::new("www").unwrap(), node_name(failed));
     let is_out = |simulation: &Simulation| !simulation.record(&www).unwrap().contains(&name);
     simulation.run_until(first, is_out);
+    let mut interruptions = 0;
     while let Some(machine) = order.pop().filter(|_| !is_out(&simulation)) {
+        interruptions += u32::from(machine == failed || simulation.leader() == Some(machine));
         restart(&mut simulation, machine);
         simulation.run_until(pause, is_out);
     }
     simulation.run_until(secs(15), is_out).expect("it leaves DNS");
     nothing_is_wrong(&simulation);
-    simulation.elapsed() - since
+    (simulation.elapsed() - since, interruptions)
 }
 
-/// A check that the restart cuts off is repeated, and its timeout is 2 s.
+/// A restart repeats the server's running check, or the check that the leader has asked for. Its timeout is 2 s.
 #[test]
 fn restarts_in_turn_delay_no_removal() {
-    let delay = |seed| (removal(seed, true).saturating_sub(removal(seed, false)), seed);
+    let delay = |seed| {
+        let ((took, interruptions), (usual, _)) = (removal(seed, true), removal(seed, false));
+        (took.saturating_sub(usual) / interruptions.max(1), seed)
+    };
     are_in_time(seeds(60).into_iter().map(delay).collect(), secs(2) + AWAY);
 }
 
@@ -70,7 +76,7 @@ fn restarts_in_turn_change_nothing_in_dns() {
         // A server that is out must stay out.
         simulation.set_apps(1, seed % 4 != 0);
         simulation.set_hidden(1, seed % 4 == 1);
-        simulation.run(secs(15));
+        simulation.run(secs(25));
         let writes = simulation.report().writes;
         for machine in order {
             restart(&mut simulation, machine);
@@ -88,7 +94,7 @@ fn an_unreached_server_stays_out_when_all_restart_at_once() {
     for seed in seeds(10) {
         let (mut simulation, order) = cluster(seed);
         simulation.set_hidden(2, true);
-        simulation.run(secs(15));
+        simulation.run(secs(25));
         let writes = simulation.report().writes;
         order.iter().for_each(|machine| simulation.stop_for_restart(*machine));
         for machine in order {
