@@ -378,6 +378,8 @@ fn several_names_reach_each_new_provider_and_the_other_servers() {
         assert_eq!(handlers[0].config["record"], "example.org www.example.org *.example.org");
 
         let said = String::from_utf8(output.stdout).unwrap().replace('\'', "");
+        let expires = ["digitalocean", "gandi", "linode"].contains(&provider);
+        assert_eq!(said.contains("tokens expire"), expires, "{said}");
         let printed = said.lines().find_map(|line| Some(&line[line.find("--dns ")?..])).unwrap();
         let output = init(second.path(), "", &common.into_iter().chain(printed.split(' ')).collect::<Vec<_>>());
         assert!(output.status.success(), "{output:?}");

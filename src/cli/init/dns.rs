@@ -69,7 +69,7 @@ impl Dns {
 
     /// Says how long resolvers may cache the existing record: `old_ttl` seconds, if a trial has shown that.
     pub(super) fn cache_warning(&self, old_ttl: Option<u32>) -> String {
-        let (record, Provider { ttl, title, .. }) = (self.records.join(", "), self.provider);
+        let (record, Provider { ttl, title, propagation_delay, .. }) = (self.records.join(", "), self.provider);
         let Some(old) = old_ttl else {
             return format!(
                 "picored sets the TTL of {record} to {ttl} s. If that record exists, resolvers may still cache it for as \
@@ -82,7 +82,7 @@ impl Dns {
             _ => format!(" ({} hours)", old.div_ceil(3600)),
         };
         let cached = format!("resolvers may still cache the old record of {record} for up to {old} s{rounded}");
-        match old > *ttl {
+        match old > ttl + propagation_delay {
             true => {
                 format!("{cached} after picored lowers its TTL to {ttl} s. Their visitors miss a failover until then")
             }

@@ -251,7 +251,8 @@ fn warnings(answers: &Answers, ask: &Asker, old_ttl: Option<u32>) -> impl Iterat
             let word = answers.host();
             format!("this server's address may change: for {word} in the commands for other servers, use a name that follows it")
         }),
-        // A terminal has already shown this one.
+        // A terminal has already shown these two.
+        dns.filter(|_| !ask.talks()).and_then(|dns| dns.provider.expiry).map(str::to_owned),
         dns.filter(|_| !ask.talks()).and_then(|dns| dns.access().allowance()),
         chat.and_then(|chat| chat.access().allowance()),
         // Later servers usually find the record that the first one wrote.

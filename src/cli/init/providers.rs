@@ -21,10 +21,14 @@ pub(super) struct Provider {
     pub(super) key_id: Option<KeyId>,
     /// What it calls its token, which rights that needs at the least, and where it is made.
     pub(super) token: &'static str,
+    /// A warning, if the token expires unless the user prevents it.
+    pub(super) expiry: Option<&'static str>,
     /// Whether requests contain a signature instead of the token.
     pub(super) signs: bool,
     /// The TTL that `init` writes: a minute, or the provider's minimum.
     pub(super) ttl: u32,
+    /// The seconds that its handler adds to the reported TTL, because the name servers are slow to serve a change.
+    pub(super) propagation_delay: u32,
     /// Keys of `[[handler]]` beside the usual ones.
     pub(super) more: &'static str,
     file: &'static str,
@@ -47,8 +51,10 @@ const USUAL: Provider = Provider {
     zone_id: None,
     key_id: None,
     token: "",
+    expiry: None,
     signs: false,
     ttl: 60,
+    propagation_delay: 0,
     more: "",
     file: "",
 };
@@ -112,6 +118,9 @@ pub(super) static PROVIDERS: [Provider; 12] = [
         title: "DigitalOcean",
         api: "https://api.digitalocean.com/v2",
         token: "a personal access token with the custom scopes create, read, update and delete for \"domain\".",
+        expiry: Some(
+            "DigitalOcean's tokens expire unless you choose otherwise, and failover then stops: choose no expiry",
+        ),
         file: "digitalocean-token",
         ..USUAL
     },
@@ -120,6 +129,7 @@ pub(super) static PROVIDERS: [Provider; 12] = [
         title: "Gandi",
         api: "https://api.gandi.net/v5/livedns",
         token: "a personal access token for this domain alone, which may manage its technical configuration.",
+        expiry: Some("Gandi's tokens expire after a year at most, and failover then stops: note the date"),
         file: "gandi-token",
         ttl: 300,
         ..USUAL
@@ -129,9 +139,13 @@ pub(super) static PROVIDERS: [Provider; 12] = [
         title: "Linode",
         api: "https://api.linode.com/v4",
         token: "a personal access token with \"Read/Write\" for Domains, and no other access.",
+        expiry: Some(
+            "Linode's tokens expire unless you choose otherwise, and failover then stops: set Expiry to Never",
+        ),
         file: "linode-token",
         zone_id: Some("the number in the URL of the domain's page"),
         ttl: 30,
+        propagation_delay: 60,
         ..USUAL
     },
     Provider {

@@ -287,7 +287,8 @@ impl Questions<'_> {
             return Ok(Token { typed: None, old_ttl: report.ttl });
         }
         let place = if is_there { "Its file is there already:" } else { "It is kept in" };
-        self.ask.say(&format!("For {title}, picored needs {}\n{place} {file}", dns.provider.token))?;
+        let expiry = dns.provider.expiry.map(|warning| format!("{warning}.\n")).unwrap_or_default();
+        self.ask.say(&format!("For {title}, picored needs {}\n{expiry}{place} {file}", dns.provider.token))?;
         loop {
             let token = if is_there {
                 None
