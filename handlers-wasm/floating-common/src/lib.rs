@@ -2,11 +2,18 @@
 //!
 //! Every run compares the assignment with the published set, whatever the event was. The address is moved with one
 //! request and never unassigned, so an interrupted run leaves it on the old server or the new one.
+//!
+//! The host chooses the server. The handler only names those that the provider does not know, so that they are passed over.
+
+mod servers;
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use picored_handler::{Delay, Event, Failure, Outcome, cluster, config};
+use picored_handler::http::Request;
+use picored_handler::{Delay, Event, Failure, Outcome, cluster};
+
+use crate::servers::{Names, Server, Unusable, find_unusable};
 
 /// The permissions that each such handler asks for.
 pub const WANTS: [(&str, &str, &str); 6] = [
@@ -24,19 +31,29 @@ pub const WANTS: [(&str, &str, &str); 6] = [
 
 /// The member's name in the endpoints of an application's `fallback`.
 const FALLBACK: &str = "fallback";
+/// The states of a member that the host may publish.
+const RUNNING: [&str; 3] = ["alive", "degraded", "suspect"];
 /// The first delay between polls. It doubles up to [`MAX_PAUSE`].
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// How long a run waits in all, which is below the handlers' default `timeout`.
 const MAX_WAIT: Duration = Duration::from_secs(45);
+/// How long a run waits for the lookups of the other members. The next run, which may be a failover, waits for this one.
+const MAX_LOOKUP_TIME: Duration = Duration::from_secs(2);
 
 /// One floating address at a provider.
 pub trait Floating {
     /// The provider, for messages.
     const PROVIDER: &str;
 
-    /// The IDs of the servers with this name.
-    fn find(&self, name: &str) -> Result<Vec<u64>, Failure>;
+    /// The request that searches for servers with this name.
+    fn search(&self, name: &str) -> Request;
+
+    /// The ID and the name of each server in the answer to [`search`](Self::search).
+    fn found(answer: &[u8]) -> Result<Vec<(u64, String)>, Failure>;
+
+    /// The request that reads one server. The provider answers with status 404 if there is none.
+    fn server(&self, id: u64) -> Request;
 
     /// The address, and the ID of the server that has it.
     fn read(&self, wait: &Wait) -> Result<(String, Option<u64>), Failure>;
@@ -45,40 +62,69 @@ pub trait Floating {
     fn assign(&self, server: u64, wait: &Wait) -> Result<(), Failure>;
 }
 
-/// Assigns `floating` to the published server.
+/// Assigns `floating` to the published server, and reports the servers that cannot take it.
 pub fn follow<F: Floating>(event: &Event, floating: &F) -> Result<Outcome, Failure> {
     let app = cluster::app("app")?;
     if event.app.as_ref().is_some_and(|other| *other != app) {
         // Only runs for the same application are serialised, so this one could undo a newer move.
         return Ok(Outcome::unchanged(format!("this handler only follows `{app}`")));
     }
-    let member = published_member(&app)?;
-    let configured = provider_name(&config::optional("servers")?.unwrap_or_default(), &member)?;
-    // A member whose own name is a number is still looked up by name.
-    let id = configured.as_ref().and_then(|name| name.parse().ok());
-    let name = match configured {
-        Some(name) => name,
-        None if member == FALLBACK && cluster::members().iter().all(|server| server.name != FALLBACK) => {
-            return Ok(Outcome::unchanged("no server is healthy, so the address stays"));
-        }
-        None => member.clone(),
-    };
-    let server = id.ok_or(()).or_else(|()| match floating.find(&name)?[..] {
-        [id] => Ok(id),
-        ref found => Err(Failure::Permanent(format!(
-            "{} has {} servers named `{name}`: add \"{member}=ID\" with the right one's ID to the config key `servers`",
-            F::PROVIDER,
-            found.len()
-        ))),
-    })?;
+    let (member, names, members) = (published_member(&app)?, Names::configured()?, cluster::members());
+    let is_fallback = member == FALLBACK && members.iter().all(|server| server.name != FALLBACK);
+    // The snapshot does not say which members have the application, so each running one may be the next.
+    let others = members.iter().filter(|other| other.name != member && RUNNING.contains(&other.status.as_str()));
+    let others: Vec<_> = others.map(|other| names.server(&other.name)).collect();
     let wait = Wait { provider: F::PROVIDER, deadline: Instant::now() + MAX_WAIT };
-    let (address, holder) = floating.read(&wait)?;
-    if holder == Some(server) {
-        return Ok(Outcome::unchanged(format!("{address} is on {member} (server {server})")));
+
+    let moved = if is_fallback && !names.has(FALLBACK) {
+        Ok(Outcome::unchanged("no server is healthy, so the address stays"))
+    } else {
+        move_to(floating, &names.server(&member), &wait)?
+    };
+    let mut unusable = find_unusable(floating, &others, wait.deadline.min(Instant::now() + MAX_LOOKUP_TIME));
+    match moved {
+        Ok(outcome) => Ok(report(outcome, &unusable)),
+        Err(published) if is_fallback || unusable.len() == others.len() => Err(Failure::Permanent(published.problem)),
+        Err(published) => {
+            unusable.insert(0, published);
+            Ok(report(Outcome::unchanged("the address needs another server"), &unusable))
+        }
     }
-    floating.assign(server, &wait)?;
+}
+
+/// Assigns the address to `server`, unless it has it already or the provider does not know it.
+fn move_to<F: Floating>(floating: &F, server: &Server, wait: &Wait) -> Result<Result<Outcome, Unusable>, Failure> {
+    let look_up = || server.identify::<F>(server.request(floating).send());
+    let id = match server.configured_id().map_or_else(look_up, |id| Ok(Ok(id)))? {
+        Ok(id) => id,
+        Err(unusable) => return Ok(Err(unusable)),
+    };
+    let (member, (address, holder)) = (&server.member, floating.read(wait)?);
+    if holder == Some(id) {
+        return Ok(Ok(Outcome::unchanged(format!("{address} is on {member} (server {id})"))));
+    }
+    if let Err(failure) = floating.assign(id, wait) {
+        // A configured ID is checked only now, so that the lookup cannot delay a move.
+        let is_suspect = server.configured_id().is_some() && matches!(failure, Failure::Permanent(_));
+        return match is_suspect.then(look_up) {
+            Some(Ok(Err(unusable))) => Ok(Err(unusable)),
+            _ => Err(failure),
+        };
+    }
     let before = holder.map_or_else(|| "it was unassigned".to_string(), |id| format!("it was on server {id}"));
-    Ok(Outcome::changed(format!("{address} moved to {member} (server {server}); {before}")))
+    Ok(Ok(Outcome::changed(format!("{address} moved to {member} (server {id}); {before}"))))
+}
+
+/// Tells the host to pass over the `unusable` members, and the operator how to fix the first.
+fn report(mut outcome: Outcome, unusable: &[Unusable]) -> Outcome {
+    let Some(first) = unusable.first() else { return outcome };
+    let members: Vec<_> = unusable.iter().map(|it| it.member.as_str()).collect();
+    outcome.text += &format!("; {} cannot take it: {}", members.join(", "), first.problem);
+    outcome.attributes.extend(members.iter().map(|member| ("unusable-member".to_string(), member.to_string())));
+    match &members[1..] {
+        [] => outcome.with_dns_warning(&first.problem),
+        more => outcome.with_dns_warning(&format!("{}; likewise for {}", first.problem, more.join(", "))),
+    }
 }
 
 fn published_member(app: &str) -> Result<String, Failure> {
@@ -92,19 +138,6 @@ fn published_member(app: &str) -> Result<String, Failure> {
              in its [[app]] on every server"
         ))),
     }
-}
-
-/// What `servers` says about `member`. Every entry is checked, so that a mistake shows before a failover needs it.
-fn provider_name(servers: &str, member: &str) -> Result<Option<String>, Failure> {
-    let mut found = None;
-    for entry in servers.split([' ', ',']).filter(|entry| !entry.is_empty()) {
-        let (key, name) = entry
-            .split_once('=')
-            .filter(|(key, name)| !key.is_empty() && !name.is_empty())
-            .ok_or_else(|| config::invalid("servers", format_args!("write `{entry}` as SERVER=NAME or SERVER=ID")))?;
-        found = found.or((key == member).then(|| name.to_string()));
-    }
-    Ok(found)
 }
 
 /// The time that a run has for a provider's asynchronous actions.

@@ -6,7 +6,7 @@
 use std::net::Ipv4Addr;
 
 use floating_common::{Floating, WANTS, Wait, follow};
-use picored_handler::http::{Explained, Request, Response, encoded, json};
+use picored_handler::http::{Explained, Request, encoded, json};
 use picored_handler::{Description, Event, Failure, Handler, Outcome, config};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -91,13 +91,17 @@ struct ApiError {
 impl Floating for DigitalOcean {
     const PROVIDER: &str = "DigitalOcean";
 
-    fn find(&self, name: &str) -> Result<Vec<u64>, Failure> {
-        let Droplets { droplets } = self.get(&format!("droplets?name={}", encoded(name)))?;
-        Ok(droplets
-            .iter()
-            .filter(|droplet| droplet.name.eq_ignore_ascii_case(name))
-            .map(|droplet| droplet.id)
-            .collect())
+    fn search(&self, name: &str) -> Request {
+        self.request("GET", &format!("droplets?name={}", encoded(name)))
+    }
+
+    fn found(answer: &[u8]) -> Result<Vec<(u64, String)>, Failure> {
+        let Droplets { droplets } = json(answer, Self::PROVIDER)?;
+        Ok(droplets.into_iter().map(|droplet| (droplet.id, droplet.name)).collect())
+    }
+
+    fn server(&self, id: u64) -> Request {
+        self.request("GET", &format!("droplets/{id}"))
     }
 
     /// A pending action may be about to move the address away, so its end is awaited.
@@ -106,8 +110,8 @@ impl Floating for DigitalOcean {
     }
 
     fn assign(&self, server: u64, wait: &Wait) -> Result<(), Failure> {
-        let url = format!("{}/reserved_ips/{}/actions", self.api, self.address);
-        if send(Request::new("POST", &url).json(&Assign { r#type: "assign", droplet_id: server })?)?.is_silent() {
+        let request = self.request("POST", &format!("reserved_ips/{}/actions", self.address));
+        if request.json(&Assign { r#type: "assign", droplet_id: server })?.send()?.is_silent() {
             return Ok(());
         }
         let mut has_started = false;
@@ -125,8 +129,12 @@ impl Floating for DigitalOcean {
 }
 
 impl DigitalOcean {
+    fn request(&self, method: &str, path: &str) -> Request {
+        Request::new(method, &format!("{}/{path}", self.api)).header("accept", "application/json").explained_by(explain)
+    }
+
     fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
-        json(&send(Request::new("GET", &format!("{}/{path}", self.api)))?.body, Self::PROVIDER)
+        json(&self.request("GET", path).send()?.body, Self::PROVIDER)
     }
 
     /// The Droplet that has the address, if any. `None` while an action is pending.
@@ -134,10 +142,6 @@ impl DigitalOcean {
         let Read { reserved_ip } = self.get(&format!("reserved_ips/{}", self.address))?;
         Ok((!reserved_ip.locked).then(|| reserved_ip.droplet.map(|droplet| droplet.id)))
     }
-}
-
-fn send(request: Request) -> Result<Response, Failure> {
-    Ok(request.header("accept", "application/json").explained_by(explain).send()?)
 }
 
 fn explain(body: &[u8]) -> Option<Explained> {

@@ -3,7 +3,7 @@
 //! `floating_common` decides; this file has Hetzner's requests. The host adds the token.
 
 use floating_common::{Floating, WANTS, Wait, follow};
-use picored_handler::http::{Explained, Request, Response, encoded, json};
+use picored_handler::http::{Explained, Request, encoded, json};
 use picored_handler::{Description, Event, Failure, Handler, Outcome, config};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
@@ -108,9 +108,17 @@ struct ApiError {
 impl Floating for Hetzner {
     const PROVIDER: &str = "Hetzner";
 
-    fn find(&self, name: &str) -> Result<Vec<u64>, Failure> {
-        let Servers { servers } = self.get(&format!("servers?name={}", encoded(name)))?;
-        Ok(servers.iter().filter(|server| server.name.eq_ignore_ascii_case(name)).map(|server| server.id).collect())
+    fn search(&self, name: &str) -> Request {
+        self.request("GET", &format!("servers?name={}", encoded(name)))
+    }
+
+    fn found(answer: &[u8]) -> Result<Vec<(u64, String)>, Failure> {
+        let Servers { servers } = json(answer, Self::PROVIDER)?;
+        Ok(servers.into_iter().map(|server| (server.id, server.name)).collect())
+    }
+
+    fn server(&self, id: u64) -> Request {
+        self.request("GET", &format!("servers/{id}"))
     }
 
     /// A running action may be about to move the address away, so its end is awaited.
@@ -122,8 +130,8 @@ impl Floating for Hetzner {
     }
 
     fn assign(&self, server: u64, wait: &Wait) -> Result<(), Failure> {
-        let url = format!("{}/floating_ips/{}/actions/assign", self.api, self.id);
-        let response = send(Request::new("POST", &url).json(&Assign { server })?)?;
+        let request = self.request("POST", &format!("floating_ips/{}/actions/assign", self.id));
+        let response = request.json(&Assign { server })?.send()?;
         if response.is_silent() {
             return Ok(());
         }
@@ -137,8 +145,12 @@ impl Floating for Hetzner {
 }
 
 impl Hetzner {
+    fn request(&self, method: &str, path: &str) -> Request {
+        Request::new(method, &format!("{}/{path}", self.api)).header("accept", "application/json").explained_by(explain)
+    }
+
     fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
-        json(&send(Request::new("GET", &format!("{}/{path}", self.api)))?.body, Self::PROVIDER)
+        json(&self.request("GET", path).send()?.body, Self::PROVIDER)
     }
 }
 
@@ -160,10 +172,6 @@ impl ApiError {
     fn text(&self) -> String {
         format!("{} ({})", self.message, self.code)
     }
-}
-
-fn send(request: Request) -> Result<Response, Failure> {
-    Ok(request.header("accept", "application/json").explained_by(explain).send()?)
 }
 
 fn explain(body: &[u8]) -> Option<Explained> {
