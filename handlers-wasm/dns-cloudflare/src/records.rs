@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use picored_handler::Failure;
-use picored_handler::record::{Family, Record, Wanted, beside_alias, list};
+use picored_handler::record::{Family, Record, Wanted, beside_alias, is_duplicate, list};
 use picored_handler::write::{Extent, Step, plan};
 use serde::{Deserialize, Serialize};
 
@@ -175,15 +175,21 @@ pub(crate) fn compare(
             };
             Post { name: name.to_string(), r#type: family.name(), content, ttl, proxied }
         }));
-        let mut altered = BTreeSet::new();
+        let (mut altered, mut duplicated) = (BTreeSet::new(), BTreeSet::new());
         let own = current.iter().filter(|(_, address)| extent == Extent::Whole && plan.published.contains(address));
         for (entry, address) in own {
             let (ttl, proxied) = settings.of(entry.proxied);
-            if (entry.ttl, entry.proxied) != (ttl, proxied) {
+            if is_duplicate(&entry.id, *address, current.iter().map(|(other, address)| (other.id.as_str(), *address))) {
+                batch.deletes.push(Delete { id: entry.id.clone() });
+                duplicated.insert(*address);
+            } else if (entry.ttl, entry.proxied) != (ttl, proxied) {
                 let (ttl, proxied) = (Some(ttl), Some(proxied));
                 batch.patches.push(Patch { id: entry.id.clone(), content: None, ttl, proxied });
                 altered.insert(*address);
             }
+        }
+        if !duplicated.is_empty() {
+            plan.note(format!("deleted duplicates of {}", list(&duplicated)));
         }
         if !altered.is_empty() {
             plan.note(format!("set ttl or proxying of {}", list(&altered)));

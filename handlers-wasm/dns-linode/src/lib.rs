@@ -4,14 +4,15 @@
 
 use std::net::IpAddr;
 
-use picored_handler::http::{Explained, Failed, json};
+use picored_handler::http::{Explained, Failed, Request, Response, json};
 use picored_handler::name::canonical;
 use picored_handler::record::{ASKS, Family};
 use picored_handler::rrset::Target;
 use picored_handler::zone::{Api, Entry, Records, WANTS, Zone, pages};
 use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, config};
 use serde::Deserialize;
-use serde_json::json;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 
 const API: &str = "https://api.linode.com/v4";
 const MAX_TTL: u32 = 2_419_200;
@@ -21,7 +22,11 @@ const TTLS: [u32; 14] =
 /// The TTL of a record if neither it nor its zone has one.
 const DEFAULT_TTL: u32 = 86_400;
 
-struct Linode(Api);
+struct Linode {
+    api: Api,
+    /// Why the name servers do not get the domain's changes.
+    warning: Option<String>,
+}
 
 picored_handler::export!(Linode);
 
@@ -52,22 +57,33 @@ impl Handler for Linode {
             let id = config::required("zone_id")?;
             let not_a_number = |_| config::invalid("zone_id", format_args!("`{id}` is not a number such as 1234567"));
             let path = format!("/domains/{}", id.trim().parse::<u64>().map_err(not_a_number)?);
-            zone.write_records(&mut Self(Api::configured(Self::NAME, API, &path, explain)?))
+            let mut linode = Self { api: Api::configured(Self::NAME, API, &path, explain)?, warning: None };
+            let outcome = zone.write_records(&mut linode)?;
+            let Some(warning) = linode.warning else { return Ok(outcome) };
+            Ok(Outcome { text: format!("{}; {warning}", outcome.text), ..outcome }.with_dns_warning(&warning))
         })
     }
 }
 
 impl Records for Linode {
     const NAME: &'static str = "Linode";
+    const PROPAGATION_DELAY: u32 = 60;
 
     fn list(&mut self, zone: &Zone) -> Result<Vec<Entry>, Failure> {
         // Records have relative names, so nothing else would show that the id belongs to another zone.
-        let Domain { domain, ttl_sec: zone_ttl } = self.0.get("")?;
+        let Domain { domain, ttl_sec: zone_ttl, status, errors } = self.get("")?;
         if canonical(&domain) != zone.name {
             return Err(config::invalid("zone_id", format_args!("is the id of `{domain}`, not of `{}`", zone.label())));
         }
+        self.warning = status.filter(|status| status != "active").map(|status| {
+            let errors = errors.as_str().filter(|errors| !errors.is_empty()).map(|errors| format!(" ({errors})"));
+            format!(
+                "Linode does not serve changes while the domain's status is `{status}`: make it active in Cloud Manager{}",
+                errors.unwrap_or_default()
+            )
+        });
         pages(1, |page| {
-            let Page { data, pages } = self.0.get(&format!("/records?page={page}&page_size=500"))?;
+            let Page { data, pages } = self.get(&format!("/records?page={page}&page_size=500"))?;
             let entries = data.into_iter().map(|Record { id, name, r#type, target, ttl_sec }| Entry {
                 id: id.to_string(),
                 name,
@@ -82,7 +98,7 @@ impl Records for Linode {
     fn add(&mut self, target: &Target, address: IpAddr, ttl: u32) -> Result<(), Failed> {
         let record =
             json!({ "type": Family::of(address).name(), "name": target.relative(), "target": address, "ttl_sec": ttl });
-        let answer = self.0.request("POST", "/records").json(&record)?.send()?;
+        let answer = send(self.api.request("POST", "/records").json(&record)?)?;
         if answer.is_silent() {
             return Ok(());
         }
@@ -96,7 +112,7 @@ impl Records for Linode {
     }
 
     fn delete(&mut self, entry: &Entry) -> Result<(), Failed> {
-        self.0.request("DELETE", &format!("/records/{}", entry.id)).retry_on(404).send().map(drop)
+        send(self.api.request("DELETE", &format!("/records/{}", entry.id)).retry_on(404)).map(drop)
     }
 
     fn set_ttl(&mut self, entry: &Entry, ttl: u32) -> Result<(), Failed> {
@@ -105,20 +121,29 @@ impl Records for Linode {
 }
 
 impl Linode {
-    fn put_ttl(&self, id: &str, ttl: u32) -> Result<(), Failed> {
-        self.0
-            .request("PUT", &format!("/records/{id}"))
-            .json(&json!({ "ttl_sec": ttl }))?
-            .retry_on(404)
-            .send()
-            .map(drop)
+    fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+        json(&send(self.api.request("GET", path))?.body, Self::NAME)
     }
+
+    fn put_ttl(&self, id: &str, ttl: u32) -> Result<(), Failed> {
+        let request = self.api.request("PUT", &format!("/records/{id}")).json(&json!({ "ttl_sec": ttl }))?;
+        send(request.retry_on(404)).map(drop)
+    }
+}
+
+/// The API's own refusals are JSON. An HTML page with status 400 is a transient error of its load balancer.
+fn send(request: Request) -> Result<Response, Failed> {
+    request.retry_on_html(400).send()
 }
 
 #[derive(Deserialize)]
 struct Domain {
     domain: String,
     ttl_sec: u32,
+    status: Option<String>,
+    /// A text if the status is `has_errors`. Any other shape must not stop a write.
+    #[serde(default)]
+    errors: Value,
 }
 
 #[derive(Deserialize)]

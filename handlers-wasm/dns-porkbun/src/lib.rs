@@ -3,6 +3,8 @@
 //! Each address is a record with an id. `picored_handler::zone` decides what to write, and the host adds the secret key.
 //! The keys travel in headers, because only then can the zone be read with GET, which a dry run sends.
 
+mod pace;
+
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
@@ -15,17 +17,24 @@ use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, co
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::pace::Pace;
+
 const API: &str = "https://api.porkbun.com/api/json/v3";
-/// The TTLs that Porkbun stores, in seconds. It raises a shorter one without an error.
+/// The TTLs that every account has, in seconds. Porkbun raises a shorter one to the account's minimum without an error.
 const TTLS: RangeInclusive<u32> = 600..=i32::MAX as u32;
 /// Error codes that mean the records changed after they were read.
 const CHANGED_MEANWHILE: [&str; 2] = ["DUPLICATE_RECORD", "INVALID_RECORD_ID"];
+/// The types of `next_action` that advise sending the same request again.
+const RETRY_ACTIONS: [&str; 2] = ["retry", "wait_and_retry"];
 
 struct Porkbun {
     api: Api,
     api_key: String,
     /// The zone as a path segment.
     zone: String,
+    pace: Pace,
+    /// The distinct `warnings` of this run's answers.
+    warnings: Vec<String>,
 }
 
 picored_handler::export!(Porkbun);
@@ -39,7 +48,12 @@ impl Handler for Porkbun {
             ("http", "POST {api=https://api.porkbun.com/api/json/v3}/dns/delete/{zone}", "Removes an address"),
             ("secret", "header:X-Secret-API-Key", "The secret key (sk1_...) of an API key for this domain alone"),
             ("config", "api_key", "The public part of the API key (pk1_...)"),
-            ("config", "ttl", "Optional: seconds that resolvers may keep the records, 600 or more; default 600"),
+            (
+                "config",
+                "ttl",
+                "Optional: seconds that resolvers may keep the records, from the account's minimum; default 600",
+            ),
+            ("config", "request_interval_ms", "Optional: milliseconds between two requests, up to 5000; default 1000"),
             ("config", "api", "Optional: another address of the API than https://api.porkbun.com/api/json/v3"),
         ];
         picored_handler::describe!(ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &[TTLS])
@@ -47,19 +61,27 @@ impl Handler for Porkbun {
 
     fn handle(event: Event) -> Result<Outcome, Failure> {
         cluster::publish("app", &event, |app| {
-            let zone = Zone::configured(app, 600, TTLS)?.round_ttl(|ttl| ttl.max(*TTLS.start()));
+            let zone = Zone::configured(app, 600, TTLS)?;
             let api_key = config::required("api_key")?.trim().to_string();
             if api_key.starts_with("sk1_") {
                 return Err(config::invalid("api_key", "is the secret key: write the key that starts with pk1_"));
             }
             let api = Api::configured(Self::NAME, API, "/dns", explain)?;
-            zone.write_records(&mut Self { api, api_key, zone: encoded(zone.label()) })
+            let pace = Pace::configured()?;
+            let mut porkbun = Self { api, api_key, zone: encoded(zone.label()), pace, warnings: Vec::new() };
+            let outcome = zone.write_records(&mut porkbun)?;
+            if porkbun.warnings.is_empty() {
+                return Ok(outcome);
+            }
+            let warning = format!("Porkbun warns: {}", porkbun.warnings.join("; "));
+            Ok(Outcome { text: format!("{}; {warning}", outcome.text), ..outcome }.with_dns_warning(&warning))
         })
     }
 }
 
 impl Records for Porkbun {
     const NAME: &'static str = "Porkbun";
+    const MAX_RAISED_TTL: u32 = *TTLS.start();
 
     fn list(&mut self, zone: &Zone) -> Result<Vec<Entry>, Failure> {
         let answer = self.send(self.api.request("GET", &format!("/retrieve/{}", self.zone)))?;
@@ -89,15 +111,19 @@ impl Records for Porkbun {
 }
 
 impl Porkbun {
-    fn post(&self, path: &str, body: &Value) -> Result<(), Failed> {
+    fn post(&mut self, path: &str, body: &Value) -> Result<(), Failed> {
         self.send(self.api.request("POST", path).json(body)?).map(drop)
     }
 
     /// Returns the body of a success. A refusal may come with status 200, and a deletion must not follow a failed add.
-    fn send(&self, request: Request) -> Result<Vec<u8>, Failed> {
-        // A proxy in front of the API answers bursts with 503.
-        let answer = request.header("x-api-key", &self.api_key).once_more_after(503).send()?;
-        if answer.is_silent() || json::<Status>(&answer.body, Self::NAME)?.status == "SUCCESS" {
+    fn send(&mut self, request: Request) -> Result<Vec<u8>, Failed> {
+        let answer = self.pace.send(request.header("x-api-key", &self.api_key))?;
+        if answer.is_silent() {
+            return Ok(answer.body);
+        }
+        let Status { status, warnings } = json(&answer.body, Self::NAME)?;
+        if status == "SUCCESS" {
+            collect_warnings(warnings, &mut self.warnings);
             return Ok(answer.body);
         }
         let Explained { text, passing } =
@@ -111,6 +137,8 @@ impl Porkbun {
 #[derive(Deserialize)]
 struct Status {
     status: String,
+    #[serde(default)]
+    warnings: Value,
 }
 
 #[derive(Deserialize)]
@@ -132,6 +160,21 @@ struct Record {
 struct Refusal {
     code: Option<String>,
     message: String,
+    #[serde(default)]
+    next_action: Value,
+}
+
+/// Adds the new texts in `warnings` to `texts`. Porkbun does not declare the field's shape, so any is accepted.
+fn collect_warnings(warnings: Value, texts: &mut Vec<String>) {
+    match warnings {
+        Value::String(text) if !text.is_empty() && !texts.contains(&text) => texts.push(text),
+        Value::Array(list) => list.into_iter().for_each(|warning| collect_warnings(warning, texts)),
+        Value::Object(mut fields) => match fields.remove("message") {
+            Some(message) => collect_warnings(message, texts),
+            None => fields.into_iter().for_each(|(_, value)| collect_warnings(value, texts)),
+        },
+        _ => {}
+    }
 }
 
 /// Porkbun writes most numbers as strings.
@@ -141,6 +184,10 @@ fn number(value: &Value) -> Result<u64, Failure> {
 }
 
 fn explain(answer: &[u8]) -> Option<Explained> {
-    let Refusal { code, message } = serde_json::from_slice(answer).ok()?;
-    Some(Explained { text: message, passing: code.is_some_and(|code| CHANGED_MEANWHILE.contains(&code.as_str())) })
+    let Refusal { code, message, next_action } = serde_json::from_slice(answer).ok()?;
+    let action = next_action["type"].as_str().or(next_action.as_str());
+    let passing = code.is_some_and(|code| CHANGED_MEANWHILE.contains(&code.as_str()))
+        || action.is_some_and(|action| RETRY_ACTIONS.contains(&action))
+        || next_action["retryable"] == true;
+    Some(Explained { text: message, passing })
 }

@@ -1,16 +1,17 @@
 //! Serves an imitated HTTP API on loopback, and checks a stock handler against it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use percent_encoding::percent_decode_str;
-use picored::handler::Limits;
+use picored::handler::{Limits, Loaded};
 use picored_core::config::Handler;
 use serde_json::Value;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::zone::{Provider, Refused, Zone};
-use super::{CONFIG, Writes, check};
+use super::{CONFIG, Writes, check, check_duplicates};
 use crate::server::read;
 use crate::support::{grant, guest, handler, host};
 
@@ -79,8 +80,25 @@ pub(super) fn items(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
+/// An imitation of an API.
+type Api = fn(&mut Zone, &Request) -> Answer;
+
 /// Checks the contract for the handler `name`, which has `more` config.
-pub(super) async fn fulfils(name: &str, more: &[(&str, &str)], writes: Writes, api: fn(&mut Zone, &Request) -> Answer) {
+pub(super) async fn fulfils(name: &str, more: &[(&str, &str)], writes: Writes, api: Api) {
+    against(name, more, api, async |loaded, provider| check(loaded, provider, writes).await).await;
+}
+
+/// Like [`fulfils`], for an API that has one record with an id for each address.
+pub(super) async fn fulfils_with_ids(name: &str, more: &[(&str, &str)], writes: Writes, api: Api) {
+    against(name, more, api, async |loaded, provider| {
+        check(loaded, provider, writes).await;
+        check_duplicates(loaded, provider).await;
+    })
+    .await;
+}
+
+/// Runs `test` with the handler `name`, which talks to `api`.
+async fn against(name: &str, more: &[(&str, &str)], api: Api, test: impl AsyncFnOnce(&Arc<Loaded>, &Provider)) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (origin, provider) = (format!("http://{}", listener.local_addr().unwrap()), Provider::default());
     let config = CONFIG.iter().chain(more).copied().chain([("api", origin.as_str())]);
@@ -93,12 +111,12 @@ pub(super) async fn fulfils(name: &str, more: &[(&str, &str)], writes: Writes, a
         }
     };
     tokio::select! {
-        () = check(&loaded, &provider, writes) => {}
+        () = test(&loaded, &provider) => {}
         () = server => {}
     }
 }
 
-async fn serve(mut stream: TcpStream, provider: &Provider, api: fn(&mut Zone, &Request) -> Answer) {
+async fn serve(mut stream: TcpStream, provider: &Provider, api: Api) {
     let Some(request) = read(&mut stream).await else { return };
     let (status, body) = match provider.request(|zone| api(zone, &Request::parse(&request))) {
         None => return,

@@ -2,7 +2,7 @@
 //!
 //! After every request no name is empty, no healthy address is lost, and foreign addresses and other records are
 //! untouched. A run that is cut off after any request is completed by the next one, and a further run changes nothing.
-//! A refused name or TTL holds up nothing else.
+//! A refused name or TTL holds up nothing else. Where each address is a record, duplicates are deleted.
 
 mod http;
 mod records;
@@ -45,6 +45,8 @@ struct Change {
 const ONE_FAILS: Change = Change { before: &["192.0.2.1", "192.0.2.2", FOREIGN], healthy: &["192.0.2.1"] };
 const ALL_REPLACED: Change = Change { before: &["192.0.2.2", "2001:db8::2"], healthy: &["192.0.2.1", "2001:db8::1"] };
 const ONLY_IPV6_LEFT: Change = Change { before: &["192.0.2.2"], healthy: &["2001:db8::1"] };
+const DUPLICATED: Change =
+    Change { before: &["192.0.2.1", "192.0.2.1", "192.0.2.2", FOREIGN], healthy: &["192.0.2.1"] };
 const FIRST_RUN: Change = Change { before: &[], healthy: &["192.0.2.1", "192.0.2.3"] };
 
 /// Checks the whole contract. The handler has [`CONFIG`], and talks to an imitation of `provider`.
@@ -58,6 +60,23 @@ pub(crate) async fn check(loaded: &Arc<Loaded>, provider: &Provider, writes: Wri
     contract.refused_ttl_keeps_no_dead_address().await;
     contract.large_set_keeps_no_dead_address().await;
     contract.crowded_names_fail_over().await;
+}
+
+/// Checks the rest of the contract for an API that has one record with an id for each address.
+async fn check_duplicates(loaded: &Arc<Loaded>, provider: &Provider) {
+    let (contract, mut start) = (Contract { loaded, provider }, DUPLICATED.zone(TTL));
+    contract.survives_every_interruption(DUPLICATED).await;
+
+    let ids = |zone: &Zone| -> Vec<u64> {
+        zone.records.iter().filter(|it| it.name == "www" && it.value == "192.0.2.1").map(|it| it.id).collect()
+    };
+    assert_eq!(ids(&start), [9, 10], "as texts, these have the other order");
+    // Overlapping runs must keep the same record, in whichever order it is listed.
+    for _ in 0..2 {
+        let (end, history) = contract.run(DUPLICATED, &start, None).await;
+        assert_eq!(ids(history.last().unwrap()), [9], "{end:?}");
+        start.records.reverse();
+    }
 }
 
 struct Contract<'a> {

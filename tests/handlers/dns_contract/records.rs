@@ -3,14 +3,14 @@
 use serde_json::{Value, json};
 
 use super::Writes::{OneForAll, OneForEachName};
-use super::http::{Answer, Request, fulfils, items, seconds, text};
+use super::http::{Answer, Request, fulfils_with_ids, items, seconds, text};
 use super::zone::{Record, Zone, full, relative};
 
 const CLOUDFLARE_ZONE: &str = "023e105f4ecef8ad9ca31a8372d0c353";
 
 #[tokio::test]
 async fn cloudflare() {
-    fulfils("dns-cloudflare", &[("zone_id", CLOUDFLARE_ZONE)], OneForAll, |zone, request| {
+    fulfils_with_ids("dns-cloudflare", &[("zone_id", CLOUDFLARE_ZONE)], OneForAll, |zone, request| {
         let show = |it: &Record| {
             json!({ "id": it.id.to_string(), "name": full(&it.name), "type": it.kind, "content": it.value, "ttl": it.ttl })
         };
@@ -41,7 +41,7 @@ async fn cloudflare() {
 #[tokio::test]
 async fn digitalocean() {
     const FIELDS: Fields = Fields { name: "name", kind: "type", value: "data", ttl: "ttl", apex: "@" };
-    fulfils("dns-digitalocean", &[], OneForEachName, |zone, request| {
+    fulfils_with_ids("dns-digitalocean", &[], OneForEachName, |zone, request| {
         match (request.method.as_str(), &request.below("/domains/example.org/records")[..]) {
             ("GET", []) => {
                 let (page, next) = request.page("page", zone.records.iter().map(|it| FIELDS.show(it)));
@@ -60,7 +60,7 @@ async fn digitalocean() {
 #[tokio::test]
 async fn linode() {
     const FIELDS: Fields = Fields { name: "name", kind: "type", value: "target", ttl: "ttl_sec", apex: "" };
-    fulfils("dns-linode", &[("zone_id", "7")], OneForEachName, |zone, request| {
+    fulfils_with_ids("dns-linode", &[("zone_id", "7")], OneForEachName, |zone, request| {
         match (request.method.as_str(), &request.below("/domains/7")[..]) {
             ("GET", []) => Ok(json!({ "domain": "example.org", "ttl_sec": 0 })),
             ("GET", ["records"]) => {
@@ -80,7 +80,7 @@ async fn linode() {
 #[tokio::test]
 async fn ovh() {
     const FIELDS: Fields = Fields { name: "subDomain", kind: "fieldType", value: "target", ttl: "ttl", apex: "" };
-    fulfils("dns-ovh", &[], OneForEachName, |zone, request| {
+    fulfils_with_ids("dns-ovh", &[], OneForEachName, |zone, request| {
         zone.deployed.get_or_insert_with(|| zone.records.clone());
         match (request.method.as_str(), &request.below("/domain/zone/example.org")[..]) {
             ("GET", ["record"]) => {
@@ -106,7 +106,8 @@ async fn ovh() {
 #[tokio::test]
 async fn porkbun() {
     const FIELDS: Fields = Fields { name: "name", kind: "type", value: "content", ttl: "ttl", apex: "" };
-    fulfils("dns-porkbun", &[("api_key", "pk1_example")], OneForEachName, |zone, request| {
+    let config = [("api_key", "pk1_example"), ("request_interval_ms", "0")];
+    fulfils_with_ids("dns-porkbun", &config, OneForEachName, |zone, request| {
         let show = |it: &Record| {
             let (id, ttl) = (it.id.to_string(), it.ttl.to_string());
             json!({ "id": id, "name": full(&it.name), "type": it.kind, "content": it.value, "ttl": ttl })
@@ -128,7 +129,7 @@ async fn porkbun() {
 #[tokio::test]
 async fn vultr() {
     const FIELDS: Fields = Fields { name: "name", kind: "type", value: "data", ttl: "ttl", apex: "" };
-    fulfils("dns-vultr", &[], OneForEachName, |zone, request| {
+    fulfils_with_ids("dns-vultr", &[], OneForEachName, |zone, request| {
         let show = |it: &Record| {
             json!({ "id": it.id.to_string(), "name": it.name, "type": it.kind, "data": it.value, "ttl": it.ttl })
         };

@@ -33,6 +33,7 @@ pub struct Request {
     explain: Explain,
     passing: Option<u16>,
     transient: Option<u16>,
+    transient_html: Option<u16>,
 }
 
 /// Parses the body of a non-2xx response in an API's error format.
@@ -52,7 +53,8 @@ impl Request {
     pub fn new(method: &str, url: &str) -> Self {
         let (method, url) = (method.to_string(), url.to_string());
         let inner = http::Request { method, url, headers: Vec::new(), body: Vec::new() };
-        Self { inner, explain: |_| None, passing: None, transient: None }.header("user-agent", USER_AGENT)
+        Self { inner, explain: |_| None, passing: None, transient: None, transient_html: None }
+            .header("user-agent", USER_AGENT)
     }
 
     /// Adds a header.
@@ -99,6 +101,12 @@ impl Request {
         self
     }
 
+    /// Like [`retry_on`](Self::retry_on), but only for an HTML page, which comes from a proxy in front of the API.
+    pub fn retry_on_html(mut self, status: u16) -> Self {
+        self.transient_html = Some(status);
+        self
+    }
+
     /// Sends the request. A status other than 2xx is an error.
     pub fn send(self) -> Result<Response, Failed> {
         self.checked(http::fetch(&self.inner))
@@ -123,8 +131,10 @@ impl Request {
         if (200..300).contains(&response.status) {
             return Ok(response);
         }
+        let is_html = response.body.trim_ascii_start().starts_with(b"<");
+        let is_transient = [self.transient, self.transient_html.filter(|_| is_html)].contains(&Some(response.status));
         Err(match bad_status(&self.subject(), &response, self.explain) {
-            Failed { kind, failure: Failure::Permanent(reason) } if self.transient == Some(response.status) => {
+            Failed { kind, failure: Failure::Permanent(reason) } if is_transient => {
                 Failed { kind, failure: Failure::Retry(reason) }
             }
             failed => failed,

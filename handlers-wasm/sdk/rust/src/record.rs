@@ -241,6 +241,14 @@ impl Display for Plan {
     }
 }
 
+/// Whether another of the records `all`, each an id and an address, has the address of this one and a smaller id.
+///
+/// Every run keeps the same record, so overlapping runs cannot delete all copies. A shorter id is smaller, which orders
+/// numbers by value.
+pub fn is_duplicate<'a>(id: &str, address: IpAddr, all: impl IntoIterator<Item = (&'a str, IpAddr)>) -> bool {
+    all.into_iter().any(|(other, value)| value == address && (other.len(), other) < (id.len(), id))
+}
+
 /// The failure for a name that is a CNAME.
 pub fn beside_alias(name: &str, target: &str, provider: &str) -> Failure {
     beside("a CNAME", name, target, provider)
@@ -303,6 +311,16 @@ mod tests {
         let current = record(&["192.0.2.1", "192.0.2.2", "198.51.100.9"], 60);
         let words = "A: 192.0.2.1 192.0.2.2 (unchanged; kept foreign 198.51.100.9)".to_string();
         assert_eq!(planned(&wanted, Family::A, &current), (Change::None, current.values.clone(), words));
+    }
+
+    #[test]
+    fn only_the_smallest_id_of_an_address_is_no_duplicate() {
+        let (one, two): (IpAddr, IpAddr) = ([192, 0, 2, 1].into(), [192, 0, 2, 2].into());
+        for (ids, smallest) in [(["10", "9", "100"], "9"), (["b1", "c0", "a7"], "a7"), (["1a", "10", "2"], "2")] {
+            let all = || ids.map(|id| (id, one)).into_iter().chain([("1", two)]);
+            let kept: Vec<_> = ids.into_iter().filter(|id| !is_duplicate(id, one, all())).collect();
+            assert_eq!(kept, [smallest]);
+        }
     }
 
     #[test]

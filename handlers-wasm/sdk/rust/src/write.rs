@@ -11,6 +11,9 @@ use crate::http::Failed;
 use crate::record::{Family, Plan, Record, Wanted};
 use crate::{Failure, Outcome, log};
 
+/// The contract's limit for `dns-warning`, in bytes.
+const MAX_WARNING: usize = 200;
+
 /// How much of a change is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Extent {
@@ -54,8 +57,14 @@ impl Outcome {
     }
 
     /// Reports a lasting problem of the zone, in one line with its remedy. Repeat it in every run until it is fixed.
+    /// The text is cut to 200 bytes, so a provider's own words belong at its end.
     pub fn with_dns_warning(mut self, text: &str) -> Self {
-        self.attributes.push(("dns-warning".to_string(), text.to_string()));
+        let mut line = text.replace(char::is_control, " ");
+        if line.len() > MAX_WARNING {
+            let end = (0..=MAX_WARNING - '…'.len_utf8()).rfind(|end| line.is_char_boundary(*end));
+            line.replace_range(end.unwrap_or_default().., "…");
+        }
+        self.attributes.push(("dns-warning".to_string(), line));
         self
     }
 }
@@ -245,6 +254,14 @@ mod tests {
             found.join(" "),
             "dns-record=a.example dns-ttl=300 dns-foreign=192.0.2.9 dns-record=b.example dns-ttl=5"
         );
+    }
+
+    #[test]
+    fn warning_is_one_line_of_at_most_200_bytes() {
+        let warning = |text: &str| Outcome::changed("").with_dns_warning(text).attributes.remove(0).1;
+        assert_eq!(warning("two\nlines"), "two lines");
+        assert_eq!(warning(&"ä".repeat(100)), "ä".repeat(100));
+        assert_eq!(warning(&"ä".repeat(101)), "ä".repeat(98) + "…");
     }
 
     #[test]

@@ -1,14 +1,15 @@
 //! Writes to APIs that have one record with an id for each address, and change one in each request.
 //!
-//! A name first gets its new addresses, then loses the dead ones, and its TTL comes last. So a run that ends after any
-//! request leaves the name with all healthy addresses that it had. Foreign records are never changed.
+//! A name first gets its new addresses, then loses the dead ones and the duplicates, and its TTL comes last. So a run that
+//! ends after any request leaves the name with all healthy addresses that it had. Foreign records are never changed.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use super::{Sequence, Zone};
 use crate::http::Failed;
-use crate::record::{Family, Record, beside, beside_alias};
+use crate::record::{Family, Record, beside, beside_alias, is_duplicate, list};
 use crate::rrset::Target;
 use crate::write::{Extent, Step, plan, write};
 use crate::{Failure, Outcome};
@@ -32,6 +33,10 @@ pub struct Entry {
 pub trait Records {
     /// The provider's name, for messages.
     const NAME: &'static str;
+    /// The seconds that the name servers may need to serve an accepted change. They are added to the reported TTL.
+    const PROPAGATION_DELAY: u32 = 0;
+    /// The provider may silently raise a shorter TTL to anything up to this, so such a record is not corrected.
+    const MAX_RAISED_TTL: u32 = 0;
 
     /// The records of all names of `zone`. Other names and types may be among them.
     fn list(&mut self, zone: &Zone) -> Result<Vec<Entry>, Failure>;
@@ -78,15 +83,16 @@ impl Zone {
             let sequence = RefCell::new(Sequence::new(|a, b| {
                 matches!((a, b), (Write::Add(a, _), Write::Add(b, _)) if a == b) || a == b
             }));
-            let step = |extent| Ok(compare(target, &sets, &sequence.borrow().done, extent));
+            let step = |extent| Ok(compare::<P>(target, &sets, &sequence.borrow().done, extent));
             let outcome = write(P::NAME, step, |change| send(provider, target, &mut sequence.borrow_mut(), change))?;
             let sequence = sequence.into_inner();
             let used = sets.iter().flatten().filter(|(_, address)| target.wanted.concerns(Family::of(*address)));
             let written = sequence.done.iter().map(|write| match write {
-                Write::Add(_, ttl) | Write::SetTtl(_, ttl) => *ttl,
+                Write::Add(_, ttl) | Write::SetTtl(_, ttl) => P::MAX_RAISED_TTL.max(*ttl),
                 Write::Delete(_) => 0,
             });
-            let ttl = used.map(|(entry, _)| entry.ttl).chain(written).fold(0, u32::max);
+            let ttl =
+                used.map(|(entry, _)| entry.ttl).chain(written).fold(0, u32::max).saturating_add(P::PROPAGATION_DELAY);
             let foreign = target.wanted.foreign(sets.iter().flatten().map(|(_, address)| *address));
             let changed = !sequence.done.is_empty();
             Ok(Outcome { changed, ..outcome }.with_dns_record(&target.record, foreign).with_dns_ttl(ttl))
@@ -129,7 +135,12 @@ fn find<'a>(provider: &str, target: &Target, entries: &'a [Entry]) -> Result<[Se
 }
 
 /// The change of `extent`. `sets` are from before the run, and `done` are its accepted requests.
-fn compare<'a>(target: &Target, sets: &[Set<'a>; 2], done: &[Write<'a>], extent: Extent) -> Step<Change<'a>> {
+fn compare<'a, P: Records>(
+    target: &Target,
+    sets: &[Set<'a>; 2],
+    done: &[Write<'a>],
+    extent: Extent,
+) -> Step<Change<'a>> {
     let record = |family: Family| {
         let mut record = record(&sets[family as usize]);
         // An address that this run has added lets the dead ones go.
@@ -139,25 +150,35 @@ fn compare<'a>(target: &Target, sets: &[Set<'a>; 2], done: &[Write<'a>], extent:
         }));
         record
     };
-    let (mut adds, mut deletes, mut ttls, mut words) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let (mut adds, mut deletes, mut cleanups, mut ttls) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let (mut words, correct_ttls) = (Vec::new(), target.ttl..=target.ttl.max(P::MAX_RAISED_TTL));
     for family in Family::ALL {
         let (set, published) = (&sets[family as usize], target.wanted.published(family));
-        let staying = set.iter().filter(|(_, address)| extent == Extent::Whole && published.contains(address));
-        let outdated: Vec<_> = staying.map(|(entry, _)| *entry).filter(|entry| entry.ttl != target.ttl).collect();
+        let own = set.iter().copied().filter(|(_, address)| extent == Extent::Whole && published.contains(address));
+        let ids = || set.iter().map(|(entry, address)| (entry.id.as_str(), *address));
+        let (duplicates, staying): (Set<'a>, Set<'a>) =
+            own.partition(|(entry, address)| is_duplicate(&entry.id, *address, ids()));
+        let outdated: Vec<_> =
+            staying.into_iter().map(|(entry, _)| entry).filter(|entry| !correct_ttls.contains(&entry.ttl)).collect();
         let mut current = record(family);
         if extent == Extent::Whole {
             // Each record has its own TTL, and only those of published addresses are corrected.
             current.ttl = outdated.first().map_or(target.ttl, |entry| entry.ttl);
         }
         let other = record(family.other());
-        let Some(plan) = plan(&target.wanted, extent, family, &current, &other, target.ttl) else { continue };
+        let Some(mut plan) = plan(&target.wanted, extent, family, &current, &other, target.ttl) else { continue };
         adds.extend(plan.added.iter().map(|address| Write::Add(*address, plan.ttl)));
         let dead = set.iter().filter(|(_, address)| plan.removed.contains(address));
         deletes.extend(dead.map(|(entry, _)| Write::Delete(entry)));
+        cleanups.extend(duplicates.iter().map(|(entry, _)| Write::Delete(entry)));
+        if !duplicates.is_empty() {
+            let addresses: BTreeSet<_> = duplicates.iter().map(|(_, address)| address).collect();
+            plan.note(format!("deleted duplicates of {}", list(addresses)));
+        }
         ttls.extend(outdated.into_iter().map(|entry| Write::SetTtl(entry, target.ttl)));
         words.push(plan.to_string());
     }
-    let writes = [adds, deletes, ttls].concat();
+    let writes = [adds, deletes, cleanups, ttls].concat();
     let change = (!writes.is_empty()).then_some(Change { writes, tries_each: matches!(extent, Extent::Alone(_)) });
     Step { change, text: format!("{} {}", target.label(), words.join(", ")) }
 }

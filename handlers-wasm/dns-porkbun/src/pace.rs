@@ -1,0 +1,53 @@
+//! Keeps a run's requests within Porkbun's rate limit of about one a second.
+//!
+//! A large change does not fit into one run at that rate. The run then ends before its timeout, and the next one
+//! continues from the records that it lists.
+
+use std::time::{Duration, Instant};
+
+use picored_handler::http::{Failed, Request, Response, wait_any};
+use picored_handler::{Delay, Failure, config};
+
+/// No request starts later than this, because the host gives it 15 s and the default `timeout` is 30 s.
+const MAX_RUN: Duration = Duration::from_secs(15);
+
+/// The times of one run's requests.
+pub(crate) struct Pace {
+    interval_ms: u32,
+    deadline: Instant,
+    /// The earliest start of the next request.
+    next: Instant,
+}
+
+impl Pace {
+    pub(crate) fn configured() -> Result<Self, Failure> {
+        let (interval_ms, now) = (config::number("request_interval_ms", 1000, 0..=5000)?, Instant::now());
+        Ok(Self { interval_ms, deadline: now + MAX_RUN, next: now })
+    }
+
+    /// Sends the request when its turn has come. Other clients may share the limit, and a proxy in front of the API
+    /// answers a burst with 503, so the request is repeated once after that status.
+    pub(crate) fn send(&mut self, request: Request) -> Result<Response, Failed> {
+        match self.send_once(request.clone()) {
+            Err(Failed { failure: Failure::Retry(reason), .. }) if reason.contains(": status 503") => {
+                self.send_once(request)
+            }
+            answer => answer,
+        }
+    }
+
+    fn send_once(&mut self, request: Request) -> Result<Response, Failed> {
+        if self.next >= self.deadline {
+            let reason = "Porkbun's rate limit leaves the remaining changes to the next run".to_string();
+            return Err(Failure::RetryAfter(Delay { milliseconds: self.interval_ms, reason }).into());
+        }
+        // Unlike `sleep`, this takes no real time in a test case.
+        wait_any(&[], self.next.saturating_duration_since(Instant::now()));
+        let answer = request.send();
+        // The writes of a dry run do not reach Porkbun.
+        if !answer.as_ref().is_ok_and(Response::is_silent) {
+            self.next = Instant::now() + Duration::from_millis(self.interval_ms.into());
+        }
+        answer
+    }
+}
