@@ -32,8 +32,8 @@ use crate::telemetry::log::add_line;
 /// this name), `renewed` (the others refused this server, and it has joined again), `holds`, `operator_holds`,
 /// `selections` (applications with backups, the single-server mode or a fallback),
 /// `receipts` (what was written last, by which server, and the DNS `record`), `dns` (the `records` of each DNS handler,
-/// their `ttl`, and any `failure` or `warning`), `failed_updates`, `absent_handlers`, `problems` (each with `kind`,
-/// `since`, `text` and `remedy`), `certificates` (those that end within 14 days), `foreign` (addresses in DNS records
+/// their `ttl`, and any `failure` or `warning`), `failed_updates`, `update_warnings`, `absent_handlers`,
+/// `problems` (each with `kind`, `since`, `text` and `remedy`), `certificates` (those that end within 14 days), `foreign` (addresses in DNS records
 /// that belong to no server), `handlers`, `rollouts`, `datagrams`, `resident_bytes` and `anonymous_bytes` (null if the
 /// system does not report them).
 #[derive(Debug, clap::Args)]

@@ -215,6 +215,11 @@ fn text(name: &str, status: &Status, deliveries: &Deliveries, all: bool, now: Wa
     if let Some(member) = status.members.iter().find(|member| member.name == name) {
         text += &of_node(member, status, now);
     }
+    for warning in status.update_warnings.iter().filter(|it| it.app == name || it.unusable.iter().any(|it| it == name))
+    {
+        let (problem, remedy) = attention::update_warning(warning);
+        add_line(&mut text, &if remedy.is_empty() { format!("  {problem}") } else { format!("  {problem}: {remedy}") });
+    }
     text
 }
 

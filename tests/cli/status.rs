@@ -146,6 +146,7 @@ fn status_json_has_everything() {
         "rollouts",
         "state",
         "unseen",
+        "update_warnings",
         "version",
         "witness",
     ];

@@ -82,9 +82,10 @@ impl Dispatcher {
         if let Some((delivery, outcome)) = self.ledger.finish(now.at, id, &end, &mut self.rng) {
             self.end_single(now.at, &delivery, &end);
             self.keep(now, &delivery, outcome, &end);
-            self.issue_receipt(known, &delivery, &end);
+            let draft = self.drafts.remove(&delivery.id);
+            self.issue_receipt(known, draft.as_ref(), &end);
             self.record_end(known, now.at, &delivery.key, &end);
-            self.report_run(known, now, &delivery.key, &end);
+            self.report_run(known, now, &delivery.key, draft.as_ref(), &end);
             self.end_notice(known, now, &delivery.key, outcome);
             self.record_change(known, now.at, &delivery, &end);
             if !matches!(end, RunEnd::Done { .. }) {

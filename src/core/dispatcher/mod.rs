@@ -30,6 +30,7 @@ mod stand_in;
 mod status;
 mod stock;
 pub mod stored_delivery;
+mod unusable;
 mod upgrade;
 mod value_result;
 pub mod versions;

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::records::has_receipts;
-use super::{Dispatcher, Facts};
+use super::{Dispatcher, Facts, unusable};
 use crate::cluster::known::Known;
 use crate::dispatcher::ledger::Delivery;
 use crate::dispatcher::rendezvous;
@@ -35,8 +35,8 @@ impl Dispatcher {
 
     /// Gossips the receipt of a run that has succeeded, if it says anything new, the DNS record has changed, or it
     /// ends a failure. Otherwise the older one keeps its time.
-    pub(super) fn issue_receipt(&mut self, known: &Known, delivery: &Delivery, end: &RunEnd) {
-        let draft = self.drafts.remove(&delivery.id).filter(|_| matches!(end, RunEnd::Done { .. }));
+    pub(super) fn issue_receipt(&mut self, known: &Known, draft: Option<&Receipt>, end: &RunEnd) {
+        let draft = draft.filter(|draft| unusable::has_published(draft, end)).cloned();
         let has_changed = matches!(end, RunEnd::Done { changed: true, .. });
         let held = |receipt: &Receipt| known.receipts.get(&receipt.scope());
         let has_failed = |scope| self.reports.get(&scope).is_some_and(|runs| runs.failure(known, &scope).is_some());
@@ -44,7 +44,12 @@ impl Dispatcher {
             has_changed || has_failed(receipt.scope()) || held(receipt).is_none_or(|held| !receipt.says_the_same(held))
         };
         if let Some(receipt) = draft.filter(is_new) {
+            // The receipt decides which unusable members are passed over.
+            let has_unusable = self.reports.get(&receipt.scope()).is_some_and(|runs| !runs.unusable.is_empty());
             self.out.push(Effect::Receipt(receipt));
+            if has_unusable {
+                self.out.push(Effect::Govern);
+            }
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::{Receipt, Scope};
 use crate::types::event::EventKind;
 use crate::types::name::{AppName, HandlerName, NodeName};
-use crate::types::status::{DnsFailure, DnsStatus, FailedUpdate, ForeignStatus};
+use crate::types::status::{DnsFailure, DnsStatus, FailedUpdate, ForeignStatus, UpdateWarning};
 
 /// A pause that the provider asks for counts as a failure after this time.
 const MAX_DELAY: Duration = Duration::from_secs(60);
@@ -48,6 +48,10 @@ impl Records<'_> {
             since: known.seen.wall.before(known.seen.at.since(failure.since)).rfc3339(),
             reason: failure.reason.clone(),
         })
+    }
+
+    fn warning(&self) -> Option<String> {
+        self.failure.and_then(|it| it.warning.clone()).or_else(|| self.success?.dns.warning.clone())
     }
 
     fn disabled(&self) -> &[IpAddr] {
@@ -147,7 +151,7 @@ impl Dispatcher {
             disabled: records.disabled().to_vec(),
             ttl: records.ttl.map(|ttl| ttl.as_millis().div_ceil(1000) as u64),
             failure: records.failure_status(known),
-            warning: records.success.and_then(|success| success.dns.warning.clone()),
+            warning: records.warning(),
             records: records.names,
         };
         self.records(known).into_iter().map(status).collect()
@@ -160,6 +164,18 @@ impl Dispatcher {
             Some(FailedUpdate { app: it.scope.1.to_string(), handler: it.handler.map(ToString::to_string), failure })
         };
         self.maintained(known).into_iter().filter(|it| !it.is_dns()).filter_map(status).collect()
+    }
+
+    /// The unusable members, and the warnings that [`Self::dns_status`] does not have.
+    pub(crate) fn update_warnings(&self, known: &Known) -> Vec<UpdateWarning> {
+        let status = |it: Records<'_>| UpdateWarning {
+            app: it.scope.1.to_string(),
+            handler: it.handler.map(ToString::to_string),
+            warning: it.warning().filter(|_| !it.is_dns()),
+            unusable: self.unusable(known, &it.scope).into_iter().map(ToString::to_string).collect(),
+        };
+        let all = self.maintained(known).into_iter().map(status);
+        all.filter(|it| it.warning.is_some() || !it.unusable.is_empty()).collect()
     }
 
     pub(crate) fn foreign_status(&self, known: &Known) -> Vec<ForeignStatus> {

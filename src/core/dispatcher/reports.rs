@@ -8,14 +8,14 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::records::has_receipts;
-use super::{Dispatcher, compat};
+use super::{Dispatcher, compat, unusable};
 use crate::cluster::known::Known;
 use crate::config::{Handler, RunOn};
 use crate::dispatcher::ledger::ScopeKey;
 use crate::node::effect::Effect;
 use crate::protocol::message::Message;
 use crate::protocol::node_state::ShortDigest;
-use crate::protocol::receipt::{MAX_SCOPES, Scope};
+use crate::protocol::receipt::{MAX_SCOPES, Receipt, Scope};
 use crate::protocol::reports::{MAX_REASON, RunFailure, RunReport};
 use crate::types::dns_report::DnsReport;
 use crate::types::event::{RunEnd, StopReason};
@@ -39,6 +39,8 @@ pub(super) struct Runs {
     pub(super) success: Option<Success>,
     /// The failure since that success.
     failure: Option<Failure>,
+    /// The members that the handler cannot publish. A success replaces them, and a failure adds to them.
+    pub(super) unusable: Vec<ShortDigest>,
 }
 
 /// The last successful run.
@@ -64,6 +66,8 @@ pub(super) struct Failure {
     pub(super) is_delay: bool,
     pub(super) reason: String,
     pub(super) names: Vec<(String, u8)>,
+    /// The warning of a run that has failed only because a member is unusable.
+    pub(super) warning: Option<String>,
 }
 
 pub(super) type Reports = BTreeMap<Scope, Runs>;
@@ -81,13 +85,16 @@ impl Runs {
     fn messages(&self, known: &Known, scope: &Scope) -> Vec<Message> {
         let (handler, app) = scope.clone();
         let report = |dns, failure| {
-            Message::RunReport(Box::new(RunReport { handler, app: app.clone(), epoch: self.epoch, dns, failure }))
+            let unusable = self.unusable.clone();
+            let report = RunReport { handler, app: app.clone(), epoch: self.epoch, dns, failure, unusable };
+            Message::RunReport(Box::new(report.fit(&known.settings.name)))
         };
         match (&self.failure, &self.success) {
-            (Some(Failure { since, is_delay, reason, names, .. }), _) => {
+            (Some(Failure { since, is_delay, reason, names, warning, .. }), _) => {
                 let failure =
                     RunFailure { age: known.seen.at.since(*since), is_delay: *is_delay, reason: reason.clone() };
-                vec![report(DnsReport { names: names.clone(), ..DnsReport::default() }, Some(failure))]
+                let dns = DnsReport { names: names.clone(), warning: warning.clone(), ..DnsReport::default() };
+                vec![report(dns, Some(failure))]
             }
             (None, Some(Success { dns, .. })) if dns.foreign.is_empty() => vec![report(dns.clone(), None)],
             (None, Some(Success { dns, .. })) => {
@@ -101,16 +108,25 @@ impl Runs {
 
 impl Dispatcher {
     /// Stores and sends the report of a run on this node, if its handler maintains DNS records or has receipts.
-    pub(super) fn report_run(&mut self, known: &Known, now: Now, key: &ScopeKey, end: &RunEnd) {
+    /// `draft` has the set that the run was asked to publish.
+    pub(super) fn report_run(
+        &mut self,
+        known: &Known,
+        now: Now,
+        key: &ScopeKey,
+        draft: Option<&Receipt>,
+        end: &RunEnd,
+    ) {
         let (Some(app), Some(handler)) = (&key.app, known.handler(key)) else { return };
         let scope = (ShortDigest::of_name(&key.handler), app.clone());
         let before = self.reports.get(&scope);
         let names = self.record_names(known, &scope);
         let is_watched = !names.is_empty() || has_receipts(handler);
+        let warning = if let RunEnd::Done { attributes, .. } = end { DnsReport::warning(attributes) } else { None };
         let (dns, failure) = match end {
-            RunEnd::Done { text, attributes, .. } => {
+            RunEnd::Done { text, attributes, .. } if draft.is_none_or(|it| unusable::has_published(it, end)) => {
                 let reported = DnsReport::from_attributes(attributes).map(|dns| compat::complete(dns, &handler.config));
-                (reported.unwrap_or_else(|| compat::report(text, &handler.config, app)), None)
+                (DnsReport { warning, ..reported.unwrap_or_else(|| compat::report(text, &handler.config, app)) }, None)
             }
             // A fenced run says nothing about the provider.
             RunEnd::Stopped(StopReason::Fenced, _) => return,
@@ -121,7 +137,7 @@ impl Dispatcher {
                 let failure =
                     RunFailure { age, is_delay: matches!(end, RunEnd::RetryAfter(..)), reason: end.text().to_owned() };
                 let names = names.iter().map(|name| (name.clone(), 0)).collect();
-                (DnsReport { names, ..DnsReport::default() }, Some(failure))
+                (DnsReport { names, warning, ..DnsReport::default() }, Some(failure))
             }
         };
         if dns == DnsReport::default() && !is_watched && before.is_none() {
@@ -130,7 +146,8 @@ impl Dispatcher {
         let had_foreign = before.and_then(|runs| runs.success.as_ref()).is_some_and(|it| !it.dns.foreign.is_empty());
         let clears_foreign = had_foreign && failure.is_none() && dns.foreign.is_empty();
         let epoch = self.next_epoch(known, now, &scope);
-        let report = RunReport { handler: scope.0, app: app.clone(), epoch, dns, failure };
+        let unusable = draft.map(|draft| unusable::of_run(handler, draft, end)).unwrap_or_default();
+        let report = RunReport { handler: scope.0, app: app.clone(), epoch, dns, failure, unusable };
         self.store_report(known, now, known.settings.name.clone(), report);
         if let Some(runs) = self.reports.get(&scope).filter(|_| handler.run_on == RunOn::One) {
             let cleared = Message::Foreign { handler: scope.0, app: app.clone(), addresses: Vec::new() };
@@ -154,21 +171,29 @@ impl Dispatcher {
 
     /// Stores the report of a run on `node`, if it is the newest.
     pub(crate) fn store_report(&mut self, known: &Known, now: Now, node: NodeName, report: RunReport) {
-        let RunReport { handler, app, epoch, dns, failure } = report;
+        let RunReport { handler, app, epoch, dns, failure, unusable } = report;
         let scope = (handler, app);
         let expires = expiry(known, now.at, &scope);
         let is_valid = epoch < crate::protocol::receipt::LAST_EPOCH;
         let Some(runs) = self.runs_of(scope).filter(|runs| is_valid && epoch > runs.epoch) else { return };
         let dns = dns.validated();
         (runs.epoch, runs.is_own) = (epoch, node == known.settings.name);
+        let before = std::mem::take(&mut runs.unusable);
+        let kept = before.iter().copied().filter(|_| failure.is_some());
+        runs.unusable = unusable::bounded(unusable.into_iter().chain(kept));
+        let must_govern = runs.unusable != before;
         if let Some(RunFailure { age, is_delay, reason }) = failure {
             let (since, reason) = (now.at.before(age), shorten(&reason, MAX_REASON));
-            runs.failure = Some(Failure { node, since, last: now.at, is_delay, reason, names: dns.names });
+            let DnsReport { names, warning, .. } = dns;
+            runs.failure = Some(Failure { node, since, last: now.at, is_delay, reason, names, warning });
         } else {
             let earlier = runs.success.as_ref().map(|success| success.cached_until).unwrap_or_default();
             let cached_until = earlier.max(now.at + dns.ttl.unwrap_or_default());
             runs.success = Some(Success { node, time: now, dns, is_partial: false, expires, cached_until });
             runs.failure = None;
+        }
+        if must_govern {
+            self.out.push(Effect::Govern);
         }
         self.incidents.mark_changed();
     }

@@ -66,6 +66,7 @@ impl Node {
             receipts: self.known.receipt_status(|receipt| self.dispatcher.receipt_records(&self.known, receipt)),
             dns: self.dispatcher.dns_status(&self.known),
             failed_updates: self.dispatcher.failed_updates(&self.known),
+            update_warnings: self.dispatcher.update_warnings(&self.known),
             absent_handlers: self.known.absent_handlers(),
             problems: self.peers.problem_status(),
             // The shell adds them: only it sees certificates.

@@ -4,12 +4,16 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::protocol::envelope::{MAX_DATAGRAM, overhead};
 use crate::protocol::node_state::ShortDigest;
+use crate::protocol::wire;
 use crate::types::dns_report::DnsReport;
-use crate::types::name::{AppName, HandlerName};
+use crate::types::name::{AppName, HandlerName, NodeName};
 
 /// The maximum length of the reason in a [`RunFailure`], in bytes.
 pub const MAX_REASON: usize = 300;
+/// The maximum number of unusable members in a [`RunReport`].
+pub const MAX_UNUSABLE: usize = 64;
 /// The maximum number of handlers in one question or answer.
 pub const MAX_HANDLER_INFOS: usize = 12;
 /// The maximum number of open incidents in one message.
@@ -24,10 +28,22 @@ pub struct RunReport {
     pub app: AppName,
     /// When the run ended, on the clock of the receipts.
     pub epoch: u64,
-    /// What the run found. After a failure, only the names of the records.
+    /// What the run found. After a failure, only the names of the records and the warning.
     pub dns: DnsReport,
     /// Why it failed.
     pub failure: Option<RunFailure>,
+    /// The members that the handler cannot publish, the most important first.
+    pub unusable: Vec<ShortDigest>,
+}
+
+impl RunReport {
+    /// The report without the optional parts that do not fit into a datagram from `sender`.
+    pub fn fit(mut self, sender: &NodeName) -> Self {
+        // The kind of the message takes one byte.
+        let is_too_large = |report: &Self| overhead(sender) + 1 + wire::size(report) > MAX_DATAGRAM;
+        while is_too_large(&self) && self.unusable.pop().is_some() {}
+        self
+    }
 }
 
 /// A failed run.

@@ -46,7 +46,12 @@ pub struct DnsReport {
 }
 
 impl DnsReport {
-    /// Reads the attributes of an outcome. `None` if there is no DNS attribute. Invalid values are skipped.
+    /// The warning among the attributes of an outcome. A handler without DNS records may set one too.
+    pub fn warning(attributes: &[(String, String)]) -> Option<String> {
+        attributes.iter().find(|(key, _)| key == WARNING).map(|(_, value)| value.clone())
+    }
+
+    /// Reads the records from the attributes of an outcome. `None` if they describe none. Invalid values are skipped.
     pub fn from_attributes(attributes: &[(String, String)]) -> Option<Self> {
         attributes.iter().find(|(key, _)| key == RECORD || key == FOREIGN)?;
         let mut report = Self::default();
@@ -60,8 +65,6 @@ impl DnsReport {
                 report.disabled.extend(value.parse::<IpAddr>());
             } else if key == TTL {
                 report.ttl = report.ttl.max(value.parse().ok().map(Duration::from_secs));
-            } else if key == WARNING {
-                report.warning.get_or_insert_with(|| value.clone());
             } else if let Some(address) = value.parse().ok().filter(|_| key == FOREIGN)
                 && report.foreign.len() < MAX_FOREIGN
                 && !report.foreign[report.foreign.len() - usize::from(count)..].contains(&address)

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use picored_core::types::status::{
     AbsentHandler, CertificateStatus, DeliveryStatus, DnsStatus, FailingStatus, HandlerStatus, MemberStatus,
-    MismatchStatus, OperatorHoldStatus, ProblemStatus, Status, all,
+    MismatchStatus, OperatorHoldStatus, ProblemStatus, Status, UpdateWarning, all,
 };
 use picored_core::types::text::list;
 use picored_core::types::time::Wall;
@@ -25,6 +25,7 @@ pub(crate) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Fin
     }));
     found.extend(super::key_rotation::progress(status));
     found.extend(dns_warnings(status));
+    found.extend(status.update_warnings.iter().map(update_warning));
     found.extend(super::selection::findings(status));
     found.extend(last_majority(status));
     found.extend(not_returned(status));
@@ -62,6 +63,15 @@ fn place(status: &Status) -> &'static str {
 fn dns_warnings(status: &Status) -> Vec<Finding> {
     let warning = |dns: &DnsStatus| Some((format!("{}: {}", all(&dns.records), dns.warning.as_ref()?), String::new()));
     status.dns.iter().filter_map(warning).collect()
+}
+
+/// A problem that another handler found, such as a standby that cannot take a floating address.
+pub(crate) fn update_warning(UpdateWarning { app, handler, warning, unusable }: &UpdateWarning) -> Finding {
+    let (handler, warning) = (handler.as_deref().unwrap_or("a handler"), warning.clone().unwrap_or_default());
+    if unusable.is_empty() {
+        return (format!("{handler} warns about {app}: {warning}"), String::new());
+    }
+    (format!("{handler} cannot use {} for {app}", list(unusable, 5)), warning)
 }
 
 fn absent(AbsentHandler { name, nodes }: &AbsentHandler, own: &str) -> Finding {
@@ -271,6 +281,17 @@ mod tests {
         let found: Vec<_> = of(&status, &Deliveries::default(), noon()).into_iter().map(|(text, _)| text).collect();
         let absent = "web1 lacks the handler chat, which web2 has, so web1 cannot take over its work";
         assert_eq!(found, ["www.example.org: the serial does not move", absent]);
+    }
+
+    #[test]
+    fn warning_of_a_handler_without_records_is_listed() {
+        let (app, handler, warning) = ("www".into(), Some("floating".into()), Some("set `servers`".into()));
+        let warning = UpdateWarning { app, handler, warning, unusable: vec!["web2".into()] };
+        let update_warnings = vec![warning.clone(), UpdateWarning { unusable: Vec::new(), ..warning }];
+        let expected =
+            [("floating cannot use web2 for www", "set `servers`"), ("floating warns about www: set `servers`", "")];
+        let found = of(&Status { update_warnings, ..site() }, &Deliveries::default(), noon());
+        assert_eq!(found, expected.map(|(text, remedy)| (text.to_owned(), remedy.to_owned())));
     }
 
     #[test]

@@ -9,14 +9,14 @@ use crate::types::event::{EventKind, RunEnd};
 use crate::types::name::{AppName, HandlerName};
 use crate::types::status::all;
 
-type Change = fn(usize, &mut Settings);
+pub(super) type Change = fn(usize, &mut Settings);
 
 const UNCHANGED: Change = |_, _| {};
 const REFUSED: &str = "status 401";
 
 impl Net {
     /// Starts a node with a DNS handler and a notifier.
-    fn start_with_chat(&mut self, slot: usize, change: Change) {
+    pub(super) fn start_with_chat(&mut self, slot: usize, change: Change) {
         let mut settings = self.settings(slot);
         settings.governor.flap_hold = Duration::ZERO;
         let chat = Handler { name: HandlerName::new(CHAT).unwrap(), apps: Vec::new(), ..settings.handlers[0].clone() };
@@ -26,7 +26,7 @@ impl Net {
         self.start_as(slot, settings);
     }
 
-    fn with_chat(seed: u64, change: Change) -> Self {
+    pub(super) fn with_chat(seed: u64, change: Change) -> Self {
         let mut net = Self::new(seed);
         (0..3).for_each(|slot| net.start_with_chat(slot, change));
         net.run(50_000);
@@ -35,7 +35,7 @@ impl Net {
     }
 
     /// The messages of the next `seconds`.
-    fn messages(&mut self, seconds: u64) -> Vec<String> {
+    pub(super) fn messages(&mut self, seconds: u64) -> Vec<String> {
         self.run(seconds * 1000);
         self.chat.drain(..).map(|(message, _)| message).collect()
     }
@@ -44,7 +44,7 @@ impl Net {
         self.run_ends = (0..3).map(|slot| (slot, RunEnd::Permanent(REFUSED.into()))).collect();
     }
 
-    fn leader(&self) -> usize {
+    pub(super) fn leader(&self) -> usize {
         (0..3).find(|slot| self.is_running(*slot) && self.node(*slot).leads(self.now().at)).unwrap()
     }
 }
@@ -249,7 +249,7 @@ fn site_without_a_dns_handler_is_not_described_in_dns_terms() {
     assert!(status.dns.is_empty() && status.receipts.iter().all(|receipt| receipt.record.is_none()));
 }
 
-const FLOATING: Change = |_, settings| {
+pub(super) const FLOATING: Change = |_, settings| {
     settings.handlers[0].config.clear();
     settings.handlers[0].name = HandlerName::new("floating").unwrap();
     settings.apps[0].selection.mode = crate::config::Mode::Single;

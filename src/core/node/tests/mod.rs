@@ -37,6 +37,7 @@ mod stream;
 mod tags;
 mod tcp;
 mod trouble;
+mod unusable;
 mod upgrade;
 mod values;
 mod verbs;

@@ -260,6 +260,11 @@ impl Method {
     pub fn as_str(&self) -> &str {
         &self.0
     }
+
+    /// Whether requests with this method change nothing.
+    pub fn is_read_only(&self) -> bool {
+        matches!(self.as_str(), "GET" | "HEAD" | "OPTIONS")
+    }
 }
 
 impl fmt::Display for Method {

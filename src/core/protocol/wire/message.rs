@@ -1,6 +1,6 @@
 //! The bytes of messages.
 
-use super::{Wire, alone, fields, kinds, read_sized, write_sized};
+use super::{Later, Wire, alone, bytes, fields, kinds, read_sized, write_optional, write_sized};
 use crate::protocol::identity::Identity;
 use crate::protocol::message::{Digest, DigestLine, Entry, MaintenanceOrder, Message, Part, Rest, Standing};
 use crate::protocol::reports::{HandlerInfo, Notified, Reported, RunFailure, RunReport};
@@ -13,12 +13,34 @@ fields!(fixed Digest { from, to, reply, joined, lines });
 fields!(fixed Part { to, hash });
 fields!(fixed Entry { member, record });
 fields!(fixed Rest { known, unseen });
-fields!(fixed RunReport { handler, app, epoch, dns, failure });
 fields!(growing DnsReport { foreign, names, ttl, warning, disabled });
 fields!(growing RunFailure { age, is_delay, reason });
 fields!(growing HandlerInfo { name, is_notifier });
 fields!(growing MaintenanceOrder { app, on, limit, note });
 fields!(fixed Notified { handler, epoch, open });
+
+/// It ends its message, so it can grow without a length.
+impl Wire for RunReport {
+    fn write(&self, to: &mut Vec<u8>) {
+        self.handler.write(to);
+        self.app.write(to);
+        self.epoch.write(to);
+        self.dns.write(to);
+        self.failure.write(to);
+        write_optional(to, &[bytes(&self.unusable)], &Later::default());
+    }
+
+    fn read(from: &mut &[u8]) -> Option<Self> {
+        Some(Self {
+            handler: Wire::read(from)?,
+            app: Wire::read(from)?,
+            epoch: Wire::read(from)?,
+            dns: Wire::read(from)?,
+            failure: Wire::read(from)?,
+            unusable: Wire::read(from)?,
+        })
+    }
+}
 
 /// One bit for each field.
 impl Wire for Reported {

@@ -12,7 +12,8 @@ use crate::protocol::node_state::{
 };
 use crate::protocol::reasons::Reasons;
 use crate::protocol::reports::{
-    HandlerInfo, MAX_HANDLER_INFOS, MAX_OPEN_INCIDENTS, MAX_REASON, Notified, Reported, RunFailure, RunReport,
+    HandlerInfo, MAX_HANDLER_INFOS, MAX_OPEN_INCIDENTS, MAX_REASON, MAX_UNUSABLE, Notified, Reported, RunFailure,
+    RunReport,
 };
 use crate::protocol::vote::{
     Agreed, Ballot, LATEST, LeaderUpdate, MAX_AGREED, MAX_OUT, MAX_VOTERS, Out, Phase, State, VoteRequest,
@@ -106,6 +107,7 @@ fn one_of_each() -> Vec<Message> {
                 ..DnsReport::default()
             },
             failure: Some(RunFailure { age: Duration::from_millis(8), is_delay: true, reason: "b".into() }),
+            unusable: Vec::new(),
         })),
         Message::DescribeHandlers(vec![tag]),
         Message::Handlers(vec![HandlerInfo { name: HandlerName::new("a").unwrap(), is_notifier: true }]),
@@ -129,19 +131,31 @@ fn largest_reports_fit_into_a_datagram() {
     };
     let (app, dns) = (AppName::new(&longest).unwrap(), found.validated());
     let failure = Some(RunFailure { age: Duration::MAX, is_delay: false, reason: "x".repeat(MAX_REASON) });
-    let names = DnsReport { names: dns.names.clone(), ..DnsReport::default() };
-    let success = RunReport { handler, app, epoch: u64::MAX, dns, failure: None };
+    let names = DnsReport { names: dns.names.clone(), warning: dns.warning.clone(), ..DnsReport::default() };
+    let success =
+        RunReport { handler, app, epoch: u64::MAX, dns, failure: None, unusable: vec![handler; MAX_UNUSABLE] };
+    let sender = NodeName::new(&longest).unwrap();
     let info = HandlerInfo { name: HandlerName::new(&longest).unwrap(), is_notifier: true };
     let open = vec![(handler, Reported::default()); MAX_OPEN_INCIDENTS];
-    let overhead = crate::protocol::envelope::overhead(&NodeName::new(&longest).unwrap());
+    let overhead = crate::protocol::envelope::overhead(&sender);
     for message in [
-        Message::RunReport(Box::new(RunReport { dns: names, failure, ..success.clone() })),
-        Message::RunReport(Box::new(success)),
+        Message::RunReport(Box::new(RunReport { dns: names, failure, ..success.clone() }.fit(&sender))),
+        Message::RunReport(Box::new(success.fit(&sender))),
         Message::Handlers(vec![info; MAX_HANDLER_INFOS]),
         Message::Notified(Notified { handler, epoch: u64::MAX, open }),
     ] {
         assert!(message.encode().len() + overhead <= crate::protocol::envelope::MAX_DATAGRAM, "{message:?}");
     }
+}
+
+#[test]
+fn new_fields_of_a_run_report_follow_the_released_bytes() {
+    let released = one_of_each().into_iter().find(|it| matches!(it, Message::RunReport(_))).unwrap();
+    let Message::RunReport(mut report) = released.clone() else { unreachable!() };
+    report.unusable = vec![report.handler];
+    let grown = Message::RunReport(report);
+    assert!(grown.encode().starts_with(&released.encode()));
+    assert_eq!(Message::decode(&grown.encode()), Some(grown));
 }
 
 #[test]

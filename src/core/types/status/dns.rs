@@ -34,6 +34,19 @@ pub struct FailedUpdate {
     pub failure: DnsFailure,
 }
 
+/// A lasting problem that a handler without DNS records has reported, or members that a handler cannot publish.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UpdateWarning {
+    /// The application.
+    pub app: String,
+    /// The handler, if its name is known.
+    pub handler: Option<String>,
+    /// The problem, with its remedy.
+    pub warning: Option<String>,
+    /// The members that the handler cannot publish.
+    pub unusable: Vec<String>,
+}
+
 /// A series of failed runs of a handler.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DnsFailure {

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 pub use self::app::{MaintenanceStatus, UnreachedFamily};
-pub use self::dns::{DnsFailure, DnsStatus, FailedUpdate};
+pub use self::dns::{DnsFailure, DnsStatus, FailedUpdate, UpdateWarning};
 pub use self::handler::{
     FailingStatus, GainStatus, HandlerStatus, HeldStatus, LastRun, LastUpgrade, LockStatus, MismatchStatus, MissingAsk,
     PinStatus, RolledBackStatus,
@@ -81,6 +81,9 @@ pub struct Status {
     /// The handlers without DNS records that fail to follow an application, such as those of floating addresses.
     #[serde(default)]
     pub failed_updates: Vec<FailedUpdate>,
+    /// The warnings of such handlers, and the members that handlers cannot publish.
+    #[serde(default)]
+    pub update_warnings: Vec<UpdateWarning>,
     /// Handlers that other nodes have and this one lacks, except those that manage their own server.
     #[serde(default)]
     pub absent_handlers: Vec<AbsentHandler>,
