@@ -10,6 +10,7 @@ use picored_core::types::status::Status;
 use super::client::Daemon;
 use crate::admin::client::{self, ClientError};
 use crate::admin::{Leave, Leaving};
+use crate::diagnostics::explain::names;
 
 /// How often to look whether the node has stopped.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -48,7 +49,8 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
             let unconfirmed = unconfirmed.iter().map(String::as_str).find(|app| must_leave(app));
             let still = last.may_be_published_here(must_leave).or(unconfirmed);
             if let Some(app) = still.filter(|_| !args.now) {
-                bail!("{node} has left, but its addresses for {app} may still be in DNS. Run `picored why {app}` on another server");
+                let names = names::remaining(&last, app, node);
+                bail!("{node} has left, but its addresses for {app} may still be in DNS{names}. Run `picored why {app}` on another server");
             }
             if args.daemon.json { super::print_json(&answer) } else { super::print(&format!("{node} has left\n")) }
         })?;

@@ -14,6 +14,7 @@ use picored_core::types::name::{AppName, NodeName};
 use super::client::Daemon;
 use crate::admin::client;
 use crate::admin::{Maintained, Maintenance};
+use crate::diagnostics::explain::names;
 use crate::telemetry::log::printable;
 
 /// Take a server's applications out of DNS for maintenance, or put them back
@@ -136,7 +137,8 @@ async fn wait_until_gone(
         let unconfirmed = status.unconfirmed_apps(&name).find(|app| is_one(app));
         let Some(app) = status.may_be_published_on(&name, is_one).or(unconfirmed) else { break };
         if Instant::now() >= deadline {
-            bail!("{app} is in maintenance, but may still be published: see `picored why {app}`");
+            let names = names::remaining(&status, app, &name);
+            bail!("{app} is in maintenance, but may still be published{names}: see `picored why {app}`");
         }
         tokio::time::sleep(LOOK_EVERY).await;
         status = client::status(socket).await?.status;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use picored_core::types::name::NameError;
 use picored_core::types::status::{
-    DeliveryStatus, DnsStatus, Evidence, FailingStatus, ForeignStatus, MemberStatus, ReceiptStatus, SelectionStatus,
-    Status,
+    Content, DeliveryStatus, DnsStatus, Evidence, FailingStatus, ForeignStatus, MemberStatus, ReceiptStatus,
+    SelectionStatus, Status,
 };
 use picored_core::types::time::Wall;
 use serde::Serialize;
@@ -16,7 +16,7 @@ use serde::Serialize;
 use super::client::Daemon;
 use crate::admin::{Deliveries, client};
 use crate::daemon::driver::wall;
-use crate::diagnostics::explain::standing::{Standing, receipts};
+use crate::diagnostics::explain::standing::Standing;
 use crate::diagnostics::explain::when::moment;
 use crate::diagnostics::explain::{self, attention, verdict};
 use crate::telemetry::events::{Happening, Wanted};
@@ -249,20 +249,18 @@ fn of_node(member: &MemberStatus, status: &Status, now: Wall) -> String {
 
 /// What each DNS record of the application has, as far as the asked node knows.
 fn addresses(status: &Status, app: &str) -> Vec<String> {
-    let receipts = receipts(status, app);
-    let of = |receipt: &ReceiptStatus, record: &String| {
-        let members = status.members.iter().filter(|member| receipt.published.contains(&member.name));
+    let of = |content: &Content<'_>, record: &str| {
+        let record = record.trim_end_matches('.');
+        let members = status.members.iter().filter(|member| content.published.contains(&member.name));
         let own = members.flat_map(|member| &member.apps).filter(|it| it.name == app).flat_map(|it| &it.publish);
-        let fallback = explain::selection::of(status, app).filter(|_| receipt.fallback);
+        let fallback = explain::selection::of(status, app).filter(|_| content.fallback);
         let own = own.chain(fallback.into_iter().flat_map(|it| &it.fallback));
-        let foreign = status.foreign.iter().filter(|it| it.app == app && it.record.as_ref() == Some(record));
+        let is_record = |name: &String| name.trim_end_matches('.').eq_ignore_ascii_case(record);
+        let foreign = status.foreign.iter().filter(|it| it.app == app && it.record.as_ref().is_some_and(is_record));
         let all: Vec<_> = own.chain(foreign.flat_map(|it| &it.addresses)).map(ToString::to_string).collect();
-        format!("  {} has {}", record.trim_end_matches('.'), all.join(" "))
+        format!("  {record} has {}", all.join(" "))
     };
-    // A daemon of 0.2.0 sends only `record`.
-    let each =
-        receipts.iter().flat_map(|it| it.record.iter().chain(it.records.iter().skip(1)).map(|name| of(it, name)));
-    each.collect()
+    status.contents(app).iter().flat_map(|it| it.records.iter().map(|name| of(it, name))).collect()
 }
 
 #[cfg(test)]

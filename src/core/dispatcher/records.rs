@@ -12,16 +12,19 @@ use super::reports::{Failure, Success, handler_of};
 use super::{Dispatcher, compat};
 use crate::cluster::known::Known;
 use crate::config::{Handler, RunOn};
+use crate::protocol::name_state::NameState;
 use crate::protocol::node_state::ShortDigest;
-use crate::protocol::receipt::{Receipt, Scope};
+use crate::protocol::receipt::{Members, Receipt, Scope};
 use crate::types::event::EventKind;
 use crate::types::name::{AppName, HandlerName, NodeName};
-use crate::types::status::{DnsFailure, DnsStatus, FailedUpdate, ForeignStatus, UpdateWarning};
+use crate::types::status::{DnsFailure, DnsStatus, FailedUpdate, ForeignStatus, NameStatus, UpdateWarning};
+use crate::types::time::Wall;
 
 /// A pause that the provider asks for counts as a failure after this time.
 const MAX_DELAY: Duration = Duration::from_secs(60);
 
 /// The records that one handler maintains for one application.
+#[derive(Clone)]
 pub(super) struct Records<'a> {
     pub(super) scope: Scope,
     pub(super) handler: Option<&'a HandlerName>,
@@ -30,11 +33,13 @@ pub(super) struct Records<'a> {
     /// Whether the handler's runs have receipts.
     pub(super) has_receipts: bool,
     pub(super) receipt: Option<&'a Receipt>,
+    /// While runs fail, the state of each name. It replaces the receipt.
+    pub(super) states: Vec<&'a NameState>,
     pub(super) success: Option<&'a Success>,
     pub(super) failure: Option<&'a Failure>,
     /// Whether the last run that this node has heard of since its start succeeded.
     pub(super) works: bool,
-    ttl: Option<Duration>,
+    pub(super) ttl: Option<Duration>,
 }
 
 impl Records<'_> {
@@ -65,15 +70,70 @@ impl Records<'_> {
             && app().is_some_and(|app| app.publish.iter().all(|it| self.disabled().contains(it)))
     }
 
-    /// Whether the last successful run found or left `member` in the records. `None` before any has succeeded.
+    /// The members that were last confirmed in the first name. After [`Self::by_state`] all names have them.
+    pub(super) fn published(&self) -> Option<&Members> {
+        self.states.first().map_or(self.receipt.map(|it| &it.published), |state| state.published.as_ref())
+    }
+
+    /// Whether `member` is in the [published](Self::published) set. `None` if no run has confirmed one.
     pub(super) fn has(&self, known: &Known, member: &NodeName) -> Option<bool> {
-        Some(self.receipt?.has_published(member) && !self.is_disabled(known, member))
+        Some(self.published()?.contains(member) && !self.is_disabled(known, member))
+    }
+
+    /// Whether a failed run may have added `member`.
+    pub(super) fn is_unconfirmed(&self, member: &NodeName) -> bool {
+        self.states.iter().any(|state| state.may_have(member) && !state.had(member))
+    }
+
+    /// Whether the last run wrote these names, although it failed for others.
+    pub(super) fn is_up_to_date(&self) -> bool {
+        self.states.first().is_some_and(|state| state.is_up_to_date())
+    }
+
+    /// One part for each state among the names. Names that are up to date have no failure.
+    pub(super) fn by_state(self) -> Vec<Self> {
+        let mut parts: Vec<Self> = Vec::new();
+        for (name, state) in self.names.iter().zip(self.states.iter().copied()) {
+            if let Some(part) = parts.iter_mut().find(|part| part.states[0] == state) {
+                part.names.push(name.clone());
+                part.states.push(state);
+            } else {
+                let failure = self.failure.filter(|_| !state.is_up_to_date());
+                parts.push(Self { names: vec![name.clone()], states: vec![state], failure, ..self.clone() });
+            }
+        }
+        if parts.is_empty() { vec![self] } else { parts }
+    }
+
+    fn name_status(&self, known: &Known) -> Vec<NameStatus> {
+        let status = |(name, state): (&String, &&NameState)| {
+            let members = known.view.claims(&self.scope.1);
+            let possible = members.keys().filter(|member| state.may_have(member));
+            let (had, unconfirmed): (Vec<_>, Vec<_>) = possible.partition(|member| state.had(member));
+            NameStatus {
+                name: name.clone(),
+                up_to_date: state.is_up_to_date(),
+                published: state.published.as_ref().map(|_| had.iter().map(ToString::to_string).collect()),
+                fallback: state.published.as_ref().is_some_and(Members::is_empty),
+                time: state.published.as_ref().map(|_| Wall(state.epoch).rfc3339()),
+                unconfirmed: unconfirmed.iter().map(ToString::to_string).collect(),
+            }
+        };
+        self.names.iter().zip(&self.states).map(status).collect()
     }
 }
 
 impl Dispatcher {
     /// The names of the records in `scope`. Empty unless its handler is a DNS handler.
     pub(super) fn record_names(&self, known: &Known, scope: &Scope) -> Vec<String> {
+        match self.reports.get(scope).and_then(|runs| runs.failure(known, scope)).filter(|it| !it.names.is_empty()) {
+            Some(failure) => failure.names.iter().map(|(name, _)| name.clone()).collect(),
+            None => self.confirmed_names(known, scope),
+        }
+    }
+
+    /// The names that the receipt of `scope` is about. A name that was added since is not among them.
+    pub(super) fn confirmed_names(&self, known: &Known, scope: &Scope) -> Vec<String> {
         let runs = self.reports.get(scope);
         let success = runs.and_then(|runs| runs.success.as_ref()).filter(|success| !success.is_partial);
         let reported = success.map(|it| &it.dns.names).or_else(|| Some(&runs?.failure(known, scope)?.names));
@@ -112,6 +172,7 @@ impl Dispatcher {
             handler: own.map(|it| &it.name).or_else(|| known.handlers.remote.get(&scope.0).map(|it| &it.name)),
             names,
             has_receipts,
+            states: failure.into_iter().flat_map(|it| &it.states).collect(),
             receipt: known.receipts.get(&scope).filter(|_| has_receipts),
             success,
             works: runs.is_some() && failure.is_none(),
@@ -121,27 +182,11 @@ impl Dispatcher {
         })
     }
 
-    /// The DNS records of this node's applications.
-    fn own_records<'a>(&'a self, known: &'a Known) -> impl Iterator<Item = Records<'a>> {
-        let is_own = |records: &Records<'_>| known.settings.apps.iter().any(|app| app.name == records.scope.1);
-        self.records(known).into_iter().filter(is_own)
-    }
-
-    /// For how long resolvers may use an earlier answer for one of this node's applications, if that is known.
-    pub(crate) fn own_ttl(&self, known: &Known) -> Option<Duration> {
-        self.own_records(known).filter_map(|records| records.ttl).max()
-    }
-
-    /// Whether the DNS updates for one of this node's applications fail.
-    pub(crate) fn own_updates_fail(&self, known: &Known) -> bool {
-        self.own_records(known).any(|records| records.failure.is_some())
-    }
-
     /// The names of the DNS records that `receipt` is about.
     pub(crate) fn receipt_records(&self, known: &Known, receipt: &Receipt) -> Vec<String> {
         let scope = receipt.scope();
         let config = handler_of(known, &scope).map(|handler| &handler.config);
-        self.record_names(known, &scope).into_iter().map(|name| compat::spelling(name, config)).collect()
+        self.confirmed_names(known, &scope).into_iter().map(|name| compat::spelling(name, config)).collect()
     }
 
     pub(crate) fn dns_status(&self, known: &Known) -> Vec<DnsStatus> {
@@ -152,6 +197,7 @@ impl Dispatcher {
             ttl: records.ttl.map(|ttl| ttl.as_millis().div_ceil(1000) as u64),
             failure: records.failure_status(known),
             warning: records.warning(),
+            names: records.name_status(known),
             records: records.names,
         };
         self.records(known).into_iter().map(status).collect()

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use super::names::FailedNames;
 use super::records::has_receipts;
 use super::{Dispatcher, compat, unusable};
 use crate::cluster::known::Known;
@@ -14,9 +15,10 @@ use crate::config::{Handler, RunOn};
 use crate::dispatcher::ledger::ScopeKey;
 use crate::node::effect::Effect;
 use crate::protocol::message::Message;
+use crate::protocol::name_state::NameState;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::{MAX_SCOPES, Receipt, Scope};
-use crate::protocol::reports::{MAX_REASON, RunFailure, RunReport};
+use crate::protocol::reports::{MAX_REASON, RunFailure, RunReport, StateOfNames};
 use crate::types::dns_report::DnsReport;
 use crate::types::event::{RunEnd, StopReason};
 use crate::types::name::NodeName;
@@ -66,6 +68,8 @@ pub(super) struct Failure {
     pub(super) is_delay: bool,
     pub(super) reason: String,
     pub(super) names: Vec<(String, u8)>,
+    /// The state of each name. Empty for a handler without receipts.
+    pub(super) states: Vec<NameState>,
     /// The warning of a run that has failed only because a member is unusable.
     pub(super) warning: Option<String>,
 }
@@ -86,7 +90,8 @@ impl Runs {
         let (handler, app) = scope.clone();
         let report = |dns, failure| {
             let unusable = self.unusable.clone();
-            let report = RunReport { handler, app: app.clone(), epoch: self.epoch, dns, failure, unusable };
+            let states = StateOfNames::group(self.failure.iter().flat_map(|it| it.states.iter().cloned()));
+            let report = RunReport { handler, app: app.clone(), epoch: self.epoch, dns, failure, unusable, states };
             Message::RunReport(Box::new(report.fit(&known.settings.name)))
         };
         match (&self.failure, &self.success) {
@@ -120,13 +125,16 @@ impl Dispatcher {
         let (Some(app), Some(handler)) = (&key.app, known.handler(key)) else { return };
         let scope = (ShortDigest::of_name(&key.handler), app.clone());
         let before = self.reports.get(&scope);
-        let names = self.record_names(known, &scope);
-        let is_watched = !names.is_empty() || has_receipts(handler);
+        let is_watched = !self.record_names(known, &scope).is_empty() || has_receipts(handler);
         let warning = if let RunEnd::Done { attributes, .. } = end { DnsReport::warning(attributes) } else { None };
-        let (dns, failure) = match end {
+        let (dns, failure, states) = match end {
             RunEnd::Done { text, attributes, .. } if draft.is_none_or(|it| unusable::has_published(it, end)) => {
                 let reported = DnsReport::from_attributes(attributes).map(|dns| compat::complete(dns, &handler.config));
-                (DnsReport { warning, ..reported.unwrap_or_else(|| compat::report(text, &handler.config, app)) }, None)
+                (
+                    DnsReport { warning, ..reported.unwrap_or_else(|| compat::report(text, &handler.config, app)) },
+                    None,
+                    Vec::new(),
+                )
             }
             // A fenced run says nothing about the provider.
             RunEnd::Stopped(StopReason::Fenced, _) => return,
@@ -134,10 +142,9 @@ impl Dispatcher {
             _ => {
                 let earlier = before.and_then(|runs| runs.failure(known, &scope));
                 let age = earlier.map_or(Duration::ZERO, |earlier| now.at.since(earlier.since));
-                let failure =
-                    RunFailure { age, is_delay: matches!(end, RunEnd::RetryAfter(..)), reason: end.text().to_owned() };
-                let names = names.iter().map(|name| (name.clone(), 0)).collect();
-                (DnsReport { names, warning, ..DnsReport::default() }, Some(failure))
+                let FailedNames { reason, names, states } = self.failed_names(known, (handler, &scope), draft, end);
+                let failure = RunFailure { age, is_delay: matches!(end, RunEnd::RetryAfter(..)), reason };
+                (DnsReport { names, warning, ..DnsReport::default() }, Some(failure), states)
             }
         };
         if dns == DnsReport::default() && !is_watched && before.is_none() {
@@ -147,7 +154,7 @@ impl Dispatcher {
         let clears_foreign = had_foreign && failure.is_none() && dns.foreign.is_empty();
         let epoch = self.next_epoch(known, now, &scope);
         let unusable = draft.map(|draft| unusable::of_run(handler, draft, end)).unwrap_or_default();
-        let report = RunReport { handler: scope.0, app: app.clone(), epoch, dns, failure, unusable };
+        let report = RunReport { handler: scope.0, app: app.clone(), epoch, dns, failure, unusable, states };
         self.store_report(known, now, known.settings.name.clone(), report);
         if let Some(runs) = self.reports.get(&scope).filter(|_| handler.run_on == RunOn::One) {
             let cleared = Message::Foreign { handler: scope.0, app: app.clone(), addresses: Vec::new() };
@@ -171,12 +178,13 @@ impl Dispatcher {
 
     /// Stores the report of a run on `node`, if it is the newest.
     pub(crate) fn store_report(&mut self, known: &Known, now: Now, node: NodeName, report: RunReport) {
-        let RunReport { handler, app, epoch, dns, failure, unusable } = report;
+        let dns = report.dns.validated();
+        let states = self.merged_states(known, &report, &dns.names);
+        let RunReport { handler, app, epoch, failure, unusable, .. } = report;
         let scope = (handler, app);
         let expires = expiry(known, now.at, &scope);
         let is_valid = epoch < crate::protocol::receipt::LAST_EPOCH;
         let Some(runs) = self.runs_of(scope).filter(|runs| is_valid && epoch > runs.epoch) else { return };
-        let dns = dns.validated();
         (runs.epoch, runs.is_own) = (epoch, node == known.settings.name);
         let before = std::mem::take(&mut runs.unusable);
         let kept = before.iter().copied().filter(|_| failure.is_some());
@@ -185,7 +193,7 @@ impl Dispatcher {
         if let Some(RunFailure { age, is_delay, reason }) = failure {
             let (since, reason) = (now.at.before(age), shorten(&reason, MAX_REASON));
             let DnsReport { names, warning, .. } = dns;
-            runs.failure = Some(Failure { node, since, last: now.at, is_delay, reason, names, warning });
+            runs.failure = Some(Failure { node, since, last: now.at, is_delay, reason, names, states, warning });
         } else {
             let earlier = runs.success.as_ref().map(|success| success.cached_until).unwrap_or_default();
             let cached_until = earlier.max(now.at + dns.ttl.unwrap_or_default());

@@ -2,7 +2,7 @@
 //! use its addresses.
 //!
 //! The applications count as in maintenance, so only the gate `never-empty` can delay their removal. Meanwhile the node
-//! is a normal member and goes on running its scopes. When the receipts say that it is not published any more, it waits
+//! is a normal member and goes on running its scopes. When no DNS name can have it any more, it waits
 //! while resolvers may still remember the old DNS record, and then leaves.
 
 use std::time::Duration;
@@ -11,8 +11,7 @@ use super::Local;
 use crate::cluster::known::Known;
 use crate::config::{App, Drain};
 use crate::node::boundary::Notice;
-use crate::node::effect::Effect;
-use crate::protocol::receipt::Receipt;
+use crate::node::effect::{Effect, Listing};
 use crate::types::name::AppName;
 use crate::types::time::{Instant, Now};
 
@@ -47,9 +46,9 @@ impl Local {
     }
 
     /// Stops. The node has its addresses taken out first, while it still votes: others may be stopping too, and leave no
-    /// majority behind.
-    pub(crate) fn stop(&mut self, known: &Known, now: Instant) {
-        if known.is_leaving || !Self::is_removable(known) {
+    /// majority behind. It does not wait for a name that the provider refuses.
+    pub(crate) fn stop(&mut self, known: &Known, now: Instant, listing: &Listing) {
+        if known.is_leaving || !Self::is_removable(known, listing) {
             self.out.push(Effect::Leave);
         } else if self.draining.as_ref().is_none_or(|draining| !draining.is_brief) {
             let rules = Drain { timeout: MAX_DURATION, wait: Some(Duration::ZERO) };
@@ -60,33 +59,36 @@ impl Local {
 
     /// Leaves for good. The majority shrinks, so the others can take its addresses out afterwards, unless too few of them
     /// are alive.
-    pub(crate) fn leave(&mut self, known: &Known, now: Instant, is_irreplaceable: bool) {
+    pub(crate) fn leave(&mut self, known: &Known, now: Instant, is_irreplaceable: bool, listing: &Listing) {
         self.give_up_vote();
-        if is_irreplaceable { self.stop(known, now) } else { self.out.push(Effect::Leave) }
+        if is_irreplaceable { self.stop(known, now, listing) } else { self.out.push(Effect::Leave) }
     }
 
-    /// Advances the drain. `ttl` is the longest TTL of the DNS records of this node's applications, if it is known.
-    /// While their updates `are_failing`, some names may have addresses that no receipt lists.
-    pub(crate) fn drain_due(&mut self, known: &Known, now: Instant, ttl: Option<Duration>, are_failing: bool) {
+    /// Advances the drain.
+    pub(crate) fn drain_due(&mut self, known: &Known, now: Instant, listing: &Listing) {
         let Some(draining) = self.draining.as_ref().filter(|_| !known.is_leaving) else { return };
+        let is_published = if draining.is_brief { !listing.writable.is_empty() } else { listing.is_listed };
         match draining.leaves_at {
-            _ if draining.is_brief && Self::is_published(known) && !Self::is_removable(known) => {
+            _ if draining.is_brief && is_published && !Self::is_removable(known, listing) => {
                 self.out.push(Effect::Leave);
             }
             // A receipt of a run that published it came late.
-            Some(_) if now < draining.deadline && Self::is_published(known) => {
+            Some(_) if now < draining.deadline && is_published => {
                 self.draining = Some(Draining { leaves_at: None, ..*draining });
             }
             Some(at) if at <= now => self.out.push(Effect::Leave),
             Some(_) => {}
             None => {
-                let is_out = !Self::is_published(known) && (draining.is_brief || !are_failing);
-                if is_out || draining.deadline <= now {
+                let is_out = !listing.is_possible;
+                if is_out || draining.is_brief && !is_published || draining.deadline <= now {
                     // If no handler publishes the applications, no client has to forget them. Otherwise `SHOWN` lets
                     // the waiting command see the result.
-                    let waits = Self::is_handled(known) && !draining.is_brief;
-                    let wait =
-                        if waits { draining.rules.wait_for(ttl.filter(|_| is_out)).max(SHOWN) } else { Duration::ZERO };
+                    let waits = Self::is_handled(known, listing) && !draining.is_brief;
+                    let wait = if waits {
+                        draining.rules.wait_for(listing.ttl.filter(|_| is_out)).max(SHOWN)
+                    } else {
+                        Duration::ZERO
+                    };
                     self.draining = Some(Draining { leaves_at: Some(now + wait), ..*draining });
                     self.out.notice(Notice::Drained { is_out, wait });
                 }
@@ -100,28 +102,17 @@ impl Local {
     }
 
     /// Whether a handler, here or on another node, publishes an application of this node.
-    fn is_handled(known: &Known) -> bool {
+    fn is_handled(known: &Known, listing: &Listing) -> bool {
         let is_seen = |app: &App| known.settings.handlers.iter().any(|handler| handler.sees(&app.name));
-        known.settings.apps.iter().any(is_seen) || Self::own_published(known).next().is_some()
-    }
-
-    /// The newest receipts of the applications that this node has.
-    fn own_published(known: &Known) -> impl Iterator<Item = &Receipt> {
-        let is_own = |receipt: &&Receipt| known.settings.apps.iter().any(|app| app.name == receipt.app);
-        known.published_last().map(|(receipt, _)| receipt).filter(is_own)
+        known.settings.apps.iter().any(is_seen) || listing.is_handled
     }
 
     /// Whether waiting can get this node out of a DNS record: there is a leader, and the application is up elsewhere.
-    fn is_removable(known: &Known) -> bool {
+    fn is_removable(known: &Known, listing: &Listing) -> bool {
         let own = &known.settings.name;
         let is_up_elsewhere = |app: &AppName| {
             known.view.members().iter().any(|(name, it)| name != own && it.apps.get(app).is_some_and(|app| app.up))
         };
-        known.sees_majority() && Self::own_published(known).any(|it| it.has_published(own) && is_up_elsewhere(&it.app))
-    }
-
-    /// Whether any receipt says that this node is published.
-    fn is_published(known: &Known) -> bool {
-        Self::own_published(known).any(|receipt| receipt.has_published(&known.settings.name))
+        known.sees_majority() && listing.writable.iter().any(is_up_elsewhere)
     }
 }

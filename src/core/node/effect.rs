@@ -32,6 +32,21 @@ pub(crate) struct RunResult {
     pub(crate) took: Duration,
 }
 
+/// Where this node is published, for a drain or a stop.
+#[derive(Debug, Default)]
+pub(crate) struct Listing {
+    /// Whether a handler is known to publish one of its applications.
+    pub(crate) is_handled: bool,
+    /// Whether a name or a receipt had it when that was last confirmed.
+    pub(crate) is_listed: bool,
+    /// Whether it is listed, or a failed run may have added it.
+    pub(crate) is_possible: bool,
+    /// The applications for which it is listed, apart from names that the provider refuses.
+    pub(crate) writable: BTreeSet<AppName>,
+    /// For how long resolvers may use an earlier answer for its applications, if that is known.
+    pub(crate) ttl: Option<Duration>,
+}
+
 /// What the dispatcher has to know about rollouts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RolloutNews {

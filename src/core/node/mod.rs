@@ -201,10 +201,14 @@ impl Node {
             }
             Input::ValuesPersisted { digest, is_saved } => self.values.on_persisted(digest, is_saved),
             Input::Rollout(end) => self.rollouts(now, |it, known, _| it.on_task_end(known, now.at, *end)),
-            Input::Stop => self.local(now, |it, known| it.stop(known, now.at)),
+            Input::Stop => {
+                let listing = self.dispatcher.own_listing(&self.known);
+                self.local(now, |it, known| it.stop(known, now.at, &listing));
+            }
             Input::Leave => {
                 let is_irreplaceable = self.election.is_irreplaceable(&self.known, now.at);
-                self.local(now, |it, known| it.leave(known, now.at, is_irreplaceable));
+                let listing = self.dispatcher.own_listing(&self.known);
+                self.local(now, |it, known| it.leave(known, now.at, is_irreplaceable, &listing));
             }
         }
     }

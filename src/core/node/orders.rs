@@ -102,7 +102,7 @@ impl Node {
 
     /// How long a drain with these rules would wait now, after the addresses have left DNS.
     pub fn drain_wait(&self, rules: Drain) -> Duration {
-        rules.wait_for(self.dispatcher.own_ttl(&self.known))
+        rules.wait_for(self.dispatcher.own_listing(&self.known).ttl)
     }
 
     /// Those of `apps` for which this node stays published because they are up nowhere else.

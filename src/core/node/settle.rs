@@ -15,9 +15,8 @@ impl Node {
         self.known.seen = now;
         self.peers(now, |it, known| it.merge_gossip(known, now));
         if self.local.is_draining() {
-            let (ttl, are_failing) =
-                (self.dispatcher.own_ttl(&self.known), self.dispatcher.own_updates_fail(&self.known));
-            self.local(now, |it, known| it.drain_due(known, now.at, ttl, are_failing));
+            let listing = self.dispatcher.own_listing(&self.known);
+            self.local(now, |it, known| it.drain_due(known, now.at, &listing));
         }
         self.known.is_survivor = self.election(now, |it, known, facts| {
             it.lead_alone(known, facts, now);

@@ -6,6 +6,7 @@ pub mod envelope;
 pub mod identity;
 pub mod keys;
 pub mod message;
+pub mod name_state;
 pub mod node_state;
 pub mod reasons;
 pub mod receipt;

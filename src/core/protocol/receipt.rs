@@ -40,6 +40,22 @@ pub enum Members {
     AllBut(Vec<ShortDigest>),
 }
 
+impl Members {
+    /// Whether `member`, which has the application, is in the set.
+    pub fn contains(&self, member: &NodeName) -> bool {
+        let tag = ShortDigest::of_node(member);
+        match self {
+            Self::These(tags) => tags.contains(&tag),
+            Self::AllBut(tags) => !tags.contains(&tag),
+        }
+    }
+
+    /// Whether the set has no member. Only the fallback is published that way.
+    pub const fn is_empty(&self) -> bool {
+        matches!(self, Self::These(tags) if tags.is_empty())
+    }
+}
+
 /// A member that was removed because it failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PastFailure {
@@ -89,16 +105,12 @@ impl Receipt {
 
     /// Whether `member`, which has the application, was published.
     pub fn has_published(&self, member: &NodeName) -> bool {
-        let tag = ShortDigest::of_node(member);
-        match &self.published {
-            Members::These(tags) => tags.contains(&tag),
-            Members::AllBut(tags) => !tags.contains(&tag),
-        }
+        self.published.contains(member)
     }
 
     /// Whether the fallback was published. Nothing else is a set without members.
     pub fn is_fallback(&self) -> bool {
-        !self.revision.is_empty() && matches!(&self.published, Members::These(tags) if tags.is_empty())
+        !self.revision.is_empty() && self.published.is_empty()
     }
 
     /// How long ago `member` failed, and how much that weighed then. `ago` is the age of the receipt.

@@ -5,9 +5,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::envelope::{MAX_DATAGRAM, overhead};
+use crate::protocol::name_state::NameState;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::wire;
-use crate::types::dns_report::DnsReport;
+use crate::types::dns_report::{DnsReport, MAX_RECORDS};
 use crate::types::name::{AppName, HandlerName, NodeName};
 
 /// The maximum length of the reason in a [`RunFailure`], in bytes.
@@ -34,6 +35,33 @@ pub struct RunReport {
     pub failure: Option<RunFailure>,
     /// The members that the handler cannot publish, the most important first.
     pub unusable: Vec<ShortDigest>,
+    /// After a failure, what the names in `dns` have.
+    pub states: Vec<StateOfNames>,
+}
+
+/// The state that some names of a [`RunReport`] share.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StateOfNames {
+    /// One bit for each of the report's names, the lowest for the first.
+    pub names: u8,
+    /// Their state.
+    pub state: NameState,
+}
+
+const _: () = assert!(MAX_RECORDS <= u8::BITS as usize, "each name has a bit");
+
+impl StateOfNames {
+    /// Groups the states of a report's names.
+    pub fn group(states: impl Iterator<Item = NameState>) -> Vec<Self> {
+        let mut groups: Vec<Self> = Vec::new();
+        for (index, state) in states.take(MAX_RECORDS).enumerate() {
+            match groups.iter_mut().find(|group| group.state == state) {
+                Some(group) => group.names |= 1 << index,
+                None => groups.push(Self { names: 1 << index, state }),
+            }
+        }
+        groups
+    }
 }
 
 impl RunReport {
@@ -42,7 +70,16 @@ impl RunReport {
         // The kind of the message takes one byte.
         let is_too_large = |report: &Self| overhead(sender) + 1 + wire::size(report) > MAX_DATAGRAM;
         while is_too_large(&self) && self.unusable.pop().is_some() {}
+        self.states.sort_by_key(|it| !it.state.is_up_to_date());
+        while is_too_large(&self) && self.states.pop().is_some() {}
         self
+    }
+
+    /// The state of one of its names. Earlier releases send none.
+    pub fn state_of(&self, name: &str) -> NameState {
+        let index = self.dns.names.iter().take(MAX_RECORDS).position(|(it, _)| it == name);
+        let group = self.states.iter().find(|group| index.is_some_and(|index| group.names & 1 << index != 0));
+        group.map_or(NameState::UNKNOWN, |group| group.state.clone())
     }
 }
 
@@ -84,6 +121,7 @@ pub struct Reported {
     pub is_planned: bool,
     /// It concerns the whole server, so its applications share one all-clear.
     pub is_server_wide: bool,
-    /// The server was still in DNS, so its removal is worth another message.
+    /// The server was still in DNS, so its removal is worth another message. For failing DNS updates: some names
+    /// still worked, so their failure is worth another message.
     pub is_in_dns: bool,
 }

@@ -15,6 +15,9 @@ const MISSING: &str = "dns-missing";
 const TTL: &str = "dns-ttl";
 const WARNING: &str = "dns-warning";
 
+/// In the reason of a failed run, the names that the run has written or found right follow these words.
+const UP_TO_DATE: &str = "; up to date: ";
+
 /// The maximum number of foreign addresses in a report.
 pub const MAX_FOREIGN: usize = 16;
 /// The maximum number of disabled addresses in a report.
@@ -28,6 +31,13 @@ const MAX_NAMES: usize = 400;
 const MAX_WARNING: usize = 240;
 /// Resolvers keep no record longer than this.
 const MAX_TTL: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// Splits the reason of a failed run before its suffix `; up to date: NAME, NAME`. The second part is empty if it has none.
+pub fn split_up_to_date(reason: &str) -> (&str, &str) {
+    let is_name = |name: &str| !name.is_empty() && !name.contains(char::is_whitespace);
+    let start = reason.rfind(UP_TO_DATE).filter(|at| reason[at + UP_TO_DATE.len()..].split(", ").all(is_name));
+    reason.split_at(start.unwrap_or(reason.len()))
+}
 
 /// The DNS records of one run. The default reports nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -150,6 +160,14 @@ mod tests {
     #[test]
     fn other_attributes_are_not_a_report() {
         assert_eq!((report(""), report("record=a foreign=::1")), (None, None));
+    }
+
+    #[test]
+    fn only_a_final_list_of_names_is_the_suffix() {
+        assert_eq!(split_up_to_date("a: no; up to date: b, *.c"), ("a: no", "; up to date: b, *.c"));
+        for reason in ["no", "no; up to date: ", "no; up to date: a; or not", "no; up to date: a, "] {
+            assert_eq!(split_up_to_date(reason), (reason, ""));
+        }
     }
 
     #[test]

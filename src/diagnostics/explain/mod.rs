@@ -3,6 +3,7 @@
 
 pub(crate) mod attention;
 mod key_rotation;
+pub(crate) mod names;
 pub(crate) mod rollouts;
 pub(crate) mod selection;
 pub(crate) mod standing;
@@ -69,7 +70,12 @@ struct Server {
 impl Application {
     fn of(status: &Status, app: &str, now: Wall) -> Self {
         let (standings, receipts) = (standings(status, app), receipts(status, app));
-        let written = receipts.iter().map(|receipt| written(receipt, receipts.len() > 1, now));
+        let has_notes = |it: &ReceiptStatus| {
+            status.dns.iter().any(|dns| dns.app == app && dns.handler == it.handler && names::differ(dns))
+        };
+        let written =
+            receipts.iter().filter(|it| !has_notes(it)).map(|receipt| written(receipt, receipts.len() > 1, now));
+        let written = written.chain(names::notes(status, app, now));
         let foreign = status.foreign.iter().filter(|foreign| foreign.app == app).map(ToString::to_string);
         Self {
             name: app.to_owned(),
@@ -160,16 +166,20 @@ fn heading(status: &Status, app: &str, servers: &[Standing], receipts: &[&Receip
     records.dedup_by(|a, b| a.eq_ignore_ascii_case(b));
     let total = plural(servers.len(), "server");
     let healthy = servers.iter().filter(|it| it.is_healthy()).count();
-    let published = servers.iter().filter(|it| it.published == Some(true)).count();
+    let published = servers.iter().filter(|it| it.published == Some(true) && !it.is_partly_published).count();
+    let partly = match servers.iter().filter(|it| it.is_partly_published).count() {
+        0 => String::new(),
+        count => format!(", {count} partly"),
+    };
     let (none, names) = (if healthy == 0 { "; NONE is healthy" } else { "" }, records.join(", "));
     let standby = match servers.iter().filter(|it| it.is_on_standby()).count() {
         0 => String::new(),
         count => format!(", {count} on standby"),
     };
-    match (receipts, &records[..]) {
+    match (&status.contents(app)[..], &records[..]) {
         (_, []) => format!("{app}: {healthy} of {total} up{standby}"),
         ([], _) => format!("{app} ({names}): {healthy} of {total} up; no handler has confirmed the record"),
-        _ => format!("{app} ({names}): {published} of {total} in DNS{standby}{none}"),
+        _ => format!("{app} ({names}): {published} of {total} in DNS{partly}{standby}{none}"),
     }
 }
 

@@ -3,11 +3,12 @@
 
 use picored_core::publisher::governor::Gate;
 use picored_core::types::status::{
-    AppStatus, DnsStatus, MaintenanceStatus, MemberStatus, ReceiptStatus, Status, UnreachedFamily, all,
+    AppStatus, DnsStatus, MaintenanceStatus, MemberStatus, NameStatus, ReceiptStatus, Status, UnreachedFamily, all,
 };
 use picored_core::types::time::Wall;
 use serde::Serialize;
 
+use super::names;
 use super::when::moment;
 
 /// An application on a member, or a member without applications.
@@ -35,7 +36,7 @@ pub(crate) struct Standing {
     /// Whether it is healthy, but not needed.
     pub(crate) standby: bool,
     pub(crate) priority: Option<u8>,
-    /// Whether the last successful run of a DNS handler found or left it in DNS; `None` if there was no such run.
+    /// Whether it was in DNS when that was last confirmed; `None` if it never was.
     pub(crate) published: Option<bool>,
     /// The reason it is held, if it is.
     pub(crate) reason: Option<String>,
@@ -45,6 +46,12 @@ pub(crate) struct Standing {
     pub(crate) agreed: Vec<String>,
     /// When it came up or went down.
     pub(crate) since: Option<String>,
+    /// Whether some names have it and others do not, because their updates fail.
+    #[serde(skip)]
+    pub(super) is_partly_published: bool,
+    /// Which refused names are wrong about it, in words.
+    #[serde(skip)]
+    refused: Option<String>,
     #[serde(skip)]
     is_stopping: bool,
     #[serde(skip)]
@@ -88,11 +95,24 @@ fn half_reached(UnreachedFamily { family, by, reason, withdrawn }: &UnreachedFam
     format!("{} cannot reach it over {family}{}; {result}", all(by), reason.unwrap_or_default())
 }
 
+/// Which of `names` are wrong about `server`, or may be, because their updates fail.
+fn refused(names: &[&NameStatus], server: &str, is_wanted: bool) -> Option<String> {
+    let failing = names.iter().copied().filter(|it| !it.up_to_date);
+    let wrong: Vec<_> =
+        failing.filter(|it| if is_wanted { it.had(server) == Some(false) } else { it.may_have(server) }).collect();
+    let state = match is_wanted {
+        true => "is healthy, but missing from",
+        false if wrong.iter().all(|it| it.had(server) == Some(true)) => "is still in",
+        false => "may still be in",
+    };
+    (!wrong.is_empty()).then(|| format!("it {state} {}, where updates fail", names::join(&wrong)))
+}
+
 impl Standing {
     pub(crate) fn of(member: &MemberStatus, app: Option<&AppStatus>, status: &Status) -> Self {
         let name = app.map(|app| &app.name);
         let hold = status.holds.iter().find(|hold| Some(&hold.app) == name && hold.member == member.name);
-        let receipts = name.map(|name| receipts(status, name)).unwrap_or_default();
+        let contents = name.map(|name| status.contents(name)).unwrap_or_default();
         let dns: Vec<_> = status.dns.iter().filter(|dns| Some(&dns.app) == name).collect();
         let is_disabled = |dns: &&DnsStatus| {
             !dns.disabled.is_empty() && app.is_some_and(|app| app.publish.iter().all(|it| dns.disabled.contains(it)))
@@ -100,7 +120,7 @@ impl Standing {
         let updates = match status.quorum {
             _ if dns.iter().any(is_disabled) => Updates::Disabled,
             false => Updates::NoMajority,
-            true if dns.iter().any(|dns| dns.failure.is_some()) => Updates::Fail,
+            true if dns.iter().any(|dns| dns.failure.is_some() && !names::differ(dns)) => Updates::Fail,
             true => Updates::Work,
         };
         let gate = hold.and_then(|hold| Gate::ALL.into_iter().find(|it| it.as_str() == hold.reason));
@@ -109,7 +129,7 @@ impl Standing {
             holders.map(|held| format!("`picored release {}` on {}", held.name, held.node)).collect();
         let explain = |gate: Gate| {
             let text = match gate {
-                _ if !receipts.is_empty() => gate.explanation(),
+                _ if !contents.is_empty() => gate.explanation(),
                 Gate::NeverEmpty => "it stays published: no server is healthy, and the last set is kept".into(),
                 Gate::Flap => format!("it is not published yet: {}", gate.reason()),
                 _ => format!("it stays published: {}", gate.reason()),
@@ -136,14 +156,26 @@ impl Standing {
             evidence: member.evidence.as_ref().map(ToString::to_string),
             agreed: member.agreed.clone(),
             since: app.and_then(|app| app.since.clone()),
+            is_partly_published: false,
+            refused: None,
             is_stopping: member.stopping,
             is_missing_voter: status.missing_votes.contains(&member.name),
             updates,
         };
         // If the records of an application differ, the one that is wrong counts.
-        let listed = receipts.iter().map(|receipt| receipt.published.contains(&member.name));
-        let published = if standing.is_healthy() && !standing.standby { listed.min() } else { listed.max() };
-        Self { published: published.map(|listed| listed && updates != Updates::Disabled), ..standing }
+        let is_wanted = standing.is_healthy() && !standing.standby;
+        let listed = contents.iter().map(|content| content.published.contains(&member.name));
+        let published = if is_wanted { listed.min() } else { listed.max() };
+        let is_enabled = updates != Updates::Disabled;
+        let names = name.filter(|_| is_enabled).map(|name| names::differing(status, name)).unwrap_or_default();
+        Self {
+            published: published.map(|listed| listed && is_enabled),
+            is_partly_published: [true, false]
+                .iter()
+                .all(|had| names.iter().any(|it| it.had(&member.name) == Some(*had))),
+            refused: refused(&names, &member.name, is_wanted),
+            ..standing
+        }
     }
 
     /// Whether an operator has taken it out.
@@ -169,9 +201,10 @@ impl Standing {
             && self.unreached_family.is_none()
     }
 
-    /// `in DNS`, `not in DNS` or `standby`; `up` or `down` unless a DNS handler has confirmed the record.
+    /// `in DNS`, `partly in DNS`, `not in DNS` or `standby`; `up` or `down` unless a DNS handler has confirmed the record.
     pub(crate) fn place(&self) -> &'static str {
         match (self.published, self.is_healthy()) {
+            _ if self.is_partly_published => "partly in DNS",
             _ if self.is_on_standby() => "standby",
             (Some(true), _) => "in DNS",
             (Some(false), _) => "not in DNS",
@@ -215,6 +248,7 @@ impl Standing {
             (Some(true), false, Updates::Fail) => Some("it should be out of DNS, but DNS updates fail"),
             _ => None,
         };
+        let pending = self.refused.as_deref().or(pending);
         let gate = self.explanation.as_deref().or(pending.filter(|_| self.reason.is_none()));
         let is_surplus = self.standby && self.is_healthy() && !self.is_on_standby();
         let trouble = self.trouble().or_else(|| is_surplus.then(|| "it is healthy, but not needed".into()));

@@ -1,7 +1,7 @@
 //! How serious the state of the site is. This decides the first lines of `picored status` and `picored why`, the banner
 //! of the page, and the result of `picored status --check`.
 
-use picored_core::types::status::{DnsFailure, Status};
+use picored_core::types::status::{DnsFailure, DnsStatus, Status};
 use picored_core::types::text::list;
 use picored_core::types::time::Wall;
 use serde::Serialize;
@@ -71,7 +71,9 @@ fn dns_failure(status: &Status, app: Option<&str>, now: Wall) -> Option<String> 
     let failing: Vec<_> = failing.collect();
     let failures = failing.iter().filter_map(|dns| Some((dns.handler.as_deref(), dns.failure.as_ref()?)));
     let (handler, DnsFailure { node, since, reason }) = failures.min_by_key(|(_, failure)| &failure.since)?;
-    let records: Vec<_> = failing.iter().flat_map(|dns| &dns.records).collect();
+    let is_up_to_date = |dns: &DnsStatus, name: &str| dns.names.iter().any(|it| it.up_to_date && it.name == name);
+    let records: Vec<_> =
+        failing.iter().flat_map(|dns| dns.records.iter().filter(|it| !is_up_to_date(dns, it))).collect();
     let servers: Vec<_> = failing.iter().flat_map(|dns| standings(status, &dns.app)).collect();
     let differences = [(true, "should be out"), (false, "should be in")].into_iter().filter_map(|(is_in, should)| {
         let wrong = servers.iter().filter(|it| it.published == Some(is_in) && it.wanted != is_in);
@@ -80,14 +82,23 @@ fn dns_failure(status: &Status, app: Option<&str>, now: Wall) -> Option<String> 
         names.dedup();
         (!names.is_empty()).then(|| format!("{} {should}", list(&names, MAX_NAMES)))
     });
-    let is_read = |app, handler| receipts(status, app).iter().any(|receipt| receipt.handler == handler);
+    let is_wanted = |dns: &DnsStatus, name: &String| {
+        servers.iter().any(|it| it.wanted && it.member == *name && it.app.as_ref() == Some(&dns.app))
+    };
+    let is_known = |dns: &&DnsStatus| match &dns.names[..] {
+        [] => receipts(status, &dns.app).iter().any(|receipt| receipt.handler == dns.handler),
+        names => {
+            names.iter().all(|it| it.published.is_some() && it.unconfirmed.iter().all(|name| is_wanted(dns, name)))
+        }
+    };
     let state = match differences.collect::<Vec<_>>().join("; ") {
         differences if !differences.is_empty() => format!("DNS is wrong ({differences})"),
-        _ if failing.iter().all(|dns| is_read(&dns.app, dns.handler.clone())) => "Failover does not work".into(),
+        _ if failing.iter().all(is_known) => "Failover does not work".into(),
         _ => "DNS may be wrong".into(),
     };
-    // A run fails if one of its names does, and the reason says which.
-    let some = if failing.iter().any(|dns| dns.records.len() > 1) { "one or more of " } else { "" };
+    // A run that lists no up-to-date names may have stopped at the first one that failed.
+    let is_vague = |dns: &&DnsStatus| dns.records.len() > 1 && !dns.names.iter().any(|it| it.up_to_date);
+    let some = if failing.iter().any(is_vague) { "one or more of " } else { "" };
     let (records, since, handler) = (list(&records, MAX_NAMES), moment(since, now), handler.unwrap_or("The handler"));
     Some(format!("{state}: updates of {some}{records} have failed since {since}. {handler} on {node}: {reason}"))
 }
@@ -99,7 +110,7 @@ pub(crate) fn all_well(status: &Status) -> String {
 
 #[cfg(test)]
 mod tests {
-    use picored_core::types::status::{DnsStatus, FailedUpdate};
+    use picored_core::types::status::FailedUpdate;
 
     use super::super::tests::{noon, site};
     use super::*;

@@ -14,7 +14,7 @@ use crate::handler::runtime::bindings::Sandbox;
 use crate::handler::runtime::bindings::exports::picored::handler::guest;
 use crate::handler::runtime::run::{Bounds, Guest, Stop, call};
 use crate::handler::runtime::store::{State, new_store};
-use crate::handler::runtime::text::{SHORT, abridge, clean, clean_attributes};
+use crate::handler::runtime::text::{SHORT, abridge, clean, clean_attributes, clean_reason};
 
 /// The longest text that a run may return. Only its beginning is shown.
 const MAX_OUTCOME_BYTES: usize = 64 << 10;
@@ -91,10 +91,11 @@ fn run_end(result: Result<Result<guest::Outcome, guest::Failure>, Stop>, egress:
         return Err(Stop::new(StopReason::Limit, reason));
     }
     let line = |text: &str| clean(&egress.secrets().scrub(text), SHORT);
+    let failure = |text: &str| clean_reason(&egress.secrets().scrub(text));
     // Handlers truncate long reasons, and the grant that a denied call needs is at the end of its reason.
     let reason = |text: &str| match egress.denied() {
         Some(advice) if text.ends_with('…') => format!("{}; {advice}", line(text)),
-        _ => line(text),
+        _ => failure(text),
     };
     Ok(match result {
         Ok(outcome) => {
@@ -103,7 +104,7 @@ fn run_end(result: Result<Result<guest::Outcome, guest::Failure>, Stop>, egress:
         }
         Err(guest::Failure::Retry(text)) => RunEnd::Retry(reason(&text)),
         Err(guest::Failure::RetryAfter(delay)) => {
-            RunEnd::RetryAfter(Duration::from_millis(delay.milliseconds.into()), line(&delay.reason))
+            RunEnd::RetryAfter(Duration::from_millis(delay.milliseconds.into()), failure(&delay.reason))
         }
         Err(guest::Failure::Permanent(text)) => RunEnd::Permanent(reason(&text)),
     })

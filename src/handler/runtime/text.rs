@@ -1,5 +1,7 @@
 //! Sanitizes guest text for a log line, a table cell or a terminal: one line, bounded length, no control characters.
 
+use picored_core::types::dns_report::split_up_to_date;
+
 /// How many bytes of a reason or an outcome `picored` shows.
 pub(crate) const SHORT: usize = 1 << 10;
 
@@ -22,6 +24,14 @@ pub(crate) fn clean(text: &str, limit: usize) -> String {
         }
     }
     clean
+}
+
+/// The reason of a failure, cleaned and cut to about [`SHORT`] bytes. Its final list of up-to-date names is preserved,
+/// because the core reads it.
+pub(crate) fn clean_reason(text: &str) -> String {
+    let (reason, names) = split_up_to_date(text.trim_end());
+    let names = clean(names, SHORT - reason.len().min(SHORT / 2));
+    clean(reason, SHORT.saturating_sub(names.len())) + &names
 }
 
 /// `text` cut to about `limit` bytes by leaving out its middle. The end of a command's output usually says most.
@@ -60,6 +70,13 @@ mod tests {
     fn control_characters_are_escaped() {
         assert_eq!(clean("a\nb\tc\u{1b}[31m\r\u{202e}\n", 100), "a\\nb c\\u{1b}[31m\\u{d}\\u{202e}");
         assert_eq!(clean("naïve “text”", 100), "naïve “text”");
+    }
+
+    #[test]
+    fn long_reason_keeps_its_up_to_date_names() {
+        let reason = clean_reason(&format!("{}; up to date: a, b", "x".repeat(2 * SHORT)));
+        assert!(reason.ends_with("x…; up to date: a, b") && reason.len() < SHORT + 8, "{reason}");
+        assert!(clean_reason(&format!("no; up to date: {}", "x".repeat(2 * SHORT))).len() < SHORT + 8);
     }
 
     #[test]

@@ -156,14 +156,14 @@ fn with_zeros<'a>(labels: &'a [&str], counts: &'a BTreeMap<String, u64>) -> impl
 
 /// Counts the servers on which a confirmed DNS record of `app` differs from the published set.
 fn wrong_servers(status: &Status, app: &str) -> usize {
-    let receipts = status.receipts.iter().filter(|receipt| receipt.app == app && receipt.record.is_some());
+    let contents = status.contents(app);
     let wrong = status.members.iter().filter(|member| {
         let is_wanted = member.apps.iter().any(|it| it.name == app && it.wanted);
-        receipts.clone().any(|receipt| receipt.published.contains(&member.name) != is_wanted)
+        contents.iter().any(|content| content.published.contains(&member.name) != is_wanted)
     });
     // The fallback counts like a server.
     let is_active = status.selections.iter().any(|it| it.app == app && it.fallback_active);
-    wrong.count() + usize::from(receipts.clone().any(|receipt| receipt.fallback != is_active))
+    wrong.count() + usize::from(contents.iter().any(|content| content.fallback != is_active))
 }
 
 /// Counts the scopes of `handler` with a failed run and no later success.

@@ -77,6 +77,12 @@ impl<'a> Assessment<'a> {
 
     /// Whether a change of `records` is under way, or its receipt has not arrived yet.
     fn is_changing(&self, records: &Records<'_>) -> bool {
+        if !records.states.is_empty() {
+            let wanted: BTreeSet<_> = self.facts.governor.published(&records.scope.1).collect();
+            let differs = |member| records.published().is_some_and(|it| it.contains(member) != wanted.contains(member));
+            let members = self.known.view.members().iter().filter(|(_, it)| it.apps.contains_key(&records.scope.1));
+            return records.failure.is_none() && members.map(|(name, _)| name).any(differs);
+        }
         let wanted = rendezvous::revision(self.facts.governor.wanted(&records.scope.1).unwrap_or_default());
         records.failure.is_none() && records.receipt.is_some_and(|receipt| receipt.revision != wanted)
     }
@@ -239,7 +245,13 @@ impl<'a> Assessment<'a> {
     pub(super) fn updates(&mut self, without_records: &'a [Records<'a>]) -> Option<Notice> {
         let key = |records: &Records<'_>| ShortDigest::of_records(records.scope.0, &records.scope.1);
         let seen = self.records.iter().chain(without_records).filter(|records| self.handler.sees(&records.scope.1));
-        let (open, others): (Vec<_>, Vec<_>) = seen.partition(|records| self.open.contains_key(&key(records)));
+        let all = self.records;
+        let is_partial = |records: &Records<'_>| all.iter().any(|it| it.scope == records.scope && it.is_up_to_date());
+        // If the names that worked fail too, the incident is reported again.
+        let has_spread = |records: &Records<'_>| records.failure.is_some() && !is_partial(records);
+        let is_open =
+            |it: &&Records<'_>| self.open.get(&key(it)).is_some_and(|open| !(open.is_in_dns && has_spread(it)));
+        let (open, others): (Vec<_>, Vec<_>) = seen.filter(|records| !records.is_up_to_date()).partition(is_open);
         let failing: Vec<_> = others.into_iter().filter(|records| records.failure.is_some()).collect();
         let (working, left): (Vec<_>, Vec<_>) = open.into_iter().partition(|records| records.works);
         let is_unsettled = !left.is_empty() || working.iter().any(|records| self.is_changing(records));
@@ -251,6 +263,8 @@ impl<'a> Assessment<'a> {
             let state = if left.is_empty() { "resolved" } else { "update" };
             (state, wording::update_recovery(self.known, &working, &left), working, None)
         };
+        let change = |it: &&Records<'_>| (key(it), reported.map(|open| Reported { is_in_dns: is_partial(it), ..open }));
+        let changes: BTreeMap<_, _> = records.iter().map(change).collect();
         let cause = if records[0].is_dns() { "dns" } else { "handler" };
         Some(Notice {
             kind: EventKind::Reconcile,
@@ -259,7 +273,7 @@ impl<'a> Assessment<'a> {
             incident: "dns".into(),
             state,
             attributes: vec![("cause".into(), cause.into()), wording::message(&text)],
-            changes: records.iter().map(|records| (key(records), reported)).collect(),
+            changes: changes.into_iter().collect(),
         })
     }
 }

@@ -86,7 +86,9 @@ impl<'a> Condition<'a> {
             if dead.contains(server) { Health::Down(Cause::Unreachable) } else { health(known, server, member, app) };
         let mut records: Vec<_> = all.iter().filter(|it| Some(&it.scope.1) == app && it.has_receipts).collect();
         let is_standby = health == Health::Up && app.is_some_and(|app| facts.governor.is_standby(app, server));
-        let is_right = |it: &Records<'_>| it.has(known, server) == Some(health == Health::Up && !is_standby);
+        let is_wanted = health == Health::Up && !is_standby;
+        let has = |it: &Records<'_>| it.has(known, server).filter(|_| is_wanted || !it.is_unconfirmed(server));
+        let is_right = |it: &Records<'_>| has(it) == Some(is_wanted);
         let obstacle = app.filter(|_| !records.iter().all(|it| is_right(it))).map(|app| {
             records.retain(|it| !is_right(it));
             if let Some((_, gate)) = facts.governor.delays(app).find(|(name, _)| *name == server) {
@@ -99,7 +101,7 @@ impl<'a> Condition<'a> {
                 Obstacle::Pending
             }
         });
-        let listed: Vec<_> = records.iter().map(|it| it.has(known, server)).collect();
+        let listed: Vec<_> = records.iter().map(|it| has(it)).collect();
         let is_in_dns = if listed.contains(&Some(true)) { Some(true) } else { listed.into_iter().min().flatten() };
         Self { server, app, health, is_standby, records, is_in_dns, obstacle }
     }

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use self::assess::{Assessment, Changes, Notice};
 use self::condition::{Condition, Health};
+use super::records::Records;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::{Handler, RunOn};
@@ -164,7 +165,8 @@ impl Dispatcher {
             self.incidents.notifiers.entry(key.handler).or_default().waiting = waited;
             return None;
         }
-        let (records, others): (Vec<_>, Vec<_>) = self.maintained(known).into_iter().partition(|it| it.is_dns());
+        let maintained = self.maintained(known).into_iter().flat_map(Records::by_state);
+        let (records, others): (Vec<_>, Vec<_>) = maintained.partition(Records::is_dns);
         let notified = self.incidents.notified.get(&ShortDigest::of_name(&handler.name));
         let mut assessment = Assessment {
             known,
@@ -278,7 +280,8 @@ impl Dispatcher {
         let Some(server) = event.member.as_ref().and_then(|name| known.view.members().get_key_value(name)) else {
             return Vec::new();
         };
-        let (records, app) = (self.records(known), event.app.as_ref().filter(|app| server.1.apps.contains_key(*app)));
+        let records: Vec<_> = self.records(known).into_iter().flat_map(Records::by_state).collect();
+        let app = event.app.as_ref().filter(|app| server.1.apps.contains_key(*app));
         let condition = Condition::of(known, facts, (&records, &self.incidents.dead), server, app);
         let is_current = match event.kind {
             EventKind::AppUp | EventKind::MemberUp => condition.health == Health::Up,

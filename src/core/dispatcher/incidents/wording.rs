@@ -4,7 +4,7 @@ use super::condition::{Cause, Condition, Health, Obstacle};
 use crate::cluster::known::Known;
 use crate::dispatcher::Facts;
 use crate::dispatcher::records::Records;
-use crate::protocol::receipt::Receipt;
+use crate::protocol::receipt::Members;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::Endpoint;
 use crate::types::text::{list, shorten};
@@ -138,7 +138,7 @@ fn scope(records: &Records<'_>) -> String {
 
 /// The servers that the last successful run wrote or found.
 fn confirmed<'a>(known: &'a Known, records: &Records<'_>) -> Option<Vec<&'a NodeName>> {
-    let app = records.receipt.and(Some(&records.scope.1))?;
+    let app = records.published().and(Some(&records.scope.1))?;
     let having = known.view.members().iter().filter(|(_, member)| member.apps.contains_key(app));
     Some(having.map(|(name, _)| name).filter(|name| records.has(known, name) == Some(true)).collect())
 }
@@ -153,7 +153,7 @@ fn contents(known: &Known, records: &[&Records<'_>]) -> String {
         let (names, verb) = (names(&[records]), if records.names.len() == 1 { "has" } else { "have" });
         match confirmed(known, records).filter(|servers| !servers.is_empty()) {
             Some(confirmed) => format!("{names} {verb} {}", servers(&confirmed)),
-            None if records.receipt.is_some_and(Receipt::is_fallback) => format!("{names} {verb} the fallback"),
+            None if records.published().is_some_and(Members::is_empty) => format!("{names} {verb} the fallback"),
             None => format!("{names} {verb} been updated"),
         }
     };
@@ -188,6 +188,8 @@ fn dns_failure(known: &Known, facts: &Facts<'_>, records: &[&Records<'_>]) -> St
             is_known = false;
             continue;
         };
+        let mut members = known.view.members().iter().filter(|(_, it)| it.apps.contains_key(&records.scope.1));
+        is_known &= !members.any(|(name, _)| records.is_unconfirmed(name) && !wanted.contains(&name));
         stale.extend(confirmed.iter().filter(|name| !wanted.contains(name)));
         missing.extend(wanted.iter().filter(|name| !confirmed.contains(name)));
     }

@@ -22,6 +22,7 @@ mod reachability;
 mod reboots;
 mod receipts;
 mod recheck;
+mod refused_name;
 mod rejoin;
 mod reload;
 mod remote_maintenance;

@@ -3,7 +3,8 @@
 use super::{Later, Wire, alone, bytes, fields, kinds, read_sized, write_optional, write_sized};
 use crate::protocol::identity::Identity;
 use crate::protocol::message::{Digest, DigestLine, Entry, MaintenanceOrder, Message, Part, Rest, Standing};
-use crate::protocol::reports::{HandlerInfo, Notified, Reported, RunFailure, RunReport};
+use crate::protocol::name_state::NameState;
+use crate::protocol::reports::{HandlerInfo, Notified, Reported, RunFailure, RunReport, StateOfNames};
 use crate::types::dns_report::DnsReport;
 
 fields!(fixed Identity { name, generation, address });
@@ -15,6 +16,8 @@ fields!(fixed Entry { member, record });
 fields!(fixed Rest { known, unseen });
 fields!(growing DnsReport { foreign, names, ttl, warning, disabled });
 fields!(growing RunFailure { age, is_delay, reason });
+fields!(fixed StateOfNames { names, state });
+fields!(growing NameState { published, epoch, attempted, is_complete });
 fields!(growing HandlerInfo { name, is_notifier });
 fields!(growing MaintenanceOrder { app, on, limit, note });
 fields!(fixed Notified { handler, epoch, open });
@@ -27,7 +30,7 @@ impl Wire for RunReport {
         self.epoch.write(to);
         self.dns.write(to);
         self.failure.write(to);
-        write_optional(to, &[bytes(&self.unusable)], &Later::default());
+        write_optional(to, &[bytes(&self.unusable), bytes(&self.states)], &Later::default());
     }
 
     fn read(from: &mut &[u8]) -> Option<Self> {
@@ -38,6 +41,7 @@ impl Wire for RunReport {
             dns: Wire::read(from)?,
             failure: Wire::read(from)?,
             unusable: Wire::read(from)?,
+            states: Wire::read(from)?,
         })
     }
 }

@@ -5,15 +5,17 @@ use crate::config::{MAX_APPS, MAX_HANDLERS};
 use crate::protocol::identity::Identity;
 use crate::protocol::keys::{ClusterKey, Fingerprints, Keyring};
 use crate::protocol::message::{Digest, DigestLine, Entry, Message, Part, Rest, Standing};
+use crate::protocol::name_state::NameState;
 use crate::protocol::node_state::tests::record;
 use crate::protocol::node_state::{
     AppState, HandlerTag, MAX_BROADCAST, MAX_FAILING, MAX_HOLDING, MAX_NODE_STATE, MAX_SEES_DOWN, NodeState,
     ROOM_FOR_APPS, Release,
 };
 use crate::protocol::reasons::Reasons;
+use crate::protocol::receipt::Members;
 use crate::protocol::reports::{
     HandlerInfo, MAX_HANDLER_INFOS, MAX_OPEN_INCIDENTS, MAX_REASON, MAX_UNUSABLE, Notified, Reported, RunFailure,
-    RunReport,
+    RunReport, StateOfNames,
 };
 use crate::protocol::vote::{
     Agreed, Ballot, LATEST, LeaderUpdate, MAX_AGREED, MAX_OUT, MAX_VOTERS, Out, Phase, State, VoteRequest,
@@ -108,6 +110,7 @@ fn one_of_each() -> Vec<Message> {
             },
             failure: Some(RunFailure { age: Duration::from_millis(8), is_delay: true, reason: "b".into() }),
             unusable: Vec::new(),
+            states: Vec::new(),
         })),
         Message::DescribeHandlers(vec![tag]),
         Message::Handlers(vec![HandlerInfo { name: HandlerName::new("a").unwrap(), is_notifier: true }]),
@@ -132,14 +135,23 @@ fn largest_reports_fit_into_a_datagram() {
     let (app, dns) = (AppName::new(&longest).unwrap(), found.validated());
     let failure = Some(RunFailure { age: Duration::MAX, is_delay: false, reason: "x".repeat(MAX_REASON) });
     let names = DnsReport { names: dns.names.clone(), warning: dns.warning.clone(), ..DnsReport::default() };
-    let success =
-        RunReport { handler, app, epoch: u64::MAX, dns, failure: None, unusable: vec![handler; MAX_UNUSABLE] };
+    let success = RunReport {
+        handler,
+        app,
+        epoch: u64::MAX,
+        dns,
+        failure: None,
+        unusable: vec![handler; MAX_UNUSABLE],
+        states: Vec::new(),
+    };
+    let state = |epoch| NameState { epoch, published: Some(Members::These(vec![handler; 32])), ..NameState::UNKNOWN };
+    let states = StateOfNames::group((0..8).map(state));
     let sender = NodeName::new(&longest).unwrap();
     let info = HandlerInfo { name: HandlerName::new(&longest).unwrap(), is_notifier: true };
     let open = vec![(handler, Reported::default()); MAX_OPEN_INCIDENTS];
     let overhead = crate::protocol::envelope::overhead(&sender);
     for message in [
-        Message::RunReport(Box::new(RunReport { dns: names, failure, ..success.clone() }.fit(&sender))),
+        Message::RunReport(Box::new(RunReport { dns: names, failure, states, ..success.clone() }.fit(&sender))),
         Message::RunReport(Box::new(success.fit(&sender))),
         Message::Handlers(vec![info; MAX_HANDLER_INFOS]),
         Message::Notified(Notified { handler, epoch: u64::MAX, open }),
@@ -153,6 +165,7 @@ fn new_fields_of_a_run_report_follow_the_released_bytes() {
     let released = one_of_each().into_iter().find(|it| matches!(it, Message::RunReport(_))).unwrap();
     let Message::RunReport(mut report) = released.clone() else { unreachable!() };
     report.unusable = vec![report.handler];
+    report.states = StateOfNames::group([NameState::UNWRITTEN].into_iter());
     let grown = Message::RunReport(report);
     assert!(grown.encode().starts_with(&released.encode()));
     assert_eq!(Message::decode(&grown.encode()), Some(grown));

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 pub use self::app::{MaintenanceStatus, UnreachedFamily};
-pub use self::dns::{DnsFailure, DnsStatus, FailedUpdate, UpdateWarning};
+pub use self::dns::{Content, DnsFailure, DnsStatus, FailedUpdate, NameStatus, UpdateWarning};
 pub use self::handler::{
     FailingStatus, GainStatus, HandlerStatus, HeldStatus, LastRun, LastUpgrade, LockStatus, MismatchStatus, MissingAsk,
     PinStatus, RolledBackStatus,
@@ -128,15 +128,16 @@ impl Status {
         elsewhere.chain(here).any(|time| *time > letter.time)
     }
 
-    /// The applications of `server` whose DNS updates fail. A failed run may have written some names, so the receipts do
-    /// not show that the server is out.
+    /// The applications of `server` whose DNS updates fail while the state of their names is not known. A failed run may
+    /// have written some names, so the receipts do not show that the server is out.
     pub fn unconfirmed_apps(&self, server: &str) -> impl Iterator<Item = &str> {
         let apps = self.members.iter().filter(move |member| member.name == server).flat_map(|member| &member.apps);
-        let is_failing = |app: &&str| self.dns.iter().any(|dns| dns.app == *app && dns.failure.is_some());
+        let is_failing =
+            |app: &&str| self.dns.iter().any(|dns| dns.app == *app && dns.failure.is_some() && dns.names.is_empty());
         apps.map(|app| app.name.as_str()).filter(is_failing)
     }
 
-    /// One of these applications for which this node is still published, or whose DNS record could never be read.
+    /// One of these applications for which this node may still be published.
     pub fn may_be_published_here(&self, is_one: impl Fn(&str) -> bool) -> Option<&str> {
         self.may_be_published_on(&self.node, is_one)
     }
@@ -148,12 +149,14 @@ impl Status {
             |receipt: &&ReceiptStatus| receipt.record.is_some() || self.dns.iter().all(|dns| dns.app != receipt.app);
         let listed =
             self.receipts.iter().filter(counts).filter(|receipt| receipt.published.iter().any(|it| it == server));
+        let listed = listed.filter(|receipt| !self.is_outdated(receipt)).map(|receipt| &receipt.app);
+        let named = self.dns.iter().filter(|dns| dns.names.iter().any(|it| it.may_have(server))).map(|dns| &dns.app);
         let has_receipt =
             |dns: &DnsStatus| self.receipts.iter().any(|it| (&it.app, &it.handler) == (&dns.app, &dns.handler));
-        let unread = self.dns.iter().filter(|dns| dns.failure.is_some() && !has_receipt(dns));
+        let unread = self.dns.iter().filter(|dns| dns.failure.is_some() && dns.names.is_empty() && !has_receipt(dns));
         let own = self.members.iter().filter(|member| member.name == server).flat_map(|member| &member.apps);
         let unread = unread.map(|dns| &dns.app).filter(|app| own.clone().any(|own| own.name == **app));
-        listed.map(|receipt| &receipt.app).chain(unread).map(String::as_str).find(|app| is_one(app))
+        listed.chain(named).chain(unread).map(String::as_str).find(|app| is_one(app))
     }
 }
 

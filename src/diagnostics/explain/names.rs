@@ -1,0 +1,137 @@
+//! Describes the names of a DNS handler when their states differ, because the provider refuses some of them.
+
+use picored_core::types::status::{DnsStatus, NameStatus, Status};
+use picored_core::types::text::list;
+use picored_core::types::time::Wall;
+
+use super::when::moment;
+
+/// A list has this many names or servers.
+const MAX_NAMES: usize = 8;
+
+/// The names of `dns`, grouped by their state.
+fn groups(dns: &DnsStatus) -> Vec<Vec<&NameStatus>> {
+    let mut groups: Vec<Vec<&NameStatus>> = Vec::new();
+    for name in &dns.names {
+        let is_same = |other: &NameStatus| NameStatus { name: name.name.clone(), ..other.clone() } == *name;
+        match groups.iter_mut().find(|group| is_same(group[0])) {
+            Some(group) => group.push(name),
+            None => groups.push(vec![name]),
+        }
+    }
+    groups
+}
+
+/// Whether the names of `dns` are in different states.
+pub(super) fn differ(dns: &DnsStatus) -> bool {
+    groups(dns).len() > 1
+}
+
+/// The names of the handlers of `app` whose names differ.
+pub(super) fn differing<'a>(status: &'a Status, app: &str) -> Vec<&'a NameStatus> {
+    status.dns.iter().filter(|dns| dns.app == app && differ(dns)).flat_map(|dns| &dns.names).collect()
+}
+
+/// `a.example.org and b.example.org`
+pub(super) fn join(names: &[&NameStatus]) -> String {
+    list(&names.iter().map(|it| &it.name).collect::<Vec<_>>(), MAX_NAMES)
+}
+
+/// One line for each state among the names of `app`, if they differ.
+pub(super) fn notes(status: &Status, app: &str, now: Wall) -> Vec<String> {
+    let differing = status.dns.iter().filter(|dns| dns.app == app && differ(dns));
+    differing.flat_map(groups).map(|group| format!("{}: {}", join(&group), state(group[0], now))).collect()
+}
+
+fn state(NameStatus { up_to_date, published, fallback, unconfirmed, time, .. }: &NameStatus, now: Wall) -> String {
+    let (Some(published), Some(time)) = (published, time) else {
+        return "NOT updated; never written, so the content is unknown".into();
+    };
+    let content = match published.len() {
+        _ if *fallback => "the fallback".into(),
+        0 => "no current server".into(),
+        _ => list(published, MAX_NAMES),
+    };
+    let written = format!("last written at {} with {content}", moment(time, now));
+    match (up_to_date, unconfirmed.len()) {
+        (true, _) => format!("up to date; {written}"),
+        (false, 0) => format!("NOT updated; {written}"),
+        (false, _) => format!("NOT updated; {written}; may also have {}", list(unconfirmed, MAX_NAMES)),
+    }
+}
+
+/// ` under blog.example.org`, if updates fail and these names of `app` may still have `server`. Otherwise empty.
+pub(crate) fn remaining(status: &Status, app: &str, server: &str) -> String {
+    let names = status.dns.iter().filter(|dns| dns.app == app).flat_map(|dns| &dns.names);
+    let names: Vec<_> = names.filter(|name| name.may_have(server)).collect();
+    if names.is_empty() { String::new() } else { format!(" under {}", join(&names)) }
+}
+
+#[cfg(test)]
+mod tests {
+    use picored_core::types::status::DnsFailure;
+
+    use super::super::tests::{noon, site};
+    use super::super::{text, verdict};
+    use super::*;
+
+    /// `blog` has been refused since web2 was in DNS. Meanwhile web3 was healthy for a while.
+    fn refused() -> Status {
+        let mut status = site();
+        let servers = |names: &str| names.split(' ').map(String::from).collect::<Vec<_>>();
+        let www = NameStatus {
+            name: "www.example.org".into(),
+            up_to_date: true,
+            published: Some(servers("web1 web4")),
+            time: Some("2026-01-31T11:59:00.000Z".into()),
+            ..NameStatus::default()
+        };
+        let blog = NameStatus {
+            name: "blog.example.org".into(),
+            published: Some(servers("web1 web2")),
+            unconfirmed: servers("web3 web4"),
+            time: Some(status.receipts[0].time.clone()),
+            ..NameStatus::default()
+        };
+        status.receipts[0].published = servers("web1 web2");
+        let (node, since) = ("web4".into(), "2026-01-31T11:58:00.000Z".into());
+        status.dns[0].failure = Some(DnsFailure { node, since, reason: "status 422".into() });
+        status.dns[0].records.push(blog.name.clone());
+        status.dns[0].names = vec![www, blog];
+        status
+    }
+
+    #[test]
+    fn refused_name_is_described_apart_from_the_others() {
+        assert_eq!(
+            verdict::alarms(&refused(), None, noon()),
+            ["DNS is wrong (web2 should be out; web4 should be in): updates of blog.example.org have failed since \
+              11:58:00 UTC (2 min ago). dns on web4: status 422"]
+        );
+        assert_eq!(
+            text(&refused(), "www", false, noon()),
+            "\
+www (blog.example.org, www.example.org): 1 of 4 servers in DNS, 2 partly
+  web1  in DNS         192.0.2.1
+  web2  partly in DNS  192.0.2.2  since 11:49:59 UTC (10 min ago): its check fails; it is still in blog.example.org, where updates fail
+  web3  not in DNS     192.0.2.3  since 2026-01-29 08:00 UTC (2 days ago): the server does not answer; it may still be in \
+             blog.example.org, where updates fail
+  web4  partly in DNS  192.0.2.4  it is healthy, but missing from blog.example.org, where updates fail
+  www.example.org: up to date; last written at 11:59:00 UTC (1 min ago) with web1 and web4
+  blog.example.org: NOT updated; last written at 11:50:00 UTC (10 min ago) with web1 and web2; may also have web3 and web4
+"
+        );
+    }
+
+    #[test]
+    fn server_is_out_once_no_name_can_have_it() {
+        let mut status = refused();
+        for server in ["web2", "web3"] {
+            assert_eq!(status.may_be_published_on(server, |_| true), Some("www"));
+            assert_eq!(remaining(&status, "www", server), " under blog.example.org");
+        }
+        status.dns[0].names[1].published = Some(vec!["web1".into()]);
+        assert_eq!(status.may_be_published_on("web2", |_| true), None, "the receipt is outdated");
+        assert_eq!(status.unconfirmed_apps("web2").next(), None);
+    }
+}
