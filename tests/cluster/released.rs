@@ -1,23 +1,32 @@
-//! The state directory that picored 0.1.0 left opens whole: `tests/released` has that of one node of three, which was
-//! killed with deliveries that wait, a hold, and an application in maintenance.
+//! The state directories that earlier releases left open whole. `tests/released` has one for each release, without its
+//! cache. Each is that of `web1`, one node of three, and is never written again.
 
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
 use std::process::Command;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use picored::admin::client;
+use picored::storage::journal::Journal;
+use picored::storage::state_dir::read_key;
+use picored_core::protocol::restart::RestartNote;
 use picored_core::types::status::Status;
+use serde_json::Value;
 
-use crate::node::{Line, has_ended, program};
-use crate::site::Site;
+use crate::node::{Line, Node, has_ended, program};
+use crate::record::{KEY, RECORD, provider, secret};
+use crate::site::{Setup, Site};
 use crate::wait::found;
 use crate::website::{Answer, Website};
+use crate::{script_engine, warm_cache};
 
 const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released");
 /// An event that does not come: a handler does what it owes, and nothing else.
 const QUIET: &str = "on = [\"member-left\"]";
 const APP: &str = "interval = \"100ms\"\nrise = 1";
+/// The key that signed the order and the value in the directory of 0.3.0.
+const OPERATOR_KEY: &str = "RWT6UsSkk0tcuEPl1aDe7L4oguAhVKYtKoJidCscdFWhRgdA9XLYnmsh";
 
 /// Copies a folder with the permissions that a daemon gives its files: git does not keep them.
 fn copy(from: &Path, to: &Path) {
@@ -33,8 +42,44 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
+/// `json` with the present time under each of `keys`.
+fn redated(json: &[u8], keys: &[&str]) -> Vec<u8> {
+    let mut value: Value = serde_json::from_slice(json).unwrap();
+    let now = u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis()).unwrap();
+    for key in keys {
+        *value.get_mut(key).unwrap() = now.into();
+    }
+    serde_json::to_vec(&value).unwrap()
+}
+
+/// Copies the state directory of `release`. Deliveries expire after three days, so they are appended to the journal again
+/// with the present time.
+async fn restore(release: &str, state_dir: &Path) {
+    copy(&Path::new(RELEASED).join(release), state_dir);
+    let node_key = read_key(&state_dir.join("node.key")).unwrap();
+    let (journal, values) = Journal::open(&state_dir.join("journal"), &node_key).unwrap();
+    for (key, delivery) in values.into_iter().filter(|(key, _)| key.starts_with("delivery/")) {
+        journal.write(key, Some(redated(&delivery, &["happened", "time"]))).wait().await;
+    }
+}
+
+/// Starts a node in the site's folder, to which the sources in its lock are relative.
+fn start<'s>(site: &'s Site, setup: &Setup) -> Node<'s> {
+    let mut command = Command::new(program());
+    command.current_dir(site.path(""));
+    site.start_by(command, setup)
+}
+
+fn assert_undamaged(node: &Node<'_>, state_dir: &Path) {
+    let complaints = node.logged(|line| line["target"] == "picored::store" && line["level"] != "INFO");
+    assert_eq!(complaints, Vec::<Line>::new());
+    let files = fs::read_dir(state_dir).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
+    assert_eq!(files.filter(|name| name.ends_with(".damaged")).collect::<Vec<_>>(), [""; 0]);
+}
+
+/// The node was killed with deliveries that wait, a hold, and an application in maintenance.
 #[tokio::test]
-async fn a_released_state_directory_opens_whole() {
+async fn state_directory_of_0_1_0_opens_whole() {
     let (site, website) = (Site::new(), Website::start(|_| Answer::Good).await);
     let at = website.address();
     let hook = format!(
@@ -49,10 +94,8 @@ async fn a_released_state_directory_opens_whole() {
         .handler_from("counter", "file:counter.wasm", "on = [\"reconcile\"]")
         .handler_from("hook", "builtin:webhook", &hook)
         .handler_from("broken", "builtin:webhook", QUIET);
-    copy(Path::new(RELEASED), &setup.state_dir);
-    let mut command = Command::new(program());
-    command.current_dir(site.path(""));
-    let node = site.start_by(command, &setup);
+    restore("0.1.0", &setup.state_dir).await;
+    let node = start(&site, &setup);
 
     let owed = site.until("its deliveries", found(async || client::deliveries(&setup.socket).await.ok())).await;
     assert_eq!(owed.pending.iter().map(|it| it.delivery.as_str()).collect::<Vec<_>>(), ["hook/22"]);
@@ -77,9 +120,85 @@ async fn a_released_state_directory_opens_whole() {
     node.logs("the tenth run", 1, is_next).await;
     let (_, history, _) = node.told(&["events", "--since", "36500d"]).await;
     assert!(history.contains("on web3"), "{history}");
+    assert_undamaged(&node, &setup.state_dir);
+}
 
-    let complaints = node.logged(|line| line["target"] == "picored::store" && line["level"] != "INFO");
-    assert_eq!(complaints, Vec::<Line>::new());
-    let files = fs::read_dir(&setup.state_dir).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
-    assert_eq!(files.filter(|name| name.ends_with(".damaged")).collect::<Vec<_>>(), [""; 0]);
+/// The node ended for a restart while `www` was down on `web3`, which it had reported. It also had values, one of them
+/// signed, and a script from a signed order.
+#[tokio::test]
+async fn state_directory_of_0_3_0_opens_whole() {
+    let (site, website, (_zone, api)) = (Site::new(), Website::start(|_| Answer::Good).await, provider().await);
+    let url = format!("http://{}", website.address());
+    let grant = |origin: &str| {
+        format!(
+            "[[handler.http]]\nallow = \"{origin}\"\nmethods = [\"GET\", \"PATCH\", \"POST\"]\n\
+             allow_private = [\"127.0.0.1/32\"]"
+        )
+    };
+    let dns = format!(
+        "apps = [\"www\"]\nconfig = {{ api = \"{api}\", zone = \"example.org.\", record = \"{RECORD}\" }}\n{}\n\
+         auth = {{ header = \"X-API-Key\", secret = \"pdns\" }}\n[secrets]\npdns = {{ file = {:?} }}\n\
+         [operator]\nkeys = [\"{OPERATOR_KEY}\"]\nsigned_values = [\"release\"]",
+        grant(&api),
+        secret(&site, "pdns.key", KEY)
+    );
+    let chat = format!("config = {{ service = \"ntfy\", url = \"{url}/chat\" }}\n{}", grant(&url));
+    let setup = site
+        .setup("web1", "127.0.0.1:0")
+        .app_called("www", &website, "192.0.2.1", APP)
+        .app_called("shop", &website, "192.0.2.1", APP)
+        .handler_from("people", "builtin:notify", &format!("on = [\"app-*\"]\napps = [\"www\"]\n{chat}"))
+        .handler_from("counter", "file:counter.wasm", "on = [\"reconcile\"]\napps = [\"www\"]")
+        .handler_from("hook", "builtin:webhook", &format!("{QUIET}\nconfig = {{ url = \"{url}/\" }}\n{}", grant(&url)))
+        .handler_from("broken", "builtin:webhook", QUIET)
+        .handler_from("dns", "builtin:dns-powerdns", &dns);
+    restore("0.3.0", &setup.state_dir).await;
+    // This directory has the node key of the tests' compiled code.
+    script_engine::copy_to(&setup.state_dir.join("cache"));
+    warm_cache::copy_to(&setup.state_dir.join("cache"));
+    // The daemon silently ignores a note that it cannot read, or that is older than ten seconds.
+    let path = setup.state_dir.join("restart");
+    let note = redated(&fs::read(&path).unwrap(), &["ended"]);
+    assert_eq!(serde_json::from_slice::<RestartNote>(&note).unwrap().checks.len(), 3);
+    fs::write(path, note).unwrap();
+    let node = start(&site, &setup);
+
+    let owed = site.until("its deliveries", found(async || client::deliveries(&setup.socket).await.ok())).await;
+    assert!(owed.pending.iter().any(|it| it.delivery == "hook/8"), "{owed:?}");
+    assert_eq!(owed.dead.iter().map(|it| it.delivery.as_str()).collect::<Vec<_>>(), ["broken/4", "broken/9"]);
+    node.shows("who was there", |status| (status.known_size == 3).then_some(())).await;
+    let receipt = |status: &Status| status.receipts.iter().find(|it| it.handler.as_deref() == Some("dns")).cloned();
+    assert_eq!(node.shows("what was published", receipt).await.revision, "a6baf876b12d0701");
+
+    // With `web3` there is a majority again, and its application is healthy.
+    let _other =
+        site.start(&site.setup("web3", "127.0.0.1:0").seed(node.address().await).app(&website, "192.0.2.3", APP));
+    for (handler, text) in [
+        ("people", "All clear: www is up on web3"),
+        ("counter", "run 3"),
+        ("greeter", "hello from a script of 0.3.0"),
+        ("dns", "A: 192.0.2.1"),
+    ] {
+        let is_done = |line: &Line| has_ended(line, handler) && line["ended_as"] == "done";
+        node.logs(text, 1, |line| is_done(line) && line["text"].as_str().unwrap().contains(text)).await;
+    }
+    let is_delivered =
+        |line: &Line| has_ended(line, "hook") && line["delivery"] == "hook/8" && line["ended_as"] == "done";
+    node.logs("what it owed", 1, is_delivered).await;
+    // A hold is shown once its server is a member.
+    let _held = site.start(&site.setup("web2", "127.0.0.1:0").seed(node.address().await));
+    let status = node.shows("a hold", |status| (!status.operator_holds.is_empty()).then(|| status.clone())).await;
+    assert_eq!(status.operator_holds.iter().map(|hold| hold.name.as_str()).collect::<Vec<_>>(), ["web2"]);
+    let own = status.members.iter().find(|member| member.name == "web1").unwrap();
+    let maintenance =
+        own.apps.iter().find_map(|app| Some((app.name.as_str(), app.maintenance.as_ref()?.note.as_deref())));
+    assert_eq!(maintenance, Some(("shop", Some("new disk"))));
+    // A value whose signature does not count would come with a warning.
+    for (key, value) in [("motd", "hello\n"), ("release", "v2\n")] {
+        assert_eq!(node.told(&["get", key]).await, (Some(0), value.into(), String::new()));
+    }
+    assert_eq!(node.told(&["get", "old"]).await.0, Some(1));
+    let (_, history, _) = node.told(&["events", "--since", "36500d"]).await;
+    assert!(history.contains("config key `url` is missing"), "{history}");
+    assert_undamaged(&node, &setup.state_dir);
 }

@@ -53,7 +53,11 @@ pub(crate) fn create_empty_state_dir(state_dir: &Path) {
 /// Creates a state directory that holds only the node key and the cache.
 pub(crate) fn create_state_dir(state_dir: &Path) {
     create_empty_state_dir(state_dir);
-    let cache = state_dir.join("cache");
+    copy_to(&state_dir.join("cache"));
+}
+
+/// Copies the code into a cache whose key is [`NODE_KEY`].
+pub(crate) fn copy_to(cache: &Path) {
     for entry in entries() {
         fs::copy(entry, cache.join(entry.file_name().unwrap())).unwrap();
     }

@@ -1,6 +1,7 @@
 //! The contract does not change under those who have built against it: each version's text, a handler of each language
 //! and one that speaks `wasi:http` are frozen in `wit/frozen`, and this host has to take them as they are. CPython, of
-//! 20 MB, is built by the CI instead.
+//! 20 MB, is built by the CI instead. Three stock handlers of picored 0.3.0 stand for its Rust SDK: between them they use
+//! HTTP, DNS updates, values and actions.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -57,6 +58,7 @@ async fn handlers_of_every_version_and_language_go_on_working() {
     }
     tried.sort();
     let expected = "0.1.0/c 0.1.0/javascript 0.1.0/rust 0.1.0/wasi-http 0.1.1/c 0.1.1/javascript 0.1.1/rust \
-                    0.1.2/c 0.1.2/setjmp 0.1.2/throw 0.1.2/zig";
+                    0.1.2/c 0.1.2/dns-powerdns 0.1.2/dns-rfc2136 0.1.2/javascript 0.1.2/on-change \
+                    0.1.2/setjmp 0.1.2/throw 0.1.2/zig";
     assert_eq!(tried.join(" "), expected);
 }
