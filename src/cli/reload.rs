@@ -1,11 +1,19 @@
 //! `picored reload`: a running daemon reads its config again, or says what that would change.
 
+use std::convert::Infallible;
+use std::io::{self, Write};
+use std::path::Path;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::bail;
 
 use super::client::Daemon;
-use crate::admin::{Reload, Reloaded};
+use crate::admin::{Reload, Reloaded, client};
+use crate::telemetry::log::printable;
+
+/// How often a reload that has not ended asks the daemon what it is compiling.
+const POLL: Duration = Duration::from_millis(500);
 
 /// Apply a changed config to the running daemon
 ///
@@ -14,8 +22,9 @@ use crate::admin::{Reload, Reloaded};
 /// off. If a handler's file holds another component, the old one keeps running until you approve the new one;
 /// `picored handler list` shows how. SIGHUP does the same, with the answer in the log.
 ///
-/// Warnings about settings that cannot work go to standard error. Exit code 0: applied, or with --dry-run applicable; 1:
-/// refused. With --json: one object with `applied`, `restart`, `changes` and `warnings`.
+/// Warnings about settings that cannot work go to standard error, and so does the name of a handler whose compilation the
+/// command waits for. Exit code 0: applied, or with --dry-run applicable; 1: refused. With --json: one object with
+/// `applied`, `restart`, `changes` and `warnings`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored reload --dry-run\n  picored reload\n  picored reload --json | jq -r \
                         '.changes[] | [.what, .name, .change] | @tsv'")]
@@ -28,7 +37,13 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let answer = args.daemon.send(&Reload { dry_run: args.dry_run })?;
+    let reload = Reload { dry_run: args.dry_run };
+    let answer = args.daemon.ask(async |socket| {
+        tokio::select! {
+            answer = client::send(&socket, &reload) => answer,
+            never = report_compilations(&socket), if !args.daemon.json => match never {},
+        }
+    })?;
     if args.daemon.json {
         super::print_json(&answer)?;
     } else {
@@ -44,9 +59,22 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Prints a line for each handler that the daemon compiles.
+async fn report_compilations(socket: &Path) -> Infallible {
+    let mut reported = None;
+    loop {
+        tokio::time::sleep(POLL).await;
+        // If the daemon is gone, the reload itself reports that.
+        let compiling = client::status(socket).await.ok().and_then(|node| node.status.compiling);
+        if let Some(handler) = compiling.filter(|handler| reported.as_ref() != Some(handler)) {
+            let _ = writeln!(io::stderr(), "waiting: the daemon is compiling handler {}", printable(&handler));
+            reported = Some(handler);
+        }
+    }
+}
+
 fn text(Reloaded { applied, plan, .. }: &Reloaded) -> String {
-    let plan_text: Vec<_> =
-        plan.to_string().lines().map(|line| crate::telemetry::log::printable(line).into_owned()).collect();
+    let plan_text: Vec<_> = plan.to_string().lines().map(|line| printable(line).into_owned()).collect();
     let end = match (applied, plan.is_empty()) {
         (_, true) => "",
         (true, false) => "\napplied",

@@ -34,8 +34,8 @@ use crate::telemetry::log::add_line;
 /// `receipts` (what was written last, by which server, and the DNS `record`), `dns` (the `records` of each DNS handler,
 /// their `ttl`, and any `failure` or `warning`), `failed_updates`, `absent_handlers`, `problems` (each with `kind`,
 /// `since`, `text` and `remedy`), `certificates` (those that end within 14 days), `foreign` (addresses in DNS records
-/// that belong to no server), `handlers`, `rollouts`, `datagrams`, `resident_bytes` and `anonymous_bytes` (null if the
-/// system does not report them).
+/// that belong to no server), `handlers`, `compiling` (the handler that is being compiled), `rollouts`, `datagrams`,
+/// `resident_bytes` and `anonymous_bytes` (null if the system does not report them).
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  picored status\n  picored status --check\n  picored status --json | jq '.handlers[] | {name, state, \
@@ -111,7 +111,7 @@ fn text(node: &NodeStatus, deliveries: &Deliveries, now: Wall) -> String {
         add_line(&mut text, &format!("  {name:<10} {value}"));
     }
     for handler in &status.handlers {
-        add_line(&mut text, &format!("  {:<10} {}", "handler", of_handler(handler, now)));
+        add_line(&mut text, &format!("  {:<10} {}", "handler", of_handler(handler, status, now)));
         if let Some(signed) = &handler.signed {
             add_line(&mut text, &format!("  {:<10} {}", "", rollouts::section(signed)));
         }
@@ -144,6 +144,7 @@ fn figures(node: &NodeStatus, now: Wall) -> Vec<(&'static str, String)> {
     ];
     let own = members.iter().find(|member| member.name == *name && !member.keys.is_empty());
     figures.extend(own.map(|own| ("key", own.keys.join(", also accepts "))));
+    figures.extend(node.status.compiling.iter().map(|handler| ("compiling", format!("handler {handler}"))));
     figures.extend(witness.iter().map(|witness| ("witness", format!("{}, {}", witness.address, witness.state))));
     figures.extend(renewed.iter().map(|renewed| ("renewed", format!("{}: {renewed}", moment(&renewed.time, now)))));
     figures
@@ -154,10 +155,13 @@ fn of_leader(leader: &LeaderStatus, now: Wall) -> String {
 }
 
 /// What a handler runs, and how its runs ended.
-fn of_handler(handler: &HandlerStatus, now: Wall) -> String {
+fn of_handler(handler: &HandlerStatus, status: &Status, now: Wall) -> String {
     let HandlerStatus { name, source, state, version, pin, upgrade, pending, outcomes, .. } = handler;
     if state.is_empty() && version.is_none() {
-        return format!("{name}, starting: {source} is being compiled; runs waiting: {pending}");
+        return format!(
+            "{name}, starting: {source} {}; runs waiting: {pending}",
+            attention::load_progress(name, status)
+        );
     }
     let state = if state.is_empty() { "starting" } else { state };
     let version = version.as_deref().map_or("no component", super::short);
@@ -261,6 +265,27 @@ This server:
              last run at 11:59:50 UTC (10 s ago) for www (reconcile): done in 12.3 ms: A: 192.0.2.1 192.0.2.4 (unchanged)
 "
         );
+    }
+
+    #[test]
+    fn status_names_the_compilation_that_handlers_wait_for() {
+        let starting = |name: &str, pending| HandlerStatus {
+            name: name.into(),
+            source: format!("file:{name}.wasm"),
+            pending,
+            ..HandlerStatus::default()
+        };
+        let handlers = vec![starting("dns", 1), starting("hook", 0)];
+        let status = Status { handlers, compiling: Some("dns".into()), ..site() };
+        let text = text(&node(status), &Deliveries::default(), noon());
+        for line in [
+            "- dns cannot run yet on web1: its component is being compiled",
+            "  compiling  handler dns",
+            "  handler    dns, starting: file:dns.wasm is being compiled; runs waiting: 1",
+            "  handler    hook, starting: file:hook.wasm waits for the compilation of dns; runs waiting: 0",
+        ] {
+            assert!(text.lines().any(|it| it == line), "{line}\n{text}");
+        }
     }
 
     #[test]

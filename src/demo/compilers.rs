@@ -1,4 +1,4 @@
-//! Tracks the compilers of the demo's nodes. Each node compiles its handler at the lowest priority, so on a busy
+//! Tracks the compilers of the demo's nodes. Each node compiles a replacement at the lowest priority, so on a busy
 //! machine this takes minutes. A step that needs the handler waits while they make progress. Called by
 //! [`super::scenario`].
 

@@ -49,6 +49,7 @@ use self::egress::fence::Right;
 use self::load::cache::Cache;
 use self::load::code::Codes;
 use self::load::engine::Ticker;
+use self::load::queue::{Priority, Queue};
 use self::load::source::Contents;
 use self::runtime::store::State;
 use crate::net::tls::Tls;
@@ -193,6 +194,8 @@ pub enum LoadError {
 #[derive(Clone)]
 pub struct Host {
     shared: Arc<Shared>,
+    /// Whether replacements of running versions are compiled in the background.
+    uses_background: bool,
 }
 
 /// What all handlers of a host share.
@@ -204,8 +207,7 @@ pub(crate) struct Shared {
     /// The code of the loaded handlers.
     codes: Codes,
     compiler: PathBuf,
-    /// Serializes compilations, because each may use the compiler's whole memory limit.
-    compiling: tokio::sync::Mutex<()>,
+    compilations: Queue,
     limits: Limits,
     metrics: Metrics,
     /// The secrets of the current config. A run keeps the ones that it started with.
@@ -251,7 +253,6 @@ impl Host {
         let ticker = Ticker::start(&engine).map_err(|error| HostError::Engine(error.to_string()))?;
         let HostConfig { cache_dir, compiler, node_key, limits, metrics, secrets } = config;
         let cache = Cache::open(&cache_dir, &node_key, crate::handler::load::engine::settings_digest(&engine));
-        let compiling = tokio::sync::Mutex::new(());
         let (tls, mapped) = (Mutex::default(), AtomicUsize::new(0));
         Ok(Self {
             shared: Arc::new(Shared {
@@ -261,7 +262,7 @@ impl Host {
                 cache,
                 codes: Codes::default(),
                 compiler,
-                compiling,
+                compilations: Queue::default(),
                 limits,
                 metrics,
                 secrets: Mutex::new(secrets),
@@ -271,7 +272,19 @@ impl Host {
                 right: Arc::new(Right::forever()),
                 stores: Mutex::default(),
             }),
+            uses_background: true,
         })
+    }
+
+    /// The same host, but it compiles nothing in the background. For a caller whose replacements delay another handler's
+    /// first version.
+    pub fn in_foreground(&self) -> Self {
+        Self { shared: self.shared.clone(), uses_background: false }
+    }
+
+    /// The handler whose component is being compiled. Other compilations wait for it.
+    pub fn compiling(&self) -> Option<HandlerName> {
+        self.shared.compilations.running()
     }
 
     /// Persists the handlers' key-value data in `journal`, which held `values` when it was opened. Call it in a tokio
@@ -317,7 +330,8 @@ impl Host {
         self.load_after(handler, None).await
     }
 
-    /// Like [`Host::load`], for a version that replaces `before` and inherits its `wasi:keyvalue` data.
+    /// Like [`Host::load`], for a version that replaces `before` and inherits its `wasi:keyvalue` data. A
+    /// replacement is compiled in the background, because `before` runs meanwhile.
     pub async fn load_after(&self, handler: &Handler, before: Option<Arc<Loaded>>) -> Result<Arc<Loaded>, LoadError> {
         self.load_copy(handler, &handler.source, before).await
     }
@@ -329,6 +343,8 @@ impl Host {
         origin: &Source,
         before: Option<Arc<Loaded>>,
     ) -> Result<Arc<Loaded>, LoadError> {
-        Loaded::load(self.shared.clone(), handler, origin, before).await
+        let is_background = before.is_some() && self.uses_background;
+        let priority = if is_background { Priority::Background } else { Priority::blocking(handler) };
+        Loaded::load(self.shared.clone(), handler, origin, before, priority).await
     }
 }

@@ -8,6 +8,7 @@
 
 mod cache;
 mod certificates;
+mod compilation;
 mod components;
 mod connections;
 mod drop_ins;

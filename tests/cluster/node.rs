@@ -143,9 +143,12 @@ impl<'s> Node<'s> {
         asked.unwrap_or_else(|error| panic!("{}: {error}{}", self.name, self.site.last_lines())).status
     }
 
-    /// The result of `picored reload` with these flags: exit code, standard output, standard error.
+    /// The result of `picored reload` with these flags: exit code, standard output, and standard error without the lines
+    /// about compilations, which depend on timing.
     pub(crate) async fn reload(&self, flags: &[&str]) -> (Option<i32>, String, String) {
-        self.told(&[&["reload"], flags].concat()).await
+        let (code, output, errors) = self.told(&[&["reload"], flags].concat()).await;
+        let errors = errors.split_inclusive('\n').filter(|line| !line.starts_with("waiting: the daemon is compiling "));
+        (code, output, errors.collect())
     }
 
     /// The result of `picored` with these arguments: exit code, standard output, standard error.

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use crate::node::{Node, is};
+use crate::node::Node;
 use crate::site::{Site, fixture, free_address};
 use crate::support::guest;
 use crate::wait::found;
@@ -87,14 +87,4 @@ async fn test_message_is_sent_without_a_majority() {
     assert!(code == Some(1) && text.starts_with("people: not sent: ") && text.contains("status 503"), "{text}");
     let (code, _, error) = node.told(&["notify", "test", "ok"]).await;
     assert!(code == Some(1) && error.contains("ok sends no notices"), "{error}");
-}
-
-#[tokio::test]
-async fn dns_handlers_are_compiled_first() {
-    let site = Site::cold();
-    let setup = site.setup("solo", "127.0.0.1:0").handler("a", &fixture("ok"), "").handler("b", &fixture("trap"), "");
-    let node = site.start(&setup.handler("z", &fixture("spin"), "config = { record = \"www.example.org\" }"));
-    let ready =
-        node.logs("three compilations", 3, |line| is(line, "picored::handler::loaded", "handler compiled")).await;
-    assert_eq!(ready.iter().map(|line| line["handler"].as_str().unwrap()).collect::<Vec<_>>(), ["z", "a", "b"]);
 }

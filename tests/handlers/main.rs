@@ -24,6 +24,7 @@ mod parallel;
 mod powerdns;
 #[allow(dead_code, reason = "only tests/external has the component in Python")]
 mod powerdns_suite;
+mod priority;
 mod proxied;
 #[path = "../proxy/mod.rs"]
 mod proxy;

@@ -7,8 +7,8 @@
 use std::future::Future;
 use std::time::{Duration, Instant};
 
-/// The limit of every wait. Most things take a moment, and the death of a node some seconds. But a daemon compiles its
-/// handlers at the lowest priority, which takes more than a minute while other tests keep slow cores busy.
+/// The limit of every wait. Most things take a moment, and the death of a node some seconds. But a daemon compiles an
+/// upgrade at the lowest priority, which takes more than a minute while other tests keep slow cores busy.
 pub(crate) const CEILING: Duration = Duration::from_secs(180);
 /// The pause between two checks. A check may need a connection or a file, and results change within moments.
 const LOOK_EVERY: Duration = Duration::from_millis(20);

@@ -19,9 +19,10 @@ type Settings = BTreeMap<String, String>;
 /// The addresses follow these words, with a space between them, up to the next `;` or `)`.
 const WORDS: &str = "kept foreign ";
 
-/// Whether `handler` maintains DNS records, as far as its config shows.
-pub fn is_dns_handler(handler: &Handler) -> bool {
-    handler.config.contains_key("record")
+/// Whether `handler` maintains DNS records or a floating address, as far as its config shows.
+pub fn is_failover_handler(handler: &Handler) -> bool {
+    !handler.dns.is_empty()
+        || ["record", "floating_ip_id", "reserved_ip"].iter().any(|key| handler.config.contains_key(*key))
 }
 
 /// The report of a run without DNS attributes.

@@ -53,7 +53,7 @@ use crate::types::name::{HandlerName, NodeName};
 use crate::types::status::{HeldStatus, LastRun, LastUpgrade, LockStatus, MissingAsk, PinStatus};
 use crate::types::time::{Instant, Wall};
 
-pub use self::compat::is_dns_handler;
+pub use self::compat::is_failover_handler;
 pub use self::manual::ManualError;
 
 #[cfg(test)]

@@ -1,12 +1,13 @@
 //! The identity of the stock handlers when nodes compare their components.
 //!
 //! Every release rebuilds the stock handlers, but all builds of one handler write the same. So each is announced with
-//! the digest that it had in 0.2.0, and nodes of different releases agree during a rolling upgrade.
+//! the digest that it had in an earlier release, and nodes of different releases agree during a rolling upgrade.
 
 use crate::config::Source;
 use crate::protocol::node_state::ShortDigest;
 
 const RELEASED: &[(&str, u32)] = &[
+    // The digests of 0.2.0.
     ("dns-cloudflare", 0x0ab4_bda6),
     ("dns-desec", 0xaa5c_47d2),
     ("dns-hetzner", 0x994d_eca3),
@@ -14,7 +15,10 @@ const RELEASED: &[(&str, u32)] = &[
     ("dns-route53", 0xf85d_a4e9),
     ("notify", 0x4fa3_8111),
     ("webhook", 0x7830_6556),
-    // Later handlers have the start of the SHA-256 of their name.
+    // The digests of 0.3.0.
+    ("on-change", 0x4008_e46d),
+    ("template", 0xf901_7800),
+    // Other handlers have the start of the SHA-256 of their name.
     ("dns-digitalocean", 0xe581_75d1),
     ("dns-gandi", 0xb556_2cee),
     ("dns-linode", 0xa4bd_a573),

@@ -68,8 +68,9 @@ impl Node {
             failed_updates: self.dispatcher.failed_updates(&self.known),
             absent_handlers: self.known.absent_handlers(),
             problems: self.peers.problem_status(),
-            // The shell adds them: only it sees certificates.
+            // The shell adds these two: only it sees certificates and compilations.
             certificates: Vec::new(),
+            compiling: None,
             foreign: self.dispatcher.foreign_status(&self.known),
             handlers: self.dispatcher.handler_status(&self.known),
             rollouts: self.rollouts.status(&self.known, &self.unseen()),

@@ -312,9 +312,12 @@ async fn prepare(
         warnings.append(&mut audit.warnings);
         let is_new =
             |handler: &&Handler| !old.handlers.contains(handler) || (handler.watch && replaced.contains(&handler.name));
+        let current = |handler: &Handler| standing.get(&handler.name).and_then(|standing| standing.current.clone());
+        // A reload is applied whole, so a handler without a running version also waits for the replacements in it.
+        let is_blocking = config.handlers.iter().filter(is_new).any(|handler| current(handler).is_none());
+        let host = if is_blocking { host.in_foreground() } else { host };
         for handler in config.handlers.iter().filter(is_new) {
-            let name = handler.name.clone();
-            let running = standing.get(&name).and_then(|standing| standing.current.clone());
+            let (name, running) = (handler.name.clone(), current(handler));
             // A component in a registry may be fetched later, unless the handler runs something now.
             let may_wait = running.is_none() && matches!(handler.source, Source::Oci(_));
             let components = Components::new(state_dir.clone(), name.clone());

@@ -8,6 +8,7 @@ impl Driver {
     pub(super) fn status(&mut self) -> Status {
         let (mut status, now) = (self.node.status(), self.clock.now().wall);
         status.certificates = self.prober.expiring(now);
+        status.compiling = self.handlers.host().compiling().map(|handler| handler.to_string());
         for signed in self.handlers.sections().signed() {
             let name = &signed.handler.name;
             let overrides_config = self.reload.config().handlers.iter().any(|own| own.name == *name);

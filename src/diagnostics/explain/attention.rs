@@ -91,8 +91,8 @@ fn not_returned(status @ Status { node, state, unseen, .. }: &Status) -> Option<
     (state == "joined" && !unseen.is_empty()).then_some((text, remedy))
 }
 
-/// Reports a node whose handler differs from the majority's. During an upgrade, the first servers appear to have a
-/// different config.
+/// Reports a node whose handler differs from the majority's. During an upgrade from 0.1, the first servers appear to
+/// have a different config.
 fn mismatch(handler: &str, MismatchStatus { node, differs, has_failed }: &MismatchStatus, status: &Status) -> Finding {
     if *has_failed {
         let text = format!("{node} does not run {handler}: its component has failed on another server");
@@ -106,7 +106,7 @@ fn mismatch(handler: &str, MismatchStatus { node, differs, has_failed }: &Mismat
     let release = |member: &MemberStatus| member.release.clone().filter(|_| member.state == "alive");
     let own = status.members.iter().find(|member| member.name == *node).and_then(release);
     let releases: BTreeSet<_> = status.members.iter().filter_map(release).collect();
-    if differs == "config" && own.is_some() && releases.len() > 1 {
+    if differs == "config" && own.is_some() && super::is_upgrading_from_0_1(releases.iter()) {
         let releases = releases.into_iter().collect::<Vec<_>>().join(" and ");
         let text = format!("{node} does not run {handler} yet, as the servers have picored {releases}");
         return (text, "Go on with the upgrade, until all have the same.".into());
@@ -189,7 +189,7 @@ fn of_handler(handler: &HandlerStatus, status: &Status) -> Vec<Finding> {
         found.push((format!("{name} cannot run on {node}: {state}"), remedy));
     } else if state.is_empty() && *pending > 0 {
         let remedy = "This takes seconds, on an overloaded machine minutes.".to_owned();
-        found.push((format!("{name} cannot run yet on {node}: its component is still being compiled"), remedy));
+        found.push((format!("{name} cannot run yet on {node}: its component {}", load_progress(name, status)), remedy));
     }
     if handler.lock.differs_from_config && held.is_none() {
         found.push(differs_from_config(handler, node));
@@ -203,6 +203,15 @@ fn of_handler(handler: &HandlerStatus, status: &Status) -> Vec<Finding> {
     found.extend(mismatches.iter().filter(|it| !is_explained(it)).map(|it| mismatch(name, it, status)));
     found.extend(stand_ins(name, failing.iter().filter(|it| !has_stand_in(status, name, it.scope.as_deref()))));
     found
+}
+
+/// The state of the component of a handler that is not loaded yet, as the rest of a sentence.
+pub(crate) fn load_progress(handler: &str, status: &Status) -> String {
+    match &status.compiling {
+        Some(other) if other != handler => format!("waits for the compilation of {other}"),
+        // An older daemon does not say what it compiles.
+        _ => "is being compiled".into(),
+    }
 }
 
 fn differs_from_config(HandlerStatus { name, source, pinned, lock, .. }: &HandlerStatus, node: &str) -> Finding {
@@ -298,6 +307,12 @@ mod tests {
         assert!(mismatch("dns", &differs("component"), &status).0.contains("its component differs"));
         status.members[0].release = Some("0.1.0".into());
         assert!(mismatch("dns", &differs("config"), &status).0.contains("its config differs"));
+
+        for (member, release) in status.members.iter_mut().zip(["0.4.0", "0.2.0", "0.2.0", "0.2.0"]) {
+            member.release = Some(release.into());
+        }
+        let (text, _) = mismatch("dns", &differs("config"), &status);
+        assert!(text.contains("its config differs"), "releases with a leader compare configs alike: {text}");
     }
 
     fn delivery(state: &str, time: &str) -> DeliveryStatus {

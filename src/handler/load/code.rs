@@ -15,6 +15,7 @@ use wasmtime::component::Component;
 use crate::handler::load::cache::{Cache, Entry};
 use crate::handler::load::compile::compile;
 use crate::handler::load::link::{self, Linked};
+use crate::handler::load::queue::{Priority, Turn};
 use crate::handler::load::source::Wasm;
 use crate::handler::runtime::bindings::SandboxPre;
 use crate::handler::runtime::store::State;
@@ -55,7 +56,12 @@ struct Usage {
 
 impl Code {
     /// The code of `wasm`: that of another handler, or from the cache, or compiled now.
-    pub(crate) async fn of(host: &Arc<Shared>, handler: &Handler, wasm: &Wasm) -> Result<Arc<Self>, LoadError> {
+    pub(crate) async fn of(
+        host: &Arc<Shared>,
+        handler: &Handler,
+        wasm: &Wasm,
+        priority: Priority,
+    ) -> Result<Arc<Self>, LoadError> {
         let (shared, digest) = (host.clone(), wasm.digest);
         if let Some(code) = host.codes.get(&digest) {
             return Ok(code);
@@ -64,11 +70,11 @@ impl Code {
         if let Some(entry) = cached {
             return Ok(Self::share(host, digest, entry));
         }
-        let turn = host.compiling.lock().await;
+        let mut turn = host.compilations.turn(&handler.name, priority).await;
         // Another handler may have compiled it while this one waited.
         match host.codes.get(&digest) {
             Some(code) => Ok(code),
-            None => Ok(Self::share(host, digest, compiled(host, &turn, handler, wasm).await?)),
+            None => Ok(Self::share(host, digest, compiled(host, &mut turn, handler, wasm).await?)),
         }
     }
 
@@ -84,18 +90,23 @@ impl Code {
     }
 
     /// Maps the code for the caller alone. An entry that is corrupt, or that this engine cannot use, is recompiled once.
-    pub(crate) async fn component(&self, handler: &Handler, wasm: &Wasm) -> Result<Component, LoadError> {
+    pub(crate) async fn component(
+        &self,
+        handler: &Handler,
+        wasm: &Wasm,
+        priority: Priority,
+    ) -> Result<Component, LoadError> {
         let map = || self.usage().entry.map(&self.host.cache, &self.host.engine);
         if let Ok(component) = map() {
             return Ok(component);
         }
-        let turn = self.host.compiling.lock().await;
+        let mut turn = self.host.compilations.turn(&handler.name, priority).await;
         // Another run may have replaced the entry while this one waited.
         match map() {
             Ok(component) => return Ok(component),
             Err(why) => self.host.cache.remove(&wasm.digest, &why),
         }
-        let entry = compiled(&self.host, &turn, handler, wasm).await?;
+        let entry = compiled(&self.host, &mut turn, handler, wasm).await?;
         self.usage().entry = entry;
         map().map_err(|why| code_error(handler, why))
     }
@@ -105,7 +116,7 @@ impl Code {
         let mapped = self.usage().mapped.clone();
         let pre = match mapped {
             Some(pre) => pre,
-            None => link(&self.host, handler, &self.component(handler, wasm).await?)?.0,
+            None => link(&self.host, handler, &self.component(handler, wasm, Priority::blocking(handler)).await?)?.0,
         };
         let mut usage = self.usage();
         if usage.mapped.is_none() {
@@ -176,20 +187,22 @@ impl Drop for Using {
     }
 }
 
-/// Compiles the component into the cache. `_turn` proves that no other compiler runs.
-async fn compiled(
-    host: &Arc<Shared>,
-    _turn: &tokio::sync::MutexGuard<'_, ()>,
-    handler: &Handler,
-    wasm: &Wasm,
-) -> Result<Entry, LoadError> {
+/// Compiles the component into the cache. A preempted compilation starts again.
+async fn compiled(host: &Arc<Shared>, turn: &mut Turn<'_>, handler: &Handler, wasm: &Wasm) -> Result<Entry, LoadError> {
     let failed = |error| code_error(handler, error);
-    let code = Cache::draft().map_err(|error| failed(error.to_string()))?;
-    let output = code.try_clone().map_err(|error| failed(error.to_string()))?;
-    let started = Instant::now();
-    compile(&host.compiler, wasm, output)
-        .await
-        .map_err(|error| LoadError::Compile { source_text: handler.source.to_string(), error })?;
+    let (code, started) = loop {
+        let code = Cache::draft().map_err(|error| failed(error.to_string()))?;
+        let output = code.try_clone().map_err(|error| failed(error.to_string()))?;
+        let started = Instant::now();
+        tokio::select! {
+            result = compile(&host.compiler, wasm, output, turn.is_background()) => {
+                result.map_err(|error| LoadError::Compile { source_text: handler.source.to_string(), error })?;
+                break (code, started);
+            }
+            () = turn.preempted() => {}
+        }
+        turn.requeue(&handler.name).await;
+    };
     tracing::info!(target: "picored::handler::loaded", handler = handler.name.as_str(), seconds = started.elapsed().as_secs_f64(), "handler compiled");
     let (shared, digest) = (host.clone(), wasm.digest);
     let in_use: Vec<_> = host.codes.live().keys().copied().collect();

@@ -13,7 +13,7 @@ use std::process::{ExitCode, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use object::{Object, ObjectSection};
-use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
+use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, setpriority_process, setrlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{ChildStderr, ChildStdin, Command};
 
@@ -30,6 +30,8 @@ use crate::sys::oom;
 const INFO: &str = ".wasmtime.info";
 /// How much of the compiler's stderr is read, in bytes.
 const MAX_MESSAGE_BYTES: usize = 4 << 10;
+/// The nice value of a background compilation.
+const BACKGROUND_NICE: i32 = 19;
 
 /// Why compilation failed.
 #[derive(Debug, thiserror::Error)]
@@ -75,8 +77,14 @@ pub enum CompileError {
     Killed(i32),
 }
 
-/// Compiles `component` with `program` into `output`.
-pub(crate) async fn compile(program: &Path, component: &Wasm, output: File) -> Result<(), CompileError> {
+/// Compiles `component` with `program` into `output`. The compiler has this process's CPU priority, or the lowest one if
+/// `is_background`. Dropping the future kills it.
+pub(crate) async fn compile(
+    program: &Path,
+    component: &Wasm,
+    output: File,
+    is_background: bool,
+) -> Result<(), CompileError> {
     let mut command = Command::new(program);
     command
         .arg("compile-component")
@@ -91,6 +99,10 @@ pub(crate) async fn compile(program: &Path, component: &Wasm, output: File) -> R
     let (stdin, stderr) = (child.stdin.take(), child.stderr.take());
     let pid = child.id().expect("it was not waited for");
     oom::offer(pid);
+    if is_background && let Some(pid) = Pid::from_raw(pid.cast_signed()) {
+        // The compiler has no input yet. If the system refuses, it only competes more with other processes.
+        let _ = setpriority_process(Some(pid), BACKGROUND_NICE);
+    }
     let peak_bytes = AtomicU64::new(0);
     let work = async { tokio::try_join!(feed(component, stdin), message(stderr), async { Ok(child.wait().await?) }) };
     let ((), message, status) = tokio::select! {
@@ -157,9 +169,6 @@ pub fn child_main() -> ExitCode {
 fn confine() -> rustix::io::Result<()> {
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
     rustix::thread::set_no_new_privs(true)?;
-    // The daemon takes priority. As a service, it shares one CPU allocation with the compiler, whatever else runs on
-    // the machine.
-    rustix::process::nice(19)?;
     for (resource, limit) in [
         (Resource::As, compiler::MEMORY_BYTES),
         (Resource::Cpu, compiler::CPU_SECONDS),

@@ -8,6 +8,7 @@ pub(crate) mod engine;
 pub(crate) mod inspect;
 pub(crate) mod link;
 pub(crate) mod proposals;
+pub(crate) mod queue;
 pub(crate) mod script;
 pub(crate) mod size_check;
 pub(crate) mod source;

@@ -64,7 +64,7 @@ pub(crate) mod compiler {
     pub(crate) const MEMORY_BYTES: u64 = 1 << 30;
     /// CPU time. The largest guests known take 14 s in a release build.
     pub(crate) const CPU_SECONDS: u64 = 120;
-    /// Wall time. The compiler has the lowest priority, so seconds of work take minutes on a busy machine.
+    /// Wall time. A background compilation has the lowest priority, so seconds of work take minutes on a busy machine.
     pub(crate) const WALL: Duration = Duration::from_secs(3600);
     /// Size of the output. The largest known guests produce 39 MB.
     pub(crate) const OUTPUT_BYTES: u64 = 256 << 20;

@@ -24,6 +24,7 @@ use crate::handler::egress::{Egress, MAX_LOOKUPS};
 use crate::handler::load::code::{self, Code, blocking};
 use crate::handler::load::description::{Description, Want, describe};
 use crate::handler::load::link;
+use crate::handler::load::queue::Priority;
 use crate::handler::load::script::{self, Script};
 use crate::handler::load::source::{Contents, ScriptText, Wasm};
 use crate::handler::runtime::invoke::invoke;
@@ -72,14 +73,15 @@ impl Loaded {
         handler: &Handler,
         origin: &Source,
         before: Option<Arc<Self>>,
+        priority: Priority,
     ) -> Result<Arc<Self>, LoadError> {
         let handler = Arc::new(handler.clone());
         let (shared, section, origin) = (host.clone(), handler.clone(), origin.clone());
         let program = blocking(move || Program::read(&shared, &section, &origin)).await.unwrap_or_else(|fault| {
             Err(LoadError::Read { source_text: handler.source.to_string(), error: std::io::Error::other(fault) })
         })?;
-        let code = Code::of(&host, &handler, &program.wasm).await?;
-        let component = code.component(&handler, &program.wasm).await?;
+        let code = Code::of(&host, &handler, &program.wasm, priority).await?;
+        let component = code.component(&handler, &program.wasm, priority).await?;
         check_exports(&host, &handler, &component, program.script.is_some())?;
         let (pre, newer) = code::link(&host, &handler, &component)?;
         if !newer.is_empty() {

@@ -326,12 +326,19 @@ fn other_handlers_get_the_facts_with_each_event() {
 
 #[test]
 fn different_builds_of_a_stock_handler_agree() {
-    let mut net = Net::new(1);
-    net.components.insert(2, 9);
-    let stock: Change =
-        |_, settings| settings.handlers[0].source = crate::config::Source::Builtin("dns-powerdns".into());
-    (0..3).for_each(|slot| net.start_with_chat(slot, stock));
-    net.run(30_000);
-    let mismatches: Vec<_> = net.node(0).status().handlers.iter().map(|handler| handler.mismatches.len()).collect();
-    assert_eq!(mismatches, [0, 1]);
+    use crate::config::Source::Builtin;
+    let stock: [Change; 3] = [
+        |_, settings| settings.handlers[0].source = Builtin("dns-powerdns".into()),
+        |_, settings| settings.handlers[0].source = Builtin("on-change".into()),
+        |_, settings| settings.handlers[0].source = Builtin("template".into()),
+    ];
+    for stock in stock {
+        let mut net = Net::new(1);
+        net.components.insert(2, 9);
+        (0..3).for_each(|slot| net.start_with_chat(slot, stock));
+        net.run(30_000);
+        let handlers = net.node(0).status().handlers;
+        let mismatches: Vec<_> = handlers.iter().map(|handler| handler.mismatches.len()).collect();
+        assert_eq!(mismatches, [0, 1], "{}", handlers[0].source);
+    }
 }

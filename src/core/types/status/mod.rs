@@ -90,6 +90,9 @@ pub struct Status {
     /// Certificates that end within two weeks, as this node's checks and handlers met them.
     #[serde(default)]
     pub certificates: Vec<CertificateStatus>,
+    /// The handler whose component this node is compiling.
+    #[serde(default)]
+    pub compiling: Option<String>,
     /// Addresses in DNS records that belong to no member, by application.
     #[serde(default)]
     pub foreign: Vec<ForeignStatus>,

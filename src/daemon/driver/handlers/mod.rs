@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use picored_core::config::{Handler, Source};
-use picored_core::dispatcher::is_dns_handler;
+use picored_core::dispatcher::is_failover_handler;
 use picored_core::dispatcher::versions::Takeover;
 use picored_core::node::{Input, Invocation};
 use picored_core::permissions::lock::Consent;
@@ -88,7 +88,7 @@ impl Handlers {
         let slots: BTreeMap<_, _> = sections.apply_to(own).into_iter().map(slot).collect();
         // Compiling a large component takes many seconds, and must not delay a failover or its notice.
         let mut to_load: Vec<_> = slots.values().map(|slot| &slot.config).collect();
-        to_load.sort_by_key(|it| (!is_dns_handler(it), !matches!(it.source, Source::Builtin(_))));
+        to_load.sort_by_key(|it| (!is_failover_handler(it), !matches!(it.source, Source::Builtin(_))));
         let to_load = to_load.into_iter().map(|handler| handler.name.clone()).collect();
         let runs = Runs::new(state, metrics.clone(), reports.clone());
         Self {
@@ -105,7 +105,7 @@ impl Handlers {
         }
     }
 
-    /// Loads the handlers one after the other, DNS handlers and then stock handlers first, and watches their files.
+    /// Loads the handlers one after the other, failover handlers and then stock handlers first, and watches their files.
     pub(super) fn start(&mut self) {
         for slot in self.slots.values_mut() {
             slot.watch(&self.reports);
