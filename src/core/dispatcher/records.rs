@@ -217,7 +217,7 @@ impl Dispatcher {
         let status = |it: Records<'_>| UpdateWarning {
             app: it.scope.1.to_string(),
             handler: it.handler.map(ToString::to_string),
-            warning: it.warning().filter(|_| !it.is_dns()),
+            warning: it.warning().filter(|_| !it.is_dns() && !self.warns_needlessly(known, &it.scope)),
             unusable: self.unusable(known, &it.scope).into_iter().map(ToString::to_string).collect(),
         };
         let all = self.maintained(known).into_iter().map(status);

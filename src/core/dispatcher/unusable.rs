@@ -51,15 +51,20 @@ fn may_steer(handler: &Handler) -> bool {
 }
 
 impl Dispatcher {
-    /// The members that the handler of `scope` has reported as unusable.
+    /// Whether the handler of `scope` warns only about members that lack the application, which it cannot know.
+    pub(super) fn warns_needlessly(&self, known: &Known, scope: &Scope) -> bool {
+        self.reports.get(scope).is_some_and(|runs| !runs.unusable.is_empty()) && self.unusable(known, scope).is_empty()
+    }
+
+    /// The members with the application that the handler of `scope` has reported as unusable.
     pub(super) fn unusable<'a>(&self, known: &'a Known, scope: &Scope) -> Vec<&'a NodeName> {
         let Some(runs) = self.reports.get(scope).filter(|runs| !runs.unusable.is_empty()) else { return Vec::new() };
-        known.view.members().keys().filter(|name| runs.unusable.contains(&ShortDigest::of_node(name))).collect()
+        let members = known.view.members().iter().filter(|(_, member)| member.apps.contains_key(&scope.1));
+        members.map(|(name, _)| name).filter(|name| runs.unusable.contains(&ShortDigest::of_node(name))).collect()
     }
 
     /// The members that should not be chosen for each application, because a handler cannot publish them. A member in
     /// that handler's receipt is left out: otherwise a handler could make the choice oscillate.
-    #[cfg_attr(not(test), allow(dead_code))]
     pub(crate) fn passed_over(&self, known: &Known) -> BTreeMap<AppName, BTreeSet<NodeName>> {
         let mut all: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for (scope @ (tag, app), _) in self.reports.iter().filter(|(_, runs)| !runs.unusable.is_empty()) {

@@ -11,6 +11,7 @@ use super::Local;
 use super::health::Health;
 use crate::cluster::known::Known;
 use crate::config::{App, Check};
+use crate::node::boundary::Output;
 use crate::node::effect::Effect;
 use crate::protocol::message::{CheckRequest, Message};
 use crate::protocol::node_state::AppState;
@@ -94,6 +95,11 @@ impl Local {
             } else if health.is_settled() {
                 // Otherwise the checks follow `retry_interval`, which must not shrink: it lets an application restart.
                 health.hurry(now);
+                // A command that was killed may still run when the next one starts, which would fail that one.
+                if !matches!(app.check, Check::Exec(_)) {
+                    self.out
+                        .outputs(health.abandon_check(now, request.since).map(|number| Output::EndCheck { number }));
+                }
             }
         }
     }

@@ -184,6 +184,16 @@ impl Health {
         }
     }
 
+    /// Gives up the running check of an application that is down, if it started before `since`, and makes the next one
+    /// due. Returns its number.
+    pub fn abandon_check(&mut self, now: Instant, since: Instant) -> Option<u64> {
+        let (number, _) = self.running.pop_if(|(_, started)| self.state == AppState::Down && *started < since)?;
+        if self.running.is_empty() {
+            self.turn = Turn::Due(now);
+        }
+        Some(number)
+    }
+
     /// Starts the due check as `number`, which must be new. Returns false if none is due.
     pub fn start_check(&mut self, now: Instant, number: u64) -> bool {
         let due = matches!(self.turn, Turn::Due(next) | Turn::Running(Some(next)) if next <= now);

@@ -106,7 +106,7 @@ impl Node {
         let (decisions, heard) = (self.election.decisions(), self.peers.heard_at());
         let awake = self.peers.awake_since();
         let was_away = awake > self.known.started && now.at.since(awake) < PERIOD;
-        let unusable = &Default::default();
+        let unusable = &self.dispatcher.passed_over(&self.known);
         let facts = &publisher::Facts { role, was_away, decisions, given_up: &given_up, heard, unusable };
         let changed = self.publisher.govern(&self.known, facts, now);
         self.publisher.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));

@@ -202,7 +202,8 @@ impl Publisher {
         let period = known.membership.probe_period();
         let may_return = self.unheard.values().any(|it| it.looked == now && now.since(it.since) < period);
         let is_told_soon = role == Role::Follows && self.governor.is_undecided();
-        let doubted = self.comparisons.values().flat_map(|comparison| comparison.doubted()).map(|(_, since)| since).max();
+        let doubted =
+            self.comparisons.values().flat_map(|comparison| comparison.doubted()).map(|(_, since)| since).max();
         let is_comparing = doubted.is_some_and(|since| now.since(since) < Self::decided_within(known));
         let is_undecided = self.is_asking(known, now) || is_comparing || may_return || is_told_soon;
         self.undecided_since = self.undecided_since.or(Some(now)).filter(|_| is_undecided);

@@ -100,7 +100,7 @@ impl<'a> Assessment<'a> {
         let of = |app| Condition::of(self.known, self.facts, (self.records, self.dead), (server, member), app);
         let conditions: Vec<_> = apps.chain(itself).map(of).collect();
         let failure = self.failure(server, &conditions);
-        failure.or_else(|| self.removal(server, &conditions)).or_else(|| self.recovery(server, &conditions))
+        failure.or_else(|| self.dns_update(server, &conditions)).or_else(|| self.recovery(server, &conditions))
     }
 
     /// The event kind under which the handler subscribes to a failure, if it does.
@@ -142,22 +142,27 @@ impl<'a> Assessment<'a> {
         Some(Self::notice(kind, "open", &wording::conditions(self.known, &new), failed.unwrap_or(&new[0]), changes))
     }
 
-    /// Failed applications that have left DNS after their notice said that they were still there.
-    fn removal(&mut self, server: &NodeName, conditions: &[Condition<'_>]) -> Option<Notice> {
-        let (mut removed, mut changes, mut kind) = (Vec::new(), Changes::new(), None);
-        for condition in conditions.iter().filter(|it| it.obstacle.is_none() && !it.records.is_empty()) {
+    /// Failed applications that have left DNS since their last notice, or have returned because no server is healthy.
+    fn dns_update(&mut self, server: &NodeName, conditions: &[Condition<'_>]) -> Option<Notice> {
+        let (mut moved, mut changes, mut kind) = (Vec::new(), Changes::new(), None);
+        for condition in conditions.iter().filter(|it| !it.records.is_empty()) {
+            let is_in_dns = match condition.obstacle {
+                None => false,
+                Some(Obstacle::Gate(Gate::NeverEmpty)) => true,
+                Some(_) => continue,
+            };
             if let (Health::Down(cause), Some(before)) = (condition.health, self.open.get(&key(condition)))
-                && before.is_in_dns
+                && before.is_in_dns != is_in_dns
             {
-                changes.push((key(condition), Some(Reported { is_in_dns: false, ..*before })));
-                removed.push(condition);
+                changes.push((key(condition), Some(Reported { is_in_dns, ..*before })));
+                moved.push(condition);
                 kind = kind.or(self.failure_kind(condition, cause));
             }
         }
         let kind =
             kind.filter(|_| !(conditions.iter().any(|it| self.is_unsettled(it)) && self.may_wait(Some(server))))?;
-        let text = format!("Update: {}", wording::dns(self.known, &removed));
-        Some(Self::notice(kind, "update", &text, removed[0], changes))
+        let text = format!("Update: {}", wording::dns_update(self.known, &moved));
+        Some(Self::notice(kind, "update", &text, moved[0], changes))
     }
 
     /// Incidents that are over. A flapping server has its all-clear when it is back in DNS.

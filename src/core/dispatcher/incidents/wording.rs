@@ -57,6 +57,18 @@ pub(super) fn dns(known: &Known, conditions: &[&Condition<'_>]) -> String {
     groups.iter().map(|group| dns_sentence(known, group)).collect::<Vec<_>>().join(" ")
 }
 
+/// Describes failed applications on one server that have left DNS, or that a gate has brought back.
+pub(super) fn dns_update(known: &Known, conditions: &[&Condition<'_>]) -> String {
+    let sentence = |group: &Vec<&Condition<'_>>| match group[0].obstacle.filter(|_| group[0].is_in_dns == Some(true)) {
+        Some(why) => {
+            let records: Vec<_> = group.iter().flat_map(|it| it.records.iter().copied()).collect();
+            format!("{} is back in DNS ({}): {}.", group[0].server, names(&records), obstacle(why))
+        }
+        None => dns(known, group),
+    };
+    groups(conditions, |it| (it.obstacle, it.is_in_dns)).iter().map(sentence).collect::<Vec<_>>().join(" ")
+}
+
 /// Groups the conditions that have the same key, in the order of their first appearance.
 fn groups<'c, 'a, K: PartialEq>(
     conditions: &[&'c Condition<'a>],

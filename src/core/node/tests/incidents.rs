@@ -178,11 +178,19 @@ fn server_that_a_gate_keeps_is_reported_again_when_it_leaves_dns() {
     net.set_app(1, false);
     assert_eq!(net.messages(30).len(), 2);
     net.set_app(2, false);
-    let kept = "web3 is still in DNS (www.example.org): no server is healthy, and a record is never emptied.";
-    assert_eq!(net.messages(30), [format!("{CHECK_FAILED} {kept}")]);
+    let kept = "in DNS (www.example.org): no server is healthy, and a record is never emptied.";
+    let mut messages = net.messages(30);
+    messages.sort();
+    let expected = [
+        format!("Update: web1 is back {kept}"),
+        format!("Update: web2 is back {kept}"),
+        format!("{CHECK_FAILED} web3 is still {kept}"),
+    ];
+    assert_eq!(messages, expected);
     net.set_app(0, true);
-    let removed = "Update: web3 is out of DNS: www.example.org has web1.";
-    assert_eq!(net.messages(30), ["All clear: www is up on web1. web1 is in DNS: www.example.org has web1.", removed]);
+    let messages = net.messages(30);
+    assert_eq!(messages[0], "All clear: www is up on web1. web1 is in DNS: www.example.org has web1, web2 and web3.");
+    assert!(messages.len() == 3 && messages[2].ends_with("is out of DNS: www.example.org has web1."), "{messages:?}");
 }
 
 #[test]

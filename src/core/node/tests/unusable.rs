@@ -66,6 +66,28 @@ fn unusable_standby_is_a_warning_on_every_node_until_a_run_omits_it() {
 }
 
 #[test]
+fn unusable_successor_is_passed_over_at_a_failover() {
+    let mut net = Net::with_chat(1, WRITER);
+    let [holder, first, second] = net.holder_and_standbys();
+    net.name_unusable(&[first]);
+    net.kill(holder);
+    net.run(15_000);
+    for status in [first, second].map(|slot| net.node(slot).status()) {
+        assert_eq!((&status.receipts[0].published, status.failed_updates.len()), (&names([second]), 0));
+        assert!(status.members[first].apps[0].standby);
+    }
+}
+
+#[test]
+fn server_without_the_application_is_no_warning() {
+    let mut net = Net::with_chat(1, WRITER);
+    net.start_with(3, |settings| (settings.apps, settings.handlers) = Default::default());
+    net.name_unusable(&[3]);
+    net.run(340_000);
+    assert_eq!(net.node(0).status().update_warnings, []);
+}
+
+#[test]
 fn run_that_cannot_use_its_member_fails_and_adds_to_the_list() {
     let mut net = Net::with_chat(1, WRITER);
     let [holder, first, second] = net.holder_and_standbys();
