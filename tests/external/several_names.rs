@@ -52,7 +52,10 @@ async fn all_names_follow_the_servers_and_a_refused_one_holds_up_no_other() {
         node.shows("what the other names have", |status| has(status, NAMES[2], &["web1", "web3"])).await;
         let (_, said, _) = node.told(&["status"]).await;
         assert!(said.contains("updates of blog.example.org have failed since"), "{said}");
-        assert!(said.contains("example.org, www.example.org and *.example.org: up to date; last written at"), "{said}");
+        assert!(
+            said.contains("example.org, www.example.org and *.example.org: up to date; last confirmed at"),
+            "{said}"
+        );
         assert!(said.contains("it is still in blog.example.org, where updates fail"), "{said}");
     }
 

@@ -399,6 +399,11 @@ typedef struct exports_picored_handler_guest_outcome_t {
   // - `dns-warning`: one line of at most 200 bytes about a lasting problem of the zone, with its remedy. Set it in
   //   every run while the problem lasts.
   // 
+  // A handler without a DNS record, such as one for a floating address, may set `dns-warning` too, and:
+  // 
+  // - `unusable-member`: the name of a member that it cannot publish. Repeat it for each. A run that names a
+  //   member of the published set counts as a failed update. Any other successful run replaces the list.
+  // 
   // Other keys that start with `dns-` are reserved. The rest is free for the handler; the host ignores unknown keys.
   // It reads the first 256 attributes, and skips those whose key and value together exceed 512 bytes.
   contract_list_tuple2_string_string_t   attributes;
@@ -413,6 +418,9 @@ typedef struct exports_picored_handler_guest_delay_t {
 } exports_picored_handler_guest_delay_t;
 
 // Why a run failed, in one line for the event log, and whether to retry.
+// 
+// A DNS handler that fails for some of its names ends the reason with `; up to date: NAME, NAME`: the full names
+// that now have the published addresses.
 typedef struct exports_picored_handler_guest_failure_t {
   uint8_t tag;
   union {

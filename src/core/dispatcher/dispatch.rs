@@ -22,7 +22,10 @@ impl Dispatcher {
     fn may_start(&self, known: &Known, facts: &Facts<'_>) -> impl Fn(&ScopeKey) -> bool + use<> {
         let waiting = known.settings.handlers.iter().filter(|it| match has_single_scope(it) {
             true => !self.may_start_single(known, facts, it),
-            false => !facts.may_start || self.is_loading(&it.name) || !facts.is_decided && known.follows_state(it),
+            false if !facts.may_start || self.is_loading(&it.name) => true,
+            false if known.follows_state(it) => !facts.is_decided,
+            // No later run would show it the set without the server that its `app-down` is about.
+            false => facts.is_comparing && it.run_on == RunOn::One,
         });
         let waiting: BTreeSet<_> = waiting.map(|it| &it.name).chain(&self.rollouts.paused).cloned().collect();
         move |key| !waiting.contains(&key.handler)

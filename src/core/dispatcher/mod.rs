@@ -70,6 +70,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) is_decided: bool,
     /// Whether no decision is about to be made, even if a majority does not have the last one yet.
     pub(crate) is_stable: bool,
+    /// Whether the leader is about to confirm a failed check.
+    pub(crate) is_comparing: bool,
     pub(crate) leader: Option<&'a NodeName>,
     pub(crate) has_quorum: bool,
     /// Whether runs may start now.

@@ -51,6 +51,7 @@ pub(super) fn dispatcher_facts<'a>(
         governor: publisher.governor(),
         is_decided: publisher.is_decided(known, now) && election.is_accepted(),
         is_stable: publisher.is_decided(known, now),
+        is_comparing: publisher.is_comparing(),
         leader: election.leader(known),
         has_quorum: election.has_quorum(known, now),
         may_start: known.is_ready() && !peers.is_reuniting() && election.may_start_run(known, now),

@@ -52,6 +52,11 @@ impl Publisher {
         self.doubts_since().is_some_and(|since| now.since(since) < Self::decided_within(known))
     }
 
+    /// Whether the leader has just asked for fresh checks, and handlers wait for the result.
+    pub(crate) const fn is_comparing(&self) -> bool {
+        self.is_comparing
+    }
+
     /// How long handlers wait for a decision that is about to be made: by then each voter knows whether a member answers.
     fn decided_within(known: &Known) -> Duration {
         known.membership.shortest_suspicion()
@@ -204,8 +209,8 @@ impl Publisher {
         let is_told_soon = role == Role::Follows && self.governor.is_undecided();
         let doubted =
             self.comparisons.values().flat_map(|comparison| comparison.doubted()).map(|(_, since)| since).max();
-        let is_comparing = doubted.is_some_and(|since| now.since(since) < Self::decided_within(known));
-        let is_undecided = self.is_asking(known, now) || is_comparing || may_return || is_told_soon;
+        self.is_comparing = doubted.is_some_and(|since| now.since(since) < Self::decided_within(known));
+        let is_undecided = self.is_asking(known, now) || self.is_comparing || may_return || is_told_soon;
         self.undecided_since = self.undecided_since.or(Some(now)).filter(|_| is_undecided);
         if role == Role::Leads {
             self.ask_unheard(known, now);

@@ -65,6 +65,7 @@ pub(crate) struct Publisher {
     unheard: BTreeMap<NodeName, Unheard>,
     /// Whether the failed checks of each application are shared.
     comparisons: BTreeMap<AppName, Comparison>,
+    is_comparing: bool,
     /// The number of the last request for a check.
     last_request: u64,
     /// Whether a requested check has had a result since the last look.

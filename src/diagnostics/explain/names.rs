@@ -52,7 +52,7 @@ fn state(NameStatus { up_to_date, published, fallback, unconfirmed, time, .. }: 
         0 => "no current server".into(),
         _ => list(published, MAX_NAMES),
     };
-    let written = format!("last written at {} with {content}", moment(time, now));
+    let written = format!("last confirmed at {} with {content}", moment(time, now));
     match (up_to_date, unconfirmed.len()) {
         (true, _) => format!("up to date; {written}"),
         (false, 0) => format!("NOT updated; {written}"),
@@ -116,9 +116,9 @@ www (blog.example.org, www.example.org): 1 of 4 servers in DNS, 2 partly
   web2  partly in DNS  192.0.2.2  since 11:49:59 UTC (10 min ago): its check fails; it is still in blog.example.org, where updates fail
   web3  not in DNS     192.0.2.3  since 2026-01-29 08:00 UTC (2 days ago): the server does not answer; it may still be in \
              blog.example.org, where updates fail
-  web4  partly in DNS  192.0.2.4  it is healthy, but missing from blog.example.org, where updates fail
-  www.example.org: up to date; last written at 11:59:00 UTC (1 min ago) with web1 and web4
-  blog.example.org: NOT updated; last written at 11:50:00 UTC (10 min ago) with web1 and web2; may also have web3 and web4
+  web4  partly in DNS  192.0.2.4  it is healthy, but may be missing from blog.example.org, where updates fail
+  www.example.org: up to date; last confirmed at 11:59:00 UTC (1 min ago) with web1 and web4
+  blog.example.org: NOT updated; last confirmed at 11:50:00 UTC (10 min ago) with web1 and web2; may also have web3 and web4
 "
         );
     }

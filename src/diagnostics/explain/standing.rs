@@ -106,7 +106,7 @@ fn refused(names: &[&NameStatus], server: &str, is_wanted: bool) -> Option<Strin
     let wrong: Vec<_> =
         failing.filter(|it| if is_wanted { it.had(server) == Some(false) } else { it.may_have(server) }).collect();
     let state = match is_wanted {
-        true => "is healthy, but missing from",
+        true => "is healthy, but may be missing from",
         false if wrong.iter().all(|it| it.had(server) == Some(true)) => "is still in",
         false => "may still be in",
     };

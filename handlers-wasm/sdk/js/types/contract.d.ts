@@ -366,6 +366,11 @@ declare module "picored:handler/guest" {
      * - `dns-warning`: one line of at most 200 bytes about a lasting problem of the zone, with its remedy. Set it in
      *   every run while the problem lasts.
      *
+     * A handler without a DNS record, such as one for a floating address, may set `dns-warning` too, and:
+     *
+     * - `unusable-member`: the name of a member that it cannot publish. Repeat it for each. A run that names a
+     *   member of the published set counts as a failed update. Any other successful run replaces the list.
+     *
      * Other keys that start with `dns-` are reserved. The rest is free for the handler; the host ignores unknown keys.
      * It reads the first 256 attributes, and skips those whose key and value together exceed 512 bytes.
      */
@@ -378,7 +383,12 @@ declare module "picored:handler/guest" {
     /** One line for the event log. */
     reason: string;
   }
-  /** Why a run failed, in one line for the event log, and whether to retry. */
+  /**
+   * Why a run failed, in one line for the event log, and whether to retry.
+   *
+   * A DNS handler that fails for some of its names ends the reason with `; up to date: NAME, NAME`: the full names
+   * that now have the published addresses.
+   */
   export type Failure = { tag: "retry"; val: string } | { tag: "retry-after"; val: Delay } | { tag: "permanent"; val: string };
   /** A permission that a handler requests. */
   export interface Want {

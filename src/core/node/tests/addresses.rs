@@ -105,6 +105,7 @@ fn a_server_without_a_public_address_leaves_but_the_record_is_never_emptied() {
     net.set_eth0(2, &[("198.51.100.3", Lifetime::Leased)]);
     (0..2).for_each(|slot| net.set_app(slot, false));
     net.run_until("it is the last one", 60_000, |net| net.has_only(&["198.51.100.3"]));
+    net.run(90_000);
     net.set_eth0(2, &[]);
     net.run(400_000);
     assert!(net.has_only(&["198.51.100.3"]), "{:?}", net.endpoints);

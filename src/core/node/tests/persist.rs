@@ -175,7 +175,7 @@ fn addresses_of_members_lost_in_a_power_cut_are_known() {
         assert!(after > before && has_claimed);
         back.iter().for_each(|slot| net.set_app(*slot, false));
         net.run(400_000);
-        assert!(size == 2 || !claims(&net).1, "it may be all that is left");
+        assert!(claims(&net).1, "running servers are better, even if their checks fail");
     }
 }
 

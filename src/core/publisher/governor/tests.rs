@@ -396,7 +396,7 @@ fn a_held_member_stays_until_an_operator_takes_it_out() {
     assert_eq!(site.see(&[Up, Up, CheckFailed, Up]), "abd", "members without a hold leave and return");
     site.held = "";
     assert_eq!(site.after(9999).see(&[CheckFailed, Up, Up, Up]), "bcd", "the gate opens when its cause is over");
-    site.held = "abcd";
+    site.after(9999).held = "abcd";
     assert_eq!(site.see(&[CheckFailed, TakenOut, CheckFailed, MemberDown]), "cd", "b leaves though nothing is up");
     site.see(&[TakenOut; 4]);
     assert_eq!(site.delayed(), "c never-empty, d never-empty");
