@@ -123,6 +123,7 @@ fn status_json_has_everything() {
         "anonymous_bytes",
         "certificates",
         "cluster",
+        "compiling",
         "datagrams",
         "dns",
         "failed_updates",

@@ -194,7 +194,6 @@ fn an_unreachable_primary_stays_out_while_its_observers_come_and_go() {
 /// Each storm ends in a quiet time, in which the oracle judges the record.
 #[test]
 fn no_storm_strands_the_record() {
-    let mut judged = 0;
     for seed in seeds(24) {
         let count = 3 + (seed % 5) as usize;
         let mut simulation = settled(seed, System::Picored, perhaps_with_backups(seed, drawn_checks(seed)), count);
@@ -210,7 +209,8 @@ fn no_storm_strands_the_record() {
         }
         let healthy = troubles.end(&mut simulation);
         publishes(&mut simulation, &healthy, 700);
-        judged += simulation.report().settled_records;
+        simulation.run(SETTLE_TIME);
+        nothing_is_wrong(&simulation);
+        assert!(simulation.report().settled_records > 0);
     }
-    assert!(judged > 0);
 }
