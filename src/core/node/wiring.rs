@@ -239,7 +239,7 @@ impl Node {
                 self.rollouts(now, |it, known, _| it.on_chunk(known, now.at, from, &sender, chunk));
             }
             Message::RunReport(report) => {
-                self.dispatcher(now, |it, known, _| it.store_report(known, now, sender, *report))
+                self.dispatcher(now, |it, known, _| it.store_report(known, now, sender, *report));
             }
             Message::DescribeHandlers(tags) => self.local(now, |it, known| it.describe_handlers(known, from, &tags)),
             Message::Handlers(infos) => self.local(now, |it, known| it.on_handlers(known, infos)),
