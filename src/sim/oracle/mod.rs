@@ -23,6 +23,7 @@ use self::history::History;
 pub use self::stranding::SETTLE_TIME;
 use self::stranding::Stranding;
 use crate::measure::Truth;
+use crate::network::UNNOTICED;
 use crate::provider::{Asked, Sets};
 use crate::template::{Template, fallback_name};
 
@@ -38,7 +39,7 @@ const fn max_lease(profile: Profile) -> Duration {
 /// A documented reason to remove a server from DNS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
-    /// It was stopped, told to leave, or forgotten.
+    /// It was stopped, told to leave, or forgotten. This cause ends as soon as the others can know that it is back.
     Order,
     /// A majority that reached each other could not reach it for more than three seconds.
     Unreachable,
@@ -203,7 +204,8 @@ impl Oracle {
         let (own, observers): (Vec<_>, Vec<_>) =
             checks.filter(|(_, checks)| is_recent(checks.down_until)).partition(|(checker, _)| **checker == subject);
         let machine = &truth.machines[subject];
-        (machine.leaves || is_recent(machine.returned))
+        let heard_since = self.history.in_touch_since(subject, self.scaled(UNNOTICED), truth.now);
+        (machine.leaves || machine.returned.is_some_and(|returned| returned >= heard_since))
             .then_some(Cause::Order)
             .or_else(|| self.history.was_lost(subject, since, truth.now))
             .or((!own.is_empty()).then_some(Cause::FailedCheck))

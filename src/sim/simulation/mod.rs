@@ -71,6 +71,8 @@ pub struct Simulation {
     trace: Trace,
     /// The nodes that led when the last one was elected.
     leaders: Vec<usize>,
+    /// Whether the seeds let the machines form several clusters, each with its own leader.
+    pub has_separate_clusters: bool,
     /// How long a run of a handler takes.
     pub run_takes: Duration,
     /// How the runs on a machine end, if not as the provider says. Such runs write nothing.
@@ -120,6 +122,7 @@ impl Simulation {
             measures: Measures::default(),
             trace: Trace::default(),
             leaders: Vec::new(),
+            has_separate_clusters: false,
             run_takes: Duration::from_millis(20),
             run_ends: BTreeMap::new(),
             without_handlers: BTreeSet::new(),
@@ -436,12 +439,12 @@ impl Simulation {
         }
     }
 
-    /// Asserts that there is one leader at most. Two nodes may each go on alone if their config says so.
+    /// Asserts that there is one leader at most. Of two machines, each may go on alone if their config says so.
     fn look_at_leaders(&mut self, machine: usize) {
         let leads = |other: usize| self.node(other).is_some_and(|node| node.leads(self.now));
         if !self.leaders.contains(&machine) && leads(machine) {
             let leaders: Vec<_> = self.leaders.iter().copied().filter(|other| leads(*other)).chain([machine]).collect();
-            let may_be_two = self.template.trusts_survivor();
+            let may_be_two = self.has_separate_clusters || self.template.trusts_survivor() && self.machines.len() <= 2;
             assert!(leaders.len() == 1 || may_be_two, "{leaders:?} lead");
             self.leaders = leaders;
             // Nodes that still act by the word of the leader before this one. If that one ends, it waits for none of

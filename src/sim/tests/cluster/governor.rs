@@ -16,7 +16,7 @@ use rand::seq::SliceRandom;
 use crate::setting::{
     are_in_time, nodes, perhaps_with_backups, secs, seeds, settle, settled, with_observers, without_holds,
 };
-use crate::troubles::{Troubles, is_right, nothing_is_wrong, publishes, what_was_done};
+use crate::troubles::{Troubles, is_right, nothing_is_wrong, publishes, were_judged, what_was_done};
 
 /// A member that fails repeatedly is kept out for at most ten minutes. The checks and a reconcile come on top.
 const HOLDS: u64 = 600 + 300 + 60;
@@ -53,6 +53,7 @@ fn pending(simulation: &Simulation) -> BTreeSet<(usize, String)> {
 
 #[test]
 fn no_removal_without_a_majority_and_all_come_back() {
+    let mut judged = 0;
     for seed in seeds(10) {
         let count = 2 + (seed % 6) as usize;
         let mut simulation =
@@ -77,7 +78,9 @@ fn no_removal_without_a_majority_and_all_come_back() {
         let before = pending(&simulation);
         simulation.run(secs(60));
         assert!(before.is_disjoint(&pending(&simulation)), "each delivery ends: {before:?}");
+        judged += simulation.report().removals.judged;
     }
+    were_judged(judged);
 }
 
 /// Members that left the DNS record within one second, by reason.
@@ -415,6 +418,7 @@ impl Missed {
 /// again.
 #[test]
 fn the_record_follows_the_majority_and_is_soon_right() {
+    let mut judged = 0;
     let www = AppName::new("www").unwrap();
     for seed in seeds(44) {
         let count = 2 + (seed % 6) as usize;
@@ -436,7 +440,9 @@ fn the_record_follows_the_majority_and_is_soon_right() {
         simulation.settle(secs(60)).expect("they meet again");
         simulation.run(secs(30));
         publishes(&mut simulation, &left, 0);
+        judged += simulation.report().removals.judged;
     }
+    were_judged(judged);
 }
 
 /// Not all members of a large cluster vote. Most of the voters are in the smaller part here.

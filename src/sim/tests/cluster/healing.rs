@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use picored_core::config::{Seed, TwoNode};
+use picored_core::config::Seed;
 use picored_core::node::Settings;
 use picored_sim::{Simulation, System, Template};
 use rand::RngExt;
@@ -124,9 +124,8 @@ fn a_restart_of_all_nodes_leaves_no_false_member() {
 #[test]
 fn a_chain_of_seeds_started_backwards_is_soon_one_cluster() {
     for seed in seeds(5) {
-        // This lets the simulation tolerate two leaders.
-        let template = Template { two_node: TwoNode::TrustSurvivor, ..Template::website() };
-        let mut simulation = Simulation::new(seed, System::Picored, template, 5);
+        let mut simulation = Simulation::new(seed, System::Picored, Template::website(), 5);
+        simulation.has_separate_clusters = true;
         for _ in 0..5 {
             let machine = simulation.add();
             simulation.kill(machine);
@@ -135,7 +134,7 @@ fn a_chain_of_seeds_started_backwards_is_soon_one_cluster() {
             simulation.run(secs(4));
             let before = machine.checked_sub(1).map(|before| Seed::Address(simulation.settings(before).advertise));
             let seeds = before.into_iter().collect();
-            let settings = Settings { seeds, two_node: Template::website().two_node, ..simulation.settings(machine) };
+            let settings = Settings { seeds, ..simulation.settings(machine) };
             simulation.start_as(machine, settings);
         }
         simulation.settle(secs(10)).expect("they find each other");

@@ -7,7 +7,7 @@ use picored_sim::{Conditions, System, Template, node_name};
 use rand::RngExt;
 
 use crate::setting::{are_in_time, nodes, perhaps_with_backups, secs, seeds, settled, with_observers, without_holds};
-use crate::troubles::{Troubles, publishes};
+use crate::troubles::{Troubles, publishes, were_judged};
 
 #[test]
 fn a_voter_that_the_leader_never_saw_keeps_its_vote() {
@@ -112,6 +112,7 @@ fn a_follower_that_the_majority_needs_leaves_dns_before_it_stops() {
 /// Each fault comes before the one before is dealt with. Datagrams also overtake each other, and come twice.
 #[test]
 fn a_storm_of_faults_leaves_a_leader_that_can_act() {
+    let mut judged = 0;
     for seed in seeds(40) {
         let count = 3 + (seed % 3) as usize;
         let apps = if seed % 4 == 0 { with_observers().apps } else { Template::website().apps };
@@ -133,5 +134,7 @@ fn a_storm_of_faults_leaves_a_leader_that_can_act() {
         let leader = simulation.leader().unwrap();
         simulation.kill(leader);
         publishes(&mut simulation, &(0..count).filter(|machine| *machine != leader).collect::<Vec<_>>(), 25);
+        judged += simulation.report().removals.judged;
     }
+    were_judged(judged);
 }

@@ -115,6 +115,30 @@ fn an_outage_is_a_cause_if_it_was_long_and_recent() {
 }
 
 #[test]
+fn a_stop_is_no_cause_once_the_server_is_back() {
+    let is_wrong = |ago| {
+        is_wrong_after(|simulation| {
+            simulation.stop(4);
+            simulation.run(secs(1));
+            simulation.start(4);
+            simulation.run(ago);
+        })
+    };
+    assert!(!is_wrong(secs(1)) && is_wrong(secs(5)));
+}
+
+#[test]
+#[should_panic(expected = "lead")]
+fn trusting_the_survivor_excuses_two_leaders_only_among_two_servers() {
+    let template = Template { two_node: TwoNode::TrustSurvivor, ..Template::website() };
+    let mut simulation = Simulation::new(1, System::Picored, template, 3);
+    for _ in 0..3 {
+        simulation.add_with(|settings| settings.seeds.clear());
+    }
+    simulation.run(secs(30));
+}
+
+#[test]
 fn the_loss_of_datagrams_alone_is_no_cause() {
     assert!(is_wrong_after(|simulation| {
         simulation.bar_datagrams(Some(4));

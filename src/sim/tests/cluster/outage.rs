@@ -11,7 +11,7 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use crate::setting::{perhaps_with_backups, secs, seeds, settled, with_observers};
-use crate::troubles::{Troubles, explained, nothing_is_wrong, publishes, what_was_done};
+use crate::troubles::{Troubles, explained, nothing_is_wrong, publishes, were_judged, what_was_done};
 
 /// A site with observers for half of the seeds, and with the checks of `init`, the default ones or slow ones.
 fn drawn_checks(seed: u64) -> Template {
@@ -194,6 +194,7 @@ fn an_unreachable_primary_stays_out_while_its_observers_come_and_go() {
 /// Each storm ends in a quiet time, in which the oracle judges the record.
 #[test]
 fn no_storm_strands_the_record() {
+    let mut judged = 0;
     for seed in seeds(24) {
         let count = 3 + (seed % 5) as usize;
         let mut simulation = settled(seed, System::Picored, perhaps_with_backups(seed, drawn_checks(seed)), count);
@@ -212,5 +213,7 @@ fn no_storm_strands_the_record() {
         simulation.run(SETTLE_TIME);
         nothing_is_wrong(&simulation);
         assert!(simulation.report().settled_records > 0);
+        judged += simulation.report().removals.judged;
     }
+    were_judged(judged);
 }

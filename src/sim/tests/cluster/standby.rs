@@ -9,7 +9,7 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use crate::setting::{secs, seeds, settled, with_backups, without_holds};
-use crate::troubles::{Troubles, explained, is_right, nothing_is_wrong, publishes};
+use crate::troubles::{Troubles, explained, is_right, nothing_is_wrong, publishes, were_judged};
 
 /// A failure or a recovery is in the DNS record within this many seconds.
 const CHANGES_WITHIN: u64 = 25;
@@ -116,6 +116,7 @@ fn the_single_server_stays_when_a_better_one_returns_and_all_restart() {
 
 #[test]
 fn the_record_converges_to_the_right_set_after_any_faults() {
+    let mut judged = 0;
     for seed in seeds(20) {
         let ((mut simulation, _), mut troubles) = (drawn_site(seed), Troubles::default());
         simulation.moods = if simulation.rng().random() { Mood::ALL.to_vec() } else { Vec::new() };
@@ -135,5 +136,7 @@ fn the_record_converges_to_the_right_set_after_any_faults() {
         simulation.settle(secs(60)).expect("they meet again");
         simulation.run(secs(30));
         publishes(&mut simulation, &healthy, 0);
+        judged += simulation.report().removals.judged;
     }
+    were_judged(judged);
 }

@@ -8,7 +8,7 @@ use picored_sim::{Simulation, What, fallback_name, node_name};
 use rand::RngExt;
 use rand::seq::{IteratorRandom, SliceRandom};
 
-use crate::setting::secs;
+use crate::setting::{number, secs};
 
 /// Faults of the machines and the network that have not ended yet.
 #[derive(Default)]
@@ -241,6 +241,12 @@ pub(crate) fn nothing_is_wrong(simulation: &Simulation) {
     ];
     assert_eq!(wrong, [0; 6], "{}", what_was_done(simulation));
     assert_eq!(simulation.lost_deliveries(), [], "each ends, or waits");
+}
+
+/// Asserts that a test's storms have given the oracle removals to judge. The replay of a single seed may have none.
+#[track_caller]
+pub(crate) fn were_judged(removals: u64) {
+    assert!(removals > 0 || number("PICORED_SEED").is_some(), "no storm has removed a server");
 }
 
 /// Whether the DNS record is what the config asks for while exactly these machines are healthy.
