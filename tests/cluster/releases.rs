@@ -55,9 +55,10 @@ async fn releases_run_side_by_side() {
     }
 }
 
-/// `PICORED_OLD` names the program of an earlier release, as `.ci/long upgrade` does. Without it, both are this build.
+/// By default this only restarts this build. `.ci/long upgrade` makes it a real upgrade and rollback: it names the program
+/// of the last release in `PICORED_OLD`.
 #[tokio::test]
-async fn no_address_leaves_dns_during_an_upgrade_and_a_rollback() {
+async fn replacing_each_process_in_turn_removes_no_address() {
     const NAMES: [&str; 5] = ["n1", "n2", "n3", "n4", "n5"];
     let (old, new) = (std::env::var_os("PICORED_OLD").unwrap_or_else(program), program());
     let (site, (zone, api)) = (Site::new(), provider().await);

@@ -69,8 +69,17 @@ fn recover() -> Value {
     json!({ "recover": {} })
 }
 
+/// Whether the parts of a test that need root can run. If not, the test's output says so even when it passes.
 fn is_root() -> bool {
-    rustix::process::geteuid().is_root()
+    let is_root = rustix::process::geteuid().is_root();
+    if !is_root {
+        let test = std::thread::current().name().unwrap_or_default().to_owned();
+        assert!(std::env::var_os("PICORED_NEEDS_ROOT").is_none(), "{test} is complete only as root");
+        // The test harness captures only the printing macros.
+        std::io::Write::write_all(&mut std::io::stderr(), format!("{test}: skips what needs root\n").as_bytes())
+            .unwrap();
+    }
+    is_root
 }
 
 impl Host {
