@@ -50,7 +50,7 @@ pub(crate) struct Publisher {
     /// The members of each application that this node has met since it joined.
     met: BTreeMap<AppName, BTreeSet<NodeName>>,
     /// What each DNS record had when this node started, while members may still return.
-    found: BTreeMap<AppName, Receipt>,
+    receipts_at_start: BTreeMap<AppName, Receipt>,
     /// When the published sets were last looked at.
     looked: Instant,
     /// Whether the leader or a voter has said something new since then.

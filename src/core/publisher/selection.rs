@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::governor::{FALLBACK, Gate, Policy, Role};
+use super::takeover::Position;
 use super::{Facts, Publisher};
 use crate::cluster::app_health::AppHealth;
 use crate::cluster::known::Known;
@@ -65,7 +66,7 @@ impl Publisher {
         let Some(policy) = policy(known, app) else {
             self.governor.set_policy(app, None, false);
             self.adopt(known, facts, time, app, claims);
-            let is_settled = facts.role == Role::Leads && !self.must_adopt;
+            let is_settled = self.position(facts.role) == Position::Leader;
             let chosen = Chosen::find(&facts.decisions.out, app).filter(|_| !is_settled);
             if let Some(chosen) = chosen.filter(|chosen| claims.keys().any(|member| chosen.has(app, member))) {
                 self.governor.adopt_exactly(app, claims, |member| chosen.has(app, member), false);
@@ -77,7 +78,7 @@ impl Publisher {
         let mut published: BTreeSet<_> = self.governor.published(app).cloned().collect();
         let receipt = known.newest_receipt(time, app).map(|(_, receipt)| receipt);
         let leader = facts.decisions.ballot.as_ref().and_then(|ballot| known.node_states.get(&ballot.node));
-        let is_settled = facts.role == Role::Leads && !self.must_adopt;
+        let is_settled = self.position(facts.role) == Position::Leader;
         let chosen = Chosen::find(&facts.decisions.out, app);
         let all_of = |is_in: &dyn Fn(&NodeName) -> bool| -> BTreeSet<_> {
             before.iter().chain(claims.keys()).filter(|member| is_in(member)).cloned().collect()
@@ -108,7 +109,8 @@ impl Publisher {
                 }
             }
         }
-        let is_waiting = chosen.is_none() && self.found.get(app).or(receipt).is_some_and(|it| is_awaited(known, it));
+        let is_waiting =
+            chosen.is_none() && self.receipts_at_start.get(app).or(receipt).is_some_and(|it| is_awaited(known, it));
         self.governor.set_policy(app, Some(policy), is_waiting);
         self.governor.adopt_exactly(app, claims, |member| published.contains(member), is_fallback);
         if is_waiting {

@@ -1,13 +1,22 @@
-//! What was decided before: a new leader takes it over, and the other nodes follow it.
+//! How a node takes over the published set: a follower from its leader, a new leader from the previous one, and the first
+//! leader after a restart of all nodes from the receipts on their disks.
+//!
+//! **Invariant: a change of leader or a restart never changes by itself who is published.** So taking over only copies.
+//! A member leaves the set here only if the leader's decision or a receipt says that it is out, never because of its
+//! health as this node sees it. Whether a member must leave now is for the governor to decide, with all its gates.
+//!
+//! A decision lists only the members that are out. A member that it does not list is either published or unknown to
+//! the leader, and [`take_over`] tells the two apart. For applications with a policy, `selection` then narrows the result.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::{Facts, Publisher};
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::known::Known;
 use crate::protocol::node_state::ShortDigest;
-use crate::protocol::receipt::Members;
-use crate::protocol::vote::{MAX_OUT, Out};
+use crate::protocol::receipt::{Members, Receipt};
+use crate::protocol::vote::{MAX_OUT, Out, State};
 use crate::publisher::governor::{Past, Role};
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::{Now, Wall};
@@ -17,42 +26,122 @@ const SAME_TIME: u64 = 2;
 /// The number that stands for a weight of one in a decision.
 const WEIGHT: f64 = 16.0;
 
-impl Publisher {
-    /// What the leader has decided about a member. If there has never been a leader, the newest receipt tells it.
-    fn past(known: &Known, facts: &Facts<'_>, time: Now, app: &AppName, member: &NodeName) -> Past {
-        let state = facts.decisions;
-        if state.ballot.is_none() {
-            let Some((ago, receipt)) = known.newest_receipt(time, app) else { return Past::Published };
-            return match receipt.failure(ago, member) {
-                _ if receipt.has_published(member) => Past::Published,
-                Some((ago, weight)) => Past::Failed(ago, weight),
-                None => Past::Out,
-            };
+/// The position of the node that takes over.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Position {
+    /// There is no leader.
+    Leaderless,
+    /// Another node leads.
+    Follower,
+    /// It has just been elected, and continues from its predecessor's decision.
+    Successor,
+    /// It leads, and the decision is its own. The first leader after a restart of all nodes starts here.
+    Leader,
+}
+
+/// What the newest receipt says about a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum InReceipt {
+    /// It names the member as published.
+    Listed,
+    /// It omits the member, and may be newer than the decision: this node issued it, or has missed decisions lately.
+    Omitted,
+    /// Nothing that counts against the decision.
+    Unclear,
+}
+
+/// All that is known about one member of an application.
+#[derive(Clone, Copy, Debug)]
+struct Evidence {
+    position: Position,
+    /// What the last decision says. [`Past::Published`] only means that the member is not listed as out.
+    decision: Past,
+    receipt: InReceipt,
+    /// The member's health, as this node sees it.
+    health: AppCondition,
+    /// Whether this node meets the member for the first time since it joined.
+    is_new: bool,
+    /// Whether this node has heard from the member directly since it started.
+    is_heard: bool,
+    /// Whether the member may have been published when this node started, and still has time to return.
+    is_awaited: bool,
+    /// Whether one of the member's addresses was claimed before. A new address cannot be in the DNS record.
+    has_known_address: bool,
+}
+
+/// Whether a member is published or out. `None` leaves it as it is on this node. The first matching row applies.
+fn take_over(evidence: Evidence) -> Option<Past> {
+    use AppCondition::{CheckFailed, MemberDown, TakenOut, Unknown, Unreached, Up};
+    use InReceipt::{Listed, Omitted};
+    use Position::{Follower, Leader, Successor};
+
+    let Evidence { position, decision, receipt, health, is_new, is_heard, is_awaited, has_known_address } = evidence;
+    match (position, decision, receipt, health) {
+        // Decisions do not cover a member that an operator took out, because every node sees that order itself.
+        (_, _, _, TakenOut) => None,
+        // The leader has nothing to take over about a member that it already knows.
+        (Leader, ..) if !is_new => None,
+        // A member that the decision lists as out is out.
+        (_, Past::Out | Past::Failed(..), ..) => Some(decision),
+        // Voters that restart can lose a removal, so a member that the receipt omits stays out until it is heard.
+        (Successor, _, Omitted, _) if !is_heard => Some(Past::Out),
+        // A healthy member that the leader has not taken out is published.
+        (Follower | Successor, _, _, Up) => Some(Past::Published),
+        // A failing member that the receipt lists is published, because a gate keeps it or this node is wrong about it.
+        (Follower | Successor, _, Listed, MemberDown | CheckFailed | Unreached) => Some(Past::Published),
+        // A member that the receipt lists stays published while it waits for its first check after a restart.
+        (_, _, Listed, Unknown) if has_known_address => Some(Past::Published),
+        // A member that returns in time after a restart of all nodes is still published.
+        _ if is_new && is_awaited && has_known_address => Some(Past::Published),
+        // Nothing shows that the member was published, so only the governor can add it.
+        _ => None,
+    }
+}
+
+/// What the leader has decided about a member. Until a leader is known, the receipt and its age stand in.
+fn decided(
+    state: &State,
+    receipt: Option<(Duration, &Receipt)>,
+    now: Wall,
+    (app, member): (ShortDigest, &NodeName),
+) -> Past {
+    if state.ballot.is_none() {
+        let Some((age, receipt)) = receipt.filter(|(_, it)| !it.has_published(member)) else { return Past::Published };
+        return receipt.failure(age, member).map_or(Past::Out, |(ago, weight)| Past::Failed(ago, weight));
+    }
+    let member = ShortDigest::of_node(member);
+    match state.out.iter().find(|out| (out.app, out.member) == (app, member)) {
+        None => Past::Published,
+        Some(Out { weight: 0, .. }) => Past::Out,
+        Some(Out { since, weight, .. }) => {
+            Past::Failed(now.since(Wall(since.saturating_mul(1000))), f64::from(*weight) / WEIGHT)
         }
-        let (app, member) = (ShortDigest::of_held(app.as_str()), ShortDigest::of_node(member));
-        match state.out.iter().find(|out| (out.app, out.member) == (app, member)) {
-            None => Past::Published,
-            Some(Out { weight: 0, .. }) => Past::Out,
-            Some(Out { since, weight, .. }) => {
-                Past::Failed(time.wall.since(Wall(since.saturating_mul(1000))), f64::from(*weight) / WEIGHT)
-            }
+    }
+}
+
+impl Publisher {
+    pub(super) const fn position(&self, role: Role) -> Position {
+        match role {
+            Role::Waits => Position::Leaderless,
+            Role::Follows => Position::Follower,
+            Role::Leads if self.must_adopt => Position::Successor,
+            Role::Leads => Position::Leader,
         }
     }
 
-    /// Keeps the last receipt from before this node had a leader. Later ones lack the members that have not returned yet,
-    /// although their addresses are still in the DNS record.
-    fn keep_last_receipt(&mut self, known: &Known, time: Now, app: &AppName) {
+    /// Remembers the last receipt from before this node had a leader. Later ones lack the members that have not
+    /// returned yet, although their addresses are still in the DNS record.
+    fn record_receipt_at_start(&mut self, known: &Known, time: Now, app: &AppName) {
         if !known.awaits_returns {
-            self.found.clear();
+            self.receipts_at_start.clear();
         } else if !known.sees_majority()
             && let Some((_, receipt)) = known.newest_receipt(time, app)
         {
-            self.found.insert(app.clone(), receipt.clone());
+            self.receipts_at_start.insert(app.clone(), receipt.clone());
         }
     }
 
-    /// Takes over what the leader has decided. The leader itself does so for members that it meets for the first time.
-    /// After a power cut they may return later than others, and still be in the DNS record.
+    /// Gathers the evidence about each member of `app`, and applies [`take_over`] to the published set.
     pub(super) fn adopt(
         &mut self,
         known: &Known,
@@ -61,58 +150,35 @@ impl Publisher {
         app: &AppName,
         claims: &BTreeMap<NodeName, AppHealth>,
     ) {
-        self.keep_last_receipt(known, time, app);
+        self.record_receipt_at_start(known, time, app);
+        let position = self.position(facts.role);
         let met = self.met.entry(app.clone()).or_default();
-        let new: BTreeSet<_> = claims.keys().filter(|member| met.insert((*member).clone())).cloned().collect();
-        let is_settled = facts.role == Role::Leads && !self.must_adopt;
-        if is_settled && new.is_empty() {
+        let new: BTreeSet<_> = claims.keys().filter(|member| met.insert((*member).clone())).collect();
+        if position == Position::Leader && new.is_empty() {
+            // The table would leave every member as it is.
             return;
         }
-        // What a leader has not taken out is in.
-        let is_told = !is_settled && facts.role != Role::Waits;
-        let published: BTreeSet<_> = self.governor.published(app).cloned().collect();
-        let kept = known.claims.get(app);
-        // A new address was never in the DNS record.
-        let has_old_address = |claim: &AppHealth| {
-            claim.endpoints.iter().any(|it| kept.into_iter().flatten().any(|(address, _)| *address == it.address))
+        let (own, app_digest) = (&known.settings.name, ShortDigest::of_held(app.as_str()));
+        let (newest, at_start) = (known.newest_receipt(time, app), self.receipts_at_start.get(app));
+        let claimed: BTreeSet<_> = known.claims.get(app).into_iter().flatten().map(|(address, _)| address).collect();
+        let in_receipt = |member: &NodeName| match newest.map(|(_, it)| (it, it.has_published(member))) {
+            // The form "all but these" also covers members that joined later, so it proves nothing about them.
+            Some((receipt, true)) if matches!(receipt.published, Members::These(_)) => InReceipt::Listed,
+            Some((receipt, false)) if receipt.node == *own || facts.was_away => InReceipt::Omitted,
+            _ => InReceipt::Unclear,
         };
-        // Later than that, its address has been taken out.
-        let found = self.found.get(app);
-        let was_found = |member: &NodeName| known.awaits_returns && found.is_none_or(|it| it.has_published(member));
-        let receipt = std::cell::LazyCell::new(|| known.newest_receipt(time, app));
-        let is_listed = |member: &NodeName| {
-            receipt.is_some_and(|(_, it)| matches!(it.published, Members::These(_)) && it.has_published(member))
-        };
-        // Voters that restart can forget why a member is out. The receipt knows better if the leader wrote it, or was away.
-        // Then the member must answer first.
-        let must_answer = |member: &NodeName| {
-            let own = &known.settings.name;
-            let is_unheard = facts.role == Role::Leads && member != own && !facts.heard.contains_key(member);
-            is_unheard
-                && receipt.is_some_and(|(_, it)| (it.node == *own || facts.was_away) && !it.has_published(member))
-        };
-        let past = |member: &NodeName| {
-            let claim = &claims[member];
-            let is_new = new.contains(member);
-            if claim.standing == AppCondition::TakenOut || is_settled && !is_new {
-                return None;
-            }
-            // This node may be wrong about a failure, and must not remove a member that the leader keeps.
-            let is_kept = || claim.standing.has_failed() && is_listed(member);
-            let is_in = published.contains(member) || is_told && (claim.standing == AppCondition::Up || is_kept());
-            // A member that returns stays in the record until its check fails. It may have stopped while nobody led.
-            let is_unchecked = claim.standing == AppCondition::Unknown;
-            let has_returned =
-                || (is_new && was_found(member) || is_unchecked && is_listed(member)) && has_old_address(claim);
-
-            match Self::past(known, facts, time, app, member) {
-                Past::Published if is_told && must_answer(member) => Some(Past::Out),
-                Past::Published => (is_in || has_returned()).then_some(Past::Published),
-                out => Some(out),
-            }
-        };
-        let pasts: BTreeMap<_, _> = claims.keys().filter_map(|member| Some((member.clone(), past(member)?))).collect();
-        self.governor.adopt(time.at, app, claims, |member| pasts.get(member).copied());
+        self.governor.adopt(time.at, app, claims, |member| {
+            take_over(Evidence {
+                position,
+                decision: decided(facts.decisions, newest, time.wall, (app_digest, member)),
+                receipt: in_receipt(member),
+                health: claims[member].standing,
+                is_new: new.contains(member),
+                is_heard: member == own || facts.heard.contains_key(member),
+                is_awaited: known.awaits_returns && at_start.is_none_or(|it| it.has_published(member)),
+                has_known_address: claims[member].endpoints.iter().any(|it| claimed.contains(&it.address)),
+            })
+        });
     }
 
     /// The members that are out, for the other nodes and the next leader.
@@ -141,3 +207,6 @@ impl Publisher {
         outs
     }
 }
+
+#[cfg(test)]
+mod tests;

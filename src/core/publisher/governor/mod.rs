@@ -137,7 +137,7 @@ pub struct Update {
 }
 
 /// What other nodes have done with a member.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Past {
     /// They publish it.
     Published,
