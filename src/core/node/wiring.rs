@@ -191,6 +191,7 @@ impl Node {
     fn receive(&mut self, now: Now, from: Route, sender: NodeName, message: Message) {
         match message {
             Message::VoteRequest(ask) => {
+                self.peers(now, |it, known| it.inform_candidate(known, from, &ask));
                 self.election(now, |it, known, facts| it.on_ask(known, facts, now, from, &sender, &ask));
             }
             Message::VoteResponse(answer) => {

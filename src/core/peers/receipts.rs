@@ -1,4 +1,7 @@
 //! Passing on what was published: the receipts of runs, and the addresses that members have claimed.
+//!
+//! After a restart of all nodes, the disks can differ, and the first leader must have the newest receipt of any voter. So
+//! a node sends its receipts when it joins with newer ones than it was told, and again with its vote for a first leader.
 
 use super::Peers;
 use super::compare::in_parts;
@@ -8,15 +11,35 @@ use crate::node::effect::Effect;
 use crate::protocol::message::{Message, Rest};
 use crate::protocol::receipt::Receipt;
 use crate::protocol::route::Route;
+use crate::protocol::vote::{Phase, VoteRequest};
 use crate::protocol::wire;
 use crate::types::name::NodeName;
 use crate::types::time::Instant;
 
 impl Peers {
-    /// Takes the receipts from when this node last ran, unless there are newer ones.
+    /// Takes the receipts from when this node last ran, unless it was told newer ones, and sends them to the members.
     pub(super) fn recall_receipts(&mut self, known: &mut Known, now: Instant) {
-        let kept = std::mem::take(&mut known.settings.receipts);
+        let mut kept = std::mem::take(&mut known.settings.receipts);
+        kept.retain(|receipt| known.receipts.is_newer(receipt));
+        let members: Vec<_> = known.membership.active().map(|member| member.address).collect();
+        for member in members {
+            self.send_unasked(known, member.into(), kept.iter().cloned());
+        }
         self.take_receipts(known, now, kept);
+    }
+
+    /// Sends the receipts to a candidate that knows no decision, ahead of this node's vote.
+    pub(crate) fn inform_candidate(&mut self, known: &Known, from: Route, request: &VoteRequest) {
+        if matches!(request.phase, Phase::Promise((None, _))) {
+            self.send_unasked(known, from, known.receipts.iter().cloned());
+        }
+    }
+
+    /// Sends receipts outside of an exchange.
+    fn send_unasked(&mut self, known: &Known, to: Route, receipts: impl Iterator<Item = Receipt>) {
+        for told in in_parts(receipts, known.budget(to)) {
+            self.send(to, &Message::Receipts { told, rest: None });
+        }
     }
 
     /// Has the receipts kept for the next start if they say anything new. The kept ones are not overwritten before they
@@ -80,11 +103,13 @@ impl Peers {
         }
     }
 
-    /// Gossips the receipt of a run on this node.
+    /// Stores a receipt that was made on this node, and gossips it unless it is a copy of the leader's.
     pub(crate) fn spread_receipt(known: &mut Known, now: Instant, receipt: &Receipt) {
         if known.receipts.take(now, receipt.clone()) {
             known.membership.broadcast_receipt(now, receipt);
-            known.membership.gossip(now);
+            if receipt.node == known.settings.name {
+                known.membership.gossip(now);
+            }
         }
     }
 }

@@ -3,8 +3,12 @@
 //! The list travels among the [`Out`] entries of a decision, under digests that name no application and no member.
 //! So a voter of release 0.2.0 stores it and passes it on, which it would not do with a new field. A leader of that
 //! release drops it, and thereby tells the others that it publishes every healthy member.
+//!
+//! The time of each entry is the epoch of the choice, so that every node can turn the list into the same [`Receipt`] and
+//! persist it. It is 0 if the list has no receipt, and from leaders of release 0.3.0 or earlier.
 
 use crate::protocol::node_state::ShortDigest;
+use crate::protocol::receipt::Receipt;
 use crate::protocol::vote::Out;
 use crate::types::name::{AppName, NodeName};
 
@@ -17,10 +21,11 @@ impl Chosen {
         app: &AppName,
         members: impl Iterator<Item = &'a NodeName>,
         is_fallback: bool,
+        epoch: u64,
     ) -> Vec<Out> {
         let list = ShortDigest::of_choice(app);
         let members = members.map(|member| ShortDigest::of_sight(app, member)).chain(is_fallback.then_some(list));
-        members.map(|member| Out { app: list, member, since: 0, weight: 0 }).collect()
+        members.map(|member| Out { app: list, member, since: epoch, weight: 0 }).collect()
     }
 
     /// The list of `app` among the entries of a decision.
@@ -33,6 +38,22 @@ impl Chosen {
     pub(crate) fn has(&self, app: &AppName, member: &NodeName) -> bool {
         let member = ShortDigest::of_sight(app, member);
         self.0.iter().any(|entry| entry.member == member)
+    }
+
+    pub(crate) fn epoch(&self) -> u64 {
+        self.0.first().map_or(0, |entry| entry.since)
+    }
+
+    /// The receipt that `leader` issued for this choice. `None` if a chosen member is not among `members`.
+    pub(crate) fn receipt<'a>(
+        &self,
+        app: &AppName,
+        leader: &NodeName,
+        members: impl Iterator<Item = &'a NodeName>,
+    ) -> Option<Receipt> {
+        let members: Vec<_> = members.filter(|member| self.has(app, member)).collect();
+        let is_complete = members.len() + usize::from(self.is_fallback()) == self.0.len();
+        is_complete.then(|| Receipt::of_choice(app, leader, self.epoch(), members.into_iter()))
     }
 
     pub(crate) fn is_fallback(&self) -> bool {

@@ -4,6 +4,8 @@
 //! takes that set over, so it does not remove members that the others keep on purpose. Epochs come from a hybrid clock
 //! (Kulkarni et al., 2014). It shows the time of day, or more if a later epoch was seen. So a node always writes a
 //! later epoch than those it knows.
+//!
+//! The leader's choice among primaries and backups has a receipt too, which precedes the run ([`Receipt::of_choice`]).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -88,6 +90,26 @@ pub struct Receipt {
 }
 
 impl Receipt {
+    /// The receipt for the members that a leader has chosen. Its scope names no handler.
+    pub(crate) fn of_choice<'a>(
+        app: &AppName,
+        leader: &NodeName,
+        epoch: u64,
+        members: impl Iterator<Item = &'a NodeName>,
+    ) -> Self {
+        let mut members: Vec<_> = members.map(ShortDigest::of_node).collect();
+        members.sort_unstable();
+        Self {
+            handler: ShortDigest::of_choice(app),
+            app: app.clone(),
+            node: leader.clone(),
+            epoch,
+            revision: "chosen".into(),
+            published: Members::These(members),
+            failures: Vec::new(),
+        }
+    }
+
     /// The receipt's scope.
     pub fn scope(&self) -> Scope {
         (self.handler, self.app.clone())
@@ -161,15 +183,18 @@ impl Receipts {
         (self.epoch + 1).max(now.0.min(LAST_EPOCH - 1))
     }
 
+    /// Whether `receipt` is newer than the one that is stored for its scope.
+    pub fn is_newer(&self, receipt: &Receipt) -> bool {
+        self.get(&receipt.scope()).is_none_or(|held| (held.epoch, &held.node) < (receipt.epoch, &receipt.node))
+    }
+
     /// Stores a receipt if it is news.
     pub fn take(&mut self, now: Instant, receipt: Receipt) -> bool {
-        let scope = receipt.scope();
-        let held = self.by_scope.get(&scope).map(|(_, held)| held);
-        let is_news = held.is_none_or(|held| (held.epoch, &held.node) < (receipt.epoch, &receipt.node));
-        if !is_news || !receipt.is_sound() {
+        if !self.is_newer(&receipt) || !receipt.is_sound() {
             return false;
         }
-        self.has_news |= held.is_none_or(|held| !receipt.says_the_same(held));
+        let scope = receipt.scope();
+        self.has_news |= self.get(&scope).is_none_or(|held| !receipt.says_the_same(held));
         self.epoch = self.epoch.max(receipt.epoch);
         self.by_scope.insert(scope, (now, receipt));
         if self.by_scope.len() > MAX_SCOPES {

@@ -214,10 +214,10 @@ impl Publisher {
         self.undecided_since = self.undecided_since.or(Some(now)).filter(|_| is_undecided);
         if role == Role::Leads {
             self.ask_unheard(known, now);
-            self.issue_receipts(known, time);
+            let epochs = self.issue_receipts(known, facts, time);
             let is_unconfirmed = self.unconfirmed.len() > unconfirmed;
             self.out.push(Effect::Decide {
-                out: self.decision(known, facts, time),
+                out: self.decision(known, facts, time, &epochs),
                 given_up: given_up.clone(),
                 is_unconfirmed,
             });

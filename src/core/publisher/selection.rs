@@ -3,6 +3,10 @@
 //! A decision lists the members that are out, so a member that the leader has not met yet counts as published. That is
 //! wrong for a backup. For these applications the leader therefore also lists the members that are in ([`Chosen`]).
 //! It does the same while no member is healthy, because other nodes do not add a failing member by themselves.
+//!
+//! Health does not tell which member was chosen, and decisions do not survive a restart of all nodes. So each choice has
+//! a receipt, which a node persists as soon as it has the decision. No handler runs before a majority has the decision,
+//! so a majority also has the receipt. The first leader after a restart gets it from its voters (`peers::receipts`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,6 +84,9 @@ impl Publisher {
         let leader = facts.decisions.ballot.as_ref().and_then(|ballot| known.node_states.get(&ballot.node));
         let is_settled = self.position(facts.role) == Position::Leader;
         let chosen = Chosen::find(&facts.decisions.out, app);
+        if let Some(chosen) = chosen.as_ref().filter(|_| facts.role != Role::Leads) {
+            self.copy_receipt(known, facts, app, chosen);
+        }
         let all_of = |is_in: &dyn Fn(&NodeName) -> bool| -> BTreeSet<_> {
             before.iter().chain(claims.keys()).filter(|member| is_in(member)).cloned().collect()
         };
@@ -119,12 +126,21 @@ impl Publisher {
     }
 
     /// The entries of a decision: what the leader has chosen, who is out, and the verdicts of observers.
-    pub(super) fn decision(&self, known: &Known, facts: &Facts<'_>, time: Now) -> Vec<Out> {
+    pub(super) fn decision(
+        &self,
+        known: &Known,
+        facts: &Facts<'_>,
+        time: Now,
+        epochs: &BTreeMap<AppName, u64>,
+    ) -> Vec<Out> {
         let is_listed = |app: &&AppName| {
             self.governor.policy(app).is_some() || self.governor.delays(app).any(|(_, gate)| gate == Gate::NeverEmpty)
         };
         let apps = known.view.apps().filter(|app| is_listed(app) && !self.waiting.contains(*app));
-        let list = |app| Chosen::entries(app, self.governor.published(app), self.governor.fallback(app).is_some());
+        let list = |app| {
+            let epoch = epochs.get(app).copied().unwrap_or_default();
+            Chosen::entries(app, self.governor.published(app), self.governor.fallback(app).is_some(), epoch)
+        };
         let (mut lists, mut entries) = (apps.map(list).collect::<Vec<_>>(), Vec::new());
         lists.sort_by_key(Vec::len);
         for chosen in lists {
@@ -139,29 +155,37 @@ impl Publisher {
         entries
     }
 
-    /// Only receipts outlive a restart of all nodes, and handlers that write files have none. So the leader issues
-    /// its own for an application without receipts, if the choice depends on the past.
-    pub(super) fn issue_receipts(&mut self, known: &Known, time: Now) {
+    /// Issues a receipt for each choice that has changed. Returns the epochs of the current choices, for the decision.
+    pub(super) fn issue_receipts(&mut self, known: &Known, facts: &Facts<'_>, time: Now) -> BTreeMap<AppName, u64> {
+        let mut epochs = BTreeMap::new();
         for app in known.view.apps() {
-            let Some(policy) = self.governor.policy(app) else { continue };
-            let has_handler = known.published_last().any(|(receipt, _)| receipt.app == *app);
-            let has_history = policy.mode == Mode::Single || !policy.fallback.is_empty();
-            if has_handler || !has_history || self.governor.wanted(app).is_none() || self.waiting.contains(app) {
+            if self.governor.policy(app).is_none() || self.governor.wanted(app).is_none() || self.waiting.contains(app)
+            {
                 continue;
             }
-            let receipt = Receipt {
-                handler: ShortDigest::of_choice(app),
-                app: app.clone(),
-                node: known.settings.name.clone(),
-                epoch: known.receipts.next_epoch(time.wall),
-                revision: "chosen".into(),
-                published: Members::These(self.governor.published(app).map(ShortDigest::of_node).collect()),
-                failures: Vec::new(),
-            };
-            let is_new = known.newest_receipt(time, app).is_none_or(|(_, held)| held.published != receipt.published);
-            if is_new && receipt.is_sound() {
+            // The previous leader's clock may have been ahead, and this node may not have its receipt.
+            let decided = Chosen::find(&facts.decisions.out, app).map_or(0, |chosen| chosen.epoch());
+            let epoch = known.receipts.next_epoch(time.wall).max(decided.saturating_add(1));
+            let receipt = Receipt::of_choice(app, &known.settings.name, epoch, self.governor.published(app));
+            let agrees = |other: &Receipt| other.published == receipt.published;
+            let is_newest = known.newest_receipt(time, app).is_some_and(|(_, newest)| agrees(newest));
+            if let Some(held) = known.choice_receipt(app).filter(|it| is_newest && agrees(it) && it.epoch >= decided) {
+                epochs.insert(app.clone(), held.epoch);
+            } else if receipt.is_sound() {
+                epochs.insert(app.clone(), epoch);
                 self.out.push(Effect::Receipt(receipt));
             }
+        }
+        epochs
+    }
+
+    /// Copies the receipt of the leader's choice from its decision. Gossip could bring it too late, or never.
+    fn copy_receipt(&mut self, known: &Known, facts: &Facts<'_>, app: &AppName, chosen: &Chosen) {
+        if chosen.epoch() > known.choice_receipt(app).map_or(0, |held| held.epoch)
+            && let Some(ballot) = &facts.decisions.ballot
+            && let Some(receipt) = chosen.receipt(app, &ballot.node, known.view.members().keys())
+        {
+            self.out.push(Effect::Receipt(receipt));
         }
     }
 }

@@ -51,12 +51,20 @@ impl Known {
         claimed.into_iter().collect()
     }
 
-    /// The newest receipt of an application, from any handler that some node has, and how old it is.
+    /// The newest receipt of an application, from the leader's choice or any handler that some node has, and its age.
     pub(crate) fn newest_receipt(&self, now: Now, app: &AppName) -> Option<(Duration, &Receipt)> {
         let runners = self.view.runners();
         let newest = self.receipts.of_app(now, app, |receipt| self.keeper(&runners, receipt).is_some());
         // The handler may have been renamed.
-        newest.or_else(|| self.receipts.of_app(now, app, |_| true))
+        let newest = newest.or_else(|| self.receipts.of_app(now, app, |_| true));
+        let choice = ShortDigest::of_choice(app);
+        let chosen = self.receipts.of_app(now, app, |receipt| receipt.handler == choice);
+        chosen.into_iter().chain(newest).max_by_key(|(_, receipt)| receipt.epoch)
+    }
+
+    /// The receipt of the last choice of a leader for `app`.
+    pub(crate) fn choice_receipt(&self, app: &AppName) -> Option<&Receipt> {
+        self.receipts.get(&(ShortDigest::of_choice(app), app.clone()))
     }
 
     /// The newest receipts of handlers that this node or another one has now, each with its handler if this node has

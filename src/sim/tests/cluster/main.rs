@@ -21,6 +21,7 @@ mod runners;
 mod scale;
 mod setting;
 mod standby;
+mod takeover;
 mod troubles;
 mod two;
 mod world;
