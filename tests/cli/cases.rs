@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::{command, complaint, names, said};
+use super::{command, complaint, names, said};
 
 const CASE: &str = "\
 [config]

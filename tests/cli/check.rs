@@ -7,7 +7,7 @@ use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::{command, complaint, names, said};
+use super::{command, complaint, names, said};
 
 /// A directory with all that a good config needs.
 pub(crate) struct Site {
@@ -77,7 +77,7 @@ fn check_warns_two_nodes_without_a_witness() {
         let decided = two.replace("[cluster]", &format!("[cluster]\n{decided}"));
         assert!(said(&["check", "--config", &site.config(&decided)]).starts_with("ok: "));
     }
-    let (closed, _socket) = crate::init::silent();
+    let (closed, _socket) = super::init::silent();
     let silent = site.config(&two.replace("[cluster]", &format!("[cluster]\nwitness = \"{closed}\"")));
     let warning = warnings(&silent);
     assert!(warning.starts_with("warning: the witness 127.0.0.1:") && warning.contains("does not answer"), "{warning}");

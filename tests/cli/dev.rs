@@ -4,8 +4,9 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::process::Child;
 
+use super::command;
 use crate::executable::write_script;
-use crate::{command, wait};
+use crate::wait;
 
 /// It also writes into the project, and saves the source again when that says so.
 const MAKE: &str = "#!/bin/sh

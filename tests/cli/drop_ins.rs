@@ -3,8 +3,8 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, chown, symlink};
 
-use crate::check::Site;
-use crate::{complaint, said};
+use super::check::Site;
+use super::{complaint, said};
 
 fn site_with_directory() -> Site {
     let site = Site::new();

@@ -6,9 +6,9 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 
 use picored_core::types::status::HandlerStatus;
 
-use crate::check::Site;
-use crate::node::{Node, status};
-use crate::{command, complaint, names, said};
+use super::check::Site;
+use super::node::{Node, status};
+use super::{command, complaint, names, said};
 
 #[test]
 fn handlers_are_listed_with_what_they_are_not_granted() {
@@ -217,7 +217,7 @@ fn short_section_is_removed_by_its_default_name() {
     let dns = "[[handler]]\nprovider = \"hetzner\"\nzone = \"a.org\"\nrecord = \"@\"\ntoken_env = \"B\"\n";
     let path = dir.path().join("picored.toml");
     std::fs::write(&path, [head, chat, dns].concat()).unwrap();
-    let output = crate::command(&["handler", "remove", "dns", "--config", path.to_str().unwrap()]).output().unwrap();
+    let output = super::command(&["handler", "remove", "dns", "--config", path.to_str().unwrap()]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     assert_eq!(std::fs::read_to_string(&path).unwrap(), [head, chat].concat());
 }

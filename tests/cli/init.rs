@@ -13,8 +13,8 @@ use std::sync::{Arc, Mutex};
 use picored_core::config::Config;
 use rustix::net::{AddressFamily, SocketType, bind, getsockname, socket};
 
-use crate::terminal::{Ended, Terminal};
-use crate::{command, names};
+use super::terminal::{Ended, Terminal};
+use super::{command, names};
 
 const KEY: &str = "a key for this test";
 const ZONE: &str = r#"{"name": "example.org.", "kind": "Native", "serial": 1, "rrsets": [

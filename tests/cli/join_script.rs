@@ -5,9 +5,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use crate::check::Site;
+use super::check::Site;
+use super::{command, complaint};
 use crate::executable::write_script;
-use crate::{command, complaint};
 
 /// Runs commands for the first server as they are. For the new one, `$NEW` takes the place of the root directory.
 const SSH: &str = r#"#!/bin/sh

@@ -4,7 +4,7 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 
-use crate::{complaint, said};
+use super::{complaint, said};
 
 #[test]
 fn keygen_makes_another_key_each_time() {

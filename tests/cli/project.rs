@@ -4,7 +4,7 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use crate::{command, complaint, names, said};
+use super::{command, complaint, names, said};
 
 #[test]
 fn a_project_is_written_into_an_empty_folder_alone() {

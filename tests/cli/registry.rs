@@ -13,9 +13,9 @@ use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::json;
 
-use crate::check::Site;
+use super::check::Site;
+use super::{command, complaint, names, said};
 use crate::shelf::{MANIFEST, Reply, Server, Shelf, WASM_CONFIG, digest, file, reply};
-use crate::{command, complaint, names, said};
 
 /// The preamble of a component, and nothing in it: what `tests/signatures` has a signature of.
 const COMPONENT: &[u8] = b"\0asm\x0d\0\x01\0";

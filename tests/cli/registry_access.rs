@@ -10,8 +10,8 @@ use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::json;
 
+use super::registry::pem;
 use crate::proxy::Proxy;
-use crate::registry::pem;
 use crate::shelf::{MANIFEST, Reply, Server, Shelf, digest, reply};
 
 /// Lets in the user `me` with the password `secret`.

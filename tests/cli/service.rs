@@ -5,8 +5,8 @@ use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixDatagram;
 use std::process::Stdio;
 
-use crate::check::Site;
-use crate::command;
+use super::check::Site;
+use super::command;
 
 #[test]
 fn the_service_manager_hears_of_start_loop_and_end() {

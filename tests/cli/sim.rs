@@ -6,7 +6,7 @@ use std::process::Output;
 use serde_json::Value;
 
 fn sim(args: &[&str]) -> Output {
-    crate::command(&[&["sim"], args].concat()).output().unwrap()
+    super::command(&[&["sim"], args].concat()).output().unwrap()
 }
 
 fn figures(args: &[&str]) -> Value {

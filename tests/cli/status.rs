@@ -8,9 +8,9 @@ use std::process::Stdio;
 use picored_core::types::status::Status;
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketType, bind, socket};
 
-use crate::check::Site;
-use crate::node::{Node, status};
-use crate::{command, complaint, said};
+use super::check::Site;
+use super::node::{Node, status};
+use super::{command, complaint, said};
 
 #[test]
 fn members_is_a_table_for_people() {

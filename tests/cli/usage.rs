@@ -1,7 +1,7 @@
 //! What the program says of itself: help, version, complaints of a wrong command line, completions, the manual page.
 //! No daemon is asked and no config read.
 
-use crate::{complaint, said};
+use super::{complaint, said};
 
 #[test]
 fn help_names_the_verbs_and_each_has_an_example() {

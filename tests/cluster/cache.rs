@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
 
-use crate::node::Line;
-use crate::site::{Setup, Site, fixture};
+use super::node::Line;
+use super::site::{Setup, Site, fixture};
 
 /// The only entry of the cache.
 fn entry(setup: &Setup) -> PathBuf {

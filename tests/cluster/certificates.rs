@@ -17,9 +17,9 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use crate::node::Line;
-use crate::site::{Site, fixture};
-use crate::website::read_head;
+use super::node::Line;
+use super::site::{Site, fixture};
+use super::website::read_head;
 
 const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
 

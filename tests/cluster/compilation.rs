@@ -6,8 +6,8 @@ use std::process::Stdio;
 use rustix::process::{Pid, Signal, getpriority_process, kill_process};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-use crate::node::is;
-use crate::site::{Site, fixture};
+use super::node::is;
+use super::site::{Site, fixture};
 
 #[tokio::test]
 async fn dns_and_floating_handlers_are_compiled_first() {

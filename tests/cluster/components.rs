@@ -4,7 +4,7 @@ use std::fs;
 
 use ring::digest::{SHA256, digest};
 
-use crate::site::fixture;
+use super::site::fixture;
 
 /// The length of the text of the fixture `ok`, and of a mark that replaces it.
 const MARK: usize = 4;

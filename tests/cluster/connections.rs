@@ -15,8 +15,8 @@ use picored_core::types::name::{ClusterName, NodeName};
 use picored_core::types::status::Status;
 use rustix::process::Signal;
 
-use crate::node::{Node, is, is_event};
-use crate::site::{KEY, Site, free_address};
+use super::node::{Node, is, is_event};
+use super::site::{KEY, Site, free_address};
 
 /// The allowed growth of memory under attack, in bytes.
 const MORE: u64 = 4 << 20;

@@ -4,7 +4,7 @@ use std::fs;
 
 use picored_core::types::status::Status;
 
-use crate::site::Site;
+use super::site::Site;
 
 #[tokio::test]
 async fn start_and_reload_read_the_drop_ins() {

@@ -15,9 +15,9 @@ use rustix::process::Signal;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::site::{Setup, Site, fixture};
+use super::site::{Setup, Site, fixture};
+use super::website::{Answer, Website};
 use crate::wait::found;
-use crate::website::{Answer, Website};
 
 const APPS: [&str; 3] = ["a0", "a1", "a2"];
 const APP: &str = "interval = \"100ms\"\nrise = 1";

@@ -6,9 +6,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use picored_core::types::status::{HandlerStatus, Status};
 use rustix::process::Signal;
 
-use crate::node::{Node, alive, is, is_event};
-use crate::site::{Setup, Site, fixture, free_address};
-use crate::website::Website;
+use super::node::{Node, alive, is, is_event};
+use super::site::{Setup, Site, fixture, free_address};
+use super::website::Website;
 
 /// Starts three nodes that see each other. The seed of n2 and n3 is n1.
 async fn three<'s>(site: &'s Site, prepare: impl Fn(Setup) -> Setup) -> [Node<'s>; 3] {

@@ -7,9 +7,9 @@ use rustix::process::Signal;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::node::{Line, Node, has_ended};
-use crate::site::Site;
-use crate::website::Website;
+use super::node::{Line, Node, has_ended};
+use super::site::Site;
+use super::website::Website;
 
 /// Starts n1, whose runs update a record at `provider` and may take `timeout`.
 fn start<'s>(site: &'s Site, website: &Website, provider: &TcpListener, timeout: Duration) -> Node<'s> {

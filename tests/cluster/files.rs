@@ -4,10 +4,10 @@ use std::fs;
 
 use rustix::process::Signal;
 
-use crate::node::{Line, Node, has_ended};
-use crate::site::{Setup, Site, fixture};
+use super::node::{Line, Node, has_ended};
+use super::site::{Setup, Site, fixture};
+use super::website::{Answer, Website};
 use crate::wait::found;
-use crate::website::{Answer, Website};
 
 /// The node n1 with the endpoint `192.0.2.1:8080`. `FOLDER` in `lines` stands for the site's folder.
 fn setup(site: &Site, website: &Website, lines: &str) -> Setup {

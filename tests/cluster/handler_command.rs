@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::process::{Output, Stdio};
 
-use crate::components::version;
-use crate::node::Node;
+use super::components::version;
+use super::node::Node;
 
 /// Runs `picored handler ...` with this config.
 pub(crate) async fn handler(config: &Path, arguments: &[&str]) -> Output {

@@ -9,9 +9,9 @@ use picored_core::types::name::{HandlerName, NodeName};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::node::{has_ended, is, is_event};
-use crate::site::{Site, fixture};
-use crate::website::{Answer, Website};
+use super::node::{has_ended, is, is_event};
+use super::site::{Site, fixture};
+use super::website::{Answer, Website};
 
 const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
 const APP_EVENTS: &str = "on = [\"app-up\", \"app-down\"]";

@@ -10,10 +10,10 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tokio::net::TcpListener;
 
-use crate::node::program;
-use crate::site::{Site, free_address};
+use super::node::program;
+use super::site::{Site, free_address};
+use super::website::{Answer, Website};
 use crate::wait::found;
-use crate::website::{Answer, Website};
 
 #[tokio::test]
 async fn an_application_that_accepts_and_hangs_goes_down_within_fall_checks() {
@@ -164,7 +164,7 @@ async fn an_application_that_beats_can_report_its_failure() {
     let answer: Value = serde_json::from_str(&text).unwrap();
     assert_eq!((code, answer), (Some(0), serde_json::json!({ "app": "www", "state": "down" })));
     node.shows("www down", is("down")).await;
-    let told = |line: &crate::node::Line| line["reason"].as_str().is_some_and(|reason| reason.starts_with("a b&"));
+    let told = |line: &super::node::Line| line["reason"].as_str().is_some_and(|reason| reason.starts_with("a b&"));
     let failed = node.logs("why", 1, told).await;
     assert!(!failed[0]["reason"].as_str().unwrap().contains('\u{1b}'), "{failed:?}");
 

@@ -12,8 +12,8 @@ use picored_core::protocol::message::Message;
 use picored_core::types::name::{ClusterName, NodeName};
 use rustix::process::Signal;
 
-use crate::node::{Node, alive, is, is_event};
-use crate::site::{KEY, Site, free_address};
+use super::node::{Node, alive, is, is_event};
+use super::site::{KEY, Site, free_address};
 
 /// The size of a buffer for any datagram.
 const BUFFER: usize = 65_536;

@@ -2,9 +2,9 @@
 
 use serde_json::Value;
 
-use crate::node::Node;
-use crate::site::Site;
-use crate::website::{Answer, Website};
+use super::node::Node;
+use super::site::Site;
+use super::website::{Answer, Website};
 
 async fn join_three(ips: [&str; 3]) {
     let site = Site::new();

@@ -10,11 +10,11 @@ use picored_core::protocol::keys::ClusterKey;
 use picored_core::types::status::Status;
 use rustix::process::Signal;
 
-use crate::node::{Node, is_event};
-use crate::record::{self, APP, RECORD, handlers, provider, secret};
-use crate::site::{KEY as OLD, Site, free_address};
+use super::node::{Node, is_event};
+use super::record::{self, APP, RECORD, handlers, provider, secret};
+use super::site::{KEY as OLD, Site, free_address};
+use super::website::Website;
 use crate::wait::found;
-use crate::website::Website;
 
 const NEW: [u8; 32] = [8; 32];
 const NAMES: [&str; 5] = ["n1", "n2", "n3", "n4", "n5"];

@@ -4,9 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use super::node::Node;
+use super::site::Site;
 use crate::executable::write_script;
-use crate::node::Node;
-use crate::site::Site;
 
 const SSH: &str = "#!/bin/sh\necho 'Welcome to this server'\nfor last; do :; done\nexec sh -c \"$last\"\n";
 

@@ -14,10 +14,10 @@ use picored_core::types::status::HandlerStatus;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::components::{marked, variant, version};
-use crate::node::is;
-use crate::site::{Site, fixture};
-use crate::upgrade::{runs, said, setup, stop, upgrade};
+use super::components::{marked, variant, version};
+use super::node::is;
+use super::site::{Site, fixture};
+use super::upgrade::{runs, said, setup, stop, upgrade};
 
 /// The entry of the handler `told`.
 fn locked(site: &Site) -> Value {

@@ -15,7 +15,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tokio::sync::watch;
 
-use crate::site::{Setup, Site};
+use super::site::{Setup, Site};
 use crate::wait::found;
 
 /// A line of a node's log. Lines that are not JSON, such as the last words on standard error, are strings.

@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::node::{Node, holds, is};
-use crate::site::{Site, fixture};
+use super::node::{Node, holds, is};
+use super::site::{Site, fixture};
+use super::website::Website;
 use crate::wait::found;
-use crate::website::Website;
 
 /// Starts websites at three public addresses with the same port, each with its switch.
 async fn public() -> Vec<(Website, Arc<AtomicBool>)> {
@@ -41,7 +41,7 @@ async fn a_server_that_observers_cannot_reach_is_removed() {
     let n3 = site.start(&of(2).seed(seed));
     holds(&n1, &["n1", "n2", "n3"]).await;
     let sees = async |node: &Node<'_>, what: &'static str, times| {
-        let about_n1 = |line: &crate::node::Line| is(line, "picored::health", what) && line["member"] == "n1";
+        let about_n1 = |line: &super::node::Line| is(line, "picored::health", what) && line["member"] == "n1";
         node.logs(what, times, about_n1).await
     };
     for observer in [&n2, &n3] {

@@ -11,10 +11,10 @@ use picored::telemetry::events::{Happening, Wanted};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::HandlerName;
 
-use crate::node::is;
-use crate::site::{Setup, Site, fixture};
+use super::node::is;
+use super::site::{Setup, Site, fixture};
+use super::website::{Answer, Website};
 use crate::wait::found;
-use crate::website::{Answer, Website};
 
 const APP: &str = "interval = \"100ms\"\nrise = 1";
 /// No such events come, so the handler only runs on command.

@@ -2,12 +2,12 @@
 
 use std::fs;
 
-use crate::components::marked;
-use crate::handler_command::{handler, refused, runs};
-use crate::laptop::Laptop;
-use crate::node::{Node, has_ended};
-use crate::site::{Site, fixture};
-use crate::terminal::Terminal;
+use super::components::marked;
+use super::handler_command::{handler, refused, runs};
+use super::laptop::Laptop;
+use super::node::{Node, has_ended};
+use super::site::{Site, fixture};
+use crate::cli::terminal::Terminal;
 
 /// Two nodes with the handler `own` in their configs, and with more lines of `[operator]` on each.
 async fn cluster<'s>(site: &'s Site, laptop: &Laptop, more: [&str; 2]) -> [Node<'s>; 2] {

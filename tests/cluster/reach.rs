@@ -1,7 +1,7 @@
 //! A node that the others cannot reach reports it.
 
-use crate::node::is;
-use crate::site::{Site, free_address};
+use super::node::is;
+use super::site::{Site, free_address};
 
 #[tokio::test]
 async fn a_node_with_a_wrong_advertise_reports_it() {

@@ -19,9 +19,9 @@ use rustix::process::Signal;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-use crate::node::{Line, holds, is, on_a_full_disk};
-use crate::site::{Setup, Site, fixture, free_address};
-use crate::website::Website;
+use super::node::{Line, holds, is, on_a_full_disk};
+use super::site::{Setup, Site, fixture, free_address};
+use super::website::Website;
 
 pub(crate) const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
 pub(crate) const KEY: &str = "the-api-key-of-the-zone";

@@ -13,10 +13,11 @@ use hyper_util::rt::TokioIo;
 use picored::storage::state_dir::create_key_file;
 use tokio::net::TcpListener;
 
-use crate::node::{Node, has_ended, on_a_full_disk};
-use crate::site::{Setup, Site, fixture};
-use crate::website::{Answer, Website};
-use crate::{script_engine, warm_cache};
+use super::node::{Node, has_ended, on_a_full_disk};
+use super::site::{Setup, Site, fixture};
+use super::warm_cache;
+use super::website::{Answer, Website};
+use crate::script_engine;
 
 /// In `[secrets]`, in the config under a harmless name, in the config as credentials, from a login, and in the script.
 const SECRETS: [&str; 6] = [
@@ -237,7 +238,7 @@ async fn a_full_disk_costs_only_the_recording() {
     node.logs("a failure", 1, |line| has_ended(line, "hook")).await;
     let export = ["handler", "run", "hook", "--last-failure", "--write-case", "-"];
     assert!(node.told(&export).await.1.contains("stopped = \"trap\""));
-    crate::upgrade::stop(node).await;
+    super::upgrade::stop(node).await;
 
     let node = site.start_by(on_a_full_disk(), &setup);
     node.logs("the lost recording", 1, |line| line["message"] == "the failed run was not recorded").await;

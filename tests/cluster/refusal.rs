@@ -8,8 +8,8 @@ use std::path::Path;
 use picored_core::types::status::MemberStatus;
 use rustix::process::Signal;
 
-use crate::node::{Ended, alive, is, is_event};
-use crate::site::Site;
+use super::node::{Ended, alive, is, is_event};
+use super::site::Site;
 
 /// The last message of a daemon, which is the same on standard error and in the log.
 fn complaint(ended: &Ended) -> &str {

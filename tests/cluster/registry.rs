@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex};
 
 use serde_json::json;
 
-use crate::components::marked;
-use crate::handler_command::{handler, refused, runs};
+use super::components::marked;
+use super::handler_command::{handler, refused, runs};
+use super::site::Site;
 use crate::shelf::{Reply, Server, Shelf, WASM_CONFIG, digest, reply};
-use crate::site::Site;
 
 /// All files in a folder and below it, with their contents.
 fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {

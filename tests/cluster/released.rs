@@ -14,12 +14,13 @@ use picored_core::protocol::restart::RestartNote;
 use picored_core::types::status::Status;
 use serde_json::Value;
 
-use crate::node::{Line, Node, has_ended, program};
-use crate::record::{KEY, RECORD, provider, secret};
-use crate::site::{Setup, Site};
+use super::node::{Line, Node, has_ended, program};
+use super::record::{KEY, RECORD, provider, secret};
+use super::site::{Setup, Site};
+use super::warm_cache;
+use super::website::{Answer, Website};
+use crate::script_engine;
 use crate::wait::found;
-use crate::website::{Answer, Website};
-use crate::{script_engine, warm_cache};
 
 const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released");
 /// An event that does not come: a handler does what it owes, and nothing else.

@@ -9,12 +9,12 @@ use picored::demo::{client, dns};
 use picored_core::types::status::Status;
 use rustix::process::Signal;
 
-use crate::node::{alive, program};
-use crate::record::{APP, KEY, RECORD, provider, secret};
-use crate::site::{Site, free_address};
-use crate::upgrade::stop;
+use super::node::{alive, program};
+use super::record::{APP, KEY, RECORD, provider, secret};
+use super::site::{Site, free_address};
+use super::upgrade::stop;
+use super::website::Website;
 use crate::wait::found;
-use crate::website::Website;
 
 #[tokio::test]
 async fn releases_run_side_by_side() {

@@ -8,11 +8,11 @@ use picored_core::types::status::{HandlerStatus, Status};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::components::{variant, version};
-use crate::node::{Line, Node, has_ended, is, is_event};
-use crate::site::{Setup, Site, fixture};
-use crate::upgrade::{rollback, upgrade};
-use crate::website::{Answer, Website};
+use super::components::{variant, version};
+use super::node::{Line, Node, has_ended, is, is_event};
+use super::site::{Setup, Site, fixture};
+use super::upgrade::{rollback, upgrade};
+use super::website::{Answer, Website};
 
 const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
 

@@ -7,9 +7,9 @@ use std::process::Command;
 use picored_core::types::status::Status;
 use rustix::process::Signal;
 
-use crate::node::{Line, alive, is, is_event, on_a_full_disk};
-use crate::site::{Setup, Site, fixture};
-use crate::upgrade::stop;
+use super::node::{Line, alive, is, is_event, on_a_full_disk};
+use super::site::{Setup, Site, fixture};
+use super::upgrade::stop;
 
 /// The setup of a node that has run once.
 async fn lived(site: &Site) -> Setup {

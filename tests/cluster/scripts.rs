@@ -5,10 +5,11 @@ use std::fs;
 use picored_core::types::status::HandlerStatus;
 use serde_json::Value;
 
-use crate::components::version;
-use crate::site::{Setup, Site};
-use crate::upgrade::{rollback, runs, said, stop};
-use crate::{script_engine, warm_cache};
+use super::components::version;
+use super::site::{Setup, Site};
+use super::upgrade::{rollback, runs, said, stop};
+use super::warm_cache;
+use crate::script_engine;
 
 fn saying(text: &str) -> Vec<u8> {
     format!("export default () => {text:?};\n").into_bytes()

@@ -16,8 +16,8 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::node::die_with_test;
-use crate::site::{Site, fixture};
+use super::node::die_with_test;
+use super::site::{Site, fixture};
 use crate::wait::found;
 
 /// A secret, how it is sent, and how its handler's run ends.

@@ -11,10 +11,11 @@ use std::process::Command;
 use tempfile::TempDir;
 use tokio::sync::watch;
 
-use crate::node::{Line, Node, program};
+use super::node::{Line, Node, program};
+use super::warm_cache;
+use super::website::Website;
 use crate::ports::free_port;
-use crate::website::Website;
-use crate::{wait, warm_cache};
+use crate::wait;
 
 /// The number of last log lines of each node that a failure shows.
 const LAST_LINES: usize = 15;

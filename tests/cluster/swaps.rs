@@ -11,12 +11,12 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use picored::admin::client;
 use rustix::process::Signal;
 
-use crate::components::{exporting_another, marked, variant, version};
-use crate::node::{Line, Node, is};
-use crate::site::{Site, fixture};
-use crate::upgrade::{rollback, upgrade};
+use super::components::{exporting_another, marked, variant, version};
+use super::node::{Line, Node, is};
+use super::site::{Site, fixture};
+use super::upgrade::{rollback, upgrade};
+use super::website::{Answer, Website};
 use crate::wait::found;
-use crate::website::{Answer, Website};
 
 const HANDLERS: [&str; 3] = ["left", "middle", "right"];
 /// The number of applications that fit into a record.

@@ -6,12 +6,12 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::components::{marked, version};
-use crate::handler_command::{handler, runs};
-use crate::node::Node;
+use super::components::{marked, version};
+use super::handler_command::{handler, runs};
+use super::node::Node;
+use super::site::{Setup, Site, fixture};
+use super::upgrade::{rollback, stop, upgrade};
 use crate::shelf::{Server, Shelf, WASM_CONFIG};
-use crate::site::{Setup, Site, fixture};
-use crate::upgrade::{rollback, stop, upgrade};
 
 fn registry(tags: &[(&str, &[u8])]) -> Server {
     let mut shelf = Shelf::default();

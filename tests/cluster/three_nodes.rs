@@ -11,7 +11,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 
-use crate::node::die_with_test;
+use super::node::die_with_test;
 use crate::ports;
 use crate::wait::CEILING;
 

@@ -9,9 +9,9 @@ use picored_core::types::name::HandlerName;
 use picored_core::types::status::HandlerStatus;
 use rustix::process::Signal;
 
-use crate::components::{exporting_another, marked, variant, version};
-use crate::node::{Line, Node, is};
-use crate::site::{Setup, Site, fixture};
+use super::components::{exporting_another, marked, variant, version};
+use super::node::{Line, Node, is};
+use super::site::{Setup, Site, fixture};
 
 pub(crate) async fn upgrade(node: &Node<'_>, handler: &str, component: Vec<u8>) -> Result<HandlerChange, String> {
     refusal(

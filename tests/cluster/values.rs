@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use picored_core::types::status::Status;
 use serde_json::Value;
 
-use crate::node::{Line, has_ended, is};
-use crate::site::{Setup, Site, fixture, free_address};
+use super::node::{Line, has_ended, is};
+use super::site::{Setup, Site, fixture, free_address};
 
 const READS_RELEASE: &str = "run_on = \"every\"\nvalues = [\"release\"]";
 

@@ -11,9 +11,9 @@ use std::sync::OnceLock;
 use picored::handler::Limits;
 use picored::storage::state_dir::create_key_file;
 
-use crate::components::{marked, version};
+use super::components::{marked, version};
+use super::site::fixture;
 use crate::script_engine::NODE_KEY;
-use crate::site::fixture;
 use crate::support::{guest, handler, host_with};
 
 /// The cache entries. The first call compiles what an earlier run has not left, and blocks until that is done.

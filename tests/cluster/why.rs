@@ -2,9 +2,9 @@
 
 use serde_json::Value;
 
-use crate::site::{Site, fixture};
+use super::site::{Site, fixture};
+use super::website::Website;
 use crate::wait::found;
-use crate::website::Website;
 
 const APP: &str = "interval = \"100ms\"\nrise = 1\nfall = 1";
 const HANDLER: &str = "on = [\"app-*\", \"reconcile\"]\nconfig = { record = \"www.example.org\" }";

@@ -3,9 +3,9 @@
 use rustix::process::Signal;
 use tokio::net::TcpListener;
 
-use crate::node::{holds, is};
-use crate::site::{Site, fixture, free_address};
-use crate::website::Website;
+use super::node::{holds, is};
+use super::site::{Site, fixture, free_address};
+use super::website::Website;
 
 const APP: &str = "interval = \"100ms\"\nrise = 1\nfall = 1";
 const HANDLER: &str = "on = [\"app-*\", \"reconcile\"]";

@@ -14,9 +14,9 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpListener;
 use tokio::sync::{Barrier, Mutex};
 
-use crate::site::Site;
+use super::site::Site;
+use super::website::{Answer, Website};
 use crate::wait::{CEILING, found};
-use crate::website::{Answer, Website};
 
 const RECORDS: [&str; 3] = ["www", "@", "*"];
 

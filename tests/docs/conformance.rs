@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use picored_core::config::case::Cases;
 
-use crate::assert_same;
-use crate::pages::{page, rows, spans};
+use super::assert_same;
+use super::pages::{page, rows, spans};
 
 const README: &str = "handlers-wasm/conformance/README.md";
 

@@ -11,7 +11,7 @@ use picored_core::config::case::Cases;
 use picored_core::config::{Config, Handler, Source};
 use serde_json::Value;
 
-use crate::pages;
+use super::pages;
 
 fn picored(args: &[&str]) -> String {
     let output = Command::new(env!("CARGO_BIN_EXE_picored")).args(args).output().unwrap();

@@ -1,5 +1,4 @@
 //! The pages of the docs, taken apart: headings, tables, code. For the tests that hold them to the program.
-#![allow(dead_code, reason = "each program that includes it uses its own part")]
 
 use std::collections::BTreeSet;
 use std::fs;

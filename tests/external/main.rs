@@ -27,7 +27,7 @@ mod short;
 mod standby;
 mod trio;
 
-// Helpers of other targets, which use the parts that are dead code here.
+// Helpers of the target `all`, which uses the parts that are dead code here.
 #[path = "../handlers/cases.rs"]
 mod cases;
 #[allow(dead_code)]
@@ -57,7 +57,7 @@ mod server;
 #[path = "../cluster/site.rs"]
 mod site;
 #[allow(dead_code)]
-#[path = "../handlers/support.rs"]
+#[path = "../support/mod.rs"]
 mod support;
 #[path = "../wait/mod.rs"]
 mod wait;

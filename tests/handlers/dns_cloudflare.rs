@@ -10,7 +10,7 @@ use picored_core::config::Handler;
 use picored_core::permissions::policy::AuthScheme;
 use picored_core::types::event::RunEnd;
 
-use crate::cloudflare::{Cloudflare, Record, TOKEN, ZONE_ID};
+use super::cloudflare::{Cloudflare, Record, TOKEN, ZONE_ID};
 use crate::support::{addresses, cluster, event, grant, guest, handler, host_with_secret, run_in};
 
 const NAME: &str = "www.example.org";

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 
-use crate::server::read;
+use super::server::read;
 use crate::support::{cluster, event, grant, guest, handler, host};
 
 /// Runs a second try against a zone that already lists the right address, while action 7 is still applying it and later

@@ -6,7 +6,7 @@ use picored::handler::{HttpLimits, Limits};
 use picored_core::permissions::policy::Grant;
 use picored_core::types::event::{RunEnd, StopReason};
 
-use crate::server::Server;
+use super::server::Server;
 use crate::support::{configured, done, grant, host, run, run_fixture};
 
 /// Any address on this machine.
@@ -284,7 +284,7 @@ async fn all_bodies_of_a_run_together_are_bounded() {
 #[tokio::test]
 async fn a_failed_connection_says_why() {
     let server = Server::start("").await;
-    let (address, _socket) = crate::server::closed_port();
+    let (address, _socket) = super::server::closed_port();
     let origin = format!("http://{address}");
     let said = ask(&[("url", &format!("{origin}/"))], &[grant(&origin, &["GET"], &["/"], LOOPBACK)]).await;
     refused(&said, "connect", "ConnectionRefused");

@@ -12,7 +12,7 @@ use picored_core::types::event::{RunEnd, StopReason};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::server::{Server, read};
+use super::server::{Server, read};
 use crate::support::{configured, done, fixture, grant, handler, host, run, run_fixture};
 use crate::wait::until;
 

@@ -14,8 +14,8 @@ use picored_core::types::event::RunEnd;
 use serde_json::json;
 use tokio::sync::OnceCell;
 
-use crate::cases::{cases, pass};
-use crate::powerdns::{KEY, Kind, NAME, Server, ZONES};
+use super::cases::{cases, pass};
+use super::powerdns::{KEY, Kind, NAME, Server, ZONES};
 use crate::support::{addresses, cluster, grant, guest, handler, host_with_secret, run_in as run};
 
 /// What is tried.
@@ -31,9 +31,9 @@ use Component::{C, JavaScript, Python, Rust};
 /// Defines a module with the tests that need no server, for one component.
 macro_rules! component_tests {
     ($module:ident, $component:ident) => {
-        $crate::powerdns_suite::tests!(
+        super::powerdns_suite::tests!(
             $module,
-            $crate::powerdns_suite::Component::$component,
+            powerdns_suite::Component::$component,
             [
                 it_passes_the_cases,
                 a_zone_too_large_to_be_read_is_written_all_the_same,
@@ -47,9 +47,9 @@ macro_rules! component_tests {
 /// Defines a module with the tests of one component against one kind of server.
 macro_rules! server_tests {
     ($module:ident, $component:ident, $kind:ident) => {
-        $crate::powerdns_suite::tests!(
+        super::powerdns_suite::tests!(
             $module,
-            ($crate::powerdns_suite::Component::$component, $crate::powerdns::Kind::$kind),
+            (powerdns_suite::Component::$component, powerdns::Kind::$kind),
             [
                 it_makes_the_record_and_then_leaves_it_alone,
                 it_takes_out_what_is_the_clusters_and_keeps_what_is_not,
@@ -66,9 +66,13 @@ macro_rules! server_tests {
 macro_rules! tests {
     ($module:ident, $subject:expr, [$($name:ident),* $(,)?]) => {
         mod $module {
+            // Relative, because the two targets have these modules at different depths.
+            #[allow(unused_imports, reason = "only the tests with a server use `powerdns`")]
+            use super::super::{powerdns, powerdns_suite};
+
             $(#[tokio::test]
             async fn $name() {
-                $crate::powerdns_suite::$name($subject).await;
+                powerdns_suite::$name($subject).await;
             })*
         }
     };

@@ -3,8 +3,8 @@
 use picored::handler::Limits;
 use picored_core::permissions::policy::Grant;
 
+use super::server::Server;
 use crate::proxy::Proxy;
-use crate::server::Server;
 use crate::support::{done, grant, run_fixture};
 
 /// A grant for `GET` on all of `origin` through the proxy.
@@ -51,7 +51,7 @@ async fn a_proxy_opens_no_private_address_and_not_itself() {
 
 #[tokio::test]
 async fn a_proxy_that_does_not_answer_is_named() {
-    let (closed, _socket) = crate::server::closed_port();
+    let (closed, _socket) = super::server::closed_port();
     let origin = "http://api.example.invalid";
     let proxy = format!("http://{closed}");
     let granted = Grant { proxy: Some(proxy.parse().unwrap()), ..grant(origin, &["GET"], &["/"], &[]) };

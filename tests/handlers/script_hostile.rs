@@ -6,9 +6,9 @@ use picored::handler::Limits;
 use picored_core::config::Handler;
 use picored_core::types::event::{RunEnd, StopReason};
 
-use crate::script::load;
+use super::script::load;
+use super::server::Server;
 use crate::script_engine;
-use crate::server::Server;
 use crate::support::{done, grant, handler, run};
 
 /// Little CPU time, so that the tests do not wait long.

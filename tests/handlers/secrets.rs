@@ -11,8 +11,8 @@ use picored_core::config::Config;
 use picored_core::types::event::RunEnd;
 use tempfile::TempDir;
 
+use super::server::Server;
 use crate::proxy::Proxy;
-use crate::server::Server;
 use crate::support::{done, fixture, host_of, run};
 
 const KEY: &str = "k3y/of+the~door";

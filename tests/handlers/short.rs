@@ -9,7 +9,7 @@ use picored_core::config::Config;
 use picored_core::config::stock::{Provider, WANTS};
 use picored_core::permissions::wants::{Need, WantStatus};
 
-use crate::cases::sources;
+use super::cases::sources;
 use crate::support::{guest, handler, host};
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/core/config/stock/wants.txt");

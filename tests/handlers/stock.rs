@@ -8,7 +8,7 @@ use picored::handler::Limits;
 use picored_core::config::Handler;
 use picored_core::config::case::Cases;
 
-use crate::cases::{cases_in, pass_all, sources};
+use super::cases::{cases_in, pass_all, sources};
 use crate::support::{fixture, guest, handler, host};
 
 #[tokio::test]

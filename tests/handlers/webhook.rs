@@ -6,7 +6,7 @@ use picored_core::permissions::policy::AuthScheme;
 use picored_core::types::event::RunEnd;
 use ring::hmac;
 
-use crate::server::Server;
+use super::server::Server;
 use crate::support::{event, grant, guest, handler, host_with_secret, snapshot};
 use crate::wait;
 

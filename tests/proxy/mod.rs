@@ -1,6 +1,4 @@
 //! An HTTP proxy on a loopback address that records its requests. It only connects to loopback addresses.
-//!
-//! Test programs include this file as a module.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};

@@ -1,7 +1,4 @@
 //! A registry of components for tests, which can also misbehave: a TLS server with prepared answers.
-//!
-//! Test programs include this file as a module.
-#![allow(dead_code, reason = "each program that includes it uses its own part")]
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};

@@ -1,5 +1,4 @@
 //! What the program offers, taken from the code itself: for the tests that hold the docs and the promises to it.
-#![allow(dead_code, reason = "each program that includes it uses its own part")]
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -132,7 +132,7 @@ impl Host {
 
     /// Everything in `etc`, hidden files too.
     fn listing(&self) -> Vec<std::ffi::OsString> {
-        crate::names(&self.path("etc"))
+        crate::cli::names(&self.path("etc"))
     }
 
     fn wait_for(&self, name: &str) {
@@ -157,7 +157,7 @@ impl Host {
 
     #[allow(unsafe_code)]
     fn command(&self) -> Command {
-        let mut command = crate::command(&["apply"]);
+        let mut command = crate::cli::command(&["apply"]);
         command.arg("--config").arg(self.path("picored.toml")).arg("--lock-dir").arg(self.path("state/apply"));
         for paths in &self.mounts {
             let [source, target] = [&paths.0, &paths.1].map(|path| CString::new(path.to_str().unwrap()).unwrap());

@@ -18,12 +18,12 @@ use picored_core::types::status::{Phase, RolloutStatus, Status, Step};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-use crate::components::version;
-use crate::node::{Line, Node};
-use crate::site::{Setup, Site, free_address};
+use crate::cluster::components::version;
+use crate::cluster::node::{Line, Node};
+use crate::cluster::site::{Setup, Site, free_address};
+use crate::cluster::website::{Answer, Website};
 use crate::support::guest;
 use crate::wait::found;
-use crate::website::{Answer, Website};
 
 const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
 const API_KEY: &str = "the-api-key-of-the-zone";

@@ -13,11 +13,11 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use self::fleet::{Fleet, Operator, goal, has_quorum, runs};
-use crate::components::{marked, version};
-use crate::node::{Line, has_ended, is, is_event};
-use crate::site::{Site, fixture};
+use crate::cluster::components::{marked, version};
+use crate::cluster::node::{Line, has_ended, is, is_event};
+use crate::cluster::site::{Site, fixture};
+use crate::cluster::upgrade::{said, setup, upgrade};
 use crate::support::guest;
-use crate::upgrade::{said, setup, upgrade};
 
 const IN_FORCE: [Phase; 2] = [Phase::Probation, Phase::Confirmed];
 
@@ -199,7 +199,7 @@ async fn signed_section_overrides_the_config_until_the_config_withdraws_its_trus
     operator.sign_goal("told", Goal::Removed, None).roll_out(&node).await;
     assert!(first.submit(&node).await.unwrap_err().starts_with("409 the order has the sequence number 1"));
     assert_eq!(node.reload(&[]).await.0, Some(0));
-    crate::upgrade::stop(node).await;
+    crate::cluster::upgrade::stop(node).await;
     node = site.start(&trusting);
     has_quorum(&node).await;
     assert!(node.status().await.handlers.is_empty());

@@ -12,7 +12,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::zone::{Provider, Refused, Zone};
 use super::{CONFIG, Writes, check, check_duplicates};
-use crate::server::read;
+use crate::handlers::server::read;
 use crate::support::{grant, guest, handler, host};
 
 /// Records on a page, few enough that every listing has several.

@@ -1,13 +1,10 @@
 //! The docs say what the code does: every config key, verb, flag, route, event and metric is in its page, no page names
 //! one that does not exist, every command can be typed as it stands, and every link leads somewhere.
-#![allow(clippy::unwrap_used, reason = "a test ends where something is not as it should be")]
 
 mod conformance;
 #[cfg(target_os = "linux")]
 mod examples;
 mod pages;
-#[path = "../surface/mod.rs"]
-mod surface;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -15,8 +12,8 @@ use std::time::Duration;
 
 use picored_core::config::{CASE_SECTIONS, SECTIONS, Spoken, parse_duration};
 
+use crate::surface::{self, config_with};
 use pages::{Section, blocks, first_cells, page, pages, root, rows, sections, spans};
-use surface::config_with;
 
 /// Fails with what is missing on either side.
 fn assert_same(page: &str, what: &str, documented: &BTreeSet<String>, real: &BTreeSet<String>) {

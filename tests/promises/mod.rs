@@ -1,15 +1,6 @@
 //! What was released stays: `released.txt` lists what configs, scripts and dashboards rely on, and today's program takes
 //! and answers all of it. More may come, nothing may go.
 #![cfg(target_os = "linux")]
-#![allow(clippy::unwrap_used, reason = "a test ends where something is not as it should be")]
-
-#[path = "../cli/node.rs"]
-#[allow(dead_code, reason = "its own answer is for the tests of the command line")]
-mod node;
-#[path = "../surface/mod.rs"]
-mod surface;
-#[path = "../wait/mod.rs"]
-mod wait;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -27,6 +18,9 @@ use picored_core::config::case::Cases;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+
+use crate::cli::node;
+use crate::{surface, wait};
 
 const RELEASED: &str = include_str!("released.txt");
 

@@ -4,7 +4,6 @@
 //! Each test has its own cluster, and waits for log lines of the nodes and answers of their admin sockets. Tests of one
 //! function or one node are beside their code, in `src`.
 #![cfg(target_os = "linux")]
-#![allow(clippy::unwrap_used, reason = "a test fails at an unexpected value")]
 
 mod cache;
 mod certificates;
@@ -13,8 +12,6 @@ mod components;
 mod connections;
 mod drop_ins;
 mod durable;
-#[path = "../executable/mod.rs"]
-mod executable;
 mod failure;
 mod fence;
 mod files;
@@ -30,8 +27,6 @@ mod node;
 mod observe;
 mod operator;
 mod operator_key;
-#[path = "../ports/mod.rs"]
-mod ports;
 mod reach;
 mod record;
 mod recording;
@@ -42,27 +37,15 @@ mod releases;
 mod reload;
 mod restart;
 mod rollouts;
-#[path = "../script_engine/mod.rs"]
-mod script_engine;
 mod scripts;
 mod secrets;
-#[path = "../shelf/mod.rs"]
-mod shelf;
 mod site;
 mod status;
-#[allow(dead_code, reason = "only its host is used here")]
-#[path = "../handlers/support.rs"]
-mod support;
 mod swaps;
 mod sync;
-#[allow(dead_code, reason = "the tests of `init` use the rest")]
-#[path = "../cli/terminal.rs"]
-mod terminal;
 mod three_nodes;
 mod upgrade;
 mod values;
-#[path = "../wait/mod.rs"]
-mod wait;
 mod warm_cache;
 mod website;
 mod why;

@@ -1,34 +1,24 @@
 //! The real program from outside: exit codes, output, files. Verbs that ask a daemon ask an admin socket with a status
 //! made by hand, so that what is printed can be compared whole.
 
-#![allow(clippy::unwrap_used, reason = "clippy knows tests, not the functions that they share")]
-
 mod apply;
 mod cases;
 mod check;
 mod dev;
 mod drop_ins;
-#[path = "../executable/mod.rs"]
-mod executable;
 mod handler;
 mod init;
 mod join_script;
 mod keygen;
-mod node;
+pub(crate) mod node;
 mod project;
-#[path = "../proxy/mod.rs"]
-mod proxy;
 mod registry;
 mod registry_access;
 mod service;
-#[path = "../shelf/mod.rs"]
-mod shelf;
 mod sim;
 mod status;
-mod terminal;
+pub(crate) mod terminal;
 mod usage;
-#[path = "../wait/mod.rs"]
-mod wait;
 
 use std::fs;
 use std::path::Path;

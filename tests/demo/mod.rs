@@ -1,0 +1,5 @@
+//! `picored demo`: its parts, and the whole program.
+
+#[cfg(target_os = "linux")]
+mod end_to_end;
+mod parts;
