@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use picored::handler::Limits;
 use picored_core::config::case::Cases;
 
-use crate::support::{handler, host};
+use crate::support::{handler, host_in};
 
 fn contract() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("wit")
@@ -38,6 +38,8 @@ fn another_contract_has_another_version() {
 
 #[tokio::test]
 async fn handlers_of_every_version_and_language_go_on_working() {
+    // A cache holds 64 entries. In the shared one, these would evict components that other tests still need.
+    let cache = Path::new(env!("CARGO_TARGET_TMPDIR")).join("frozen-code");
     let mut tried = Vec::new();
     for version in fs::read_dir(contract().join("frozen")).unwrap() {
         let version = version.unwrap().path();
@@ -47,7 +49,7 @@ async fn handlers_of_every_version_and_language_go_on_working() {
             let own = Some(component.with_extension("toml")).filter(|own| own.exists());
             let cases = fs::read_to_string(own.unwrap_or_else(|| version.join("cases.toml"))).unwrap();
             let cases = Cases::parse(&cases).unwrap().cases;
-            let loaded = host(Limits::default()).load(&handler(component.clone())).await.unwrap();
+            let loaded = host_in(&cache, Limits::default()).load(&handler(component.clone())).await.unwrap();
             for case in &cases {
                 let wrong = loaded.test(case).await;
                 assert!(wrong.is_empty(), "{}: {}: {wrong:#?}", component.display(), case.name);
