@@ -6,8 +6,9 @@ use std::fs;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 /// The kernel gives higher ports to sockets that ask for any, so one of them could get a chosen port before its server.
-const FIRST: u16 = 10_000;
-const COUNT: u16 = 22_000;
+/// Demos, which run at the same time, use the ports just below these.
+const FIRST: u16 = 19_000;
+const COUNT: u16 = 13_000;
 
 /// A port that is free for UDP and TCP at every address. The process gets it once.
 pub(crate) fn free_port() -> u16 {
