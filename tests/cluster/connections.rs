@@ -58,7 +58,7 @@ async fn counts(node: &Node<'_>, reason: &str, at_least: u64) {
 
 #[tokio::test]
 async fn connections_of_strangers_cost_little_and_are_closed() {
-    let site = Site::new();
+    let site = Site::new().on_lan();
     let node = site.start(&site.setup("n1", "127.0.7.1:0"));
     let target = node.address().await;
     let second = site.start(&site.setup("n2", "127.0.7.2:0").seed(target));
@@ -166,7 +166,7 @@ fn between(ip: &str, node: SocketAddr, datagrams: &Arc<AtomicBool>) -> SocketAdd
 
 #[tokio::test]
 async fn a_node_without_datagrams_is_degraded_but_not_down() {
-    let site = Site::new();
+    let site = Site::new().on_lan();
     let datagrams = Arc::new(AtomicBool::new(true));
     let [one, two] = ["127.0.7.5", "127.0.7.6"].map(free_address);
     let mut setups = [site.setup("n1", one), site.setup("n2", two)];

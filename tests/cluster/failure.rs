@@ -125,7 +125,7 @@ async fn maintenance_outlives_a_crash() {
 
 #[tokio::test]
 async fn a_clock_that_was_set_back_and_a_quick_restart_do_no_harm() {
-    let site = Site::new();
+    let site = Site::new().on_lan();
     let first = site.start(&site.setup("n1", "127.0.0.1:0"));
     let seed = first.address().await;
     // As if the clock had been a day ahead in the last run.

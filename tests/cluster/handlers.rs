@@ -31,7 +31,7 @@ fn witness(runner: &str, handlers: &[&str]) -> String {
 
 #[tokio::test]
 async fn broken_handlers_are_reported_and_disturb_no_others() {
-    let site = Site::new();
+    let site = Site::new().on_lan();
     let handlers = ["spin", "trap", "ok", "broken", "hollow", "absent"];
     let witness = witness("n1", &handlers);
     let other = site.start(&site.setup(&witness, "127.0.0.1:0"));
@@ -42,8 +42,13 @@ async fn broken_handlers_are_reported_and_disturb_no_others() {
     fs::write(&hollow, b"\0asm\x0d\0\x01\0").unwrap();
     let setup = site.setup("n1", "127.0.0.1:0").seed(other.address().await).app(&website, "192.0.2.1", APP);
     let setup = setup
-        // On a busy machine the default timeout would end the run before it has used up its processor time.
-        .handler("spin", &fixture("spin"), &format!("{APP_EVENTS_OR_LOOK}\ntimeout = \"3m\""))
+        // On a busy machine the default timeout would end the run before it has used up its processor time,
+        // and the next periodic run would supersede it.
+        .handler(
+            "spin",
+            &fixture("spin"),
+            &format!("{APP_EVENTS_OR_LOOK}\ntimeout = \"3m\"\nreconcile_every = \"24h\""),
+        )
         .handler("trap", &fixture("trap"), APP_EVENTS_OR_LOOK)
         .handler("ok", &fixture("ok"), APP_EVENTS_OR_LOOK)
         .handler("broken", &broken, APP_EVENTS_OR_LOOK)

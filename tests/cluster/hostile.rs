@@ -93,7 +93,7 @@ async fn accepted(node: &Node<'_>) -> u64 {
 
 #[tokio::test]
 async fn a_node_withstands_malicious_datagrams() {
-    let site = Site::new();
+    let site = Site::new().on_lan();
     let target = free_address("127.0.6.1");
     let (relayed, recorded) = relay(target);
     let mut setup = site.setup("n1", target);

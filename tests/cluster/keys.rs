@@ -37,7 +37,7 @@ async fn all_have(nodes: &[Node<'_>], keys: &[[u8; 32]]) {
 
 #[tokio::test]
 async fn rotating_the_key_of_five_nodes_never_changes_dns() {
-    let site = Site::new();
+    let site = Site::new().on_lan();
     let (zone, url) = provider().await;
     let server = dns::Server::bind(SocketAddr::from(([127, 0, 0, 1], 0))).await.unwrap();
     let (resolver, name) = (server.address(), absolute(RECORD).unwrap());

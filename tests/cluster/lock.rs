@@ -18,6 +18,7 @@ use super::components::{marked, variant, version};
 use super::node::is;
 use super::site::{Site, fixture};
 use super::upgrade::{runs, said, setup, stop, upgrade};
+use super::warm_cache::precompile;
 
 /// The entry of the handler `told`.
 fn locked(site: &Site) -> Value {
@@ -212,6 +213,9 @@ async fn a_kill_in_the_middle_of_an_upgrade_leaves_the_old_or_the_new() {
     let setup = setup(&site, &components[0], "");
     let mut node = site.start(&setup);
     runs(&node, &components[0]).await;
+    for component in &components[1..] {
+        precompile(&setup.state_dir, component).await;
+    }
     let mut usual = Duration::ZERO;
     for number in [1, 2, 0, 1, 0] {
         let begun = Instant::now();

@@ -23,7 +23,7 @@ mod join;
 mod keys;
 mod laptop;
 mod lock;
-mod node;
+pub(crate) mod node;
 mod observe;
 mod operator;
 mod operator_key;
@@ -51,3 +51,6 @@ mod website;
 mod why;
 mod witness;
 mod zone_writes;
+
+/// The gossip profile of the nodes, unless a test needs another one. It shortens each wait for a death or an election.
+const PROFILE: &str = "local";

@@ -75,7 +75,7 @@ impl<'s> Node<'s> {
     pub(crate) fn start(site: &'s Site, setup: &Setup, config: &Path, mut command: Command) -> Self {
         command.args(["run", "--log-format", "json", "--config"]).arg(config).env_remove("NO_COLOR");
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        die_with_test(&mut command);
+        isolate(&mut command);
         let mut child = command.spawn().unwrap();
         let (stdout, mut stderr) = (child.stdout.take().unwrap(), child.stderr.take().unwrap());
         let (writer, lines) = watch::channel(Vec::new());
@@ -222,6 +222,17 @@ pub(crate) fn die_with_test(command: &mut Command) {
     };
     // SAFETY: `tie` runs between fork and exec; it makes two system calls, takes no lock and allocates nothing.
     unsafe { command.pre_exec(tie) };
+}
+
+/// Like [`die_with_test`], and starts the process in a session of its own, as a service manager does.
+///
+/// With autogroups, Linux shares the CPU equally between sessions. Otherwise a node's compiler, which has the lowest
+/// priority during an upgrade, would get almost no time while other tests compute.
+#[allow(unsafe_code)]
+pub(crate) fn isolate(command: &mut Command) {
+    die_with_test(command);
+    // SAFETY: this runs between fork and exec; it makes one system call, takes no lock and allocates nothing.
+    unsafe { command.pre_exec(|| Ok(rustix::process::setsid().map(drop)?)) };
 }
 
 /// Waits until these are the published members according to `node`.

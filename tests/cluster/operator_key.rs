@@ -16,7 +16,7 @@ async fn cluster<'s>(site: &'s Site, laptop: &Laptop, more: [&str; 2]) -> [Node<
             "run_on = \"every\"\nvalues = [\"release\"]\n[action.deploy]\ncommand = [\"/bin/true\"]\n{}{more}",
             laptop.section()
         );
-        site.setup(name, "127.0.0.1:0").in_cluster("profile = \"local\"").handler("own", &fixture("ok"), &rest)
+        site.setup(name, "127.0.0.1:0").handler("own", &fixture("ok"), &rest)
     };
     let web1 = site.start(&setup("web1", more[0]));
     let web2 = site.start(&setup("web2", more[1]).seed(web1.address().await));

@@ -22,7 +22,7 @@ fn complaint(ended: &Ended) -> &str {
 
 #[tokio::test]
 async fn a_name_belongs_to_the_node_that_has_it() {
-    let site = Site::new();
+    let site = Site::new().on_lan();
     let first = site.start(&site.setup("n1", "127.0.0.1:0"));
     let first_address = first.address().await;
     let second = site.start(&site.setup("n2", "127.0.0.1:0").seed(first_address));
@@ -72,7 +72,7 @@ fn copy(from: &Path, to: &Path) {
 
 #[tokio::test]
 async fn a_copied_server_is_refused_and_the_original_stays() {
-    let site = Site::new();
+    let site = Site::new().on_lan();
     let first = site.start(&site.setup("n1", "127.0.0.1:0"));
     let seed = first.address().await;
     let setup = site.setup("n2", "127.0.0.1:0").seed(seed);

@@ -19,7 +19,7 @@ use crate::wait::found;
 #[tokio::test]
 async fn releases_run_side_by_side() {
     const NAMES: [&str; 3] = ["n1", "n2", "n3"];
-    let site = Site::new();
+    let site = Site::new().on_lan();
     let seed = free_address("127.0.0.1");
     let other = |name| site.setup(name, free_address("127.0.0.1")).seed(seed);
     let setups = [site.setup("n1", seed), other("n2"), other("n3")];
@@ -61,7 +61,7 @@ async fn releases_run_side_by_side() {
 async fn replacing_each_process_in_turn_removes_no_address() {
     const NAMES: [&str; 5] = ["n1", "n2", "n3", "n4", "n5"];
     let (old, new) = (std::env::var_os("PICORED_OLD").unwrap_or_else(program), program());
-    let (site, (zone, api)) = (Site::new(), provider().await);
+    let (site, (zone, api)) = (Site::new().on_lan(), provider().await);
     let server = dns::Server::bind(SocketAddr::from(([127, 0, 0, 1], 0))).await.unwrap();
     let (resolver, name) = (server.address(), absolute(RECORD).unwrap());
     tokio::spawn(server.serve(zone.clone()));

@@ -12,6 +12,7 @@ use super::components::{variant, version};
 use super::node::{Line, Node, has_ended, is, is_event};
 use super::site::{Setup, Site, fixture};
 use super::upgrade::{rollback, upgrade};
+use super::warm_cache::precompile;
 use super::website::{Answer, Website};
 
 const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
@@ -208,7 +209,7 @@ async fn a_new_component_in_the_same_file_needs_approval() {
 #[tokio::test]
 async fn after_many_signals_the_last_config_counts() {
     const ROUNDS: usize = 20;
-    let site = Site::new();
+    let site = Site::new().on_lan();
     let website = Website::start(|_| Answer::Good).await;
     let other = site.start(&site.setup("n2", "127.0.0.1:0"));
     let setup = |round: usize| {
@@ -282,6 +283,7 @@ async fn an_installed_component_stays_until_its_source_changes() {
 
     let other = site.path("other.wasm");
     fs::write(&other, variant("ok", 1)).unwrap();
+    precompile(&setup("two", &other).state_dir, &variant("ok", 1)).await;
     site.write(&setup("two", &other));
     assert_eq!(node.reload(&[]).await.1, "handler tell: changed source\napplied\n");
     let is_other = |shown: &HandlerStatus| shown.version.as_ref() == Some(&version(&fs::read(&other).unwrap()));

@@ -22,7 +22,7 @@ async fn lived(site: &Site) -> Setup {
 
 #[tokio::test]
 async fn a_restart_is_no_leave() {
-    let site = Site::new();
+    let site = Site::new().on_lan();
     let one = site.start(&site.setup("n1", "127.0.0.1:0"));
     let setup = site.setup("n2", "127.0.0.1:0").seed(one.address().await);
     let two = site.start(&setup);

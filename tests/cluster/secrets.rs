@@ -16,7 +16,7 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::node::die_with_test;
+use super::node::isolate;
 use super::site::{Site, fixture};
 use crate::wait::found;
 
@@ -92,6 +92,39 @@ fn traces(secret: &str) -> Vec<String> {
         }
     }
     traces.iter().map(|trace| trace.to_ascii_lowercase()).collect()
+}
+
+/// Finds the traces of all secrets in one pass. A pass for each trace would take most of a minute without optimisation.
+struct Search {
+    /// The traces and the names of their secrets, indexed by the first two bytes.
+    by_prefix: Vec<Vec<(String, &'static str)>>,
+}
+
+impl Search {
+    fn new() -> Self {
+        let mut by_prefix = vec![Vec::new(); 1 << 16];
+        for case in &CASES {
+            for trace in traces(case.value) {
+                by_prefix[Self::prefix(trace.as_bytes())].push((trace, case.name));
+            }
+        }
+        Self { by_prefix }
+    }
+
+    fn prefix(bytes: &[u8]) -> usize {
+        usize::from(bytes[0]) << 8 | usize::from(bytes[1])
+    }
+
+    /// The position of the first trace in `text`, in upper or lower case, with the trace and its secret's name.
+    fn find(&self, text: &str) -> Option<(usize, &str, &str)> {
+        let text = text.as_bytes().to_ascii_lowercase();
+        (0..text.len().saturating_sub(1)).find_map(|at| {
+            let rest = &text[at..];
+            let mut candidates = self.by_prefix[Self::prefix(rest)].iter();
+            let (trace, name) = candidates.find(|(trace, _)| rest.starts_with(trace.as_bytes()))?;
+            Some((at, trace.as_str(), *name))
+        })
+    }
 }
 
 /// A server that records each request. It returns each line of `said` as a header and in the body. The body also has
@@ -263,16 +296,17 @@ async fn a_handler_that_tries_to_leak_secrets_leaks_none() {
         let arguments = ["run", "--log-format", format, "--log-level", "trace", "--config", path.to_str().unwrap()];
         let mut command = picored(&arguments);
         command.stdout(output.try_clone().unwrap()).stderr(output);
-        die_with_test(&mut command);
+        isolate(&mut command);
         let daemon = Daemon(command.spawn().unwrap());
-        let is_end = |line: &str, handler: &str| {
+        let has_ended = |line: &&str| line.contains("run_ms") && line.contains("ended") && !line.contains("fenced");
+        let is_about = |line: &str, handler: &str| {
             let named = [format!("handler={handler} "), format!("\"handler\":\"{handler}\"")];
-            let has_ended = line.contains("ended") && line.contains("run_ms") && !line.contains("fenced");
-            has_ended && named.iter().any(|name| line.contains(name))
+            named.iter().any(|name| line.contains(name))
         };
         let all_ended = async || {
             let said = fs::read_to_string(&log).unwrap_or_default();
-            handlers.iter().all(|handler| said.lines().any(|line| is_end(line, handler))).then_some(())
+            let ends: Vec<_> = said.lines().filter(has_ended).collect();
+            handlers.iter().all(|handler| ends.iter().any(|line| is_about(line, handler))).then_some(())
         };
         site.until(&format!("every handler's run ends in {}", log.display()), found(all_ended)).await;
 
@@ -318,21 +352,14 @@ async fn a_handler_that_tries_to_leak_secrets_leaks_none() {
         got(3, "POST /botpath:secret%2Fwith%3Fmarks%231/a HTTP/1.1\r\n");
         got(4, "x-signature: sha256=");
     }
-    for case in &CASES {
-        let traces = traces(case.value);
-        for form in forms(case.value) {
-            let form = form.to_ascii_lowercase();
-            assert!(traces.iter().any(|trace| form.contains(trace)), "{form} would not be found");
-        }
+    let search = Search::new();
+    for form in CASES.iter().flat_map(|case| forms(case.value)) {
+        assert!(search.find(&form).is_some(), "{form} would not be found");
     }
     for (place, text) in &told {
-        let text = text.to_ascii_lowercase();
-        for case in &CASES {
-            if let Some(trace) = traces(case.value).iter().find(|trace| text.contains(*trace)) {
-                let at = text.find(trace).unwrap();
-                let around = text[text.floor_char_boundary(at.saturating_sub(200))..].chars().take(500);
-                panic!("{place} has {trace:?} of {}: {}", case.name, around.collect::<String>());
-            }
+        if let Some((at, trace, name)) = search.find(text) {
+            let around = text[text.floor_char_boundary(at.saturating_sub(200))..].chars().take(500);
+            panic!("{place} has {trace:?} of {name}: {}", around.collect::<String>());
         }
     }
 }

@@ -12,8 +12,8 @@ use tempfile::TempDir;
 use tokio::sync::watch;
 
 use super::node::{Line, Node, program};
-use super::warm_cache;
 use super::website::Website;
+use super::{PROFILE, warm_cache};
 use crate::ports::free_port;
 use crate::wait;
 
@@ -36,6 +36,7 @@ pub(crate) fn free_address(ip: &str) -> SocketAddr {
 pub(crate) struct Site {
     folder: TempDir,
     is_warm: bool,
+    profile: &'static str,
     logs: RefCell<Vec<(String, watch::Receiver<Vec<Line>>)>>,
 }
 
@@ -51,7 +52,12 @@ impl Site {
     pub(crate) fn cold() -> Self {
         let folder = tempfile::tempdir().unwrap();
         picored::storage::state_dir::create_key_file(&folder.path().join("key"), &KEY).unwrap();
-        Self { folder, is_warm: false, logs: RefCell::default() }
+        Self { folder, is_warm: false, profile: PROFILE, logs: RefCell::default() }
+    }
+
+    /// Uses the profile `lan`, for a test in which a node that restarts or is busy must not be declared down.
+    pub(crate) fn on_lan(self) -> Self {
+        Self { profile: "lan", ..self }
     }
 
     /// A file or folder of this cluster.
@@ -65,7 +71,8 @@ impl Site {
         let socket = self.path(&format!("{name}.sock"));
         let key = Some(self.path("key"));
         let (node, seeds, rest) = (String::new(), Vec::new(), String::new());
-        Setup { name: name.into(), bind: bind.to_string(), advertise: None, state_dir, socket, node, seeds, key, rest }
+        let (name, bind) = (name.into(), bind.to_string());
+        Setup { name, bind, advertise: None, state_dir, socket, node, seeds, key, profile: self.profile, rest }
     }
 
     /// Writes a node's config over the one before. A daemon that reads meanwhile gets one of them complete.
@@ -121,6 +128,7 @@ pub(crate) struct Setup {
     pub(crate) state_dir: PathBuf,
     pub(crate) socket: PathBuf,
     pub(crate) key: Option<PathBuf>,
+    pub(crate) profile: &'static str,
     /// More lines of `[node]`.
     pub(crate) node: String,
     seeds: Vec<String>,
@@ -185,12 +193,13 @@ impl Setup {
     }
 
     fn text(&self) -> String {
-        let Self { name, bind, advertise, state_dir, socket, key, node, seeds, rest } = self;
+        let Self { name, bind, advertise, state_dir, socket, key, profile, node, seeds, rest } = self;
         let advertise = advertise.map_or_else(String::new, |address| format!("advertise = \"{address}\""));
         let key = key.as_ref().map_or_else(String::new, |path| format!("key_file = {path:?}"));
         format!(
             "[node]\nname = \"{name}\"\nbind = \"{bind}\"\n{advertise}\nstate_dir = {state_dir:?}\n\
-             admin_socket = {socket:?}\n{node}\n[cluster]\nname = \"test\"\nseeds = {seeds:?}\n{key}\n{rest}"
+             admin_socket = {socket:?}\n{node}\n[cluster]\nname = \"test\"\nprofile = \"{profile}\"\n\
+             seeds = {seeds:?}\n{key}\n{rest}"
         )
     }
 }

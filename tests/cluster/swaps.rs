@@ -15,6 +15,7 @@ use super::components::{exporting_another, marked, variant, version};
 use super::node::{Line, Node, is};
 use super::site::{Site, fixture};
 use super::upgrade::{rollback, upgrade};
+use super::warm_cache::precompile;
 use super::website::{Answer, Website};
 use crate::wait::found;
 
@@ -98,6 +99,13 @@ async fn deliveries_end_once_while_versions_are_swapped() {
     let begun = std::time::Instant::now();
     let (mut refused, mut failed, mut back) = (0, 0, 0);
     let swaps = long.unwrap_or(40);
+    // On a busy machine, the node's own load leaves no CPU time for its compiler. The long run has the machine to itself.
+    let install = async |handler, component: Vec<u8>| {
+        if long.is_none() {
+            precompile(&setup.state_dir, &component).await;
+        }
+        upgrade(&node, handler, component).await
+    };
     for number in 0..swaps {
         let handler = HANDLERS[dice.below(HANDLERS.len())];
         let mark = format!("{number:04}");
@@ -110,13 +118,13 @@ async fn deliveries_end_once_while_versions_are_swapped() {
             }
             1 => {
                 let other = [exporting_another(), vec![0, 6, 1, b'n', 0, 0, 0, number as u8]].concat();
-                assert!(upgrade(&node, handler, other).await.unwrap_err().contains("is not a handler"));
+                assert!(install(handler, other).await.unwrap_err().contains("is not a handler"));
                 refused += 1;
             }
             2 | 3 => {
                 let bad = variant("trap", number as u32);
                 marks.insert(version(&bad), None);
-                upgrade(&node, handler, bad).await.unwrap();
+                install(handler, bad).await.unwrap();
                 failed += 1;
                 if dice.below(2) == 0 {
                     let gave_way = |last: &picored_core::types::status::LastUpgrade| last.outcome == "rolled-back";
@@ -124,7 +132,7 @@ async fn deliveries_end_once_while_versions_are_swapped() {
                         .await;
                 } else {
                     marks.insert(version(&good), Some(mark));
-                    upgrade(&node, handler, good).await.unwrap();
+                    install(handler, good).await.unwrap();
                 }
             }
             4 => {
@@ -137,7 +145,7 @@ async fn deliveries_end_once_while_versions_are_swapped() {
             }
             _ => {
                 marks.insert(version(&good), Some(mark));
-                assert_eq!(upgrade(&node, handler, good.clone()).await.unwrap().version, version(&good));
+                assert_eq!(install(handler, good.clone()).await.unwrap().version, version(&good));
             }
         }
     }

@@ -11,7 +11,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 
-use super::node::die_with_test;
+use super::node::isolate;
 use crate::ports;
 use crate::wait::CEILING;
 
@@ -62,7 +62,7 @@ fn the_commands_of_the_readme_work() {
         let log = folder.path().join(format!("{}.log", running.len()));
         let mut process = Command::new(env!("CARGO_BIN_EXE_picored"));
         process.args(&words).current_dir(folder.path()).stdin(Stdio::null());
-        die_with_test(&mut process);
+        isolate(&mut process);
         match words[0] {
             "demo" | "run" => {
                 let zone_server = words.get(1) == Some(&"dns");

@@ -23,7 +23,7 @@ async fn values_and_tags_reach_every_server_and_survive_restarts() {
     let site = Site::new();
     let addresses: [SocketAddr; 3] = std::array::from_fn(|_| free_address("127.0.0.1"));
     let setup = |number: usize| -> Setup {
-        let setup = site.setup(&format!("web{number}"), addresses[number - 1]).in_cluster("profile = \"local\"");
+        let setup = site.setup(&format!("web{number}"), addresses[number - 1]);
         setup.seed(addresses[0]).seed(addresses[1])
     };
     let mut first = setup(1).handler("deploy", &fixture("ok"), READS_RELEASE);

@@ -44,6 +44,17 @@ async fn compile() -> Vec<PathBuf> {
     entries
 }
 
+/// Compiles `component` into the cache of a state directory from this module, at normal priority. The node itself would
+/// compile an upgrade at the lowest one, which takes minutes on a busy machine.
+pub(crate) async fn precompile(state_dir: &Path, component: &[u8]) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, component).unwrap();
+    let program = Path::new(env!("CARGO_BIN_EXE_picored"));
+    let host = host_with(&state_dir.join("cache"), program, NODE_KEY, Limits::default());
+    // A component that is no handler is cached too, and the node must refuse it.
+    let _ = host.load(&handler(file.path().to_owned())).await;
+}
+
 /// Creates a state directory that holds only the node key and an empty cache.
 pub(crate) fn create_empty_state_dir(state_dir: &Path) {
     DirBuilder::new().recursive(true).mode(0o700).create(state_dir.join("cache")).unwrap();

@@ -14,6 +14,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::cluster::node::isolate;
 use crate::wait;
 
 /// The longest wait in these tests. A demo takes less than half a minute.
@@ -45,7 +46,9 @@ struct Demo {
 impl Demo {
     fn start(arguments: &[&str]) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let mut child = Command::new(env!("CARGO_BIN_EXE_picored"))
+        let mut command = Command::new(env!("CARGO_BIN_EXE_picored"));
+        isolate(&mut command);
+        let mut child = command
             .arg("demo")
             .args(arguments)
             .env("TMPDIR", folder.path())

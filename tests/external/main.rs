@@ -61,8 +61,12 @@ mod site;
 mod support;
 #[path = "../wait/mod.rs"]
 mod wait;
+#[allow(dead_code)]
 #[path = "../cluster/warm_cache.rs"]
 mod warm_cache;
 #[allow(dead_code)]
 #[path = "../cluster/website.rs"]
 mod website;
+
+/// The gossip profile of the nodes. They share the machine with browsers and servers, so they get the more tolerant one.
+const PROFILE: &str = "lan";

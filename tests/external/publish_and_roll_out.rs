@@ -29,8 +29,10 @@ async fn published_handler_is_installed_upgraded_and_rolled_back_on_five_servers
     let rules = format!("[[registry]]\nrequire = \"minisign\"\nkeys = [{:?}]\n", author.path("acme.key.pub"));
     let addresses = NAMES.map(|_| free_address("127.0.0.1"));
     let setup = |index: usize| -> Setup {
-        let lines = format!("profile = \"local\"\n{rules}{}", laptop.section());
-        site.setup(NAMES[index], addresses[index]).seed(addresses[0]).seed(addresses[1]).in_cluster(&lines)
+        let lines = format!("{rules}{}", laptop.section());
+        let mut setup = site.setup(NAMES[index], addresses[index]);
+        setup.profile = "local";
+        setup.seed(addresses[0]).seed(addresses[1]).in_cluster(&lines)
     };
     let mut nodes: Vec<_> = (0..NAMES.len()).map(|index| site.start(&setup(index))).collect();
     for node in &nodes {

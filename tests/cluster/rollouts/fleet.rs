@@ -94,6 +94,7 @@ impl Signed {
 
     /// Submits the order, and waits until it is in force on the nodes that are up.
     pub(super) async fn roll_out(&self, node: &Node<'_>) -> Vec<Step> {
+        has_quorum(node).await;
         self.submit(node).await.unwrap();
         let rollout = self.settles(node, &[Phase::Probation, Phase::Confirmed, Phase::Refused]).await;
         assert_ne!(rollout.phase, Phase::Refused, "{rollout:?}");
@@ -188,7 +189,7 @@ impl Fleet {
 
     /// A node with an application, the handlers `dns` and `chat`, and this `[operator]`.
     pub(super) fn setup(&self, number: usize, operator: &str) -> Setup {
-        let setup = self.site.setup(&format!("n{number}"), self.addresses[number]).in_cluster("profile = \"local\"");
+        let setup = self.site.setup(&format!("n{number}"), self.addresses[number]);
         let (chat, secret) = (self.chat.address(), self.site.path("api.key"));
         let notify = format!(
             "[handler.config]\nservice = \"slack\"\nurl = \"http://{chat}/hook\"\n[[handler.http]]\n\
