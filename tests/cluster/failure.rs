@@ -6,9 +6,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use picored_core::types::status::{HandlerStatus, Status};
 use rustix::process::Signal;
 
-use crate::node::{Node, alive, is, is_event};
-use crate::site::{Setup, Site, fixture, free_address};
-use crate::website::Website;
+use super::node::{Node, alive, is, is_event};
+use super::site::{Setup, Site, fixture, free_address};
+use super::website::Website;
 
 /// Starts three nodes that see each other. The seed of n2 and n3 is n1.
 async fn three<'s>(site: &'s Site, prepare: impl Fn(Setup) -> Setup) -> [Node<'s>; 3] {
@@ -125,7 +125,7 @@ async fn maintenance_outlives_a_crash() {
 
 #[tokio::test]
 async fn a_clock_that_was_set_back_and_a_quick_restart_do_no_harm() {
-    let site = Site::new();
+    let site = Site::new().on_lan();
     let first = site.start(&site.setup("n1", "127.0.0.1:0"));
     let seed = first.address().await;
     // As if the clock had been a day ahead in the last run.

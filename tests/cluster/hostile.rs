@@ -12,8 +12,8 @@ use picored_core::protocol::message::Message;
 use picored_core::types::name::{ClusterName, NodeName};
 use rustix::process::Signal;
 
-use crate::node::{Node, alive, is, is_event};
-use crate::site::{KEY, Site, free_address};
+use super::node::{Node, alive, is, is_event};
+use super::site::{KEY, Site, free_address};
 
 /// The size of a buffer for any datagram.
 const BUFFER: usize = 65_536;
@@ -93,7 +93,7 @@ async fn accepted(node: &Node<'_>) -> u64 {
 
 #[tokio::test]
 async fn a_node_withstands_malicious_datagrams() {
-    let site = Site::new();
+    let site = Site::new().on_lan();
     let target = free_address("127.0.6.1");
     let (relayed, recorded) = relay(target);
     let mut setup = site.setup("n1", target);

@@ -2,12 +2,12 @@
 
 use std::fs;
 
-use crate::components::marked;
-use crate::handler_command::{handler, refused, runs};
-use crate::laptop::Laptop;
-use crate::node::{Node, has_ended};
-use crate::site::{Site, fixture};
-use crate::terminal::Terminal;
+use super::components::marked;
+use super::handler_command::{handler, refused, runs};
+use super::laptop::Laptop;
+use super::node::{Node, has_ended};
+use super::site::{Site, fixture};
+use crate::cli::terminal::Terminal;
 
 /// Two nodes with the handler `own` in their configs, and with more lines of `[operator]` on each.
 async fn cluster<'s>(site: &'s Site, laptop: &Laptop, more: [&str; 2]) -> [Node<'s>; 2] {
@@ -16,7 +16,7 @@ async fn cluster<'s>(site: &'s Site, laptop: &Laptop, more: [&str; 2]) -> [Node<
             "run_on = \"every\"\nvalues = [\"release\"]\n[action.deploy]\ncommand = [\"/bin/true\"]\n{}{more}",
             laptop.section()
         );
-        site.setup(name, "127.0.0.1:0").in_cluster("profile = \"local\"").handler("own", &fixture("ok"), &rest)
+        site.setup(name, "127.0.0.1:0").handler("own", &fixture("ok"), &rest)
     };
     let web1 = site.start(&setup("web1", more[0]));
     let web2 = site.start(&setup("web2", more[1]).seed(web1.address().await));

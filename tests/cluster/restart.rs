@@ -7,9 +7,9 @@ use std::process::Command;
 use picored_core::types::status::Status;
 use rustix::process::Signal;
 
-use crate::node::{Line, alive, is, is_event, on_a_full_disk};
-use crate::site::{Setup, Site, fixture};
-use crate::upgrade::stop;
+use super::node::{Line, alive, is, is_event, on_a_full_disk};
+use super::site::{Setup, Site, fixture};
+use super::upgrade::stop;
 
 /// The setup of a node that has run once.
 async fn lived(site: &Site) -> Setup {
@@ -22,7 +22,7 @@ async fn lived(site: &Site) -> Setup {
 
 #[tokio::test]
 async fn a_restart_is_no_leave() {
-    let site = Site::new();
+    let site = Site::new().on_lan();
     let one = site.start(&site.setup("n1", "127.0.0.1:0"));
     let setup = site.setup("n2", "127.0.0.1:0").seed(one.address().await);
     let two = site.start(&setup);

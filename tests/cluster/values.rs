@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use picored_core::types::status::Status;
 use serde_json::Value;
 
-use crate::node::{Line, has_ended, is};
-use crate::site::{Setup, Site, fixture, free_address};
+use super::node::{Line, has_ended, is};
+use super::site::{Setup, Site, fixture, free_address};
 
 const READS_RELEASE: &str = "run_on = \"every\"\nvalues = [\"release\"]";
 
@@ -23,7 +23,7 @@ async fn values_and_tags_reach_every_server_and_survive_restarts() {
     let site = Site::new();
     let addresses: [SocketAddr; 3] = std::array::from_fn(|_| free_address("127.0.0.1"));
     let setup = |number: usize| -> Setup {
-        let setup = site.setup(&format!("web{number}"), addresses[number - 1]).in_cluster("profile = \"local\"");
+        let setup = site.setup(&format!("web{number}"), addresses[number - 1]);
         setup.seed(addresses[0]).seed(addresses[1])
     };
     let mut first = setup(1).handler("deploy", &fixture("ok"), READS_RELEASE);

@@ -11,9 +11,9 @@ use std::sync::OnceLock;
 use picored::handler::Limits;
 use picored::storage::state_dir::create_key_file;
 
-use crate::components::{marked, version};
+use super::components::{marked, version};
+use super::site::fixture;
 use crate::script_engine::NODE_KEY;
-use crate::site::fixture;
 use crate::support::{guest, handler, host_with};
 
 /// The cache entries. The first call compiles what an earlier run has not left, and blocks until that is done.
@@ -42,6 +42,17 @@ async fn compile() -> Vec<PathBuf> {
         entries.extend(found.map(|entry| entry.path()));
     }
     entries
+}
+
+/// Compiles `component` into the cache of a state directory from this module, at normal priority. The node itself would
+/// compile an upgrade at the lowest one, which takes minutes on a busy machine.
+pub(crate) async fn precompile(state_dir: &Path, component: &[u8]) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, component).unwrap();
+    let program = Path::new(env!("CARGO_BIN_EXE_picored"));
+    let host = host_with(&state_dir.join("cache"), program, NODE_KEY, Limits::default());
+    // A component that is no handler is cached too, and the node must refuse it.
+    let _ = host.load(&handler(file.path().to_owned())).await;
 }
 
 /// Creates a state directory that holds only the node key and an empty cache.
