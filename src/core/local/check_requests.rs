@@ -27,7 +27,7 @@ struct Request {
     id: u64,
     /// Only a check that starts at this time or later answers it.
     since: Instant,
-    /// Beats cannot be requested, so at this time the application's state is the answer.
+    /// Beats cannot be requested, so at this time the application has passed unless it is down.
     deadline: Option<Instant>,
     has_passed: Option<bool>,
 }
@@ -51,7 +51,7 @@ impl Request {
         let (since, deadline) = match app.check {
             Check::Ttl(ttl) => {
                 let later = now + MAX_BEAT_WAIT.min(ttl / 2);
-                let is_overdue = health.state() == AppState::Up && health.result_since(now.before(ttl / 2)).is_none();
+                let is_overdue = health.state() != AppState::Down && health.result_since(now.before(ttl / 2)).is_none();
                 match (request.is_delayed, is_overdue) {
                     (true, _) => (later, Some(later)),
                     (false, true) => (now, Some(later)),
@@ -88,7 +88,7 @@ impl Local {
         for (app, health) in known.settings.apps.iter().zip(&mut self.health) {
             let request = self.check_requests.requests.get_mut(&app.name);
             let Some(request) = request.filter(|it| it.has_passed.is_none() && it.since <= now) else { continue };
-            let by_state = request.deadline.filter(|at| *at <= now).map(|_| health.state() == AppState::Up);
+            let by_state = request.deadline.filter(|at| *at <= now).map(|_| health.state() != AppState::Down);
             if let Some(has_passed) = health.result_since(request.since).or(by_state) {
                 request.has_passed = Some(has_passed && known.addresses.failure(app).is_none());
                 self.out.push(request.response());

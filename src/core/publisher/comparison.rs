@@ -9,6 +9,9 @@
 //! Until then the governor sees the subject as unknown, so it stays published and no backup replaces it. The second check
 //! is delayed by about one interval if the failure was shared, so that the subject can recover with the others. It is also
 //! delayed if only observers report the failure, so that their reports about the other members can arrive.
+//!
+//! Checks that pass and fail in turn may never give these answers. So the doubt also ends when another member has stayed
+//! healthy for longer than a shared failure takes to show.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,6 +19,7 @@ use std::time::Duration;
 use super::governor::Policy;
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::known::Known;
+use crate::config::Check;
 use crate::node::effect::{Effect, Outbox};
 use crate::protocol::message::{CheckRequest, Message};
 use crate::types::name::{AppName, NodeName};
@@ -23,6 +27,8 @@ use crate::types::time::{Instant, Now};
 
 /// How many healthy members are asked at a time.
 const MAX_REFERENCES: usize = 3;
+/// The doubt ends after this time beside a healthy member, unless the application's checks are slower.
+const MAX_DOUBT: Duration = Duration::from_secs(60);
 
 type Claims = BTreeMap<NodeName, AppHealth>;
 
@@ -61,6 +67,8 @@ pub(super) struct Comparison {
     references_asked: Instant,
     /// The references that failed when they were last asked. They must not take a subject's place.
     failed_references: BTreeSet<NodeName>,
+    /// Since when each healthy member has been so, while there are subjects.
+    up_since: BTreeMap<NodeName, Instant>,
     /// The members whose current failure was shared by all others at some time. Every node tracks them, as it may lead next.
     shared: BTreeSet<NodeName>,
     next_update: Option<Instant>,
@@ -78,6 +86,16 @@ pub(super) struct Asker<'a> {
 impl Asker<'_> {
     fn resend_interval(&self) -> Duration {
         self.known.membership.probe_period() / 2
+    }
+
+    /// How long a member can count as healthy although it shares a failure.
+    fn max_doubt(&self) -> Duration {
+        let app = self.known.settings.apps.iter().find(|app| app.name == *self.app);
+        let until_down = app.and_then(|app| match app.check {
+            Check::Ttl(ttl) => Some(ttl),
+            _ => Some(app.interval + app.time_to_down()?.1),
+        });
+        until_down.unwrap_or_default().max(MAX_DOUBT)
     }
 
     fn question(&mut self, is_delayed: bool) -> Question {
@@ -139,6 +157,7 @@ impl Comparison {
         if self.subjects.is_empty() || claims.values().all(|claim| claim.standing != AppCondition::Up) {
             return self.cancel();
         }
+        self.end_long_doubts(now, asker.max_doubt(), claims);
         let passed_since = self.ask_references(asker, claims, published, policy);
         self.ask_subjects(asker, claims, passed_since);
 
@@ -151,6 +170,16 @@ impl Comparison {
             Some(now + asker.resend_interval()).filter(|_| !is_over || !self.failed_references.is_empty());
         if is_over {
             (self.references, self.failed_references) = Default::default();
+        }
+    }
+
+    /// Confirms the subjects that have been down for `limit`, while one member was healthy all that time.
+    fn end_long_doubts(&mut self, now: Instant, limit: Duration, claims: &Claims) {
+        let healthy = claims.iter().filter(|(_, claim)| claim.standing == AppCondition::Up).map(|(member, _)| member);
+        self.up_since = healthy.map(|it| (it.clone(), self.up_since.get(it).copied().unwrap_or(now))).collect();
+        let Some(up_since) = self.up_since.values().min() else { return };
+        for subject in self.subjects.values_mut().filter(|it| now.since(it.failed_at.max(*up_since)) >= limit) {
+            subject.step = Step::Confirmed;
         }
     }
 

@@ -1,7 +1,7 @@
 //! The leader upholds what observers took out, so that losing an observer reverses no verdict.
 //!
 //! A majority of the observers starts a verdict. It ends when that majority is gone and an observer reaches the
-//! application, unless the verdict was reached against that observer. An operator's hold ends it too.
+//! application, unless the verdict was reached against that observer. An operator's hold on the server ends it too.
 
 use super::Publisher;
 use crate::cluster::known::{Known, Tally};
@@ -17,9 +17,8 @@ impl Publisher {
         let mut entries = Vec::new();
         for tally in known.tallies() {
             let has_majority = tally.majority().is_some();
-            let is_held = [tally.app.as_str(), tally.member.as_str()].map(|name| known.view.holders(name).next());
             let since = match known.verdicts.since(tally.tag) {
-                _ if is_held.iter().any(Option::is_some) => continue,
+                _ if known.view.holders(tally.member.as_str()).next().is_some() => continue,
                 Some(since) if has_majority || !tally.observers.iter().any(|it| has_reached(known, &tally, it)) => {
                     since
                 }

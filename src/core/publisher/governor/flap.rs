@@ -28,6 +28,8 @@ pub(super) struct Failure {
     pub(super) up_since: Option<Instant>,
     /// Whether the member has been published again since.
     pub(super) is_back: bool,
+    /// Whether the member has been up since. Until then a further removal belongs to the same failure.
+    pub(super) has_recovered: bool,
 }
 
 impl Failure {
@@ -53,9 +55,14 @@ impl Failure {
 impl Governed {
     /// Records that `member` is removed because it has failed.
     pub(super) fn record_failure(&mut self, now: Instant, member: NodeName, is_shared: bool) {
-        let before = self.failures.get(&member).map_or(0.0, |failure| failure.weight(now));
-        let weight = if is_shared { before.max(SHARED_WEIGHT) } else { before + 1.0 };
-        self.failures.insert(member, Failure { at: now, weight, up_since: None, is_back: false });
+        let earlier = self.failures.get(&member);
+        let before = earlier.map_or(0.0, |failure| failure.weight(now));
+        let (at, weight) = match earlier {
+            Some(failure) if !failure.has_recovered => (failure.at, failure.weight),
+            _ if is_shared => (now, before.max(SHARED_WEIGHT)),
+            _ => (now, before + 1.0),
+        };
+        self.failures.insert(member, Failure { at, weight, up_since: None, is_back: false, has_recovered: false });
     }
 
     /// Follows the recovery of the members that have failed.
@@ -66,6 +73,7 @@ impl Governed {
             // A member whose state is unknown at the moment has not failed again.
             let is_unbroken = is_up || claim.is_some_and(|it| it.standing == AppCondition::Unknown);
             failure.up_since = failure.up_since.filter(|_| is_unbroken).or(is_up.then_some(now));
+            failure.has_recovered |= is_up;
             failure.is_back |= self.published.contains_key(member) || self.standby.members.contains(member);
             failure.weight(now) >= MIN_WEIGHT
         });
@@ -75,7 +83,7 @@ impl Governed {
     pub(super) fn forgive_shared_failures(&mut self, claims: &BTreeMap<NodeName, AppHealth>, published: &Published) {
         for (member, failure) in self.failures.iter_mut().filter(|(_, failure)| !failure.is_back) {
             if published.contains_key(member) && claims.get(member).is_some_and(|claim| claim.is_shared) {
-                (failure.weight, failure.is_back) = (failure.weight - 1.0, true);
+                (failure.weight, failure.is_back) = (SHARED_WEIGHT.max(failure.weight - 1.0), true);
             }
         }
     }

@@ -29,7 +29,7 @@ mod outage;
 mod policy;
 mod standby;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
@@ -163,6 +163,8 @@ struct Governed {
     displaced: Vec<NodeName>,
     /// Whether the leader is about to publish or remove a member.
     is_undecided: bool,
+    /// The members that were published at any time since no member is healthy.
+    published_in_outage: BTreeSet<NodeName>,
     /// See [`Governor::set_abandoned`].
     is_abandoned: bool,
 }
@@ -225,7 +227,8 @@ impl Governor {
                     let at = now.before(ago);
                     let up_since = governed.failures.get(member).and_then(|known| known.up_since);
                     let up_since = up_since.filter(|since| *since > at);
-                    governed.failures.insert(member.clone(), Failure { at, weight, up_since, is_back: false });
+                    let failure = Failure { at, weight, up_since, is_back: false, has_recovered: up_since.is_some() };
+                    governed.failures.insert(member.clone(), failure);
                 }
                 Some(Past::Out) => drop(governed.published.remove(member)),
                 None => {}

@@ -95,7 +95,7 @@ impl Governed {
         }
     }
 
-    /// The members whose removals led up to the moment since which no member is healthy.
+    /// The members that were removed since no member is healthy, and those whose removals led up to that.
     fn removed_in_this_failure(&self) -> Vec<&NodeName> {
         let Some(mut next) = self.standby.down_since else { return Vec::new() };
         let mut removed: Vec<_> = self.failures.iter().filter(|(_, failure)| !failure.is_back).collect();
@@ -105,6 +105,6 @@ impl Governed {
             next = next.min(failure.at);
             gap <= MAX_GAP
         });
-        chain.map(|(member, _)| member).collect()
+        chain.map(|(member, _)| member).chain(&self.published_in_outage).collect()
     }
 }

@@ -143,6 +143,11 @@ impl Governed {
     pub(super) fn watch_outage(&mut self, now: Instant, claims: &BTreeMap<NodeName, AppHealth>) {
         let is_down = claims.values().all(|claim| claim.standing != AppCondition::Up);
         self.standby.down_since = self.standby.down_since.or(Some(now)).filter(|_| is_down);
+        if is_down {
+            self.published_in_outage.extend(self.published.keys().cloned());
+        } else {
+            self.published_in_outage.clear();
+        }
         if !self.standby.fallback.is_empty() {
             self.standby.publish_fallback();
         }
