@@ -163,6 +163,7 @@ impl Node {
                 let verdicts = verdicts.filter(|entry| entry.member.is_some()).collect();
                 self.peers(now, |it, known| it.send_entries(known, voter, verdicts));
             }
+            Effect::Follows(leader) => self.dispatcher(now, |it, known, _| it.hand_over_notified(known, &leader)),
             Effect::NewLeader => self.known.dirty = Dirty::All,
             Effect::Govern => self.publisher.look_again(),
             Effect::Decide { out, given_up, is_unconfirmed } => {

@@ -264,6 +264,15 @@ impl Dispatcher {
         }
     }
 
+    /// Sends the lists to a new leader, which may have missed their last change.
+    pub(crate) fn hand_over_notified(&mut self, known: &Known, leader: &NodeName) {
+        for handler in &known.settings.handlers {
+            if let Some(message) = self.notified_message(handler) {
+                self.out.push(Effect::Tell(leader.clone(), message));
+            }
+        }
+    }
+
     /// Called about once a second.
     pub(crate) fn tick_incidents(&mut self, known: &Known) {
         self.incidents.is_changed |= self.incidents.is_timed;
