@@ -3,7 +3,7 @@
 //! The member's store may change between two pages. That does no harm: each page is at least as new as the store was
 //! at the first one, and the member announces a new digest afterwards.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use rand::RngExt;
 use rand::seq::IteratorRandom;
@@ -19,6 +19,8 @@ use crate::types::time::Instant;
 
 /// After this many requests for one page, the node tries any member again.
 const MAX_REQUESTS: u8 = 5;
+/// This many members are passed over after one request. If more stay silent, the network is slow or loses datagrams.
+const MAX_SILENT: usize = 3;
 /// Handlers wait at most this many probe periods for a store that is being pulled.
 const MAX_WAIT_PROBES: u32 = 5;
 /// The number of digests of merged stores that are remembered.
@@ -43,6 +45,8 @@ pub(super) struct State {
     transfer: Option<Transfer>,
     /// Since when there has been a transfer without a break.
     behind_since: Option<Instant>,
+    /// The members that have left a request unanswered since then.
+    silent: BTreeSet<NodeName>,
     /// Digests of stores that have nothing new for this node.
     merged: VecDeque<u64>,
     /// The digest that each member had announced when it was last pulled. Its pages may have had a newer one.
@@ -69,12 +73,18 @@ impl Values {
 
     /// Repeats a request that was not answered, or gives up on its member.
     pub(crate) fn handle_timeout(&mut self, known: &Known, now: Instant) {
-        if let Some(transfer) = self.pull.transfer.take_if(|transfer| transfer.retry_at <= now) {
-            if transfer.requests < MAX_REQUESTS {
-                self.request_page(known, now, transfer);
-            }
-            self.pull(known, now);
+        let Some(transfer) = self.pull.transfer.take_if(|transfer| transfer.retry_at <= now) else { return };
+        // A member that has not answered at all may be dead, and handlers do not wait for long.
+        let is_untried =
+            |(member, _): &(NodeName, u64)| *member != transfer.member && !self.pull.silent.contains(member);
+        let tries_another = transfer.digest.is_none()
+            && self.pull.silent.len() < MAX_SILENT
+            && self.sources(known).iter().any(is_untried);
+        if transfer.requests < MAX_REQUESTS && !tries_another {
+            return self.request_page(known, now, transfer);
         }
+        self.pull.silent.insert(transfer.member);
+        self.pull(known, now);
     }
 
     /// Forgets which stores were merged, so that a difference that remains is pulled again. Ends idle polls too.
@@ -84,11 +94,8 @@ impl Values {
         self.pull(known, now);
     }
 
-    /// Starts a transfer if none is under way and a member may have something new.
-    pub(crate) fn pull(&mut self, known: &Known, now: Instant) {
-        if self.pull.transfer.is_some() {
-            return;
-        }
+    /// The members that may have something new, each with the digest that it has announced.
+    fn sources(&self, known: &Known) -> Vec<(NodeName, u64)> {
         let announced = known.node_states.iter().filter_map(|record| Some((&record.node, record.values?.digest)));
         let unknown = announced.filter(|(node, digest)| {
             ![0, self.summary.digest].contains(digest)
@@ -97,12 +104,23 @@ impl Values {
                 && **node != known.settings.name
                 && known.view.members().get(*node).is_some_and(|member| member.state.is_active())
         });
-        let Some((member, announced)) = unknown.choose(&mut self.rng) else {
-            self.pull.behind_since = None;
+        unknown.map(|(node, digest)| (node.clone(), digest)).collect()
+    }
+
+    /// Starts a transfer if none is under way and a member may have something new.
+    pub(crate) fn pull(&mut self, known: &Known, now: Instant) {
+        if self.pull.transfer.is_some() {
+            return;
+        }
+        let (silent, untried): (Vec<_>, Vec<_>) =
+            self.sources(known).into_iter().partition(|(member, _)| self.pull.silent.contains(member));
+        let sources = if untried.is_empty() { silent } else { untried };
+        let Some((member, announced)) = sources.into_iter().choose(&mut self.rng) else {
+            (self.pull.behind_since, self.pull.silent) = Default::default();
             return;
         };
         self.pull.behind_since.get_or_insert(now);
-        let (member, received, request) = (member.clone(), Store::default(), self.rng.random());
+        let (received, request) = (Store::default(), self.rng.random());
         let transfer = Transfer { member, announced, digest: None, received, request, requests: 0, retry_at: now };
         self.request_page(known, now, transfer);
     }
