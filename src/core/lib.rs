@@ -19,5 +19,7 @@ pub mod permissions;
 pub mod protocol;
 pub mod publisher;
 mod rollout;
+#[cfg(test)]
+mod seeds;
 pub mod types;
 mod values;

@@ -1,13 +1,17 @@
 //! Whole nodes of picored on a seeded virtual network and clock: hours of a cluster's life in seconds.
 //!
-//! A [`Simulation`] has machines, and each runs the core as the daemon does: membership, node states, view, plan and
-//! deliveries. The [`Network`] between them loses, delays, repeats, reorders and cuts. What the nodes report is
-//! compared with the truth at that moment ([`Report`]). Nothing here reads a clock or has randomness of its own, so the
+//! A [`Simulation`] has machines, and each runs the core as the daemon does: every effect of a node is
+//! carried out, on its [`Disk`], by its [`Handlers`], or on the [`Network`], which loses, delays, repeats, reorders and
+//! cuts. What the nodes do is compared with the truth at that moment ([`Report`], [`Invariant`]).
+//!
+//! Nothing here reads a clock or has randomness of its own, so the
 //! same seed gives the same history. The tests beside this crate use it, and `picored sim` ships it.
 //!
 //! The same network also carries plain foca ([`System::Foca`]): a simulator in which nothing ever fails proves nothing.
 
 mod bare;
+mod disk;
+mod handlers;
 mod machine;
 mod measure;
 mod network;
@@ -20,12 +24,14 @@ mod simulation;
 mod template;
 mod trace;
 
-pub use network::{Conditions, CutId, Network, Packets};
-pub use oracle::{CAUSE_WINDOW, Cause, Removals, SETTLE_TIME};
+pub use disk::{Disk, DiskState};
+pub use handlers::{ChatMessage, Component, Handlers, version};
+pub use network::{Conditions, CutId, Datagram, Network, Packets, Tcp, Traffic};
+pub use oracle::{CAUSE_WINDOW, Cause, Invariant, Removals, SETTLE_TIME, Violation};
 pub use program::System;
-pub use provider::{MAX_WRITE_DELAY, Mood, RUN_TIMEOUT};
+pub use provider::{MAX_WRITE_DELAY, Mood, RUN_TIMEOUT, Sets};
 pub use report::Report;
 pub use scenario::{Fault, FaultKind, Progress, Scenario, ScenarioError};
-pub use simulation::{EPOCH_MS, Simulation};
-pub use template::{Template, fallback_name, node_name};
-pub use trace::{Line, What};
+pub use simulation::{Checks, EPOCH_MS, Order, Rollouts, Simulation, component};
+pub use template::{Template, address, fallback_name, node_name, published};
+pub use trace::{Line, Trace, What};

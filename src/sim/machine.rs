@@ -1,38 +1,32 @@
 //! One machine of a simulation: what runs on it, and what is true about it, whatever the nodes report.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use picored_core::node::{Input, Invocation, OwnedAddresses};
-use picored_core::protocol::identity::Place;
-use picored_core::protocol::receipt::Receipt;
-use picored_core::protocol::restart::RestartNote;
-use picored_core::types::name::NodeName;
-use picored_core::types::time::{Instant, Wall};
+use picored_core::config::{App, Handler};
+use picored_core::node::Input;
+use picored_core::protocol::keys::Keyring;
+use picored_core::types::address::InterfaceAddress;
+use picored_core::types::name::{HandlerName, NodeName};
+use picored_core::types::rollout::Store;
+use picored_core::types::time::{Instant, Now, Wall};
 
-use crate::network::{GRACE, TOLERATED_OUTAGE, UNNOTICED};
+use crate::disk::{Disk, DiskState};
+use crate::network::{Datagram, GRACE, TOLERATED_OUTAGE, UNNOTICED};
 use crate::program::Program;
-use crate::provider::{Answer, Asked};
-use crate::simulation::{EPOCH_MS, Turn};
+use crate::provider::Asked;
+use crate::simulation::{EPOCH_MS, Run, Turn};
 use crate::template::{address, node_name};
 
 /// How many datagrams wait for a program that stands still, as in a socket's buffer.
 const BUFFERED: usize = 256;
 
+type Write = Box<dyn FnOnce(&mut Disk)>;
+
 /// Something in transit, or going on outside of the nodes.
 pub(crate) enum Arrival {
-    Datagram {
-        to: SocketAddr,
-        from: SocketAddr,
-        data: Vec<u8>,
-    },
-    CheckDone {
-        machine: usize,
-        life: u32,
-        number: u64,
-        good: bool,
-    },
-    /// An input about a connection.
+    Datagram(Datagram),
+    /// An input for the program of this life.
     Told {
         machine: usize,
         life: u32,
@@ -43,18 +37,27 @@ pub(crate) enum Arrival {
         machine: usize,
         life: u32,
     },
+    /// The pause of a program ends.
+    Resume {
+        machine: usize,
+        life: u32,
+    },
     /// The next step of a connection.
     Stream {
         id: u64,
         turn: Turn,
     },
+    /// A run of a handler ends.
     RunDone {
         machine: usize,
         life: u32,
-        /// When the run started.
-        began: Instant,
-        run: Box<Invocation>,
-        answer: Answer,
+        run: Box<Run>,
+    },
+    /// A disk has written the orders.
+    OrdersWritten {
+        machine: usize,
+        life: u32,
+        store: Store,
     },
     /// The provider carries out what a run requested, even though that run has ended.
     Late(Asked),
@@ -68,16 +71,25 @@ pub(crate) struct Machine {
     pub(crate) program: Option<Program>,
     /// Grows with each start and each end, so that an answer never reaches a later program than the one that asked.
     pub(crate) life: u32,
-    /// The highest generation in use, as kept on the disk.
-    pub(crate) durable_generation: u64,
-    /// The members that its disk keeps.
-    pub(crate) remembered: Vec<Place>,
-    /// The receipts that its disk keeps.
-    pub(crate) receipts: Vec<Receipt>,
-    /// The claims that its disk keeps.
-    pub(crate) claimed: OwnedAddresses,
-    /// The note that its last program has left for the next one.
-    pub(crate) restart_note: Option<RestartNote>,
+    pub(crate) disk: Disk,
+    /// The writes that the disk has refused. The program repeats them until they work.
+    pub(crate) refused: Vec<Write>,
+    /// When the disk has written the orders that it was given so far.
+    pub(crate) writes_until: Instant,
+    /// Its cluster keys, if they are no longer the template's.
+    pub(crate) keys: Option<Keyring>,
+    /// The applications and handlers of its running config.
+    pub(crate) apps: Vec<App>,
+    pub(crate) handlers: Vec<Handler>,
+    pub(crate) interfaces: Vec<InterfaceAddress>,
+    /// How often its interfaces got other addresses.
+    pub(crate) renumberings: u8,
+    /// Whether it was rebooted since its last program started.
+    pub(crate) was_rebooted: bool,
+    /// Whether its last program ended by itself, after a stop or a leave.
+    pub(crate) has_left: bool,
+    /// When the last maintenance that an operator ordered ends.
+    pub(crate) maintained_until: Option<Instant>,
     /// When a program on it last ended for a restart.
     pub(crate) handed_over: Option<Instant>,
     /// When the simulation started, by its wall clock.
@@ -118,11 +130,17 @@ impl Machine {
             moves: 0,
             program: None,
             life: 0,
-            durable_generation: 0,
-            remembered: Vec::new(),
-            receipts: Vec::new(),
-            claimed: OwnedAddresses::new(),
-            restart_note: None,
+            disk: Disk::default(),
+            refused: Vec::new(),
+            writes_until: Instant::default(),
+            keys: None,
+            apps: Vec::new(),
+            handlers: Vec::new(),
+            interfaces: Vec::new(),
+            renumberings: 0,
+            was_rebooted: false,
+            has_left: false,
+            maintained_until: None,
             handed_over: None,
             epoch: Wall(EPOCH_MS),
             unread: Vec::new(),
@@ -139,6 +157,36 @@ impl Machine {
             was_up: Duration::ZERO,
             wake: None,
         }
+    }
+
+    /// What its clocks show at this time.
+    pub(crate) fn clock(&self, at: Instant) -> Now {
+        Now { at, wall: self.epoch.after(at.since_origin()) }
+    }
+
+    /// Writes to the state directory, now or when the disk works again. Returns whether it is done.
+    pub(crate) fn persist(&mut self, change: impl FnOnce(&mut Disk) + 'static) -> bool {
+        let works = self.disk.state == DiskState::Working;
+        if works {
+            change(&mut self.disk);
+        } else {
+            self.refused.push(Box::new(change));
+        }
+        works
+    }
+
+    pub(crate) fn handler(&self, name: &HandlerName) -> Option<&Handler> {
+        self.handlers.iter().find(|handler| handler.name == *name)
+    }
+
+    /// The addresses at which it serves `app`.
+    pub(crate) fn addresses_of(&self, app: &App) -> impl Iterator<Item = IpAddr> {
+        let dynamic = self.interfaces.iter().filter(|_| !app.publish_from.is_empty()).map(|it| it.address);
+        app.publish.iter().copied().chain(dynamic)
+    }
+
+    pub(crate) fn has_address(&self, address: &IpAddr) -> bool {
+        self.apps.iter().flat_map(|app| self.addresses_of(app)).any(|own| own == *address)
     }
 
     /// Whether other nodes can reach its applications.
@@ -194,7 +242,7 @@ impl Machine {
     /// Keeps what arrives while the program stands still, and returns whether there was room.
     pub(crate) fn hold(&mut self, arrival: Arrival) -> bool {
         let Some(held) = &mut self.held else { return false };
-        let is_datagram = |arrival: &Arrival| matches!(arrival, Arrival::Datagram { .. });
+        let is_datagram = |arrival: &Arrival| matches!(arrival, Arrival::Datagram(_));
         if is_datagram(&arrival) && held.iter().filter(|arrival| is_datagram(arrival)).count() >= BUFFERED {
             return false;
         }

@@ -5,6 +5,7 @@
 //! since a verdict that they caused may come later.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use picored_core::types::time::Instant;
@@ -65,6 +66,44 @@ pub struct Packets {
     pub bytes: u64,
 }
 
+/// A datagram as its sender has sent it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Datagram {
+    /// The sender's address.
+    pub from: SocketAddr,
+    /// The receiver's address.
+    pub to: SocketAddr,
+    /// The payload.
+    pub data: Vec<u8>,
+}
+
+/// What the nodes have asked of the network so far.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Traffic {
+    /// How many datagrams they sent.
+    pub datagrams: u64,
+    /// How many connections they dialed.
+    pub dials: u64,
+    /// How many frames they sent on these.
+    pub frames: u64,
+    /// How many names they looked up.
+    pub lookups: u64,
+}
+
+/// What becomes of a TCP connection to a running node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Tcp {
+    /// It is made.
+    #[default]
+    Open,
+    /// The port is closed.
+    Refused,
+    /// A firewall drops it without an answer.
+    Dropped,
+    /// The node that dials never learns what became of it.
+    Ignored,
+}
+
 /// The protocol of a packet.
 #[derive(Clone, Copy)]
 pub(crate) enum Kind {
@@ -78,7 +117,7 @@ pub struct CutId(u64);
 
 #[derive(Clone)]
 pub(crate) struct Cut {
-    id: CutId,
+    pub(crate) id: CutId,
     from: Vec<bool>,
     to: Vec<bool>,
     began: Instant,
@@ -117,8 +156,14 @@ pub struct Network {
     pub slow: BTreeMap<usize, Duration>,
     /// Machines that can be reached over TCP only.
     pub no_datagrams: BTreeSet<usize>,
-    /// Whether TCP is blocked.
-    pub no_streams: bool,
+    /// What becomes of TCP connections.
+    pub tcp: Tcp,
+    /// The same for connections to single machines.
+    pub tcp_to: BTreeMap<usize, Tcp>,
+    /// What the nodes have sent.
+    pub traffic: Traffic,
+    /// If set, each datagram that is sent is added here.
+    pub captured: Option<Vec<Datagram>>,
     pub(crate) packets: Packets,
     cuts: Vec<Cut>,
     ended: Vec<Cut>,
@@ -147,10 +192,8 @@ impl Network {
         self.packets.offered += times;
         self.packets.bytes += len as u64 * times;
         let is_cut = to.is_some_and(|to| !self.reaches(from, to));
-        let is_barred = match kind {
-            Kind::Datagram => [Some(from), to].into_iter().flatten().any(|end| self.no_datagrams.contains(&end)),
-            Kind::Stream => self.no_streams,
-        };
+        let is_barred = matches!(kind, Kind::Datagram)
+            && [Some(from), to].into_iter().flatten().any(|end| self.no_datagrams.contains(&end));
         if is_cut || is_barred || loss < conditions.loss {
             self.packets.dropped += times;
             return [None, None];
@@ -165,6 +208,11 @@ impl Network {
     /// Whether datagrams get from one machine to another.
     pub fn reaches(&self, from: usize, to: usize) -> bool {
         from == to || !self.cuts.iter().any(|cut| cut.blocks(from, to))
+    }
+
+    /// What becomes of a connection to this machine.
+    pub(crate) fn tcp_at(&self, machine: usize) -> Tcp {
+        self.tcp_to.get(&machine).copied().unwrap_or(self.tcp)
     }
 
     /// The cuts that have not been mended.

@@ -2,17 +2,19 @@
 //! slowly, late, in part or not at all. Its DNS records are what the world sees.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
+use picored_core::config::Handler;
 use picored_core::node::Invocation;
+use picored_core::permissions::policy::domain;
 use picored_core::types::event::{RunEnd, StopReason};
 use picored_core::types::name::{AppName, NodeName};
-use picored_core::types::snapshot::EndpointSet;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 
-use crate::template::{fallback_name, publisher};
-
+/// The TTL of a record whose handler has none in its config.
+const DEFAULT_TTL: &str = "60";
 /// How long the handlers of a simulation may run.
 pub const RUN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long after a run's timeout its requests may still be carried out.
@@ -37,7 +39,7 @@ impl Mood {
 }
 
 /// The members in the DNS record of each application.
-pub(crate) type Sets = BTreeMap<AppName, BTreeSet<NodeName>>;
+pub type Sets = BTreeMap<AppName, BTreeSet<NodeName>>;
 
 /// The provider's treatment of one run.
 pub(crate) struct Answer {
@@ -53,6 +55,11 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
+    /// Everything is done in this time.
+    pub(crate) const fn good(takes: Duration) -> Self {
+        Self { takes, failure: None, late: None, share: 1.0 }
+    }
+
     /// No answer before the run's timeout. The write takes effect this long after the run's start.
     pub(crate) fn late(after: Duration) -> Self {
         let failure = Some(RunEnd::Stopped(StopReason::Timeout, "no answer".into()));
@@ -60,37 +67,105 @@ impl Answer {
     }
 }
 
-/// The changes that a run requests.
-pub(crate) struct Asked {
-    /// The members that the DNS records should have.
-    pub(crate) wanted: Sets,
-    /// The members whose addresses the run knows. All other addresses are foreign, and stay.
-    claimed: Sets,
+/// The addresses in a DNS record, each with the member for which it was written.
+type Entries = BTreeSet<(IpAddr, NodeName)>;
+
+/// The change that a run requests for one DNS record.
+struct Change {
+    wanted: Entries,
+    /// The addresses that the run may remove. All others are foreign, and stay.
+    claimed: Vec<IpAddr>,
 }
+
+impl Change {
+    fn removes(&self, entry: &(IpAddr, NodeName)) -> bool {
+        self.claimed.contains(&entry.0) && !self.wanted.contains(entry)
+    }
+}
+
+/// The changes that a run requests.
+pub(crate) struct Asked(BTreeMap<AppName, Change>);
 
 impl Asked {
     pub(crate) fn new(run: &Invocation) -> Self {
-        let sets = |members: fn(&EndpointSet) -> BTreeSet<NodeName>| {
-            run.snapshot.apps.iter().map(|(app, set)| (app.clone(), members(set))).collect()
-        };
-        Self {
-            wanted: sets(|set| set.endpoints.iter().map(|endpoint| endpoint.member.clone()).collect()),
-            claimed: sets(|set| {
-                set.claimed.iter().map(|address| publisher(address).unwrap_or_else(fallback_name)).collect()
-            }),
-        }
+        let changes = run.snapshot.apps.iter().map(|(app, set)| {
+            let wanted = set.endpoints.iter().map(|endpoint| (endpoint.address, endpoint.member.clone())).collect();
+            (app.clone(), Change { wanted, claimed: set.claimed.clone() })
+        });
+        Self(changes.collect())
     }
 
-    /// Whether the run removes `member` from the DNS record if it is there.
-    pub(crate) fn removes(&self, app: &AppName, member: &NodeName) -> bool {
-        let has = |sets: &Sets| sets.get(app).is_some_and(|members| members.contains(member));
-        has(&self.claimed) && !has(&self.wanted)
+    /// A request that replaces the whole record of `app`.
+    pub(crate) fn replacing(zone: &Zone, app: &AppName, wanted: Entries) -> Self {
+        let claimed = zone.entries(app).map(|(address, _)| *address).collect();
+        Self([(app.clone(), Change { wanted, claimed })].into())
+    }
+
+    /// The members that the DNS records should have.
+    pub(crate) fn members(&self) -> Sets {
+        self.0.iter().map(|(app, change)| (app.clone(), members(&change.wanted))).collect()
+    }
+}
+
+fn members<'a>(entries: impl IntoIterator<Item = &'a (IpAddr, NodeName)>) -> BTreeSet<NodeName> {
+    entries.into_iter().map(|(_, member)| member.clone()).collect()
+}
+
+/// The DNS record of each application.
+#[derive(Default)]
+pub(crate) struct Zone(BTreeMap<AppName, Entries>);
+
+impl Zone {
+    pub(crate) fn entries(&self, app: &AppName) -> impl Iterator<Item = &(IpAddr, NodeName)> + use<'_> {
+        self.0.get(app).into_iter().flatten()
+    }
+
+    /// The members in the records that `asked` is about.
+    pub(crate) fn members(&self, asked: &Asked) -> Sets {
+        asked.0.keys().map(|app| (app.clone(), members(self.entries(app)))).collect()
+    }
+
+    /// The members that would leave each record.
+    pub(crate) fn removed_by(&self, asked: &Asked) -> Sets {
+        let removed = |(app, change): (&AppName, &Change)| {
+            let staying = members(self.entries(app).filter(|entry| !change.removes(entry)).chain(&change.wanted));
+            (app.clone(), &members(self.entries(app)) - &staying)
+        };
+        asked.0.iter().map(removed).collect()
+    }
+
+    /// Makes all additions and this share of the removals. Returns whether a record has changed.
+    pub(crate) fn write(&mut self, asked: &Asked, share: f64, rng: &mut impl RngExt) -> bool {
+        let mut changed = false;
+        for (app, change) in &asked.0 {
+            let staying = self.entries(app).filter(|entry| !change.removes(entry) || !rng.random_bool(share));
+            let entries: Entries = staying.chain(&change.wanted).cloned().collect();
+            changed |= self.0.insert(app.clone(), entries.clone()) != Some(entries);
+        }
+        changed
+    }
+
+    /// The attributes with which a stock DNS handler reports these records.
+    pub(crate) fn attributes(&self, handler: &Handler, asked: &Asked) -> Vec<(String, String)> {
+        let mut attributes = Vec::new();
+        let setting = |key: &str| handler.config.get(key).map(String::as_str);
+        for (app, change) in &asked.0 {
+            for name in domain::records(&handler.config) {
+                let zone = setting("zone").filter(|zone| !name.ends_with(zone));
+                attributes.push(("dns-record".into(), zone.map_or(name.into(), |zone| format!("{name}.{zone}"))));
+                attributes.push(("dns-ttl".into(), setting("ttl").unwrap_or(DEFAULT_TTL).into()));
+                let is_foreign = |entry: &&_| !change.wanted.contains(*entry) && !change.removes(entry);
+                let foreign = self.entries(app).filter(is_foreign);
+                attributes.extend(foreign.map(|(address, _)| ("dns-foreign".into(), address.to_string())));
+            }
+        }
+        attributes
     }
 }
 
 /// Decides how the provider treats the next run, with one of `moods` or none.
 pub(crate) fn answer(moods: &[Mood], rng: &mut impl RngExt, prompt: Duration) -> Answer {
-    let good = Answer { takes: prompt, failure: None, late: None, share: 1.0 };
+    let good = Answer::good(prompt);
     // In half of its answers it has no mood.
     let Some(mood) = moods.choose(rng).filter(|_| rng.random_bool(0.5)) else { return good };
     let some_time = Duration::from_millis(rng.random_range(20..9500));

@@ -3,8 +3,8 @@
 //! What must differ from machine to machine (name, address, published addresses) is derived from the machine's number.
 //! The first machines are the seeds.
 
-use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use picored_core::config::{
@@ -12,6 +12,7 @@ use picored_core::config::{
 };
 use picored_core::protocol::envelope::ClusterKey;
 use picored_core::publisher::governor::FALLBACK;
+use picored_core::types::address::{InterfaceAddress, Lifetime};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::{AppName, ClusterName, HandlerName, NodeName};
 use picored_core::types::tag::Tags;
@@ -31,7 +32,7 @@ pub struct Template {
     pub expect: usize,
     /// The rule for the survivor when one of two nodes is missing.
     pub two_node: TwoNode,
-    /// An address that tells one of two nodes whether its own network works. It answers all machines, even during cuts.
+    /// An address that tells one of two nodes whether its own network works. Cuts do not affect it.
     pub witness: Option<TcpCheck>,
     /// How careful removals are.
     pub governor: GovernorRules,
@@ -39,8 +40,10 @@ pub struct Template {
     pub apps: Vec<App>,
     /// The `priority` of the first machines. All others have that of the application.
     pub priorities: Vec<u8>,
-    /// The handlers. A run succeeds and writes the published set that it saw.
+    /// The handlers.
     pub handlers: Vec<Handler>,
+    /// Whether the config names an operator's key, so that the nodes take part in rollouts.
+    pub has_operator_key: bool,
     /// How many of the first machines are seeds.
     pub seeds: usize,
 }
@@ -56,26 +59,22 @@ pub fn fallback_name() -> NodeName {
 }
 
 /// The address where a machine gossips after this many moves.
-pub(crate) fn address(machine: usize, moves: u8) -> SocketAddr {
+pub fn address(machine: usize, moves: u8) -> SocketAddr {
     SocketAddr::from(([10, moves, (machine / 250) as u8, (machine % 250) as u8 + 1], 7946))
 }
 
 /// The first published address, from the range for measurements between networks (RFC 2544).
 const FIRST_PUBLISHED: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 0);
-/// How many addresses that range has.
-const PUBLISHED_RANGE: u32 = 1 << 17;
+/// The first published IPv6 address, from the range for documentation.
+const FIRST_PUBLISHED_V6: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 0);
 
-/// An address that a machine publishes.
-pub(crate) fn published(machine: usize, index: usize) -> IpAddr {
-    let number = machine * 8 + index % 8;
-    Ipv4Addr::from_bits(FIRST_PUBLISHED.to_bits() + number as u32).into()
-}
-
-/// The machine that publishes this address.
-pub(crate) fn publisher(address: &IpAddr) -> Option<NodeName> {
-    let IpAddr::V4(address) = address else { return None };
-    let number = address.to_bits().checked_sub(FIRST_PUBLISHED.to_bits()).filter(|number| *number < PUBLISHED_RANGE)?;
-    Some(node_name(number as usize / 8))
+/// One of the eight IPv4 addresses that a machine can publish, and the IPv6 address that goes with it.
+pub fn published(machine: usize, index: usize) -> [IpAddr; 2] {
+    let number = (machine * 8 + index % 8) as u32;
+    [
+        Ipv4Addr::from_bits(FIRST_PUBLISHED.to_bits() + number).into(),
+        Ipv6Addr::from_bits(FIRST_PUBLISHED_V6.to_bits() + u128::from(number)).into(),
+    ]
 }
 
 impl Template {
@@ -84,7 +83,7 @@ impl Template {
         let name = |text| AppName::new(text).expect("a name");
         let app = App {
             name: name("www"),
-            publish: vec![published(0, 0)],
+            publish: vec![published(0, 0)[0]],
             publish_from: Vec::new(),
             check: Check::Tcp(TcpCheck { host: "127.0.0.1".into(), port: 80 }),
             interval: Duration::from_secs(5),
@@ -125,6 +124,7 @@ impl Template {
             apps: vec![app],
             priorities: Vec::new(),
             handlers: vec![handler],
+            has_operator_key: false,
             seeds: 2,
         }
     }
@@ -149,7 +149,7 @@ impl Template {
         }
     }
 
-    /// Whether one of two servers may act alone. The witness always answers here.
+    /// Whether one of two servers may act alone.
     pub(crate) fn trusts_survivor(&self) -> bool {
         self.two_node == TwoNode::TrustSurvivor || self.witness.is_some()
     }
@@ -165,11 +165,25 @@ impl Template {
 
     pub(crate) fn apps_of(&self, machine: usize) -> Vec<App> {
         let own = |app: &App| {
-            let publish = (0..app.publish.len()).map(|index| published(machine, index)).collect();
+            let own = |(index, address): (usize, &IpAddr)| published(machine, index)[usize::from(address.is_ipv6())];
+            let publish = app.publish.iter().enumerate().map(own).collect();
             let selection = Selection { priority: self.priority(app, machine), ..app.selection.clone() };
             App { publish, selection, ..app.clone() }
         };
         self.apps.iter().map(own).collect()
+    }
+
+    /// The interfaces that the applications publish, after this many changes of their addresses.
+    pub(crate) fn interfaces_of(&self, machine: usize, renumberings: u8) -> Vec<InterfaceAddress> {
+        let sources = self.apps.iter().flat_map(|app| &app.publish_from);
+        let names: BTreeSet<_> = sources.filter_map(|source| source.interface.as_ref()).collect();
+        let addresses = names.into_iter().flat_map(|interface| {
+            let own = |address| InterfaceAddress { interface: interface.clone(), address, lifetime: Lifetime::Leased };
+            // Nodes publish no IPv4 address of the usual range from an interface. That for documentation has room for few.
+            let ipv4 = u8::try_from(machine * 8 + usize::from(renumberings % 8)).map(|last| [203, 0, 113, last].into());
+            ipv4.into_iter().chain([published(machine, renumberings.into())[1]]).map(own)
+        });
+        addresses.collect()
     }
 
     pub(crate) fn seeds(&self) -> Vec<Seed> {

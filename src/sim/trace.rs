@@ -4,11 +4,13 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
 
-use picored_core::node::Notice;
+use picored_core::node::{Invocation, Notice};
+use picored_core::types::event::DeliveryId;
 use picored_core::types::name::NodeName;
 use picored_core::types::time::Instant;
 
-use crate::provider::Sets;
+use crate::oracle::Violation;
+use crate::provider::{Asked, Sets};
 use crate::template::node_name;
 
 /// How many lines are kept.
@@ -33,13 +35,19 @@ pub enum What {
     /// The simulation did something to a machine or the network.
     Fault(String),
     /// A node reported something.
-    Notice(Box<Notice>),
-    /// A run of a handler started. The text has the members in the published set, by application.
-    Run(String),
+    Notice(Notice),
+    /// A run of a handler started.
+    Run(Box<Invocation>),
+    /// A delivery was written to the disk.
+    Persisted(DeliveryId),
+    /// A notifier sent this message.
+    Said(String),
     /// The provider changed a DNS record. The text has its members, by application.
     Written(String),
     /// Something was reported or done that is wrong.
     Wrong(String),
+    /// The invariant of a feature did not hold.
+    Broken(Violation),
 }
 
 impl fmt::Display for Line {
@@ -48,10 +56,13 @@ impl fmt::Display for Line {
         write!(f, "{:>11.3} s  {machine:<8} ", self.at.since_origin().as_secs_f64())?;
         match &self.what {
             What::Fault(text) => write!(f, "-- {text}"),
-            What::Run(text) => write!(f, "runs a handler: {text}"),
+            What::Run(run) => write!(f, "runs {}: {}", run.delivery.id, listed(&Asked::new(run).members())),
+            What::Persisted(id) => write!(f, "persists {id}"),
+            What::Said(text) => write!(f, "=> the chat has: {text}"),
+            What::Broken(violation) => write!(f, "!! {violation}"),
             What::Written(text) => write!(f, "=> DNS has {text}"),
             What::Wrong(text) => write!(f, "!! {text}"),
-            What::Notice(notice) => match &**notice {
+            What::Notice(notice) => match notice {
                 Notice::Event(event) => f.write_str(&event.id),
                 Notice::Leader(Some(leader)) => write!(f, "{} leads, voters: {}", leader.name, leader.voters.join(" ")),
                 Notice::Leader(None) => f.write_str("nobody leads"),
@@ -65,23 +76,31 @@ impl fmt::Display for Line {
                 Notice::Released { app, member, reason, .. } => {
                     write!(f, "holds {app} on {member} no longer: {reason}")
                 }
+                Notice::Ended { delivery, outcome, .. } => write!(f, "{} ends: {outcome:?}", delivery.id),
                 other => write!(f, "{other:?}"),
             },
         }
     }
 }
 
+/// The history of a simulation.
 #[derive(Default)]
-pub(crate) struct Trace {
-    pub(crate) lines: VecDeque<Line>,
+pub struct Trace {
+    /// The latest lines, oldest first.
+    pub lines: VecDeque<Line>,
+    /// Whether it keeps all lines, and has lines for the ends of deliveries too.
+    pub is_complete: bool,
     /// The lines before the first mistake. Empty while there is none.
     pub(crate) first_mistake: Vec<String>,
 }
 
 impl Trace {
     pub(crate) fn push(&mut self, line: Line) {
-        let is_wrong = matches!(line.what, What::Wrong(_));
-        if self.lines.len() == KEPT {
+        let is_wrong = matches!(line.what, What::Wrong(_) | What::Broken(_));
+        if !self.is_complete && matches!(line.what, What::Persisted(_) | What::Notice(Notice::Ended { .. })) {
+            return;
+        }
+        if !self.is_complete && self.lines.len() == KEPT {
             self.lines.pop_front();
         }
         self.lines.push_back(line);

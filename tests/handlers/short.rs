@@ -20,7 +20,7 @@ async fn copy_of_the_wants_is_current() {
     let mut names: Vec<String> = built.filter_map(|file| Some(file.to_str()?.strip_suffix(".wasm")?.into())).collect();
     names.retain(|name| name != "script-engine");
     names.sort();
-    let mut text = String::from("# Generated: PICORED_BLESS=1 cargo test --test handlers short::\n");
+    let mut text = String::from("# Generated: PICORED_BLESS=1 cargo test --test all short::\n");
     for name in names {
         let loaded = host(Limits::default()).load(&handler(guest(&name))).await.unwrap();
         let wants = &loaded.description().wants;

@@ -103,4 +103,15 @@ mod tests {
         assert_eq!(count("10.0.0.1", &["127.0.0.1:1", "unknown:1"]), 3);
         assert_eq!(count("10.0.0.1", &["all:1", "10.0.0.2:1"]), 3);
     }
+
+    #[test]
+    fn several_addresses_of_one_name_count_as_one_node() {
+        let all = |addresses: &[&str]| addresses.iter().map(|it| it.parse().unwrap()).collect::<Vec<SocketAddr>>();
+        let of = |own: &str, addresses| one_way_each(own.parse().unwrap(), all(addresses));
+        assert_eq!(of("192.0.2.1:7946", &["192.0.2.2:7946", "[2001:db8::2]:7946"]), all(&["192.0.2.2:7946"]));
+        assert_eq!(of("[2001:db8::1]:7946", &["192.0.2.2:7946", "[2001:db8::2]:7946"]), all(&["[2001:db8::2]:7946"]));
+        assert_eq!(of("192.0.2.1:7946", &["[2001:db8::2]:7946"]), all(&["[2001:db8::2]:7946"]));
+        assert_eq!(of("192.0.2.1:7946", &["127.0.1.1:7946"]), all(&["192.0.2.1:7946"]), "its own name");
+        assert_eq!(of("127.0.0.1:1", &["127.0.0.1:2"]), all(&["127.0.0.1:2"]));
+    }
 }

@@ -58,9 +58,7 @@ use crate::types::time::{Instant, Wall};
 
 pub use self::compat::is_failover_handler;
 pub use self::manual::ManualError;
-
-#[cfg(test)]
-pub(crate) use self::stand_in::MAX_FAILING_NODES;
+pub use self::stand_in::MAX_FAILING_NODES;
 
 /// What the dispatcher needs from the other owners.
 pub(crate) struct Facts<'a> {
@@ -167,7 +165,7 @@ impl Dispatcher {
     }
 
     /// Whether this node runs a handler for any application.
-    #[cfg(test)]
+    #[cfg(feature = "controls")]
     pub(crate) fn runs_an_app(&self) -> bool {
         self.own_scopes.iter().any(|key| key.app.is_some())
     }

@@ -30,7 +30,7 @@ const RETRY_AFTER_ALL_FAILED: Duration = Duration::from_secs(4);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// If this many nodes fail in one scope, or all there are, the fault is not theirs. Fewer may have a reason each: some
 /// cannot reach the provider, and others failed because the provider was away for a moment.
-pub(crate) const MAX_FAILING_NODES: usize = 8;
+pub const MAX_FAILING_NODES: usize = 8;
 
 impl Dispatcher {
     /// Records from the end of a run in `key` whether this node can run that scope.

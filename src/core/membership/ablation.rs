@@ -1,4 +1,4 @@
-//! The measures that picored adds to foca so that membership stays true. Each has a name, so that the simulator can
+//! The measures that keep a node's view true, most of them added to foca. Each has a name, so that the simulator can
 //! switch one off and show what it is good for.
 //!
 //! In a daemon all of them are on, and this module does nothing. Only the feature `controls`, which only the
@@ -27,11 +27,13 @@ pub enum Safeguard {
     Greeting,
     /// This node compares its view with one member now and then, and with each member that returns.
     Exchange,
+    /// No handler reads the values while newer ones are being fetched.
+    ValueCatchUp,
 }
 
 impl Safeguard {
     /// All defences.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::DownNoticeFilter,
         Self::BuddyNotice,
         Self::Confirmations,
@@ -42,6 +44,7 @@ impl Safeguard {
         Self::StallPostponement,
         Self::Greeting,
         Self::Exchange,
+        Self::ValueCatchUp,
     ];
 }
 

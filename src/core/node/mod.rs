@@ -23,13 +23,13 @@ pub(crate) mod boundary;
 pub(crate) mod effect;
 mod keys;
 mod orders;
+#[cfg(feature = "controls")]
+mod probe;
 mod reconfigure;
 mod restart;
 mod rollouts;
 mod settle;
 mod status;
-#[cfg(test)]
-pub(crate) mod tests;
 mod wiring;
 
 use std::collections::VecDeque;

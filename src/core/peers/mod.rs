@@ -4,14 +4,14 @@
 mod compare;
 mod datagram;
 mod exchange;
-#[cfg(test)]
-pub(crate) mod for_tests;
 #[cfg(any(feature = "controls", debug_assertions))]
 mod future_release;
 mod last_heard;
 mod merge;
 mod missing;
 mod name_conflict;
+#[cfg(feature = "controls")]
+mod probe;
 mod problem;
 mod range;
 mod reachability;

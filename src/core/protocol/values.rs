@@ -69,7 +69,7 @@ impl ValueSignature {
     }
 
     /// The key under which the store has the signature of `key`.
-    pub(crate) fn key(key: &ValueKey) -> ValueKey {
+    pub fn key(key: &ValueKey) -> ValueKey {
         let hash = Digest::of(key.as_str().as_bytes()).to_string();
         ValueKey::new(&format!("{}{}", Self::PREFIX, &hash[..32])).expect("it is short enough")
     }
@@ -132,8 +132,9 @@ pub struct Page {
 #[serde(default)]
 pub struct Store {
     /// The counter of the newest tombstone that was dropped.
-    pub(crate) floor: u64,
-    pub(crate) entries: BTreeMap<ValueKey, Write>,
+    pub floor: u64,
+    /// The latest write of each key.
+    pub entries: BTreeMap<ValueKey, Write>,
     /// The newest signed write of each key that needs a signature here. It is persisted, but not replicated.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) accepted: BTreeMap<ValueKey, Accepted>,
@@ -147,7 +148,7 @@ impl Store {
     }
 
     /// The entries of the keys that are set, without signatures.
-    pub(crate) fn live(&self) -> impl Iterator<Item = (&ValueKey, &Write)> {
+    pub fn live(&self) -> impl Iterator<Item = (&ValueKey, &Write)> {
         self.entries.iter().filter(|(key, write)| write.text.is_some() && !ValueSignature::is_reserved(key))
     }
 

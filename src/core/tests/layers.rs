@@ -23,7 +23,10 @@ const fn separate(name: &'static str, modules: &'static str) -> Layer {
 
 /// From the bottom up.
 const CORE: &[Layer] = &[
-    together("values", "types config permissions protocol cluster membership::ablation dispatcher::stored_delivery"),
+    together(
+        "values",
+        "types config permissions protocol cluster membership::ablation dispatcher::stored_delivery seeds",
+    ),
     separate(
         "state machines",
         "config::diff protocol::replay membership cluster::view local::health election::lease publisher::governor \
@@ -100,9 +103,7 @@ fn check(root: &str, layers: &[Layer]) {
         };
         seen.insert(module);
         for import in imports(&std::fs::read_to_string(&file).unwrap()) {
-            // Property tests of all layers draw their seeds there.
-            let import = Some(import).filter(|import| !import.starts_with("node::tests::seeds"));
-            let Some((other, imported)) = import.and_then(|import| place(layers, &import)) else { continue };
+            let Some((other, imported)) = place(layers, &import) else { continue };
             if imported != module && (other > layer || (other == layer && !layers[layer].together)) {
                 wrong.push(format!("{path} ({}) imports {imported} ({})", layers[layer].name, layers[other].name));
             }

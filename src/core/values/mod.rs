@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::rngs::StdRng;
 
 use crate::cluster::known::Known;
+use crate::membership::ablation::Safeguard;
 use crate::node::boundary::{Notice, Output};
 use crate::node::effect::{Effect, Outbox};
 use crate::permissions::signature::SignatureError;
@@ -112,7 +113,7 @@ impl Values {
 
     /// Whether handlers may act on the store: it has been written to the disk, and no newer one is about to arrive.
     pub(crate) fn is_settled(&self, known: &Known) -> bool {
-        self.is_saved.is_some() && !self.pull.is_catching_up(known)
+        self.is_saved.is_some() && !(known.safeguards.has(Safeguard::ValueCatchUp) && self.pull.is_catching_up(known))
     }
 
     pub(crate) fn take_change(&mut self) -> bool {

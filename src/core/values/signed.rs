@@ -110,12 +110,15 @@ impl Values {
     }
 }
 
-#[cfg(test)]
+#[cfg(feature = "controls")]
 impl Values {
     /// Writes any entry without a check, as a faulty member could.
     pub(crate) fn overwrite(&mut self, key: &ValueKey, text: &str) {
-        let write =
-            Write { counter: self.summary.counter + 1, node: "faulty".parse().unwrap(), text: text.parse().ok() };
+        let write = Write {
+            counter: self.summary.counter + 1,
+            node: "faulty".parse().expect("a name"),
+            text: text.parse().ok(),
+        };
         self.merge(&Store { entries: [(key.clone(), write)].into(), ..Store::default() });
     }
 }

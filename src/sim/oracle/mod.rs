@@ -5,26 +5,34 @@
 //! Causes follow from the faults and from the answers to checks. What a node believes is never a cause.
 //!
 //! A removal is judged once, when a run first asks for it. A retry or a correction of a late write is the same removal.
-//! `stranding` judges what stays in a record.
+//! `stranding` judges what stays in a record, and [`Invariant`] lists the rules of the other features.
 
+mod actions;
 mod checks;
+mod healed;
 mod history;
+mod incidents;
+mod invariant;
 mod stranding;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use picored_core::config::{Mode, Profile};
-use picored_core::types::name::AppName;
+use picored_core::types::name::{AppName, HandlerName};
+use picored_core::types::status::Phase;
 use picored_core::types::time::Instant;
 
+use self::actions::Actions;
 use self::checks::Checks;
 use self::history::History;
+use self::incidents::Incidents;
+pub use self::invariant::{Invariant, Violation};
 pub use self::stranding::SETTLE_TIME;
 use self::stranding::Stranding;
 use crate::measure::Truth;
 use crate::network::UNNOTICED;
-use crate::provider::{Asked, Sets};
+use crate::provider::Sets;
 use crate::template::{Template, fallback_name};
 
 /// How long after the end of its cause a removal is still right. It covers a run in progress and an election. The `wan`
@@ -39,7 +47,8 @@ const fn max_lease(profile: Profile) -> Duration {
 /// A documented reason to remove a server from DNS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
-    /// It was stopped, told to leave, or forgotten. This cause ends as soon as the others can know that it is back.
+    /// It was stopped, put into maintenance, told to leave, or forgotten. A stop is a cause only until the others can
+    /// know that the server is back.
     Order,
     /// A majority that reached each other could not reach it for more than three seconds.
     Unreachable,
@@ -105,6 +114,10 @@ pub(crate) struct Oracle {
     /// How often the records were judged after faults had settled, and how often one was stranded.
     settled_records: u64,
     stranded_records: u64,
+    pub(crate) actions: Actions,
+    pub(crate) incidents: Incidents,
+    /// The phases that any node has reported, by handler and sequence number.
+    phases: BTreeSet<(HandlerName, u64, Phase)>,
 }
 
 impl Oracle {
@@ -119,12 +132,16 @@ impl Oracle {
             stranding: Stranding::default(),
             settled_records: 0,
             stranded_records: 0,
+            actions: Actions::default(),
+            incidents: Incidents::default(),
+            phases: BTreeSet::new(),
         }
     }
 
     /// Records that a machine or the network has changed.
     pub(crate) fn on_change(&mut self, truth: &Truth<'_>) {
         self.history.record(truth);
+        self.actions.on_change(truth);
     }
 
     /// Records that something goes wrong or is repaired now, at a server or at the provider.
@@ -161,20 +178,34 @@ impl Oracle {
         checks.entry(checker).or_default().record(now, app, is_good);
     }
 
-    /// Judges what a run that starts now removes from the `records`. Returns its mistakes.
-    pub(crate) fn on_run(&mut self, truth: &Truth<'_>, runner: usize, asked: &Asked, records: &Sets) -> Vec<String> {
+    /// Judges a phase of a rollout that `machine` reports, if no node has reported it before.
+    pub(crate) fn on_phase(
+        &mut self,
+        truth: &Truth<'_>,
+        machine: usize,
+        reached: (HandlerName, u64, Phase),
+    ) -> Option<Violation> {
+        let text = format!("order {} of {} is {}", reached.1, reached.0, reached.2);
+        (self.phases.insert(reached) && !self.may_act(truth, machine)).then(|| Invariant::RolloutMajority.broken(text))
+    }
+
+    /// Whether `machine` had a majority at most a lease ago.
+    fn may_act(&self, truth: &Truth<'_>, machine: usize) -> bool {
+        self.history.had_majority(machine, truth.now.before(max_lease(self.template.profile)), truth.now)
+    }
+
+    /// Judges a run that starts now, by the members that it publishes and removes. Returns its mistakes.
+    pub(crate) fn on_run(&mut self, truth: &Truth<'_>, runner: usize, sets: &Sets, removed: &Sets) -> Vec<String> {
         let (mut mistakes, mut removes_any) = (Vec::new(), false);
-        for (app, wanted) in &asked.wanted {
+        for (app, wanted) in sets {
             let is_single = self.template.app(app).is_some_and(|app| app.selection.mode == Mode::Single);
             if wanted.len() > 1 && (is_single || wanted.contains(&fallback_name())) {
                 self.illegal_sets += 1;
                 mistakes.push(format!("publishes {app} on more than one"));
             }
             let before = self.wanted.insert(app.clone(), wanted.clone()).unwrap_or_default();
-            let record = records.get(app).into_iter().flatten();
-            let removed: BTreeSet<_> = record.filter(|member| asked.removes(app, member)).collect();
-            removes_any |= !removed.is_empty();
-            for name in removed.into_iter().filter(|name| before.contains(*name)) {
+            removes_any |= !removed[app].is_empty();
+            for name in removed[app].intersection(&before) {
                 let Some(subject) = truth.machines.iter().position(|machine| machine.name == *name) else { continue };
                 self.removals.judged += 1;
                 if let Some(cause) = self.cause(truth, app, subject) {
@@ -188,9 +219,7 @@ impl Oracle {
                 }
             }
         }
-        if removes_any
-            && !self.history.had_majority(runner, truth.now.before(max_lease(self.template.profile)), truth.now)
-        {
+        if removes_any && !self.may_act(truth, runner) {
             self.removals.by_minority += 1;
             mistakes.push("removes a server without a majority".into());
         }
@@ -205,7 +234,8 @@ impl Oracle {
             checks.filter(|(_, checks)| is_recent(checks.down_until)).partition(|(checker, _)| **checker == subject);
         let machine = &truth.machines[subject];
         let heard_since = self.history.in_touch_since(subject, self.scaled(UNNOTICED), truth.now);
-        (machine.leaves || machine.returned.is_some_and(|returned| returned >= heard_since))
+        let is_maintained = is_recent(machine.maintained_until);
+        (machine.leaves || is_maintained || machine.returned.is_some_and(|returned| returned >= heard_since))
             .then_some(Cause::Order)
             .or_else(|| self.history.was_lost(subject, since, truth.now))
             .or((!own.is_empty()).then_some(Cause::FailedCheck))

@@ -2,135 +2,23 @@
 //!
 //! Each fault is noted in the trace, and the measures learn what is true from then on.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use picored_core::dispatcher::versions::Takeover;
-use picored_core::node::{ForgetError, Input, Settings};
-use picored_core::types::digest::Digest;
+use picored_core::node::Input;
+use picored_core::types::address::InterfaceAddress;
+use picored_core::types::name::AppName;
 use rand::RngExt;
 
 use super::Simulation;
-use crate::machine::Machine;
+use crate::disk::{Disk, DiskState};
+use crate::machine::Arrival;
 use crate::measure::Truth;
 use crate::network::CutId;
-use crate::program::Program;
+use crate::provider::Asked;
 use crate::template::address;
 
-/// A leader may drop a voter that has been stopped for this long.
-const STOPPED_VOTER_STAYS: Duration = Duration::from_secs(3600);
-
 impl Simulation {
-    /// Adds a machine and starts a program on it. Returns its number, which is 0 for the first one.
-    pub fn add(&mut self) -> usize {
-        self.add_with(|_| {})
-    }
-
-    /// The same with settings of its own for the first start.
-    pub fn add_with(&mut self, change: impl FnOnce(&mut Settings)) -> usize {
-        let machine = self.machines.len();
-        self.machines.push(Machine::new(machine));
-        self.names.insert(self.machines[machine].name.clone(), machine);
-        let mut settings = self.settings(machine);
-        change(&mut settings);
-        self.start_as(machine, settings);
-        machine
-    }
-
-    /// The settings that a program on this machine would start with now.
-    pub fn settings(&mut self, machine: usize) -> Settings {
-        let Machine { name, address, durable_generation, remembered, receipts, claimed, .. } = &self.machines[machine];
-        Settings {
-            name: name.clone(),
-            cluster: self.template.cluster.clone(),
-            keys: self.template.key.clone().into(),
-            boot: (durable_generation + 1).max(self.now_on(machine).wall.0),
-            advertise: *address,
-            advertise_from: None,
-            seeds: self.template.seeds(),
-            remembered: remembered.clone(),
-            claimed: claimed.clone(),
-            receipts: receipts.clone(),
-            notified: Vec::new(),
-            profile: self.template.profile,
-            expect: self.template.expect,
-            two_node: self.template.two_node,
-            witness: self.template.witness.clone(),
-            governor: self.template.governor,
-            tags: Default::default(),
-            apps: self.template.apps_of(machine),
-            maintained: Default::default(),
-            maintained_by_clock: false,
-            held_by_clock: false,
-            held: Default::default(),
-            values: Default::default(),
-            letters: Vec::new(),
-            restart_note: self.machines[machine].restart_note.clone(),
-            handlers: if self.without_handlers.contains(&machine) {
-                Vec::new()
-            } else {
-                self.template.handlers.clone()
-            },
-            random: self.rng.random(),
-        }
-    }
-
-    /// Starts the program of a machine. If one runs there, it is killed first.
-    pub fn start(&mut self, machine: usize) {
-        let settings = self.settings(machine);
-        self.start_as(machine, settings);
-    }
-
-    /// Starts the program of a machine with the caller's settings.
-    pub fn start_as(&mut self, machine: usize, settings: Settings) {
-        if self.machines[machine].runs() {
-            self.kill(machine);
-        }
-        self.fault(Some(machine), format!("starts at {} as #{}", settings.advertise, settings.boot));
-        let (now, at) = (self.now_on(machine), self.now);
-        let handlers: Vec<_> = settings.handlers.iter().map(|handler| handler.name.clone()).collect();
-        #[cfg(feature = "controls")]
-        let (safeguards, is_of_tomorrow) = (self.safeguards, self.of_tomorrow.contains(&machine));
-        self.addresses.insert(settings.advertise, machine);
-        let state = &mut self.machines[machine];
-        (state.durable_generation, state.address) = (settings.boot, settings.advertise);
-        self.oracle.on_return(machine, state.since, at);
-        state.turn(at, true);
-        state.life += 1;
-        if state.leaves {
-            state.returned = Some(at);
-        }
-        (state.held, state.leaves, state.restart_note) = (None, false, None);
-        state.program = Some(Program::start(self.system, now, settings, self.size));
-        #[cfg(feature = "controls")]
-        if let Some(node) = self.node_mut(machine) {
-            node.set_safeguards(safeguards);
-            if is_of_tomorrow {
-                node.fake_future_release(at);
-            }
-        }
-        self.measures.on_start(at, machine);
-        self.record_change();
-        self.after(machine);
-        for handler in handlers {
-            let version = Digest::new([1; 32]);
-            self.tell(machine, Input::HandlerReady { handler, version, takeover: Takeover::Load });
-        }
-    }
-
-    /// SIGUSR1: the program ends without leaving, as it is about to be started again.
-    pub fn stop_for_restart(&mut self, machine: usize) {
-        self.fault(Some(machine), "ends for a restart");
-        let now = self.now_on(machine);
-        let state = &mut self.machines[machine];
-        if let Some(node) = state.program.as_mut().and_then(Program::node_mut) {
-            state.restart_note = Some(node.end_for_restart(now));
-            state.handed_over = Some(now.at);
-            self.after(machine);
-        }
-        self.end(machine, true);
-    }
-
     /// SIGKILL.
     pub fn kill(&mut self, machine: usize) {
         self.fault(Some(machine), "is killed");
@@ -147,6 +35,7 @@ impl Simulation {
         }
         state.life += 1;
         state.unread.clear();
+        state.refused.clear();
         self.rewake(machine);
         self.end_streams(machine);
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
@@ -165,8 +54,25 @@ impl Simulation {
     /// clock may be behind.
     pub fn lose_disk(&mut self, machine: usize) {
         self.fault(Some(machine), "loses its disk");
-        let state = &mut self.machines[machine];
-        (state.remembered, state.receipts, state.claimed, state.restart_note) = Default::default();
+        let disk = &mut self.machines[machine].disk;
+        *disk = Disk { generation: disk.generation, ..Disk::default() };
+    }
+
+    /// Sets how the disk of a machine treats writes.
+    pub fn set_disk(&mut self, machine: usize, state: DiskState) {
+        self.fault(Some(machine), format!("its disk is {state:?}"));
+        let machine = &mut self.machines[machine];
+        machine.disk.state = state;
+        for write in std::mem::take(&mut machine.refused) {
+            machine.persist(write);
+        }
+    }
+
+    /// A power cut: the program is killed, and the next one has only the wall clock to tell how much time has passed.
+    pub fn power_off(&mut self, machine: usize) {
+        self.fault(Some(machine), "loses power");
+        self.end(machine, true);
+        self.machines[machine].was_rebooted = true;
     }
 
     /// SIGSTOP: the program stands still, and what arrives waits while there is room.
@@ -181,6 +87,12 @@ impl Simulation {
             self.measures.on_gone(&truth, machine, false);
             self.record_change();
         }
+    }
+
+    /// Pauses a program, and resumes it after this time.
+    pub fn pause_for(&mut self, machine: usize, time: Duration) {
+        self.pause(machine);
+        self.arrivals.push(self.now + time, Arrival::Resume { machine, life: self.machines[machine].life });
     }
 
     /// SIGCONT: what has waited and what is due come at once, in random order.
@@ -200,42 +112,6 @@ impl Simulation {
         self.rewake(machine);
     }
 
-    /// `systemctl stop`: the node takes its addresses out of DNS and ends. It keeps its vote, unless it is one of two.
-    pub fn stop(&mut self, machine: usize) {
-        self.fault(Some(machine), "is stopped");
-        let size = (0..self.len()).filter(|other| self.is_member(*other)).count();
-        self.depart(machine, if size > 2 { STOPPED_VOTER_STAYS } else { Duration::ZERO });
-        self.tell(machine, Input::Stop);
-    }
-
-    /// `picored leave --now`: the node leaves the cluster for good.
-    pub fn leave(&mut self, machine: usize) {
-        self.fault(Some(machine), "is told to leave");
-        self.depart(machine, Duration::ZERO);
-        self.tell(machine, Input::Leave);
-    }
-
-    /// Records an operator's order to take a machine out, after which it still counts for this time.
-    fn depart(&mut self, machine: usize, counts_for: Duration) {
-        let state = &mut self.machines[machine];
-        (state.leaves, state.counts_until) = (true, state.counts_until.min(self.now + counts_for));
-        self.record_change();
-    }
-
-    /// Types `picored forget` on a machine, for another one that is gone for good.
-    ///
-    /// # Errors
-    /// The node's refusal.
-    pub fn forget(&mut self, machine: usize, gone: usize) -> Result<(), ForgetError> {
-        let (now, name) = (self.now_on(machine), self.machines[gone].name.clone());
-        self.fault(Some(machine), format!("is told to forget {name}"));
-        let Some(node) = self.machines[machine].program.as_mut().and_then(Program::node_mut) else { return Ok(()) };
-        node.forget(now, &name)?;
-        self.depart(gone, Duration::ZERO);
-        self.after(machine);
-        Ok(())
-    }
-
     /// Sets whether the applications of a machine answer.
     pub fn set_apps(&mut self, machine: usize, answer: bool) {
         self.fault(Some(machine), if answer { "its applications answer" } else { "its applications fail" });
@@ -246,6 +122,16 @@ impl Simulation {
     pub fn set_hidden(&mut self, machine: usize, is_hidden: bool) {
         self.fault(Some(machine), if is_hidden { "is out of reach for observers" } else { "is reached by observers" });
         self.machines[machine].is_hidden = is_hidden;
+    }
+
+    /// The provider puts exactly these machines into a DNS record, as if it had lost a write or made one late.
+    pub fn overwrite_record(&mut self, app: &AppName, machines: impl IntoIterator<Item = usize>) {
+        self.fault(None, format!("the provider changes the record of {app}"));
+        let entries = machines.into_iter().map(|machine| &self.machines[machine]).flat_map(|machine| {
+            let own = machine.apps.iter().filter(|own| own.name == *app);
+            own.flat_map(|own| machine.addresses_of(own)).map(|address| (address, machine.name.clone()))
+        });
+        self.write(None, &Asked::replacing(&self.zone, app, entries.collect()), 1.0, true);
     }
 
     /// Sets the share of datagrams that are lost, from 0 to 1.
@@ -274,6 +160,43 @@ impl Simulation {
         let state = &mut self.machines[machine];
         state.moves = state.moves.checked_add(1).expect("a machine moves at most 255 times");
         state.address = address(machine, state.moves);
+    }
+
+    /// Changes the address at which others see a machine, as a NAT does. Its program is not told.
+    pub fn translate_address(&mut self, machine: usize, ip: IpAddr) {
+        self.fault(Some(machine), format!("is seen at {ip}"));
+        self.machines[machine].address.set_ip(ip);
+        self.addresses.insert(self.machines[machine].address, machine);
+    }
+
+    /// Gives the published interfaces of a machine their next addresses.
+    pub fn renumber(&mut self, machine: usize) {
+        let state = &mut self.machines[machine];
+        state.renumberings = state.renumberings.wrapping_add(1);
+        let interfaces = self.template.interfaces_of(machine, state.renumberings);
+        self.set_interfaces(machine, interfaces);
+    }
+
+    /// Sets all addresses of a machine's interfaces.
+    pub fn set_interfaces(&mut self, machine: usize, interfaces: Vec<InterfaceAddress>) {
+        let addresses: Vec<_> = interfaces.iter().map(|it| it.address).collect();
+        self.fault(Some(machine), format!("has the addresses {addresses:?}"));
+        self.machines[machine].interfaces.clone_from(&interfaces);
+        self.record_addresses(machine);
+        self.tell_after(machine, Duration::ZERO, Input::Interfaces(interfaces));
+    }
+
+    /// Tells a node with a new config the addresses of its interfaces.
+    pub(super) fn announce_addresses(&mut self, machine: usize) {
+        self.record_addresses(machine);
+        if !self.machines[machine].interfaces.is_empty() {
+            self.tell(machine, Input::Interfaces(self.machines[machine].interfaces.clone()));
+        }
+    }
+
+    fn record_addresses(&mut self, machine: usize) {
+        let state = &self.machines[machine];
+        self.publishers.extend(state.apps.iter().flat_map(|app| state.addresses_of(app)).map(|it| (it, machine)));
     }
 
     /// Sets the wall clock of a machine back.
@@ -313,6 +236,22 @@ impl Simulation {
         cut
     }
 
+    /// Lets nothing through between the two machines of each pair.
+    pub fn cut_links(&mut self, pairs: impl IntoIterator<Item = (usize, usize)>) -> Vec<CutId> {
+        let pairs: Vec<_> = pairs.into_iter().collect();
+        self.fault(None, format!("these links are cut: {pairs:?}"));
+        let directions = pairs.into_iter().flat_map(|(one, other)| [(one, other), (other, one)]);
+        let cuts = directions.map(|(from, to)| self.network.cut(self.now, [from], [to])).collect();
+        self.record_change();
+        cuts
+    }
+
+    /// Ends all cuts.
+    pub fn mend_all(&mut self) {
+        let cuts: Vec<_> = self.network.cuts().iter().map(|cut| cut.id).collect();
+        self.mend(&cuts);
+    }
+
     /// Ends cuts.
     pub fn mend(&mut self, cuts: &[CutId]) {
         self.fault(None, "the network is whole again");
@@ -325,14 +264,5 @@ impl Simulation {
     /// Gives a node a datagram that no machine has sent.
     pub fn inject(&mut self, machine: usize, from: SocketAddr, data: Vec<u8>) {
         self.tell(machine, Input::Datagram { from, data });
-    }
-
-    /// Gives a node of picored's an input.
-    pub fn tell(&mut self, machine: usize, input: Input) {
-        let now = self.now_on(machine);
-        if let Some(node) = self.machines[machine].program.as_mut().and_then(Program::node_mut) {
-            node.handle(now, input);
-            self.after(machine);
-        }
     }
 }

@@ -3,41 +3,44 @@
 //! The next thing in time happens next: a datagram or an answer arrives, or a program wants to be called. Only the
 //! machine concerned is called, so a thousand machines cost only what they do. All randomness comes from one seed.
 
+mod checks;
+mod effects;
 mod fault;
+mod operator;
+mod rollouts;
 mod runs;
+mod state;
 mod stream;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use picored_core::dispatcher::ledger::ScopeKey;
-use picored_core::dispatcher::versions::Takeover;
-use picored_core::node::{Input, Node, Notice, Output};
-use picored_core::protocol::node_state::AppState;
-use picored_core::types::digest::Digest;
-use picored_core::types::event::{DeliveryId, Outcome, RunEnd};
-use picored_core::types::name::{AppName, NodeName};
+use picored_core::node::{Input, Maintenance, Node, RemoteMaintenanceError};
+use picored_core::types::event::{DeliveryId, RunEnd};
+use picored_core::types::name::NodeName;
 use picored_core::types::time::{Instant, Now, TimerQueue};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
+use crate::handlers::Handlers;
 use crate::machine::{Arrival, Machine};
 use crate::measure::{Measures, Truth};
-use crate::network::{Kind, Network};
-use crate::oracle::Oracle;
+use crate::network::{Datagram, Network};
+use crate::oracle::{Oracle, Violation};
 use crate::program::{Program, System};
-use crate::provider::Mood;
-use crate::report::Report;
-use crate::template::{Template, publisher};
+use crate::provider::{Mood, Zone};
+use crate::template::Template;
 use crate::trace::{Line, Trace, What};
 
+pub use self::checks::Checks;
+pub use self::rollouts::{Order, Rollouts, component};
+pub(crate) use self::runs::Run;
 pub(crate) use self::stream::Turn;
 
 /// The wall clock time at the start of the simulation, in milliseconds since the Unix epoch.
 pub const EPOCH_MS: u64 = 1_700_000_000_000;
-/// How long a successful check takes.
-const GOOD_CHECK: Duration = Duration::from_millis(5);
 /// How long after a datagram has arrived its program reads it, with all others that arrived in the meantime.
 const READ_AFTER: Duration = Duration::from_millis(1);
 
@@ -63,19 +66,36 @@ pub struct Simulation {
     machines: Vec<Machine>,
     names: HashMap<NodeName, usize>,
     addresses: BTreeMap<SocketAddr, usize>,
+    /// The machine that has or had each published address.
+    publishers: BTreeMap<IpAddr, usize>,
+    /// The machine whose node a test may have changed since its effects were last carried out.
+    touched: Option<usize>,
     arrivals: TimerQueue<Arrival>,
     streams: stream::Streams,
     wakes: BTreeSet<(Instant, usize)>,
     measures: Measures,
     oracle: Oracle,
-    trace: Trace,
+    violations: Vec<Violation>,
+    /// What has happened.
+    pub trace: Trace,
+    zone: Zone,
+    writer: Option<usize>,
+    /// How checks are answered.
+    pub checks: Checks,
+    /// How handlers load and run.
+    pub handlers: Handlers,
+    /// How rollouts go.
+    pub rollouts: Rollouts,
+    /// The results of the orders that put another node into maintenance.
+    pub remote_maintenance: Vec<Result<Maintenance, RemoteMaintenanceError>>,
     /// The nodes that led when the last one was elected.
     leaders: Vec<usize>,
-    /// Whether the seeds let the machines form several clusters, each with its own leader.
+    /// Whether the machines may form several clusters, each with a leader: by their seeds, or as a copy of a server
+    /// votes beside its original.
     pub has_separate_clusters: bool,
     /// How long a run of a handler takes.
     pub run_takes: Duration,
-    /// How the runs on a machine end, if not as the provider says. Such runs write nothing.
+    /// How the runs on a machine end, except those of notifiers. A run that fails like this writes nothing.
     pub run_ends: BTreeMap<usize, RunEnd>,
     /// The machines whose config has no handlers, from their next start on.
     pub without_handlers: BTreeSet<usize>,
@@ -97,7 +117,7 @@ pub struct Simulation {
     pub of_tomorrow: BTreeSet<usize>,
     /// A bug in all nodes: it replaces each of their effects.
     #[cfg(feature = "controls")]
-    pub bug: Option<fn(Output) -> Vec<Output>>,
+    pub bug: Option<fn(picored_core::node::Output) -> Vec<picored_core::node::Output>>,
 }
 
 impl Simulation {
@@ -116,11 +136,20 @@ impl Simulation {
             machines: Vec::new(),
             names: HashMap::new(),
             addresses: BTreeMap::new(),
+            publishers: BTreeMap::new(),
+            touched: None,
             arrivals: TimerQueue::default(),
             streams: Default::default(),
             wakes: BTreeSet::new(),
             measures: Measures::default(),
+            violations: Vec::new(),
             trace: Trace::default(),
+            zone: Zone::default(),
+            writer: None,
+            checks: Checks::default(),
+            handlers: Handlers::default(),
+            rollouts: Rollouts::default(),
+            remote_maintenance: Vec::new(),
             leaders: Vec::new(),
             has_separate_clusters: false,
             run_takes: Duration::from_millis(20),
@@ -140,111 +169,16 @@ impl Simulation {
         }
     }
 
-    /// The config that all machines have in common.
-    pub const fn template(&self) -> &Template {
-        &self.template
-    }
-
-    /// The time that has passed.
-    pub fn elapsed(&self) -> Duration {
-        self.now.since_origin()
-    }
-
-    /// How many machines there are, up or down.
-    pub fn len(&self) -> usize {
-        self.machines.len()
-    }
-
-    /// Whether there is none yet.
-    pub fn is_empty(&self) -> bool {
-        self.machines.is_empty()
-    }
-
-    /// The randomness for a test's choices. Nothing else draws from it, so a seed keeps its faults when the nodes' code
-    /// changes.
-    pub fn rng(&mut self) -> &mut StdRng {
-        &mut self.choices
-    }
-
-    /// The node on a machine, if a program of picored's runs there.
-    pub fn node(&self, machine: usize) -> Option<&Node> {
-        self.machines.get(machine)?.program.as_ref()?.node()
-    }
-
-    #[cfg(feature = "controls")]
-    fn node_mut(&mut self, machine: usize) -> Option<&mut Node> {
-        self.machines.get_mut(machine)?.program.as_mut()?.node_mut()
-    }
-
-    /// The machine whose node leads.
-    pub fn leader(&self) -> Option<usize> {
-        self.leaders.iter().copied().find(|machine| self.node(*machine).is_some_and(|node| node.leads(self.now)))
-    }
-
-    /// Whether a program runs on the machine.
-    pub fn runs(&self, machine: usize) -> bool {
-        self.machines[machine].runs()
-    }
-
-    /// Whether a program runs on the machine and does not stand still.
-    pub fn goes_on(&self, machine: usize) -> bool {
-        self.machines[machine].runs() && self.machines[machine].held.is_none()
-    }
-
-    /// Whether the machine counts for the size of the cluster: it has had a leader, and has not given up its vote since.
-    pub fn is_member(&self, machine: usize) -> bool {
-        self.now < self.machines[machine].counts_until
-    }
-
-    /// The latest lines of the trace, oldest first.
-    pub fn lines(&self) -> impl Iterator<Item = &Line> {
-        self.trace.lines.iter()
-    }
-
-    /// The lines before the first mistake, if there was one.
-    pub fn first_mistake(&self) -> Option<String> {
-        let lines = &self.trace.first_mistake;
-        (!lines.is_empty()).then(|| lines.join("\n"))
-    }
-
-    /// The lines before the first mistake, if there was one, and the latest lines.
-    pub fn trace(&self) -> String {
-        self.trace.text()
-    }
-
-    /// The members in the DNS record of an application, as the provider has it.
-    pub fn record(&self, app: &AppName) -> Option<&BTreeSet<NodeName>> {
-        self.measures.records().get(app)
-    }
-
-    /// Deliveries that a running program has started, and that have neither ended nor wait for another try.
-    pub fn lost_deliveries(&self) -> Vec<DeliveryId> {
-        let is_lost = |(machine, life, id): &&(usize, u32, DeliveryId)| {
-            let node = self.node(*machine).filter(|_| self.machines[*machine].life == *life);
-            node.is_some_and(|node| node.status().deliveries.iter().all(|it| it.delivery != id.to_string()))
-        };
-        self.open.iter().filter(is_lost).map(|(_, _, id)| id.clone()).collect()
-    }
-
-    /// The figures so far.
-    pub fn report(&self) -> Report {
-        self.measures.report(self.seed, &self.truth(), &self.oracle)
-    }
-
-    /// How often a node that was up was called down.
-    pub fn false_downs(&self) -> u64 {
-        self.measures.false_downs()
-    }
-
     fn truth(&self) -> Truth<'_> {
         Truth { now: self.now, machines: &self.machines, network: &self.network }
     }
 
-    fn now_on(&self, machine: usize) -> Now {
-        Now { at: self.now, wall: self.machines[machine].epoch.after(self.now.since_origin()) }
-    }
-
     fn note(&mut self, machine: Option<usize>, what: What) {
+        if let What::Broken(violation) = &what
+            && self.violations.iter().all(|known| known.invariant != violation.invariant)
+        {
+            self.violations.push(violation.clone());
+        }
         self.trace.push(Line { at: self.now, machine, what });
     }
 
@@ -262,30 +196,34 @@ impl Simulation {
         }
     }
 
-    /// Whether every running node sees exactly the other running nodes as up.
-    pub fn all_see_each_other(&self) -> bool {
-        let there: BTreeSet<&str> =
-            self.machines.iter().filter(|machine| machine.is_up()).map(|machine| machine.name.as_str()).collect();
-        self.machines.iter().filter(|machine| machine.is_up()).all(|machine| {
-            let own = machine.name.as_str();
-            let seen = machine.program.as_ref().map(|program| program.sees(own)).unwrap_or_default();
-            seen.len() + 1 == there.len() && seen.iter().all(|name| there.contains(name.as_str()))
-        })
+    /// Gives a node an input.
+    pub fn tell(&mut self, machine: usize, input: Input) {
+        if self.node(machine).is_some() {
+            self.with_node(machine, |node, now| node.handle(now, input));
+        }
     }
 
-    /// Whether all nodes have called every crashed node down.
-    pub fn all_detected(&self) -> bool {
-        self.measures.all_detected()
+    /// Gives a node an input after this time, unless its program has ended by then.
+    fn tell_after(&mut self, machine: usize, time: Duration, input: Input) {
+        let life = self.machines[machine].life;
+        self.arrivals.push(self.now + time, Arrival::Told { machine, life, input: Box::new(input) });
     }
 
-    /// Whether all nodes that a cut kept apart see each other as up again.
-    pub fn is_healed(&self) -> bool {
-        self.measures.is_healed()
+    /// Calls the running node of a machine, and carries out the effects that it wants then.
+    pub fn with_node<T>(&mut self, machine: usize, call: impl FnOnce(&mut Node, Now) -> T) -> T {
+        let now = self.now_on(machine);
+        let result = call(self.node_mut(machine), now);
+        self.flush(machine);
+        result
     }
 
-    /// Whether all nodes have heard of the last verdict on every application.
-    pub fn all_told(&self) -> bool {
-        self.measures.all_told()
+    /// The running node of a machine. The effects that it wants are carried out before time passes.
+    pub fn node_mut(&mut self, machine: usize) -> &mut Node {
+        if let Some(other) = self.touched.take_if(|other| *other != machine) {
+            self.flush(other);
+        }
+        self.touched = Some(machine);
+        self.machines[machine].program.as_mut().and_then(Program::node_mut).expect("a node runs on the machine")
     }
 
     /// Lets time pass.
@@ -321,7 +259,11 @@ impl Simulation {
         Some(self.now - start)
     }
 
-    fn step(&mut self, end: Instant) -> bool {
+    /// Lets the next thing happen, unless that is after `end`. Returns whether anything happened.
+    pub fn step(&mut self, end: Instant) -> bool {
+        if let Some(machine) = self.touched {
+            self.flush(machine);
+        }
         let wake = self.wakes.first().copied();
         let arrival = self.arrivals.next_at();
         let Some(next) = [wake.map(|(at, _)| at), arrival].into_iter().flatten().min().filter(|next| *next <= end)
@@ -366,15 +308,16 @@ impl Simulation {
 
     fn arrive(&mut self, arrival: Arrival) {
         let (machine, life) = match &arrival {
-            Arrival::Datagram { to, .. } => match self.addresses.get(to) {
+            Arrival::Datagram(Datagram { to, .. }) => match self.addresses.get(to) {
                 Some(machine) if self.machines[*machine].runs() && self.machines[*machine].address == *to => {
                     (*machine, self.machines[*machine].life)
                 }
                 _ => return self.network.packets.unclaimed += 1,
             },
-            Arrival::CheckDone { machine, life, .. }
-            | Arrival::Told { machine, life, .. }
+            Arrival::Told { machine, life, .. }
             | Arrival::Read { machine, life }
+            | Arrival::Resume { machine, life }
+            | Arrival::OrdersWritten { machine, life, .. }
             | Arrival::RunDone { machine, life, .. } => (*machine, *life),
             Arrival::Stream { id, turn } => return self.on_turn(*id, *turn),
             Arrival::Late(asked) => {
@@ -385,14 +328,14 @@ impl Simulation {
         if self.machines[machine].life != life {
             return;
         }
-        if self.machines[machine].held.is_some() {
-            let is_datagram = matches!(arrival, Arrival::Datagram { .. });
+        if self.machines[machine].held.is_some() && !matches!(arrival, Arrival::Resume { .. }) {
+            let is_datagram = matches!(arrival, Arrival::Datagram(_));
             let is_kept = self.machines[machine].hold(arrival);
             self.network.packets.dropped += u64::from(is_datagram && !is_kept);
             return;
         }
         match arrival {
-            Arrival::Datagram { from, data, .. } => {
+            Arrival::Datagram(Datagram { from, data, .. }) => {
                 self.network.packets.delivered += 1;
                 let unread = &mut self.machines[machine].unread;
                 unread.push((from, data));
@@ -402,21 +345,20 @@ impl Simulation {
             }
             Arrival::Read { .. } => {
                 self.receive(machine);
-                self.after(machine);
+                self.flush(machine);
             }
-            Arrival::CheckDone { number, good, .. } => {
-                let result = if good { Ok(()) } else { Err("no answer".into()) };
-                self.tell(machine, Input::CheckDone { number, result });
-            }
+            Arrival::Resume { .. } => self.resume(machine),
+            Arrival::OrdersWritten { store, .. } => self.end_persist_orders(machine, store),
             Arrival::Told { input, .. } => self.tell(machine, *input),
             // These were handled above, as they need no program.
             Arrival::Stream { .. } | Arrival::Late(_) => {}
-            Arrival::RunDone { began, run, answer, .. } => self.end_run(machine, began, &run, answer),
+            Arrival::RunDone { run, .. } => self.end_run(machine, &run),
         }
     }
 
     /// Carries out the effects that a program wants, and notes when to call it next.
-    fn after(&mut self, machine: usize) {
+    pub fn flush(&mut self, machine: usize) {
+        self.touched.take_if(|touched| *touched == machine);
         self.rewake(machine);
         self.carry_out(machine);
     }
@@ -476,108 +418,11 @@ impl Simulation {
             self.wakes.extend(wake.map(|wake| (wake, machine)));
         }
     }
-
-    fn effect(&mut self, machine: usize, output: Output) {
-        let Machine { life, address: from, app_answers, .. } = self.machines[machine];
-        match output {
-            Output::Send { to, data } => {
-                let target = self.addresses.get(&to).copied();
-                let arrivals =
-                    self.network.carry(self.now, &mut self.rng, (machine, target), Kind::Datagram, data.len());
-                let copies = std::iter::repeat_n(data, arrivals.iter().flatten().count());
-                for (at, data) in arrivals.into_iter().flatten().zip(copies) {
-                    self.arrivals.push(at, Arrival::Datagram { to, from, data });
-                }
-            }
-            Output::Check { number, app } => {
-                self.oracle.on_check(self.now, (machine, machine), &app.name, app_answers);
-                let took = if app_answers { GOOD_CHECK } else { app.timeout };
-                let done = Arrival::CheckDone { machine, life, number, good: app_answers };
-                self.arrivals.push(self.now + took, done);
-            }
-            Output::AskWitness { number, .. } => {
-                let done = Arrival::CheckDone { machine, life, number, good: true };
-                self.arrivals.push(self.now + GOOD_CHECK, done);
-            }
-            Output::Observe { number, app } => {
-                let subject = app.publish.first().and_then(publisher).and_then(|name| self.names.get(&name));
-                let good = subject.is_some_and(|subject| self.machines[*subject].is_reached());
-                if let Some(subject) = subject {
-                    self.oracle.on_check(self.now, (machine, *subject), &app.name, good);
-                }
-                let took = if good { GOOD_CHECK } else { app.timeout };
-                self.arrivals.push(self.now + took, Arrival::CheckDone { machine, life, number, good });
-            }
-            Output::Invoke(run) => self.start_run(machine, run),
-            Output::Notice(notice) => self.notice(machine, notice),
-            Output::Left => {
-                self.fault(Some(machine), "has left");
-                self.end(machine, false);
-            }
-            Output::RaiseGeneration(generation) => {
-                let durable = &mut self.machines[machine].durable_generation;
-                *durable = generation.max(*durable);
-            }
-            // No operator is simulated, and the provider writes its DNS records entirely.
-            Output::MaintenanceDone { .. } => {}
-            Output::Maintain(_) | Output::Hold(_) | Output::EndCheck { .. } | Output::Keep(_) | Output::Settled(_) => {}
-            Output::Remember(members) => self.machines[machine].remembered = members,
-            Output::KeepClaimed(claimed) => self.machines[machine].claimed = claimed,
-            // The simulated handlers are no notifiers.
-            Output::KeepNotified(_) => {}
-            Output::KeepReceipts(receipts) => self.machines[machine].receipts = receipts,
-            Output::Load(handler) => {
-                let version = Digest::new([1; 32]);
-                self.tell(machine, Input::HandlerReady { handler, version, takeover: Takeover::Load });
-            }
-            Output::Dial { .. } | Output::Frame { .. } | Output::Listen { .. } | Output::Close { .. } => {
-                self.on_stream(machine, output);
-            }
-            // All seeds are addresses here, and there is only one version.
-            Output::Resolve { .. } | Output::RollBack { .. } | Output::PersistValues { .. } | Output::Rollout(_) => {}
-        }
-    }
-
-    fn notice(&mut self, machine: usize, notice: Notice) {
-        let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
-        let mut mistake = None;
-        match &notice {
-            Notice::Event(event) => {
-                let subject = event.member.as_ref().and_then(|name| self.names.get(name));
-                if let Some(subject) = subject {
-                    mistake = self.measures.on_event(&truth, machine, *subject, event);
-                }
-            }
-            Notice::Rejoined { .. } | Notice::Renewed { .. } => self.measures.on_renewal(),
-            Notice::Health { app, state, .. } => {
-                let is_down = *state == AppState::Down;
-                // The first verdict after a start is no news if it is the same as before.
-                if is_down != self.machines[machine].calls_app_down {
-                    self.measures.on_verdict(&truth, machine, app, *state);
-                }
-                self.machines[machine].calls_app_down = is_down;
-            }
-            Notice::Ended { delivery, outcome, .. } if *outcome != Outcome::Retry => {
-                let life = self.machines[machine].life;
-                self.open.remove(&(machine, life, delivery.id.clone()));
-                if !self.ended.insert((machine, life, delivery.id.clone())) {
-                    self.measures.on_double_outcome();
-                    mistake = Some(What::Wrong(format!("{} ends for the second time", delivery.id)));
-                }
-            }
-            _ => {}
-        }
-        if !matches!(notice, Notice::Ended { .. }) {
-            self.note(Some(machine), What::Notice(Box::new(notice)));
-        }
-        if let Some(mistake) = mistake {
-            self.note(Some(machine), mistake);
-        }
-    }
 }
 
 impl Drop for Simulation {
     /// Prints what happened if a test fails, and how to replay it. A replay prints all lines that are kept.
+    #[expect(clippy::print_stderr, reason = "the test harness shows this with the failure")]
     fn drop(&mut self) {
         if std::thread::panicking() {
             let test = std::thread::current().name().unwrap_or_default().to_owned();
@@ -590,9 +435,7 @@ impl Drop for Simulation {
             let (seed, more) = (self.seed, ["PICORED_HOURS", "PICORED_NODES"].map(set).concat());
             let replay = format!("replay: {more}PICORED_SEED={seed} cargo test -p picored-sim --test {target} {test}");
             let trace = if set("PICORED_SEED").is_empty() { self.trace() } else { self.trace.whole() };
-            let text = format!("{trace}\n{replay}\n");
-            // If standard error is closed, nobody wants to know.
-            let _ = std::io::Write::write_all(&mut std::io::stderr(), text.as_bytes());
+            eprintln!("{trace}\n{replay}");
         }
     }
 }

@@ -1,60 +1,191 @@
-//! The runs of handlers: the oracle judges each one when it starts, and the provider carries it out.
+//! Loads and runs handlers. The oracle judges each run when it starts, and the run takes effect when it ends.
 
 use std::time::Duration;
 
+use picored_core::config::{Handler, RunOn};
+use picored_core::dispatcher::versions::Takeover;
 use picored_core::node::{Input, Invocation};
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{RunEnd, StopReason};
+use picored_core::types::name::HandlerName;
 use picored_core::types::time::Instant;
-use rand::RngExt;
 
 use super::Simulation;
+use crate::disk::{DiskState, NO_SPACE};
+use crate::handlers::{ChatMessage, Component, Role, SLOW_RUN, attribute, version};
 use crate::machine::Arrival;
 use crate::measure::Truth;
 use crate::provider::{self, Answer, Asked, RUN_TIMEOUT};
 use crate::trace::{What, listed};
 
+/// A run in progress.
+pub(crate) struct Run {
+    invocation: Box<Invocation>,
+    /// The handler's config when the run started.
+    handler: Handler,
+    version: Option<Digest>,
+    began: Instant,
+    answer: Answer,
+}
+
 impl Simulation {
-    pub(super) fn start_run(&mut self, machine: usize, run: Box<Invocation>) {
-        let (life, asked) = (self.machines[machine].life, Asked::new(&run));
-        self.note(Some(machine), What::Run(listed(&asked.wanted)));
-        let (scope, id) = ((machine, life, run.delivery.key.clone()), run.delivery.id.clone());
+    /// Loads a handler on a machine: the version of the order in force, or else the config's.
+    pub fn load(&mut self, machine: usize, handler: HandlerName) {
+        let ordered = self.machines[machine].disk.orders.applied.get(&handler).map(|it| self.rollouts.mark(*it));
+        let configured = self.handlers.components.get(&machine).copied();
+        match ordered.map(Component::Marked).or(configured).unwrap_or(Component::Marked(1)) {
+            Component::Hanging => {}
+            Component::Broken => self.tell(machine, Input::HandlerState { handler, state: "broken".into() }),
+            Component::Marked(mark) => {
+                let is_first = self.handlers.running(machine, &handler).is_none();
+                let takeover = if is_first { Takeover::Load } else { Takeover::Upgrade };
+                self.take_over(machine, handler, version(mark), takeover);
+            }
+        }
+    }
+
+    /// Loads the handlers of a machine that have no version yet, and forgets those that it has no more.
+    pub(super) fn load_missing(&mut self, machine: usize) {
+        let names: Vec<_> = self.machines[machine].handlers.iter().map(|handler| handler.name.clone()).collect();
+        self.handlers.versions.retain(|(other, name), _| *other != machine || names.contains(name));
+        for name in names {
+            if self.handlers.running(machine, &name).is_none() {
+                self.load(machine, name);
+            }
+        }
+    }
+
+    /// Switches a handler to a version.
+    pub fn take_over(&mut self, machine: usize, handler: HandlerName, version: Digest, takeover: Takeover) {
+        if self.handlers.running(machine, &handler) != Some(version) {
+            self.handlers.versions.entry((machine, handler.clone())).or_default().insert(0, version);
+        }
+        if self.machines[machine].handler(&handler).is_some_and(|it| Role::of(it) == Role::Notifier) {
+            self.tell(machine, Input::HandlerNotifies { handler: handler.clone(), is_notifier: true });
+        }
+        self.tell(machine, Input::HandlerReady { handler, version, takeover });
+    }
+
+    pub(super) fn start_run(&mut self, machine: usize, invocation: Box<Invocation>) {
+        let (life, name) = (self.machines[machine].life, &invocation.delivery.key.handler);
+        let handler = self.machines[machine].handler(name).expect("only configured handlers run").clone();
+        self.note(Some(machine), What::Run(invocation.clone()));
+        let (scope, id) = ((machine, life, invocation.delivery.key.clone()), invocation.delivery.id.clone());
         let before = self.runs.insert(scope, (id.clone(), true));
         let is_in_order = before.is_none_or(|(before, still_runs)| !still_runs && before.number <= id.number);
         assert!(is_in_order, "deliveries of a scope run in order, one at a time: {id}");
         self.open.insert((machine, life, id));
         self.measures.on_run();
+        let takes = if self.handlers.slow.contains(&machine) { SLOW_RUN } else { self.run_takes };
+        let answer = match Role::of(&handler) {
+            Role::Dns => self.ask_provider(machine, &invocation, takes),
+            Role::Action => {
+                for violation in self.oracle.actions.on_start(self.now, machine, &invocation) {
+                    self.note(Some(machine), What::Broken(violation));
+                }
+                Answer::good(takes)
+            }
+            Role::Notifier | Role::Webhook | Role::File => Answer::good(takes),
+        };
+        let (end, version) = (self.now + answer.takes, self.handlers.running(machine, &handler.name));
+        let run = Box::new(Run { invocation, handler, version, began: self.now, answer });
+        self.arrivals.push(end, Arrival::RunDone { machine, life, run });
+    }
+
+    fn ask_provider(&mut self, machine: usize, run: &Invocation, takes: Duration) -> Answer {
+        let asked = Asked::new(run);
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
-        for mistake in self.oracle.on_run(&truth, machine, &asked, self.measures.records()) {
+        for mistake in self.oracle.on_run(&truth, machine, &asked.members(), &self.zone.removed_by(&asked)) {
             self.note(Some(machine), What::Wrong(mistake));
         }
-        let is_change = asked.wanted.iter().any(|(app, members)| self.record(app) != Some(members));
+        let is_change = asked.members().iter().any(|(app, members)| self.record(app) != Some(members));
         let answer = match self.next_write_takes.take_if(|_| is_change) {
             Some(delay) => Answer::late(delay),
-            None => provider::answer(&self.moods, &mut self.rng, self.run_takes),
+            None => provider::answer(&self.moods, &mut self.rng, takes),
         };
-        if answer.failure.is_some() || self.run_ends.contains_key(&machine) {
-            self.oracle.on_fault(&Truth { now: self.now, machines: &self.machines, network: &self.network });
-        }
         if let Some(after) = answer.late.filter(|_| !self.run_ends.contains_key(&machine)) {
             self.arrivals.push(self.now + after, Arrival::Late(asked));
         }
-        self.arrivals.push(self.now + answer.takes, Arrival::RunDone { machine, life, began: self.now, run, answer });
+        answer
     }
 
-    pub(super) fn end_run(&mut self, machine: usize, began: Instant, run: &Invocation, answer: Answer) {
-        let stopped = || RunEnd::Stopped(StopReason::Fenced, "there is no leader".into());
-        let is_fenced = self.node(machine).is_some_and(|node| node.acts_until(self.now).is_none());
+    pub(super) fn end_run(&mut self, machine: usize, run: &Run) {
+        let (delivery, role) = (&run.invocation.delivery, Role::of(&run.handler));
+        let end = match self.forced_end(machine, run, role) {
+            Some(end @ RunEnd::Done { .. }) => {
+                self.apply(machine, run, role);
+                end
+            }
+            Some(failure) => failure,
+            None => self.apply(machine, run, role),
+        };
+        let is_done = matches!(end, RunEnd::Done { .. });
+        match role {
+            Role::Dns if is_done => self.writer = Some(machine),
+            Role::Dns => {
+                self.oracle.on_fault(&Truth { now: self.now, machines: &self.machines, network: &self.network });
+            }
+            Role::Action => self.oracle.actions.on_end(self.now, machine, &run.invocation, is_done),
+            Role::Notifier | Role::Webhook | Role::File => {}
+        }
+        self.runs.insert((machine, self.machines[machine].life, delivery.key.clone()), (delivery.id.clone(), false));
+        self.tell(
+            machine,
+            Input::RunDone { id: delivery.id.clone(), end, took: run.answer.takes, version: run.version },
+        );
+    }
+
+    /// How a run ends because of the fence or a fault, whatever its handler would do.
+    fn forced_end(&self, machine: usize, run: &Run, role: Role) -> Option<RunEnd> {
+        let has_no_right = self.node(machine).is_some_and(|node| node.acts_until(self.now).is_none());
         // A program that stood still until the run's timeout was over sends nothing more.
-        let is_late = self.now > began + RUN_TIMEOUT + Duration::from_secs(1);
-        let forced = if is_fenced || is_late { Some(stopped()) } else { self.run_ends.get(&machine).cloned() };
-        let is_sent = forced.is_none() && answer.late.is_none();
-        let changed = is_sent && self.write(Some(machine), &Asked::new(run), answer.share, false);
-        let done = || RunEnd::Done { changed, text: String::new(), attributes: Vec::new() };
-        let (id, version) = (run.delivery.id.clone(), Some(Digest::new([1; 32])));
-        self.runs.insert((machine, self.machines[machine].life, run.delivery.key.clone()), (id.clone(), false));
-        let end = forced.or(answer.failure).unwrap_or_else(done);
-        self.tell(machine, Input::RunDone { id, end, took: answer.takes, version });
+        let is_late = self.now > run.began + run.answer.takes.max(RUN_TIMEOUT) + Duration::from_secs(1);
+        if !role.is_local() && (is_late || has_no_right && run.handler.run_on == RunOn::One) {
+            return Some(RunEnd::Stopped(StopReason::Fenced, "there is no leader".into()));
+        }
+        let handlers = &self.handlers;
+        if role == Role::Notifier {
+            return handlers.chat_end.clone();
+        }
+        if role == Role::Action && handlers.failing_actions.contains(&machine) {
+            return Some(RunEnd::Retry("exit status 1".into()));
+        }
+        let is_affected = handlers.fails_only_on.is_none_or(|kind| kind == run.invocation.delivery.event.kind);
+        let of_version = run.version.filter(|_| is_affected).and_then(|version| handlers.bad_versions.get(&version));
+        of_version.or_else(|| self.run_ends.get(&machine)).cloned()
+    }
+
+    /// Does what the run's handler does, and returns its result.
+    fn apply(&mut self, machine: usize, Run { invocation, handler, answer, .. }: &Run, role: Role) -> RunEnd {
+        let done = |changed, attributes| RunEnd::Done { changed, text: String::new(), attributes };
+        match role {
+            Role::Dns => {
+                let asked = Asked::new(invocation);
+                let changed = answer.late.is_none() && self.write(Some(machine), &asked, answer.share, false);
+                answer.failure.clone().unwrap_or_else(|| done(changed, self.zone.attributes(handler, &asked)))
+            }
+            Role::Notifier => {
+                let text = attribute(invocation, "message").unwrap_or_default().to_owned();
+                self.note(Some(machine), What::Said(text.clone()));
+                self.handlers.chat.push(ChatMessage { text, records: self.measures.records().clone() });
+                if let Some(violation) = self.oracle.incidents.on_message(invocation) {
+                    self.note(Some(machine), What::Broken(violation));
+                }
+                done(true, Vec::new())
+            }
+            Role::Webhook => done(true, Vec::new()),
+            Role::File | Role::Action => {
+                let (disk, snapshot) = (&mut self.machines[machine].disk, &invocation.snapshot);
+                if disk.applied.get(&handler.name).is_some_and(|before| before.revision == snapshot.revision) {
+                    done(false, Vec::new())
+                } else if role == Role::Action || disk.state == DiskState::Working {
+                    disk.applied.insert(handler.name.clone(), snapshot.clone());
+                    done(true, Vec::new())
+                } else {
+                    RunEnd::Retry(NO_SPACE.into())
+                }
+            }
+        }
     }
 
     /// The provider carries out this share of a run's removals. With a share of 0 it writes nothing at all. Returns
@@ -63,12 +194,8 @@ impl Simulation {
         if share == 0.0 {
             return false;
         }
-        let mut sets = asked.wanted.clone();
-        for (app, set) in &mut sets {
-            let before = self.record(app).cloned().unwrap_or_default();
-            set.extend(before.into_iter().filter(|it| !asked.removes(app, it) || !self.rng.random_bool(share)));
-        }
-        let changed = sets.iter().any(|(app, members)| self.record(app) != Some(members));
+        let changed = self.zone.write(asked, share, &mut self.rng);
+        let sets = self.zone.members(asked);
         if changed {
             self.judge_records();
             self.note(machine, What::Written(listed(&sets)));

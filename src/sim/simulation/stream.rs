@@ -14,8 +14,9 @@ use picored_core::protocol::envelope::{MAX_DATAGRAM, MAX_FRAME, Refusal};
 use picored_core::protocol::route::Connection;
 use picored_core::types::time::Instant;
 
-use super::{Arrival, Simulation};
-use crate::network::Kind;
+use super::Simulation;
+use crate::machine::Arrival;
+use crate::network::{Kind, Tcp};
 
 /// How many bytes one piece has at most.
 const PIECE: usize = 1400;
@@ -78,6 +79,8 @@ impl Simulation {
         match output {
             Output::Dial { connection: Connection::Dialed(number), to } => self.dial(machine, number, to),
             Output::Frame { connection, data } => {
+                assert!(data.len() <= MAX_FRAME, "a frame has {} bytes", data.len());
+                self.network.traffic.frames += 1;
                 let Some((id, end)) = self.link(machine, connection) else { return };
                 let Some(link) = self.streams.links.get_mut(&id) else { return };
                 link.queues[end].push_back(data);
@@ -115,10 +118,14 @@ impl Simulation {
     }
 
     fn dial(&mut self, machine: usize, number: u64, to: SocketAddr) {
+        self.network.traffic.dials += 1;
         self.streams.last += 1;
         let id = self.streams.last;
         // An address without a machine never answers, like a cut cable.
         let acceptor = self.addresses.get(&to).copied().filter(|other| self.machines[*other].address == to);
+        if self.network.tcp_at(acceptor.unwrap_or(usize::MAX)) == Tcp::Ignored {
+            return;
+        }
         let link = Link {
             ends: [machine, acceptor.unwrap_or(usize::MAX)],
             number,
@@ -169,10 +176,12 @@ impl Simulation {
     fn knock(&mut self, id: u64) {
         let Some(Link { ends: [dialer, acceptor], .. }) = self.streams.links.get(&id) else { return };
         let (dialer, acceptor) = (*dialer, *acceptor);
-        let there = (acceptor != usize::MAX).then(|| self.carry_piece(dialer, acceptor, 0)).flatten();
+        let tcp = self.network.tcp_at(acceptor);
+        let there =
+            (acceptor != usize::MAX && tcp != Tcp::Dropped).then(|| self.carry_piece(dialer, acceptor, 0)).flatten();
         let back = there.and_then(|there| Some(self.carry_piece(acceptor, dialer, 0)? + (there - self.now)));
         let (at, turn) = match back {
-            Some(at) => (at, Turn::Answer(self.machines[acceptor].runs())),
+            Some(at) => (at, Turn::Answer(tcp == Tcp::Open && self.machines[acceptor].runs())),
             None => (self.now + CONNECT_RETRY, Turn::Knock),
         };
         self.arrivals.push(at, Arrival::Stream { id, turn });
@@ -255,7 +264,6 @@ impl Simulation {
 
     /// Gives a program an input about a connection.
     fn hand(&mut self, machine: usize, input: Input) {
-        let life = self.machines[machine].life;
-        self.arrivals.push(self.now, Arrival::Told { machine, life, input: Box::new(input) });
+        self.tell_after(machine, Duration::ZERO, input);
     }
 }

@@ -9,7 +9,7 @@ use rand::{RngExt, SeedableRng};
 use super::matcher::Scope;
 use super::*;
 use crate::config::{Action, Config, ManagedFile};
-use crate::node::tests::seeds::seeds;
+use crate::seeds::seeds;
 
 fn config(section: &str) -> Config {
     let text = format!("[node]\nname = \"a\"\nbind = \"127.0.0.1:1\"\n[cluster]\nname = \"c\"\n{section}");

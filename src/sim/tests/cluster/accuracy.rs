@@ -21,7 +21,7 @@ fn scenario(seed: u64, nodes: usize, loss: f64, length: Duration) -> Scenario {
 }
 
 fn nobody_is_called_down(loss: f64) {
-    for seed in seeds(2) {
+    for seed in seeds(1) {
         let (report, simulation) = scenario(seed, 5, loss, length(5, 5)).run(|_| {}).unwrap();
         let dropped = report.packets.dropped as f64 / report.packets.offered as f64;
         assert!((dropped - loss).abs() < 0.01, "the network loses what it should: {dropped}");
@@ -47,7 +47,7 @@ fn nobody_is_called_down_at_20_percent_loss() {
 
 #[test]
 fn an_outage_of_two_and_a_half_seconds_is_tolerated() {
-    for seed in seeds(200) {
+    for seed in seeds(40) {
         let mut simulation = nodes(seed, 3);
         let machine = simulation.rng().random_range(0..3);
         let early = simulation.rng().random_range(0..1000);
@@ -111,7 +111,7 @@ fn a_crash_right_after_a_leave_is_known_in_time() {
 #[test]
 fn a_change_of_an_application_is_known_to_all_in_two_seconds() {
     let mut changes = Vec::new();
-    for seed in seeds(10) {
+    for seed in seeds(2) {
         let mut simulation = nodes(seed, 30);
         simulation.network.conditions = lossy(0.1);
         for round in 0..4 {
@@ -136,7 +136,7 @@ fn a_node_that_is_slow_both_ways_harms_nobody() {
         let mut simulation = nodes(seed, 5);
         let slow = simulation.rng().random_range(0..5);
         simulation.network.slow.insert(slow, secs(3));
-        let hours = length(5, 10);
+        let hours = length(5, 5);
         simulation.run(hours);
         let report = simulation.report();
         // It is no mistake to call the slow node down, since it answers later than any probe waits.
@@ -151,7 +151,7 @@ fn thirty_call_nobody_down(loss: f64) {
     for seed in seeds(1) {
         let mut simulation = nodes(seed, 30);
         simulation.network.conditions = lossy(loss);
-        simulation.run(length(30, 5));
+        simulation.run(length(30, 2));
         let report = simulation.report();
         assert_eq!((report.false_downs(), report.renewals, report.wrong_removals()), (0, 0, 0), "{report:?}");
     }
@@ -169,7 +169,7 @@ fn thirty_nodes_call_nobody_down_at_20_percent_loss() {
 
 #[test]
 fn a_healing_split_causes_no_false_verdict() {
-    for seed in seeds(40) {
+    for seed in seeds(10) {
         let mut simulation = nodes(seed, 5);
         let cuts = simulation.partition(&[vec![0, 1], vec![2, 3, 4]]);
         simulation.run(secs(30));

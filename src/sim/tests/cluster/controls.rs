@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use picored_core::membership::ablation::{Safeguard, Safeguards};
-use picored_sim::{Report, Scenario, Simulation, System, Template};
+use picored_sim::{Report, Scenario, Simulation, System, Tcp, Template};
 use rand::RngExt;
 
 use crate::setting::{lossy, nodes, secs, seeds, settled};
@@ -64,7 +64,7 @@ fn weakened(seed: u64, count: usize, missing: Option<Safeguard>) -> Simulation {
 
 /// Blocks TCP, so that it cannot make up for the missing defence.
 fn datagrams_only(mut simulation: Simulation) -> Simulation {
-    simulation.network.no_streams = true;
+    simulation.network.tcp = Tcp::Dropped;
     simulation
 }
 
@@ -231,9 +231,10 @@ fn without_the_question_tcp_only_nodes_are_called_down() {
 
 #[test]
 fn every_safeguard_has_its_test() {
-    let text = include_str!("controls.rs");
+    let text = [include_str!("controls.rs"), include_str!("invariants.rs")].concat();
     for safeguard in Safeguard::ALL {
-        assert!(text.contains(&format!("is_needed(Safeguard::{safeguard:?},")), "{safeguard:?}");
+        let uses = [format!("is_needed(Safeguard::{safeguard:?},"), format!("without(Safeguard::{safeguard:?})")];
+        assert!(uses.iter().any(|it| text.contains(it)), "{safeguard:?}");
     }
     assert!(nodes(1, 2).all_see_each_other());
 }

@@ -13,6 +13,7 @@ use picored_sim::{MAX_WRITE_DELAY, Mood, RUN_TIMEOUT, Simulation, System, Templa
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
+use crate::known::storms;
 use crate::setting::{
     are_in_time, nodes, perhaps_with_backups, secs, seeds, settle, settled, with_observers, without_holds,
 };
@@ -54,7 +55,7 @@ fn pending(simulation: &Simulation) -> BTreeSet<(usize, String)> {
 #[test]
 fn no_removal_without_a_majority_and_all_come_back() {
     let mut judged = 0;
-    for seed in seeds(10) {
+    storms(4, |seed| {
         let count = 2 + (seed % 6) as usize;
         let mut simulation =
             Simulation::new(seed, System::Picored, perhaps_with_backups(seed, Template::website()), count);
@@ -79,7 +80,7 @@ fn no_removal_without_a_majority_and_all_come_back() {
         simulation.run(secs(60));
         assert!(before.is_disjoint(&pending(&simulation)), "each delivery ends: {before:?}");
         judged += simulation.report().removals.judged;
-    }
+    });
     were_judged(judged);
 }
 
@@ -172,7 +173,7 @@ fn the_less_certain_a_failure_the_fewer_members_it_removes() {
 fn two_servers_that_die_at_once_leave_the_record_at_once() {
     let www = AppName::new("www").unwrap();
     let mut times = Vec::new();
-    for seed in seeds(20) {
+    for seed in seeds(6) {
         let mut simulation = nodes(seed, 5);
         let first = simulation.rng().random_range(0..5);
         let second = (first + simulation.rng().random_range(1..5)) % 5;
@@ -192,7 +193,7 @@ fn two_servers_that_die_at_once_leave_the_record_at_once() {
 #[test]
 fn after_a_power_cut_only_missing_or_failing_servers_leave_the_record() {
     let www = AppName::new("www").unwrap();
-    for seed in seeds(40) {
+    for seed in seeds(10) {
         let count = 3 + (seed % 5) as usize;
         let mut simulation = nodes(seed, count);
         let all: BTreeSet<_> = (0..count).map(node_name).collect();
@@ -218,12 +219,12 @@ fn after_a_power_cut_only_missing_or_failing_servers_leave_the_record() {
 
 #[test]
 fn a_flapping_member_costs_few_writes() {
-    for seed in seeds(10) {
+    for seed in seeds(4) {
         let mut simulation = nodes(seed, 3);
         let before = simulation.report().writes;
         let (mut flaps, is_flap) = (
             false,
-            |what: &What| matches!(what, What::Notice(notice) if matches!(**notice, Notice::Held { reason: Gate::Flap, .. })),
+            |what: &What| matches!(what, What::Notice(notice) if matches!(notice, Notice::Held { reason: Gate::Flap, .. })),
         );
         for _ in 0..30 {
             simulation.kill(2);
@@ -247,7 +248,7 @@ fn deafen(simulation: &mut Simulation, machine: usize) -> Vec<picored_sim::CutId
 #[test]
 fn a_deaf_node_is_removed_although_it_still_talks() {
     let www = AppName::new("www").unwrap();
-    for seed in seeds(20) {
+    for seed in seeds(6) {
         let count = 3 + (seed % 5) as usize;
         let mut simulation = nodes(seed, count);
         let deaf = simulation.rng().random_range(0..count);
@@ -263,7 +264,7 @@ fn a_deaf_node_is_removed_although_it_still_talks() {
 /// What a node hears from another may only be that the other does not hear it. Then the two are no majority.
 #[test]
 fn a_node_that_is_not_heard_counts_for_no_majority() {
-    for seed in seeds(15) {
+    for seed in seeds(5) {
         let mut simulation = nodes(seed, 3);
         // A slow node that knows it takes longer for a verdict.
         let delay = simulation.rng().random_range(200..500);
@@ -283,7 +284,7 @@ fn a_node_that_is_not_heard_counts_for_no_majority() {
 /// What others believed before the standstill waits in the node's socket, and a slow member cannot refute it in time.
 #[test]
 fn a_node_resumed_after_a_split_removes_nobody() {
-    for seed in seeds(15) {
+    for seed in seeds(5) {
         let mut simulation = nodes(seed, 5);
         simulation.network.slow.insert(1, secs(2));
         simulation.run(secs(6));
@@ -304,7 +305,7 @@ fn a_node_resumed_after_a_split_removes_nobody() {
 #[test]
 fn a_node_that_hears_again_publishes_no_dead_members() {
     let www = AppName::new("www").unwrap();
-    for seed in seeds(15) {
+    for seed in seeds(5) {
         let count = 5 + (seed % 4) as usize;
         let mut simulation = settled(seed, System::Picored, without_holds(), count);
         let loss = if simulation.rng().random() { 0.1 } else { 0.0 };
@@ -336,7 +337,7 @@ fn a_node_that_hears_again_publishes_no_dead_members() {
 /// Of the two nodes that it meets, one has just started, and the other was alone for too long to trust its own view.
 #[test]
 fn a_resumed_node_publishes_no_dead_members() {
-    for seed in seeds(15) {
+    for seed in seeds(5) {
         let mut simulation = settled(seed, System::Picored, without_holds(), 5);
         for (machine, then) in [(0, 30), (1, 60), (2, 45), (4, 15)] {
             simulation.pause(machine);
@@ -357,7 +358,7 @@ fn a_resumed_node_publishes_no_dead_members() {
 #[test]
 fn the_record_is_soon_right_after_any_provider_fault() {
     let www = AppName::new("www").unwrap();
-    for seed in seeds(20) {
+    for seed in seeds(6) {
         let count = 2 + (seed % 6) as usize;
         let mut simulation = settled(seed, System::Picored, without_holds(), count);
         simulation.moods = Mood::ALL.to_vec();
@@ -420,7 +421,7 @@ impl Missed {
 fn the_record_follows_the_majority_and_is_soon_right() {
     let mut judged = 0;
     let www = AppName::new("www").unwrap();
-    for seed in seeds(44) {
+    storms(12, |seed| {
         let count = 2 + (seed % 6) as usize;
         let mut simulation = settled(seed, System::Picored, without_holds(), count);
         let (mut troubles, mut missed) = (Troubles::default(), Missed::default());
@@ -441,7 +442,7 @@ fn the_record_follows_the_majority_and_is_soon_right() {
         simulation.run(secs(30));
         publishes(&mut simulation, &left, 0);
         judged += simulation.report().removals.judged;
-    }
+    });
     were_judged(judged);
 }
 

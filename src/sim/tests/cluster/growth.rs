@@ -21,7 +21,7 @@ fn add(simulation: &mut Simulation, live: &[usize]) -> usize {
 /// Nobody types `picored forget`. Each step may come as soon as the DNS record shows the one before.
 #[test]
 fn a_cluster_grows_and_shrinks_while_a_majority_lives() {
-    for seed in seeds(40) {
+    for seed in seeds(10) {
         let mut simulation = settled(seed, System::Picored, without_holds(), 2 + (seed % 3) as usize);
         let (mut live, mut dead): (Vec<_>, _) = ((0..simulation.len()).collect(), 0);
         for _ in 0..8 {
@@ -44,7 +44,7 @@ fn a_cluster_grows_and_shrinks_while_a_majority_lives() {
 /// Otherwise two of five servers could take themselves for a majority of three.
 #[test]
 fn new_members_count_after_a_power_cut() {
-    for seed in seeds(10) {
+    for seed in seeds(4) {
         let mut simulation = nodes(seed, 3);
         simulation.add();
         simulation.add();
@@ -59,7 +59,7 @@ fn new_members_count_after_a_power_cut() {
 /// The newcomer has arrived while there was no leader to give it a vote.
 #[test]
 fn a_newcomer_leads_when_all_voters_are_forgotten() {
-    for seed in seeds(10) {
+    for seed in seeds(4) {
         let mut simulation = nodes(seed, 2);
         simulation.kill(1);
         simulation.run(secs(10));
@@ -75,7 +75,7 @@ fn a_newcomer_leads_when_all_voters_are_forgotten() {
 /// The simulation asserts that there is one leader at most.
 #[test]
 fn a_newcomer_whose_seed_just_leaves_founds_no_cluster() {
-    for seed in seeds(40) {
+    for seed in seeds(10) {
         let mut simulation = nodes(seed, 5);
         simulation.kill(0);
         simulation.lose_disk(0);

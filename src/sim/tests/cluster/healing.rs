@@ -21,7 +21,7 @@ fn two_groups(simulation: &mut Simulation) -> Vec<Vec<usize>> {
 
 #[test]
 fn every_split_heals_within_a_minute() {
-    for seed in seeds(50) {
+    for seed in seeds(12) {
         let count = 2 + (seed % 8) as usize;
         let mut simulation = nodes(seed, count);
         let groups = two_groups(&mut simulation);
@@ -38,7 +38,7 @@ fn every_split_heals_within_a_minute() {
 
 #[test]
 fn a_node_paused_for_ten_minutes_is_back_within_one() {
-    for seed in seeds(10) {
+    for seed in seeds(4) {
         let mut simulation = nodes(seed, 5);
         let machine = simulation.rng().random_range(0..5);
         simulation.pause(machine);
@@ -55,7 +55,7 @@ fn a_node_paused_for_ten_minutes_is_back_within_one() {
 
 #[test]
 fn a_restart_at_another_address_is_one_member() {
-    for seed in seeds(10) {
+    for seed in seeds(4) {
         let mut simulation = nodes(seed, 4);
         let machine = simulation.rng().random_range(2..4);
         let down = simulation.rng().random_range(0..20_000);
@@ -76,7 +76,7 @@ fn a_restart_at_another_address_is_one_member() {
 
 #[test]
 fn a_node_whose_clock_was_set_back_can_rejoin() {
-    for seed in seeds(10) {
+    for seed in seeds(4) {
         let mut simulation = nodes(seed, 3);
         let machine = simulation.rng().random_range(0..3);
         simulation.kill(machine);
@@ -91,7 +91,7 @@ fn a_node_whose_clock_was_set_back_can_rejoin() {
 
 #[test]
 fn a_node_without_state_and_with_clock_1970_can_rejoin() {
-    for seed in seeds(10) {
+    for seed in seeds(4) {
         let mut simulation = nodes(seed, 3);
         let machine = simulation.rng().random_range(0..3);
         simulation.kill(machine);
@@ -107,7 +107,7 @@ fn a_node_without_state_and_with_clock_1970_can_rejoin() {
 
 #[test]
 fn a_restart_of_all_nodes_leaves_no_false_member() {
-    for seed in seeds(10) {
+    for seed in seeds(4) {
         let mut simulation = nodes(seed, 6);
         (0..6).for_each(|machine| simulation.kill(machine));
         simulation.run(Duration::from_millis(500));

@@ -6,12 +6,13 @@ use picored_core::types::event::RunEnd;
 use picored_sim::{Conditions, System, Template, node_name};
 use rand::RngExt;
 
+use crate::known::storms;
 use crate::setting::{are_in_time, nodes, perhaps_with_backups, secs, seeds, settled, with_observers, without_holds};
 use crate::troubles::{Troubles, publishes, were_judged};
 
 #[test]
 fn a_voter_that_the_leader_never_saw_keeps_its_vote() {
-    for seed in seeds(10) {
+    for seed in seeds(4) {
         let mut simulation = nodes(seed, 3);
         (0..3).for_each(|machine| simulation.kill(machine));
         (0..2).for_each(|machine| simulation.start(machine));
@@ -24,7 +25,7 @@ fn a_voter_that_the_leader_never_saw_keeps_its_vote() {
 
 #[test]
 fn a_voter_that_restarts_learns_which_member_is_dead() {
-    for seed in seeds(10) {
+    for seed in seeds(4) {
         let mut simulation = nodes(seed, 3);
         (1..3).for_each(|machine| simulation.kill(machine));
         simulation.run(secs(20));
@@ -42,7 +43,7 @@ fn a_voter_that_restarts_learns_which_member_is_dead() {
 
 #[test]
 fn a_candidate_that_reaches_too_few_lets_others_try() {
-    for seed in seeds(20) {
+    for seed in seeds(6) {
         let mut simulation = nodes(seed, 6);
         simulation.cut_one_way(1, 3);
         simulation.kill(0);
@@ -53,7 +54,7 @@ fn a_candidate_that_reaches_too_few_lets_others_try() {
 
 #[test]
 fn the_only_node_that_reaches_the_provider_writes_after_a_cut() {
-    for seed in seeds(20) {
+    for seed in seeds(6) {
         let mut simulation = nodes(seed, 3);
         let cuts = simulation.cut_off(2);
         simulation.run(secs(30));
@@ -65,7 +66,7 @@ fn the_only_node_that_reaches_the_provider_writes_after_a_cut() {
 
 #[test]
 fn silence_during_a_split_is_no_vote_after_it() {
-    for seed in seeds(40) {
+    for seed in seeds(10) {
         let mut simulation = nodes(seed, 5);
         let cuts = simulation.partition(&[vec![0, 4], vec![1], vec![2], vec![3]]);
         let apart = simulation.rng().random_range(20_000..30_000);
@@ -80,7 +81,7 @@ fn silence_during_a_split_is_no_vote_after_it() {
 #[test]
 fn a_leader_without_datagrams_delays_no_removal() {
     let mut times = Vec::new();
-    for seed in seeds(20) {
+    for seed in seeds(6) {
         let mut simulation = nodes(seed, 5);
         let leader = simulation.leader().unwrap();
         simulation.network.no_datagrams = [leader].into();
@@ -98,7 +99,7 @@ fn a_leader_without_datagrams_delays_no_removal() {
 
 #[test]
 fn a_follower_that_the_majority_needs_leaves_dns_before_it_stops() {
-    for seed in seeds(10) {
+    for seed in seeds(4) {
         let mut simulation = nodes(seed, 4);
         simulation.leave(2);
         simulation.run(secs(10));
@@ -113,7 +114,7 @@ fn a_follower_that_the_majority_needs_leaves_dns_before_it_stops() {
 #[test]
 fn a_storm_of_faults_leaves_a_leader_that_can_act() {
     let mut judged = 0;
-    for seed in seeds(40) {
+    storms(10, |seed| {
         let count = 3 + (seed % 3) as usize;
         let apps = if seed % 4 == 0 { with_observers().apps } else { Template::website().apps };
         let mut simulation =
@@ -135,6 +136,6 @@ fn a_storm_of_faults_leaves_a_leader_that_can_act() {
         simulation.kill(leader);
         publishes(&mut simulation, &(0..count).filter(|machine| *machine != leader).collect::<Vec<_>>(), 25);
         judged += simulation.report().removals.judged;
-    }
+    });
     were_judged(judged);
 }

@@ -1,7 +1,7 @@
 //! Whole clusters simulated in seconds: what picored promises about its membership, under every kind of network
 //! trouble.
 //!
-//! A failing test prints what happened, and the command that replays its seed. `PICORED_SEEDS` sets how many random
+//! A failing test prints what happened, and the command that replays its seed. `PICORED_SEEDS` sets how many
 //! seeds each test tries, and `PICORED_HOURS` how many node-hours the long tests simulate for each seed.
 
 #![allow(clippy::unwrap_used, reason = "clippy knows tests, not the functions that they share")]
@@ -11,7 +11,10 @@ mod controls;
 mod governor;
 mod growth;
 mod healing;
+mod invariants;
+mod known;
 mod leader;
+mod mixed;
 mod oracle;
 mod outage;
 mod reboots;
@@ -19,6 +22,7 @@ mod releases;
 mod restart;
 mod runners;
 mod scale;
+mod seeds;
 mod setting;
 mod standby;
 mod takeover;

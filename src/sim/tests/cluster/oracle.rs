@@ -210,7 +210,7 @@ fn a_record_with_only_dead_or_unreachable_servers_is_counted() {
         simulation.run(secs(40));
         simulation.bug = Some(|output| {
             with_endpoints(output, |endpoints| {
-                *endpoints = vec![Endpoint { member: node_name(4), ..endpoints[0].clone() }]
+                *endpoints = vec![Endpoint { member: node_name(4), ..endpoints[0].clone() }];
             })
         });
         simulation.run(secs(RECONCILE));

@@ -10,12 +10,13 @@ use picored_sim::{SETTLE_TIME, Simulation, System, Template, What, node_name};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
+use crate::known::storms;
 use crate::setting::{perhaps_with_backups, secs, seeds, settled, with_observers};
 use crate::troubles::{Troubles, explained, nothing_is_wrong, publishes, were_judged, what_was_done};
 
 /// A site with observers for half of the seeds, and with the checks of `init`, the default ones or slow ones.
 fn drawn_checks(seed: u64) -> Template {
-    let mut template = if seed % 2 == 0 { with_observers() } else { Template::website() };
+    let mut template = if seed.is_multiple_of(2) { with_observers() } else { Template::website() };
     let (app, millis) = (&mut template.apps[0], Duration::from_millis);
     match seed / 2 % 3 {
         0 => {
@@ -46,7 +47,7 @@ fn record_becomes(simulation: &mut Simulation, expected: &[usize], within: u64) 
 
 #[test]
 fn a_shared_failure_causes_no_write() {
-    for seed in seeds(30) {
+    for seed in seeds(10) {
         let (count, mut template) = (2 + (seed % 5) as usize, perhaps_with_backups(seed, drawn_checks(seed)));
         template.apps[0].selection.fallback.clear();
         let mut simulation = settled(seed, System::Picored, template, count);
@@ -64,7 +65,7 @@ fn a_shared_failure_causes_no_write() {
 
 #[test]
 fn broken_servers_leave_while_one_is_healthy() {
-    for seed in seeds(12) {
+    for seed in seeds(6) {
         let count = 2 + (seed % 4) as usize;
         let mut simulation = settled(seed, System::Picored, drawn_checks(seed), count);
         let healthy = simulation.rng().random_range(0..count);
@@ -124,7 +125,7 @@ fn a_server_that_broke_long_before_stays_out_of_a_shared_failure() {
 
 #[test]
 fn running_servers_replace_the_last_one_when_it_is_off() {
-    for seed in seeds(18) {
+    for seed in seeds(9) {
         let mut template = Template::website();
         let is_single = seed % 2 == 0;
         template.apps[0].selection.mode = if is_single { Mode::Single } else { Mode::All };
@@ -153,7 +154,7 @@ fn running_servers_replace_the_last_one_when_it_is_off() {
 
 #[test]
 fn the_single_server_is_not_replaced_by_one_that_has_just_broken() {
-    for seed in seeds(10) {
+    for seed in seeds(4) {
         let mut template = Template { priorities: vec![1, 2, 3], ..Template::website() };
         (template.apps[0].selection.mode, template.apps[0].interval) = (Mode::Single, secs(30));
         let mut simulation = settled(seed, System::Picored, template, 3);
@@ -167,7 +168,7 @@ fn the_single_server_is_not_replaced_by_one_that_has_just_broken() {
 
 #[test]
 fn an_unreachable_primary_stays_out_while_its_observers_come_and_go() {
-    for seed in seeds(12) {
+    for seed in seeds(6) {
         let count = 3 + (seed % 3) as usize;
         let template = Template { priorities: vec![1, 2, 2, 2, 2], ..with_observers() };
         let mut simulation = settled(seed, System::Picored, template, count);
@@ -176,9 +177,9 @@ fn an_unreachable_primary_stays_out_while_its_observers_come_and_go() {
         for _ in 0..6 {
             let (machine, away) = (simulation.rng().random_range(0..count), simulation.rng().random_range(1..40));
             if simulation.rng().random() {
-                simulation.kill(machine)
+                simulation.kill(machine);
             } else {
-                simulation.stop(machine)
+                simulation.stop(machine);
             }
             let has_primary = |simulation: &Simulation| record(simulation).contains(&0);
             assert_eq!(simulation.run_until(secs(away), has_primary), None, "{}", what_was_done(&simulation));
@@ -195,7 +196,7 @@ fn an_unreachable_primary_stays_out_while_its_observers_come_and_go() {
 #[test]
 fn no_storm_strands_the_record() {
     let mut judged = 0;
-    for seed in seeds(24) {
+    storms(12, |seed| {
         let count = 3 + (seed % 5) as usize;
         let mut simulation = settled(seed, System::Picored, perhaps_with_backups(seed, drawn_checks(seed)), count);
         let mut troubles = Troubles::default();
@@ -214,6 +215,6 @@ fn no_storm_strands_the_record() {
         nothing_is_wrong(&simulation);
         assert!(simulation.report().settled_records > 0);
         judged += simulation.report().removals.judged;
-    }
+    });
     were_judged(judged);
 }

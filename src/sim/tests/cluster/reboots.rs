@@ -7,6 +7,7 @@ use picored_core::types::name::AppName;
 use picored_sim::{Simulation, System, Template, node_name};
 use rand::RngExt;
 
+use crate::known::storms;
 use crate::setting::{nodes, secs, seeds, settled};
 use crate::troubles::{nothing_is_wrong, publishes};
 
@@ -189,7 +190,7 @@ fn a_leader_with_an_empty_disk_keeps_a_voter_that_is_off() {
 #[test]
 fn a_server_whose_stop_was_never_carried_out_stays_when_it_returns() {
     let www = AppName::new("www").unwrap();
-    for seed in seeds(5) {
+    storms(5, |seed| {
         let mut simulation = nodes(seed, 5);
         let cuts = simulation.partition(&[vec![0, 1], vec![2, 3], vec![4]]);
         simulation.run(secs(10));
@@ -202,5 +203,5 @@ fn a_server_whose_stop_was_never_carried_out_stays_when_it_returns() {
         let is_out = |simulation: &Simulation| !simulation.record(&www).unwrap().contains(&node_name(1));
         assert_eq!(simulation.run_until(secs(60), is_out), None);
         assert!(simulation.leader().is_some());
-    }
+    });
 }

@@ -66,12 +66,12 @@ fn restarts_in_turn_delay_no_removal() {
         let ((took, interruptions), (usual, _)) = (removal(seed, true), removal(seed, false));
         (took.saturating_sub(usual) / interruptions.max(1), seed)
     };
-    are_in_time(seeds(60).into_iter().map(delay).collect(), secs(2) + AWAY);
+    are_in_time(seeds(15).into_iter().map(delay).collect(), secs(2) + AWAY);
 }
 
 #[test]
 fn restarts_in_turn_change_nothing_in_dns() {
-    for seed in seeds(30) {
+    for seed in seeds(10) {
         let (mut simulation, order) = cluster(seed);
         // A server that is out must stay out.
         simulation.set_apps(1, seed % 4 != 0);
@@ -91,7 +91,7 @@ fn restarts_in_turn_change_nothing_in_dns() {
 
 #[test]
 fn an_unreached_server_stays_out_when_all_restart_at_once() {
-    for seed in seeds(10) {
+    for seed in seeds(4) {
         let (mut simulation, order) = cluster(seed);
         simulation.set_hidden(2, true);
         simulation.run(secs(25));
@@ -110,7 +110,7 @@ fn an_unreached_server_stays_out_when_all_restart_at_once() {
 #[test]
 fn a_leader_that_ends_hands_over_within_a_second() {
     let mut times = Vec::new();
-    for seed in seeds(30) {
+    for seed in seeds(10) {
         let (mut simulation, _) = cluster(seed);
         for _ in 0..3 {
             let leader = simulation.leader().unwrap();

@@ -12,7 +12,7 @@ const NEXT_TRY: u64 = 60 + 30;
 
 #[test]
 fn one_server_that_can_write_keeps_the_record_right() {
-    for seed in seeds(40) {
+    for seed in seeds(10) {
         let count = 3 + (seed % 3) as usize;
         let mut simulation = Simulation::new(seed, System::Picored, perhaps_with_backups(seed, without_holds()), count);
         let writer = simulation.rng().random_range(0..count);

@@ -1,6 +1,5 @@
-//! What the tests here have in common: their seeds, how long they run, and a settled cluster.
+//! What the tests here have in common: how long they run, and a settled cluster.
 
-use std::hash::{BuildHasher, Hasher, RandomState};
 use std::time::Duration;
 
 use picored_core::config::{CheckMethod, GovernorRules, HttpCheck, Mode, Observe, Selection};
@@ -8,23 +7,7 @@ use picored_sim::{Conditions, Simulation, System, Template};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-pub(crate) fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok()?.parse().ok()
-}
-
-/// A different number each time. The keys of a hash map's state come from the system.
-fn drawn() -> u64 {
-    RandomState::new().build_hasher().finish()
-}
-
-/// The seeds of a test: the one to replay, or `count`, or more if `PICORED_SEEDS` asks for them. Those are random.
-pub(crate) fn seeds(count: u64) -> Vec<u64> {
-    match (number("PICORED_SEED"), number("PICORED_SEEDS")) {
-        (Some(seed), _) => vec![seed],
-        (None, Some(asked)) => (0..asked.max(count)).map(|_| drawn()).collect(),
-        (None, None) => (1..=count).collect(),
-    }
-}
+pub(crate) use crate::seeds::{number, seeds};
 
 /// How long to simulate a cluster of `nodes` for `node_hours`, unless `PICORED_HOURS` asks for more.
 pub(crate) fn length(nodes: usize, node_hours: u64) -> Duration {

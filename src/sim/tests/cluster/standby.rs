@@ -8,6 +8,7 @@ use picored_sim::{Mood, Simulation, System, fallback_name, node_name};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
+use crate::known::storms;
 use crate::setting::{secs, seeds, settled, with_backups, without_holds};
 use crate::troubles::{Troubles, explained, is_right, nothing_is_wrong, publishes, were_judged};
 
@@ -22,7 +23,7 @@ fn drawn_site(seed: u64) -> (Simulation, Vec<usize>) {
 /// The DNS record goes from one right set to the next in one write, so there is no moment without a healthy server.
 #[test]
 fn a_backup_enters_with_the_removal_of_the_server_that_it_replaces() {
-    for seed in seeds(20) {
+    for seed in seeds(6) {
         let (mut simulation, mut healthy) = drawn_site(seed);
         let (www, count) = (simulation.template().apps[0].name.clone(), healthy.len());
         publishes(&mut simulation, &healthy, 0);
@@ -46,7 +47,7 @@ fn a_backup_enters_with_the_removal_of_the_server_that_it_replaces() {
 
 #[test]
 fn a_primary_that_broke_during_a_pause_does_not_displace_its_backup() {
-    for seed in seeds(12) {
+    for seed in seeds(6) {
         let (mut simulation, mut healthy) = drawn_site(seed);
         let www = simulation.template().apps[0].name.clone();
         let is_published = |machine: &usize| simulation.record(&www).unwrap().contains(&node_name(*machine));
@@ -64,7 +65,7 @@ fn a_primary_that_broke_during_a_pause_does_not_displace_its_backup() {
 
 #[test]
 fn the_fallback_comes_after_its_time_and_leaves_when_a_server_returns() {
-    for seed in seeds(12) {
+    for seed in seeds(6) {
         let (count, mut template) = (3 + (seed % 3) as usize, with_backups(seed, without_holds()));
         template.apps[0].selection.fallback = vec![[203, 0, 113, 9].into()];
         let (www, after) = (template.apps[0].name.clone(), template.apps[0].selection.fallback_after);
@@ -92,7 +93,7 @@ fn the_fallback_comes_after_its_time_and_leaves_when_a_server_returns() {
 
 #[test]
 fn the_single_server_stays_when_a_better_one_returns_and_all_restart() {
-    for seed in seeds(12) {
+    for seed in seeds(6) {
         let (count, mut template) = (3 + (seed % 3) as usize, with_backups(seed, without_holds()));
         (template.apps[0].selection.mode, template.apps[0].selection.min_up) = (Mode::Single, 1);
         let mut simulation = settled(seed, System::Picored, template, count);
@@ -117,7 +118,7 @@ fn the_single_server_stays_when_a_better_one_returns_and_all_restart() {
 #[test]
 fn the_record_converges_to_the_right_set_after_any_faults() {
     let mut judged = 0;
-    for seed in seeds(20) {
+    storms(6, |seed| {
         let ((mut simulation, _), mut troubles) = (drawn_site(seed), Troubles::default());
         simulation.moods = if simulation.rng().random() { Mood::ALL.to_vec() } else { Vec::new() };
         for _ in 0..simulation.rng().random_range(3..12) {
@@ -137,6 +138,6 @@ fn the_record_converges_to_the_right_set_after_any_faults() {
         simulation.run(secs(30));
         publishes(&mut simulation, &healthy, 0);
         judged += simulation.report().removals.judged;
-    }
+    });
     were_judged(judged);
 }

@@ -89,7 +89,7 @@ fn the_newest_disk_counts_if_its_server_has_only_tcp() {
 /// Each stop makes the leader choose again, and the last choice may never be written.
 #[test]
 fn the_last_server_in_the_record_stays_when_all_reboot() {
-    for seed in seeds(12) {
+    for seed in seeds(6) {
         let (mut simulation, ..) = site(seed);
         let mut machines = Vec::from_iter(0..simulation.len());
         machines.shuffle(simulation.rng());

@@ -8,6 +8,7 @@ use picored_sim::{Simulation, What, fallback_name, node_name};
 use rand::RngExt;
 use rand::seq::{IteratorRandom, SliceRandom};
 
+use crate::known::assert_none;
 use crate::setting::{number, secs};
 
 /// Faults of the machines and the network that have not ended yet.
@@ -229,18 +230,25 @@ pub(crate) fn what_was_done(simulation: &Simulation) -> String {
     faults.map(|line| format!("{line}\n")).collect()
 }
 
-pub(crate) fn nothing_is_wrong(simulation: &Simulation) {
+/// One line for each kind of mistake so far.
+pub(crate) fn mistakes(simulation: &Simulation) -> Vec<String> {
     let report = simulation.report();
-    let wrong = [
-        report.wrong_removals(),
-        report.empty_records,
-        report.illegal_sets,
-        report.stranded_records,
-        report.dead_restored,
-        report.double_outcomes,
+    let counts = [
+        ("wrong removal", report.wrong_removals()),
+        ("empty record", report.empty_records),
+        ("illegal set", report.illegal_sets),
+        ("stranded record", report.stranded_records),
+        ("dead server restored", report.dead_restored),
+        ("double outcome", report.double_outcomes),
+        ("lost delivery", simulation.lost_deliveries().len() as u64),
     ];
-    assert_eq!(wrong, [0; 6], "{}", what_was_done(simulation));
-    assert_eq!(simulation.lost_deliveries(), [], "each ends, or waits");
+    let counted = counts.into_iter().filter(|(_, count)| *count > 0).map(|(kind, count)| format!("{kind}: {count}"));
+    counted.chain(simulation.violations().iter().map(ToString::to_string)).collect()
+}
+
+#[track_caller]
+pub(crate) fn nothing_is_wrong(simulation: &Simulation) {
+    assert_none(&mistakes(simulation), || what_was_done(simulation));
 }
 
 /// Asserts that a test's storms have given the oracle removals to judge. The replay of a single seed may have none.
@@ -276,8 +284,9 @@ pub(crate) fn explained(simulation: &Simulation, healthy: &[usize]) -> String {
 #[track_caller]
 pub(crate) fn publishes(simulation: &mut Simulation, healthy: &[usize], within: u64) {
     let took = simulation.run_until(secs(within), |simulation| is_right(simulation, healthy));
-    assert!(took.is_some(), "{}", explained(simulation, healthy));
-    nothing_is_wrong(simulation);
+    let mut mistakes = mistakes(simulation);
+    mistakes.extend(took.is_none().then(|| "wrong record".into()));
+    assert_none(&mistakes, || explained(simulation, healthy));
 }
 
 /// Waits until the servers that had left for good have their votes back.

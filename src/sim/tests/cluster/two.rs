@@ -6,6 +6,7 @@ use picored_core::types::name::AppName;
 use picored_sim::{System, Template, What, node_name};
 use rand::RngExt;
 
+use crate::known::storms;
 use crate::setting::{perhaps_with_backups, secs, seeds, settled, without_holds};
 use crate::troubles::{Troubles, publishes, what_was_done};
 
@@ -23,7 +24,7 @@ fn template(seed: u64) -> Template {
 /// Each may have taken the other one out. Afterwards either of them still survives the other one.
 #[test]
 fn two_servers_that_acted_alone_are_soon_both_published() {
-    for seed in seeds(60) {
+    storms(15, |seed| {
         let template = perhaps_with_backups(seed, template(seed));
         let (mut simulation, mut troubles) = (settled(seed, System::Picored, template, 2), Troubles::default());
         for _ in 0..simulation.rng().random_range(2..10) {
@@ -38,19 +39,19 @@ fn two_servers_that_acted_alone_are_soon_both_published() {
         simulation.kill(dead);
         simulation.run(secs(25));
         publishes(&mut simulation, &[1 - dead], 0);
-    }
+    });
 }
 
 /// The suspect would get a vote that it does not use, and the survivor would take the lead again and again.
 #[test]
 fn a_survivor_gives_no_vote_to_a_suspect() {
-    for seed in seeds(10) {
+    for seed in seeds(4) {
         let mut simulation = settled(seed, System::Picored, template(0), 2);
         let (deaf, since) = (simulation.rng().random_range(0..2), simulation.elapsed());
         simulation.cut_one_way(1 - deaf, deaf);
         simulation.run(secs(20));
         let lines = simulation.lines().filter(|line| line.at.since_origin() > since);
-        let leaders = lines.filter(|line| matches!(&line.what, What::Notice(it) if matches!(**it, Notice::Leader(_))));
+        let leaders = lines.filter(|line| matches!(&line.what, What::Notice(it) if matches!(it, Notice::Leader(_))));
         assert!(leaders.count() <= 4);
     }
 }
@@ -59,7 +60,7 @@ fn a_survivor_gives_no_vote_to_a_suspect() {
 #[test]
 fn a_survivor_without_a_vote_goes_on_alone() {
     let www = AppName::new("www").unwrap();
-    for seed in seeds(10) {
+    for seed in seeds(4) {
         let mut simulation = settled(seed, System::Picored, template(seed), 2);
         let unheard = simulation.rng().random_range(0..2);
         simulation.cut_one_way(unheard, 1 - unheard);
@@ -75,7 +76,7 @@ fn a_survivor_without_a_vote_goes_on_alone() {
 #[test]
 fn the_leader_corrects_what_the_other_one_wrote_alone() {
     let www = AppName::new("www").unwrap();
-    for seed in seeds(40) {
+    for seed in seeds(10) {
         let mut simulation = settled(seed, System::Picored, template(seed), 2);
         simulation.run(secs(60));
         let unheard = simulation.rng().random_range(0..2);

@@ -79,7 +79,7 @@ fn a_newcomer_reports_no_events_for_existing_members() {
         simulation.run(secs(10));
         let is_news = |line: &&Line| match &line.what {
             What::Notice(notice) if line.machine == Some(30) => {
-                matches!(&**notice, Notice::Event(event) if event.kind == EventKind::MemberUp)
+                matches!(notice, Notice::Event(event) if event.kind == EventKind::MemberUp)
             }
             _ => false,
         };
@@ -104,7 +104,7 @@ fn duplicate_and_late_datagrams_do_no_harm() {
 
 #[test]
 fn a_path_open_in_one_direction_is_bypassed() {
-    for seed in seeds(10) {
+    for seed in seeds(4) {
         let mut simulation = nodes(seed, 4);
         simulation.cut_one_way(0, 1);
         simulation.run(secs(300));

@@ -5,7 +5,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
-use crate::node::tests::seeds::seeds;
+use crate::seeds::seeds;
 use crate::types::time::TimerQueue;
 
 const NODES: usize = 7;

@@ -1,0 +1,67 @@
+//! The disk of a machine: everything that outlasts its program.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use picored_core::dispatcher::stored_delivery::StoredDelivery;
+use picored_core::node::{Held, Maintained, OwnedAddresses};
+use picored_core::protocol::identity::Place;
+use picored_core::protocol::receipt::Receipt;
+use picored_core::protocol::reports::Notified;
+use picored_core::protocol::restart::RestartNote;
+use picored_core::protocol::values;
+use picored_core::types::digest::Digest;
+use picored_core::types::event::DeliveryId;
+use picored_core::types::name::HandlerName;
+use picored_core::types::rollout;
+use picored_core::types::snapshot::Snapshot;
+
+/// The error of a write to a full disk.
+pub(crate) const NO_SPACE: &str = "no space left on device";
+
+/// How a disk treats writes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum DiskState {
+    /// They succeed.
+    #[default]
+    Working,
+    /// They fail.
+    Full,
+    /// They never end.
+    Stalled,
+}
+
+/// The state directory of a node, and the files that its handlers manage.
+#[derive(Clone, Debug, Default)]
+pub struct Disk {
+    /// How it treats writes.
+    pub state: DiskState,
+    /// The highest generation in use. It is always written, because a daemon does not start otherwise.
+    pub generation: u64,
+    /// The members of the cluster.
+    pub remembered: Vec<Place>,
+    /// The addresses that members have published.
+    pub claimed: OwnedAddresses,
+    /// What was published last.
+    pub receipts: Vec<Receipt>,
+    /// The incidents that notifiers have reported.
+    pub notified: Vec<Notified>,
+    /// The applications in maintenance.
+    pub maintained: Vec<Maintained>,
+    /// The holds of operators.
+    pub held: Vec<Held>,
+    /// The deliveries that have failed.
+    pub deliveries: BTreeMap<DeliveryId, StoredDelivery>,
+    /// The cluster-wide values.
+    pub values: values::Store,
+    /// The signed orders, and the versions that they have applied.
+    pub orders: rollout::Store,
+    /// The files of orders and components.
+    pub blobs: BTreeMap<Digest, Vec<u8>>,
+    /// The blobs that are being fetched.
+    pub(crate) partial_blobs: BTreeMap<Digest, Vec<u8>>,
+    /// The snapshot of the last successful run of each handler with files or actions.
+    pub applied: BTreeMap<HandlerName, Arc<Snapshot>>,
+    /// The note that the last program has left for the next one.
+    pub(crate) restart_note: Option<RestartNote>,
+}

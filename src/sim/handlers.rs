@@ -1,0 +1,104 @@
+//! The handlers of a simulation. No component runs: a handler's config decides which stock handler it behaves like.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use picored_core::config::{Handler, Source};
+use picored_core::node::Invocation;
+use picored_core::types::digest::Digest;
+use picored_core::types::event::{EventKind, RunEnd};
+use picored_core::types::name::HandlerName;
+
+use crate::provider::Sets;
+
+/// How long a run takes on a [slow](Handlers::slow) machine.
+pub(crate) const SLOW_RUN: Duration = Duration::from_secs(9);
+
+/// What the runs of a handler do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// They write DNS records. Every unknown component is taken for such a handler.
+    Dns,
+    /// They send incidents to a chat.
+    Notifier,
+    /// They post events somewhere.
+    Webhook,
+    /// They write a file on their own machine.
+    File,
+    /// They run a command on their own machine.
+    Action,
+}
+
+impl Role {
+    pub(crate) fn of(handler: &Handler) -> Self {
+        match &handler.source {
+            _ if !handler.files.is_empty() => Self::File,
+            _ if !handler.actions.is_empty() => Self::Action,
+            Source::Builtin(name) if name == "notify" => Self::Notifier,
+            Source::Builtin(name) if name == "webhook" => Self::Webhook,
+            _ => Self::Dns,
+        }
+    }
+
+    pub(crate) const fn is_local(self) -> bool {
+        matches!(self, Self::File | Self::Action)
+    }
+}
+
+/// What a machine finds when it loads a handler of its config.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Component {
+    /// The [`version`] with this mark.
+    Marked(u8),
+    /// A component that cannot be loaded.
+    Broken,
+    /// A component whose compilation never ends.
+    Hanging,
+}
+
+/// The digest of the version with this mark. Handlers start with the mark 1.
+pub const fn version(mark: u8) -> Digest {
+    Digest::new([mark; 32])
+}
+
+/// A message that a notifier has sent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChatMessage {
+    /// The text.
+    pub text: String,
+    /// The members in each DNS record at that moment.
+    pub records: Sets,
+}
+
+/// How handlers load and run, unless all goes well.
+#[derive(Debug, Default)]
+pub struct Handlers {
+    /// The components of each machine, unless they have the mark 1.
+    pub components: BTreeMap<usize, Component>,
+    /// The versions of each handler on each machine: the running one, then those before it.
+    pub versions: BTreeMap<(usize, HandlerName), Vec<Digest>>,
+    /// Versions whose runs fail, and how.
+    pub bad_versions: BTreeMap<Digest, RunEnd>,
+    /// If set, those versions fail only on this kind of event.
+    pub fails_only_on: Option<EventKind>,
+    /// The machines on which actions fail.
+    pub failing_actions: BTreeSet<usize>,
+    /// The machines whose runs take nine seconds.
+    pub slow: BTreeSet<usize>,
+    /// How the runs of notifiers end, unless they succeed.
+    pub chat_end: Option<RunEnd>,
+    /// The messages that notifiers have sent.
+    pub chat: Vec<ChatMessage>,
+}
+
+impl Handlers {
+    /// The version of `handler` that runs on `machine`.
+    pub fn running(&self, machine: usize, handler: &HandlerName) -> Option<Digest> {
+        self.versions.get(&(machine, handler.clone()))?.first().copied()
+    }
+}
+
+/// An attribute of the event that a run handles.
+pub(crate) fn attribute<'a>(run: &'a Invocation, key: &str) -> Option<&'a str> {
+    run.delivery.event.attributes.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str())
+}

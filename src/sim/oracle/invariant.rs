@@ -1,0 +1,69 @@
+//! The invariants of the features. `picored sim` reports those of DNS records in its own figures.
+
+use std::fmt;
+
+/// A rule that holds whatever goes wrong. "After healing" means: when [`crate::Simulation::judge_healed`] is called.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Invariant {
+    /// After healing, all nodes run one version of each handler.
+    OneVersion,
+    /// No phase of a rollout is reached without a majority.
+    RolloutMajority,
+    /// After healing, all nodes have one text for each value.
+    OneValue,
+    /// A server that returns runs no action with an outdated value.
+    CurrentValue,
+    /// After healing, every server has run its actions with the current values.
+    ActionsDone,
+    /// Retries of one failure slow down, whatever other events arrive.
+    Backoff,
+    /// After healing, every managed file lists the published servers.
+    CurrentFiles,
+    /// Each incident is opened once and resolved once, also across a change of leader.
+    OneNotice,
+    /// After healing, DNS has exactly the current addresses of the published servers, in both families.
+    CurrentAddresses,
+    /// After healing, all nodes see each other, whatever step of a key rotation each has reached.
+    OneCluster,
+    /// Maintenance with a limit ends in time, however the clock is set meanwhile.
+    TimedMaintenance,
+    /// After healing, a disk that was full has its node's values and orders.
+    CurrentDisk,
+}
+
+impl Invariant {
+    /// All invariants.
+    pub const ALL: [Self; 12] = [
+        Self::OneVersion,
+        Self::RolloutMajority,
+        Self::OneValue,
+        Self::CurrentValue,
+        Self::ActionsDone,
+        Self::Backoff,
+        Self::CurrentFiles,
+        Self::OneNotice,
+        Self::CurrentAddresses,
+        Self::OneCluster,
+        Self::TimedMaintenance,
+        Self::CurrentDisk,
+    ];
+
+    pub(crate) fn broken(self, text: impl Into<String>) -> Violation {
+        Violation { invariant: self, text: text.into() }
+    }
+}
+
+/// One case in which an invariant did not hold.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Violation {
+    /// The invariant.
+    pub invariant: Invariant,
+    /// What happened.
+    pub text: String,
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}: {}", self.invariant, self.text)
+    }
+}

@@ -1,0 +1,233 @@
+//! What an operator can do on a machine: start and stop its program, and give orders to its node.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use picored_core::node::{
+    ForgetError, Input, Maintenance, NoSuchApp, Reconfiguration, Settings, SettingsError, ValueError,
+};
+use picored_core::protocol::keys::Keyring;
+use picored_core::protocol::message::MaintenanceOrder;
+use picored_core::types::name::ValueKey;
+use picored_core::types::rollout::Trust;
+use picored_core::types::tag::Text;
+use rand::RngExt;
+
+use super::Simulation;
+use crate::machine::Machine;
+use crate::measure::Truth;
+use crate::program::Program;
+
+/// A leader may drop a voter that has been stopped for this long.
+const STOPPED_VOTER_STAYS: Duration = Duration::from_secs(3600);
+
+impl Simulation {
+    /// Adds a machine and starts a program on it. Returns its number, which is 0 for the first one.
+    pub fn add(&mut self) -> usize {
+        self.add_with(|_| {})
+    }
+
+    /// The same with settings of its own for the first start.
+    pub fn add_with(&mut self, change: impl FnOnce(&mut Settings)) -> usize {
+        let machine = self.machines.len();
+        let mut settings = self.settings(machine);
+        change(&mut settings);
+        self.start_as(machine, settings);
+        machine
+    }
+
+    /// The settings that a program on this machine would start with now. The machine need not exist yet.
+    pub fn settings(&mut self, machine: usize) -> Settings {
+        let new = Machine::new(machine);
+        let state = self.machines.get(machine).unwrap_or(&new);
+        let (disk, template) = (&state.disk, &self.template);
+        Settings {
+            name: state.name.clone(),
+            cluster: template.cluster.clone(),
+            keys: state.keys.clone().unwrap_or_else(|| template.key.clone().into()),
+            boot: (disk.generation + 1).max(state.clock(self.now).wall.0),
+            advertise: state.address,
+            advertise_from: None,
+            seeds: template.seeds(),
+            remembered: disk.remembered.clone(),
+            claimed: disk.claimed.clone(),
+            receipts: disk.receipts.clone(),
+            notified: disk.notified.clone(),
+            profile: template.profile,
+            expect: template.expect,
+            two_node: template.two_node,
+            witness: template.witness.clone(),
+            governor: template.governor,
+            tags: Default::default(),
+            apps: template.apps_of(machine),
+            maintained: disk.maintained.iter().cloned().collect(),
+            maintained_by_clock: state.was_rebooted,
+            held: disk.held.iter().cloned().collect(),
+            held_by_clock: state.was_rebooted,
+            values: disk.values.clone(),
+            letters: disk.deliveries.values().cloned().collect(),
+            restart_note: disk.restart_note.clone(),
+            handlers: if self.without_handlers.contains(&machine) { Vec::new() } else { template.handlers.clone() },
+            random: self.rng.random(),
+        }
+    }
+
+    /// Starts the program of a machine. If one runs there, it is killed first.
+    pub fn start(&mut self, machine: usize) {
+        let settings = self.settings(machine);
+        self.start_as(machine, settings);
+    }
+
+    /// Starts the program of a machine with the caller's settings. The next free number adds a machine.
+    pub fn start_as(&mut self, machine: usize, settings: Settings) {
+        self.start_at(machine, settings.advertise, settings);
+    }
+
+    /// The same, at an address that may differ from the advertised one.
+    pub fn start_at(&mut self, machine: usize, address: SocketAddr, settings: Settings) {
+        if machine == self.machines.len() {
+            self.machines.push(Machine::new(machine));
+            self.names.insert(self.machines[machine].name.clone(), machine);
+            self.machines[machine].interfaces = self.template.interfaces_of(machine, 0);
+        } else if self.machines[machine].runs() {
+            self.kill(machine);
+        }
+        self.fault(Some(machine), format!("starts at {address} as #{}", settings.boot));
+        self.addresses.insert(address, machine);
+        self.handlers.versions.retain(|(other, _), _| *other != machine);
+        let state = &mut self.machines[machine];
+        (state.disk.generation, state.address) = (settings.boot, address);
+        (state.apps, state.handlers) = (settings.apps.clone(), settings.handlers.clone());
+        self.oracle.on_return(machine, state.since, self.now);
+        state.turn(self.now, true);
+        state.life += 1;
+        if state.leaves {
+            state.returned = Some(self.now);
+        }
+        (state.held, state.disk.restart_note) = (None, None);
+        (state.leaves, state.has_left, state.was_rebooted) = (false, false, false);
+        state.program = Some(Program::start(self.system, state.clock(self.now), settings, self.size));
+        self.prepare_node(machine);
+        self.measures.on_start(self.now, machine);
+        self.oracle
+            .actions
+            .on_boot(&Truth { now: self.now, machines: &self.machines, network: &self.network }, machine);
+        self.record_change();
+        self.flush(machine);
+        self.announce_addresses(machine);
+        self.load_missing(machine);
+    }
+
+    /// Gives a new node what its settings cannot carry.
+    fn prepare_node(&mut self, machine: usize) {
+        let now = self.now_on(machine);
+        let Machine { program, disk, .. } = &mut self.machines[machine];
+        let Some(node) = program.as_mut().and_then(Program::node_mut) else { return };
+        #[cfg(feature = "controls")]
+        {
+            node.set_safeguards(self.safeguards);
+            if self.of_tomorrow.contains(&machine) {
+                node.fake_future_release(self.now);
+            }
+        }
+        if self.template.has_operator_key {
+            let trust = Trust { is_enabled: !self.rollouts.keyless.contains(&machine), ..Trust::default() };
+            node.restore_orders(now, disk.orders.clone(), trust);
+        }
+    }
+
+    /// `picored reload` with another config. The next start has the template's again.
+    ///
+    /// # Errors
+    /// The node's refusal.
+    pub fn reconfigure(&mut self, machine: usize, new: Reconfiguration) -> Result<(), SettingsError> {
+        self.fault(Some(machine), "reloads its config");
+        let (now, apps, handlers) = (self.now_on(machine), new.apps.clone(), new.handlers.clone());
+        self.node_mut(machine).reconfigure(now, new)?;
+        (self.machines[machine].apps, self.machines[machine].handlers) = (apps, handlers);
+        self.flush(machine);
+        self.announce_addresses(machine);
+        self.load_missing(machine);
+        Ok(())
+    }
+
+    /// Gives a machine other cluster keys. A running node takes them at once, even if they cut it off.
+    pub fn replace_keys(&mut self, machine: usize, keys: Keyring) {
+        self.fault(Some(machine), format!("gets the keys {:?}", keys.fingerprints()));
+        self.machines[machine].keys = Some(keys.clone());
+        if self.node(machine).is_some() {
+            self.with_node(machine, |node, now| node.replace_keys(now, keys));
+        }
+    }
+
+    /// `picored set`, or `picored unset` if there is no text.
+    ///
+    /// # Errors
+    /// The node's refusal.
+    pub fn set_value(&mut self, machine: usize, key: &ValueKey, text: Option<Text>) -> Result<(), ValueError> {
+        self.fault(Some(machine), format!("is told to set {key} to {text:?}"));
+        self.with_node(machine, |node, now| node.write_value(now, key, text)).map(drop)
+    }
+
+    /// `picored maintenance`, for the machine's own applications.
+    ///
+    /// # Errors
+    /// The node's refusal.
+    pub fn maintain(&mut self, machine: usize, order: &MaintenanceOrder) -> Result<Maintenance, NoSuchApp> {
+        self.fault(Some(machine), format!("is given {order:?}"));
+        let end = order.limit.map_or(super::FOREVER, |limit| self.now + limit);
+        let state = &mut self.machines[machine];
+        state.maintained_until = if order.on { Some(end) } else { state.maintained_until.map(|it| it.min(self.now)) };
+        self.with_node(machine, |node, now| node.maintain(now, order))
+    }
+
+    /// SIGUSR1: the program ends without leaving, as it is about to be started again.
+    pub fn stop_for_restart(&mut self, machine: usize) {
+        self.fault(Some(machine), "ends for a restart");
+        if self.node(machine).is_some() {
+            self.machines[machine].handed_over = Some(self.now);
+            let note = self.with_node(machine, |node, now| node.end_for_restart(now));
+            self.machines[machine].persist(|disk| disk.restart_note = Some(note));
+        }
+        self.end(machine, true);
+    }
+
+    /// `systemctl stop`: the node takes its addresses out of DNS and ends. It keeps its vote, unless it is one of two.
+    pub fn stop(&mut self, machine: usize) {
+        self.fault(Some(machine), "is stopped");
+        let size = (0..self.len()).filter(|other| self.is_member(*other)).count();
+        self.depart(machine, if size > 2 { STOPPED_VOTER_STAYS } else { Duration::ZERO });
+        self.tell(machine, Input::Stop);
+    }
+
+    /// `picored leave --now`: the node leaves the cluster for good.
+    pub fn leave(&mut self, machine: usize) {
+        self.fault(Some(machine), "is told to leave");
+        self.depart(machine, Duration::ZERO);
+        self.tell(machine, Input::Leave);
+    }
+
+    /// Records an operator's order to take a machine out, after which it still counts for this time.
+    fn depart(&mut self, machine: usize, counts_for: Duration) {
+        let state = &mut self.machines[machine];
+        (state.leaves, state.counts_until) = (true, state.counts_until.min(self.now + counts_for));
+        self.record_change();
+    }
+
+    /// Types `picored forget` on a machine, for another one that is gone for good.
+    ///
+    /// # Errors
+    /// The node's refusal.
+    pub fn forget(&mut self, machine: usize, gone: usize) -> Result<(), ForgetError> {
+        let (now, name) = (self.now_on(machine), crate::template::node_name(gone));
+        self.fault(Some(machine), format!("is told to forget {name}"));
+        if self.node(machine).is_some() {
+            self.node_mut(machine).forget(now, &name)?;
+            if gone < self.len() {
+                self.depart(gone, Duration::ZERO);
+            }
+            self.flush(machine);
+        }
+        Ok(())
+    }
+}

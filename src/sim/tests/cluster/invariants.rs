@@ -1,0 +1,230 @@
+//! An invariant that cannot fail proves nothing. Each holds in a short history here, and fails when a bug is added.
+
+use std::sync::Arc;
+
+use picored_core::membership::ablation::{Safeguard, Safeguards};
+use picored_core::node::{Input, Notice, Output};
+use picored_core::protocol::message::MaintenanceOrder;
+use picored_core::types::rollout::{Probation, Task};
+use picored_core::types::snapshot::Snapshot;
+use picored_core::types::status::Phase;
+use picored_sim::{Invariant, Order, Simulation, System, Template};
+
+use crate::mixed::{dns, keys_after, release, with_all_handlers, with_interface};
+use crate::setting::{secs, settled};
+
+fn site() -> Simulation {
+    settled(1, System::Picored, with_all_handlers(with_interface(Template::website())), 3)
+}
+
+/// Asserts that no invariant fails in `history`, and that this one does if `history` is told to add its bug.
+#[track_caller]
+fn control(invariant: Invariant, history: impl Fn(&mut Simulation, bool)) {
+    for has_bug in [false, true] {
+        let mut simulation = site();
+        history(&mut simulation, has_bug);
+        simulation.run(secs(40));
+        simulation.judge_healed();
+        let violations = simulation.violations();
+        if has_bug {
+            assert!(violations.iter().any(|it| it.invariant == invariant), "{violations:?}");
+        } else {
+            assert_eq!(violations, []);
+        }
+    }
+}
+
+fn set(simulation: &mut Simulation, text: &str) {
+    simulation.set_value(0, &release(), Some(text.parse().unwrap())).unwrap();
+    simulation.run(secs(3));
+}
+
+fn roll_out(simulation: &mut Simulation) {
+    let order = Order { handler: dns(), sequence: 1, marks: [2, 1], probation: Probation::Full };
+    simulation.rollouts.sign(&order);
+    simulation.submit(0, &order).unwrap();
+    simulation.run(secs(20));
+}
+
+/// Changes what the runs of `handler` see.
+fn with_snapshot(mut output: Output, handler: &str, change: fn(&mut Snapshot)) -> Vec<Output> {
+    if let Output::Invoke(run) = &mut output
+        && run.delivery.key.handler.as_str() == handler
+    {
+        change(Arc::make_mut(&mut run.snapshot));
+    }
+    vec![output]
+}
+
+fn unless(is_lost: bool, output: Output) -> Vec<Output> {
+    if is_lost { Vec::new() } else { vec![output] }
+}
+
+#[test]
+fn a_node_that_never_fetches_an_order_keeps_another_version() {
+    control(Invariant::OneVersion, |simulation, has_bug| {
+        simulation.kill(2);
+        roll_out(simulation);
+        if has_bug {
+            simulation.bug =
+                Some(|it| unless(matches!(&it, Output::Rollout(task) if matches!(**task, Task::Write { .. })), it));
+        }
+        simulation.start(2);
+    });
+}
+
+#[test]
+fn a_node_that_confirms_alone_is_noticed() {
+    control(Invariant::RolloutMajority, |simulation, has_bug| {
+        roll_out(simulation);
+        let cuts = simulation.cut_off(2);
+        if has_bug {
+            simulation.bug = Some(|output| match output {
+                Output::Notice(Notice::CutOff { .. }) => {
+                    let (handler, phase, reason) = (dns(), Phase::Confirmed, String::new());
+                    vec![Output::Notice(Notice::Rollout { handler, sequence: 1, phase, reason })]
+                }
+                other => vec![other],
+            });
+        }
+        simulation.run(secs(60));
+        simulation.mend(&cuts);
+    });
+}
+
+#[test]
+fn a_value_that_misses_a_node_is_noticed() {
+    control(Invariant::OneValue, |simulation, has_bug| {
+        let cuts = simulation.cut_off(2);
+        set(simulation, "v1");
+        if !has_bug {
+            simulation.mend(&cuts);
+        }
+    });
+}
+
+#[test]
+fn a_node_that_does_not_catch_up_runs_with_an_outdated_value() {
+    control(Invariant::CurrentValue, |simulation, has_bug| {
+        set(simulation, "v1");
+        simulation.kill(2);
+        set(simulation, "v2");
+        // The transfer takes several round trips.
+        for number in 0..16 {
+            let (key, text) = (format!("a{number}").parse().unwrap(), "x".repeat(250).parse().unwrap());
+            simulation.set_value(0, &key, Some(text)).unwrap();
+        }
+        simulation.run(secs(20));
+        simulation.set_slow(2, secs(1) / 5);
+        if has_bug {
+            simulation.safeguards = Safeguards::without(Safeguard::ValueCatchUp);
+        }
+        simulation.start(2);
+    });
+}
+
+#[test]
+fn an_action_that_misses_a_value_is_noticed() {
+    control(Invariant::ActionsDone, |simulation, has_bug| {
+        if has_bug {
+            simulation.bug = Some(|output| with_snapshot(output, "deploy", |snapshot| snapshot.values.clear()));
+        }
+        set(simulation, "v1");
+    });
+}
+
+#[test]
+fn retries_that_start_over_are_noticed() {
+    control(Invariant::Backoff, |simulation, has_bug| {
+        simulation.handlers.failing_actions.insert(1);
+        set(simulation, "v1");
+        for _ in 0..10 {
+            simulation.run(secs(3));
+            if has_bug {
+                simulation.tell(1, Input::HandlerTargetsChanged { handler: "deploy".parse().unwrap() });
+            }
+        }
+        simulation.handlers.failing_actions.clear();
+    });
+}
+
+#[test]
+fn a_file_that_misses_a_server_is_noticed() {
+    control(Invariant::CurrentFiles, |simulation, has_bug| {
+        if has_bug {
+            simulation.bug = Some(|output| {
+                with_snapshot(output, "backends", |it| it.apps.values_mut().for_each(|set| set.endpoints.truncate(1)))
+            });
+        }
+        simulation.renumber(1);
+    });
+}
+
+#[test]
+fn nodes_that_do_not_persist_incidents_open_them_again() {
+    control(Invariant::OneNotice, |simulation, has_bug| {
+        if has_bug {
+            simulation.bug = Some(|output| unless(matches!(output, Output::KeepNotified(_)), output));
+        }
+        simulation.set_apps(2, false);
+        simulation.run(secs(40));
+        (0..3).for_each(|machine| simulation.kill(machine));
+        (0..3).for_each(|machine| simulation.start(machine));
+        simulation.run(secs(60));
+        simulation.set_apps(2, true);
+    });
+}
+
+#[test]
+fn an_address_that_is_not_claimed_stays_in_dns() {
+    control(Invariant::CurrentAddresses, |simulation, has_bug| {
+        if has_bug {
+            simulation.bug = Some(|output| {
+                with_snapshot(output, "dns", |it| it.apps.values_mut().for_each(|set| set.claimed.clear()))
+            });
+        }
+        simulation.renumber(1);
+    });
+}
+
+#[test]
+fn a_node_that_skips_a_step_of_a_key_rotation_is_cut_off() {
+    control(Invariant::OneCluster, |simulation, has_bug| {
+        simulation.replace_keys(2, keys_after(if has_bug { 2 } else { 1 }));
+    });
+}
+
+#[test]
+fn a_reboot_with_a_clock_that_is_behind_extends_maintenance() {
+    control(Invariant::TimedMaintenance, |simulation, has_bug| {
+        simulation.maintain(1, &MaintenanceOrder { on: true, limit: Some(secs(20)), ..Default::default() }).unwrap();
+        simulation.run(secs(5));
+        if has_bug {
+            simulation.power_off(1);
+        }
+        simulation.set_clock_back(1, secs(3600));
+        if has_bug {
+            simulation.start(1);
+        }
+    });
+}
+
+#[test]
+fn a_disk_that_misses_a_value_is_noticed() {
+    control(Invariant::CurrentDisk, |simulation, has_bug| {
+        if has_bug {
+            simulation.bug = Some(|output| match output {
+                Output::PersistValues { digest, .. } => vec![Output::PersistValues { digest, store: Box::default() }],
+                other => vec![other],
+            });
+        }
+        set(simulation, "v1");
+    });
+}
+
+#[test]
+fn every_invariant_has_its_control() {
+    for invariant in Invariant::ALL {
+        assert!(include_str!("invariants.rs").contains(&format!("control(Invariant::{invariant:?},")), "{invariant:?}");
+    }
+}

@@ -1,0 +1,14 @@
+//! The seeds that a test runs with.
+
+/// The number in an environment variable.
+pub(crate) fn number(name: &str) -> Option<u64> {
+    Some(std::env::var(name).ok()?.parse().unwrap_or_else(|_| panic!("{name} must be a number")))
+}
+
+/// The seeds of a test: the one in `PICORED_SEED`, or the first `count`, or the first `PICORED_SEEDS` if those are more.
+pub(crate) fn seeds(count: u64) -> Vec<u64> {
+    match number("PICORED_SEED") {
+        Some(seed) => vec![seed],
+        None => (1..=number("PICORED_SEEDS").map_or(count, |asked| asked.max(count))).collect(),
+    }
+}

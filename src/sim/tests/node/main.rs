@@ -1,0 +1,49 @@
+//! Scenarios for each feature of a node, on the simulator. The tests in `../cluster` draw their faults instead.
+//!
+//! A failing test prints what happened, and the command that replays its seed.
+
+#![allow(clippy::unwrap_used, reason = "clippy knows tests, not the functions that they share")]
+
+mod accuracy;
+mod addresses;
+mod basics;
+mod beat;
+mod clock;
+mod drain;
+mod election;
+mod families;
+mod foreign;
+mod govern;
+mod hold;
+mod hostile;
+mod incidents;
+mod keys;
+mod name_conflict;
+mod net;
+mod observe;
+mod own_seed;
+mod persist;
+mod reachability;
+mod reboots;
+mod receipts;
+mod recheck;
+mod refused_name;
+mod rejoin;
+mod reload;
+mod remote_maintenance;
+mod rollouts;
+mod runner;
+#[path = "../cluster/seeds.rs"]
+mod seeds;
+mod shared_failure;
+mod signed_values;
+mod single_scope;
+mod stand_in;
+mod standby;
+mod stream;
+mod tags;
+mod trouble;
+mod unusable;
+mod upgrade;
+mod values;
+mod witness;

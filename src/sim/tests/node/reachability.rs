@@ -1,0 +1,206 @@
+//! A node reports what keeps it from its cluster: once in its log, and in its status until it is over.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use picored_core::config::Seed;
+use picored_core::node::{Notice, Settings};
+use picored_core::protocol::envelope::ClusterKey;
+use picored_core::types::name::ClusterName;
+use picored_core::types::status::ProblemStatus;
+use picored_sim::{Tcp, What};
+
+use crate::net::{Net, address, seeds};
+
+/// The kinds of the problems that a node shows now.
+fn kinds(net: &Net, slot: usize) -> Vec<String> {
+    net.node(slot).status().problems.into_iter().map(|problem| problem.kind).collect()
+}
+
+fn text(net: &Net, slot: usize) -> String {
+    let words = |problem: ProblemStatus| format!("{}. {}", problem.text, problem.remedy);
+    net.node(slot).status().problems.into_iter().map(words).collect::<Vec<_>>().join("\n")
+}
+
+/// The logged problems: the node, the kind, and whether the problem was over.
+fn logged(net: &Net) -> Vec<(usize, String, bool)> {
+    let lines = net.lines().filter_map(|line| match &line.what {
+        What::Notice(Notice::Problem { problem, is_over }) => {
+            Some((line.machine.unwrap(), problem.kind.clone(), *is_over))
+        }
+        _ => None,
+    });
+    lines.collect()
+}
+
+fn line(node: usize, kind: &str, is_over: bool) -> (usize, String, bool) {
+    (node, kind.to_owned(), is_over)
+}
+
+#[test]
+fn a_wrong_advertise_is_reported_by_the_node_that_has_it() {
+    for seed in seeds(2) {
+        let mut net = Net::settled(seed, 3);
+        let nowhere: SocketAddr = "127.0.0.99:7946".parse().unwrap();
+        let settings = Settings { advertise: nowhere, ..net.settings(3) };
+        net.start_at(3, address(3), settings);
+        net.run(18_000);
+        assert_eq!(kinds(&net, 3), ["udp", "tcp"], "{}", text(&net, 3));
+        assert!(text(&net, 3).contains("what they send to 127.0.0.99:7946 over UDP does not arrive"));
+        net.run(60_000);
+        let mut lines = logged(&net);
+        lines.sort();
+        assert_eq!(lines, [line(3, "tcp", false), line(3, "udp", false)], "one line each, and none elsewhere");
+        net.kill(3);
+        net.run(1000);
+        net.start(3);
+        net.run(30_000);
+        assert_eq!(kinds(&net, 3), [""; 0], "{}", text(&net, 3));
+    }
+}
+
+#[test]
+fn a_closed_udp_port_is_reported_until_it_is_open() {
+    for seed in seeds(2) {
+        let mut net = Net::settled(seed, 3);
+        net.network.no_datagrams.insert(3);
+        net.start(3);
+        net.run(15_000);
+        assert_eq!(kinds(&net, 3), ["udp"]);
+        assert!(text(&net, 3).contains("Open port 7946 for UDP"), "{}", text(&net, 3));
+        net.network.no_datagrams.clear();
+        net.run(15_000);
+        assert_eq!(kinds(&net, 3), [""; 0]);
+        assert_eq!(logged(&net), [line(3, "udp", false), line(3, "udp", true)]);
+    }
+}
+
+#[test]
+fn a_closed_tcp_port_is_reported_until_it_is_open() {
+    for (fate, within) in [(Tcp::Refused, 12_000), (Tcp::Dropped, 17_000)] {
+        for seed in seeds(2) {
+            let mut net = Net::settled(seed, 3);
+            net.network.tcp_to.insert(3, fate);
+            net.start(3);
+            net.run(within);
+            assert_eq!(kinds(&net, 3), ["tcp"], "{fate:?}");
+            assert!(text(&net, 3).contains("cannot reach this server at 10.0.0.4:7946 over TCP"), "{}", text(&net, 3));
+            net.network.tcp_to.clear();
+            net.run(30_000);
+            assert_eq!(kinds(&net, 3), [""; 0]);
+            assert_eq!(logged(&net), [line(3, "tcp", false), line(3, "tcp", true)]);
+        }
+    }
+}
+
+#[test]
+fn a_seed_that_does_not_answer_is_named_with_the_protocols() {
+    for (fate, expected) in [
+        (Tcp::Refused, "10.0.0.1:7946 does not answer over UDP, and refuses TCP connections"),
+        (Tcp::Dropped, "10.0.0.1:7946 answers neither over UDP nor over TCP"),
+    ] {
+        let mut net = Net::new(1);
+        net.network.tcp = fate;
+        net.start(0);
+        net.kill(0);
+        let settings = Settings { seeds: vec![Seed::Address(address(0))], ..net.settings(1) };
+        net.start_as(1, settings);
+        net.run(9000);
+        assert_eq!(kinds(&net, 1), [""; 0], "too early to tell");
+        net.run(3000);
+        assert_eq!(kinds(&net, 1), ["seed"]);
+        assert!(text(&net, 1).contains(expected), "{}", text(&net, 1));
+        net.network.tcp = Tcp::Open;
+        net.start(0);
+        net.run(15_000);
+        assert_eq!(kinds(&net, 1), [""; 0]);
+        assert_eq!(logged(&net), [line(1, "seed", false), line(1, "seed", true)]);
+    }
+}
+
+#[test]
+fn another_cluster_name_and_another_key_are_told_apart() {
+    let other_name = |settings| Settings { cluster: ClusterName::new("other").unwrap(), ..settings };
+    let other_key = |settings| Settings { keys: ClusterKey::new([8; 32]).into(), ..settings };
+    let cases: [(&dyn Fn(Settings) -> Settings, _); 2] =
+        [(&other_name, "has another cluster.name"), (&other_key, "has another cluster key")];
+    for (change, expected) in cases {
+        let mut net = Net::settled(1, 2);
+        let settings = change(net.settings(2));
+        net.start_as(2, settings);
+        net.run(12_000);
+        assert_eq!(kinds(&net, 2), ["seed", "seed"]);
+        assert!(text(&net, 2).contains("Compare cluster.name and the file of cluster.key_file"), "{}", text(&net, 2));
+        // Members greet their own seeds now and then. Their greetings are refused with a reason.
+        let mut settings = net.settings(1);
+        settings.seeds.push(Seed::Address(address(2)));
+        net.kill(1);
+        net.start_as(1, settings);
+        net.run(15_000);
+        assert!(text(&net, 2).contains(expected), "{}", text(&net, 2));
+        assert!(text(&net, 1).contains(expected), "{}", text(&net, 1));
+        assert_eq!(kinds(&net, 0), [""; 0]);
+    }
+}
+
+#[test]
+fn a_handler_on_only_one_node_is_reported_by_all() {
+    let mut net = Net::new(1);
+    for slot in 0..3 {
+        let mut settings = net.settings(slot);
+        if slot > 0 {
+            settings.handlers.clear();
+        }
+        net.start_as(slot, settings);
+    }
+    net.run(30_000);
+    assert!(text(&net, 0).starts_with("only web1 has the handler dns: "), "{}", text(&net, 0));
+    assert!(text(&net, 1).starts_with("only web1 has handlers: "), "{}", text(&net, 1));
+    net.kill(2);
+    net.start(2);
+    net.run(15_000);
+    assert!((0..3).all(|slot| kinds(&net, slot).is_empty()), "two nodes have it");
+    net.kill(2);
+    net.run(60_000);
+    assert!((0..2).all(|slot| kinds(&net, slot).is_empty()), "one of the two is down, and will be back");
+}
+
+#[test]
+fn the_death_of_all_nodes_with_handlers_is_reported() {
+    let mut net = Net::new(1);
+    for slot in 0..5 {
+        let mut settings = net.settings(slot);
+        settings.handlers.retain(|_| slot > 2);
+        net.start_as(slot, settings);
+    }
+    net.run(30_000);
+    (3..5).for_each(|slot| net.kill(slot));
+    net.run(30_000);
+    assert_eq!(kinds(&net, 0), ["no-handler"]);
+}
+
+#[test]
+fn loss_restarts_and_upgrades_are_no_problem() {
+    for seed in seeds(2) {
+        for count in [2, 5] {
+            let mut net = Net::settled(seed, count);
+            net.network.conditions.loss = 0.2;
+            net.run(300_000);
+            // One node after the other, as in an upgrade. Some take longer to come back.
+            for slot in 0..count {
+                net.kill(slot);
+                net.run(if slot % 2 == 0 { 1000 } else { 15_000 });
+                net.start(slot);
+                net.run(20_000);
+            }
+            // A standstill, and then a cut network.
+            net.pause_for(0, Duration::from_millis(30_000));
+            net.run(60_000);
+            net.isolate(0);
+            net.run(60_000);
+            net.mend_all();
+            net.run(60_000);
+            assert_eq!(logged(&net), []);
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! Signed values: what the handlers of a node see that demands the operator's signature, whatever its peers write.
+
+use minisign::KeyPair;
+use picored_core::config::Config;
+use picored_core::node::ValueError;
+use picored_core::permissions::signature::{Purpose, Signature};
+use picored_core::protocol::values::{MAX_VALUES, ValueSignature};
+use picored_core::types::tag::Text;
+use picored_core::types::value_status::ResultState;
+
+use crate::net::Net;
+use crate::single_scope::{settled, with_file_handler};
+use crate::values::{deployed, results, set, write};
+
+/// The node that demands signatures. The first one only knows the key, and the second one knows nothing of signatures.
+const STRICT: usize = 2;
+
+struct Operator(KeyPair);
+
+impl Operator {
+    fn configure(&self, net: &mut Net, slot: usize, signed_values: &str) {
+        let text = format!(
+            "node = {{ name = \"a\", bind = \"127.0.0.1:0\" }}\ncluster = {{ name = \"shop\" }}\n\
+             operator = {{ keys = [\"{}\"], signed_values = [{signed_values}] }}",
+            self.0.pk.to_base64()
+        );
+        let now = net.now();
+        net.node_mut(slot).set_value_signers(now, &Config::parse(&text).unwrap());
+        net.flush(slot);
+    }
+
+    fn sign(&self, cluster: &str, key: &str, text: Option<&str>, counter: u64) -> ValueSignature {
+        let text: Option<Text> = text.map(|text| text.parse().unwrap());
+        let payload = ValueSignature::payload(cluster, &key.parse().unwrap(), text.as_ref(), counter);
+        let message = Purpose::Value.message(&payload);
+        let minisig = minisign::sign(None, &self.0.sk, &message[..], Some(Purpose::Value.label()), None).unwrap();
+        ValueSignature { counter, signature: Signature::from_minisig(&minisig.into_string()).unwrap() }
+    }
+
+    fn write(&self, net: &mut Net, slot: usize, key: &str, text: Option<&str>, counter: u64) -> Result<(), ValueError> {
+        let (now, signature) = (net.now(), self.sign("shop", key, text, counter));
+        let node = net.node_mut(slot);
+        let text = text.map(|text| text.parse().unwrap());
+        let written = node.write_signed_value(now, &key.parse().unwrap(), text, Some(&signature));
+        net.flush(slot);
+        written.map(drop)
+    }
+}
+
+/// A cluster in which `release` is `v2`, signed with the counter 20.
+fn cluster() -> (Net, Operator) {
+    let (mut net, operator) = (settled(1, 3), Operator(KeyPair::generate_unencrypted_keypair().unwrap()));
+    operator.configure(&mut net, 0, "");
+    operator.configure(&mut net, STRICT, "\"rel*\"");
+    operator.write(&mut net, 0, "release", Some("v2"), 20).unwrap();
+    net.run(5000);
+    assert_eq!(deployed(&net, STRICT).last(), Some(&"v2"));
+    net.trace.lines.clear();
+    (net, operator)
+}
+
+#[test]
+fn unsigned_write_changes_nothing_and_is_reported() {
+    let (mut net, operator) = cluster();
+    assert!(matches!(write(&mut net, STRICT, "release", Some("x")), Err(ValueError::Unsigned(_))));
+    for text in [None, Some("v2"), Some("unsigned")] {
+        write(&mut net, 1, "release", text).unwrap();
+        net.run(5000);
+    }
+    assert_eq!((deployed(&net, 0).last(), deployed(&net, STRICT).len()), (Some(&"unsigned"), 0));
+    assert_eq!(results(&mut net)[STRICT].state, ResultState::Failed);
+    let shown = net.node(STRICT).status().values;
+    assert!(matches!(&shown[..], [only] if only.is_ignored), "signatures are not listed: {shown:?}");
+
+    net.kill(STRICT);
+    net.start_with(STRICT, with_file_handler);
+    operator.configure(&mut net, STRICT, "\"rel*\"");
+    net.run(30_000);
+    assert!(matches!(&deployed(&net, STRICT)[..], [first, ..] if *first == "v2"), "the signed value is persisted");
+    assert!(deployed(&net, STRICT).iter().all(|text| *text == "v2"));
+
+    operator.write(&mut net, 0, "release", None, 21).unwrap();
+    net.run(5000);
+    assert_eq!(deployed(&net, STRICT).last(), Some(&""));
+}
+
+#[test]
+fn signature_counts_once_and_only_for_its_cluster_key_and_text() {
+    let (mut net, operator) = cluster();
+    let stranger = Operator(KeyPair::generate_unencrypted_keypair().unwrap());
+    let recounted = ValueSignature { counter: 30, ..operator.sign("shop", "release", Some("v1"), 10) };
+    for signature in [
+        operator.sign("shop", "release", Some("v1"), 10),
+        recounted,
+        operator.sign("staging", "release", Some("v1"), 30),
+        operator.sign("shop", "other", Some("v1"), 30),
+        operator.sign("shop", "release", Some("v3"), 30),
+        stranger.sign("shop", "release", Some("v1"), 30),
+    ] {
+        set(&mut net, 1, "v1");
+        let key = ValueSignature::key(&"release".parse().unwrap());
+        let node = net.node_mut(1);
+        node.overwrite_value(&key, &signature.to_string());
+        net.flush(1);
+        set(&mut net, 1, "v1");
+        net.run(5000);
+        assert_eq!(net.disk(STRICT).values.value(&key).unwrap().text.as_str(), signature.to_string(), "it has arrived");
+        assert_eq!(deployed(&net, STRICT), [""; 0], "{signature}");
+    }
+    assert!(matches!(operator.write(&mut net, STRICT, "release", Some("v1"), 20), Err(ValueError::OldSignature(_))));
+    assert!(matches!(stranger.write(&mut net, 0, "release", Some("v1"), 40), Err(ValueError::Signature(..))));
+}
+
+#[test]
+fn demanding_a_value_that_is_signed_already_causes_no_run() {
+    let (mut net, operator) = cluster();
+    operator.configure(&mut net, 0, "\"*\"");
+    net.run(5000);
+    assert_eq!(deployed(&net, 0), [""; 0]);
+    assert!(!net.node(0).status().values[0].is_ignored);
+}
+
+#[test]
+fn signatures_of_unset_keys_do_not_fill_the_store() {
+    let (mut net, operator) = cluster();
+    for number in 0..MAX_VALUES {
+        operator.write(&mut net, 0, &format!("gone{number}"), None, 30).unwrap();
+    }
+    let entries = net.node(0).visible_values().entries.values();
+    assert!(entries.filter(|write| write.text.is_some()).count() < 40);
+    net.run(10_000);
+    assert!(!net.node(STRICT).status().values[0].is_ignored);
+}
