@@ -1,11 +1,11 @@
 //! Whole nodes of picored on a seeded virtual network and clock: hours of a cluster's life in seconds.
 //!
-//! A [`Simulation`] has machines, and each runs the core as the daemon does: every effect of a node is
-//! carried out, on its [`Disk`], by its [`Handlers`], or on the [`Network`], which loses, delays, repeats, reorders and
-//! cuts. What the nodes do is compared with the truth at that moment ([`Report`], [`Invariant`]).
+//! A [`Simulation`] has machines, and each runs the core as the daemon does. Every effect of a node is carried out: on
+//! its [`Disk`], by its [`Handlers`], or on the [`Network`], which loses, delays, repeats, reorders and cuts. What the
+//! nodes do is compared with the truth at that moment ([`Report`], [`Invariant`]).
 //!
-//! Nothing here reads a clock or has randomness of its own, so the
-//! same seed gives the same history. The tests beside this crate use it, and `picored sim` ships it.
+//! Nothing here reads a clock or has randomness of its own, so the same seed gives the same history. The tests beside
+//! this crate use it, and `picored sim` ships it.
 //!
 //! The same network also carries plain foca ([`System::Foca`]): a simulator in which nothing ever fails proves nothing.
 

@@ -48,7 +48,7 @@ pub struct Report {
     pub dead_restored: u64,
     /// How many deliveries ended more than once in one life of a node.
     pub double_outcomes: u64,
-    /// How many runs of handlers there were.
+    /// How many runs of DNS handlers there were.
     pub runs: u64,
     /// How often the provider changed a DNS record.
     pub writes: u64,

@@ -65,12 +65,18 @@ pub fn address(machine: usize, moves: u8) -> SocketAddr {
 
 /// The first published address, from the range for measurements between networks (RFC 2544).
 const FIRST_PUBLISHED: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 0);
+/// The first IPv4 address of an interface. It follows that range, because nodes take no reserved address from there.
+const FIRST_LEASED: Ipv4Addr = Ipv4Addr::new(198, 20, 0, 0);
 /// The first published IPv6 address, from the range for documentation.
 const FIRST_PUBLISHED_V6: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 0);
 
+const fn number(machine: usize, index: usize) -> u32 {
+    (machine * 8 + index % 8) as u32
+}
+
 /// One of the eight IPv4 addresses that a machine can publish, and the IPv6 address that goes with it.
 pub fn published(machine: usize, index: usize) -> [IpAddr; 2] {
-    let number = (machine * 8 + index % 8) as u32;
+    let number = number(machine, index);
     [
         Ipv4Addr::from_bits(FIRST_PUBLISHED.to_bits() + number).into(),
         Ipv6Addr::from_bits(FIRST_PUBLISHED_V6.to_bits() + u128::from(number)).into(),
@@ -179,9 +185,9 @@ impl Template {
         let names: BTreeSet<_> = sources.filter_map(|source| source.interface.as_ref()).collect();
         let addresses = names.into_iter().flat_map(|interface| {
             let own = |address| InterfaceAddress { interface: interface.clone(), address, lifetime: Lifetime::Leased };
-            // Nodes publish no IPv4 address of the usual range from an interface. That for documentation has room for few.
-            let ipv4 = u8::try_from(machine * 8 + usize::from(renumberings % 8)).map(|last| [203, 0, 113, last].into());
-            ipv4.into_iter().chain([published(machine, renumberings.into())[1]]).map(own)
+            let [_, ipv6] = published(machine, renumberings.into());
+            let ipv4 = Ipv4Addr::from_bits(FIRST_LEASED.to_bits() + number(machine, renumberings.into()));
+            [ipv4.into(), ipv6].map(own)
         });
         addresses.collect()
     }

@@ -96,7 +96,7 @@ pub struct Trace {
 
 impl Trace {
     pub(crate) fn push(&mut self, line: Line) {
-        let is_wrong = matches!(line.what, What::Wrong(_) | What::Broken(_));
+        let is_wrong = matches!(line.what, What::Wrong(_));
         if !self.is_complete && matches!(line.what, What::Persisted(_) | What::Notice(Notice::Ended { .. })) {
             return;
         }

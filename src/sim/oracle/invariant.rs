@@ -7,7 +7,7 @@ use std::fmt;
 pub enum Invariant {
     /// After healing, all nodes run one version of each handler.
     OneVersion,
-    /// No phase of a rollout is reached without a majority.
+    /// No phase of a rollout is first reached on a node that is cut off from the majority.
     RolloutMajority,
     /// After healing, all nodes have one text for each value.
     OneValue,
@@ -25,9 +25,9 @@ pub enum Invariant {
     CurrentAddresses,
     /// After healing, all nodes see each other, whatever step of a key rotation each has reached.
     OneCluster,
-    /// Maintenance with a limit ends in time, however the clock is set meanwhile.
+    /// After healing, no maintenance has outlasted its limit, however the clock was set.
     TimedMaintenance,
-    /// After healing, a disk that was full has its node's values and orders.
+    /// After healing, each disk has its node's values and orders.
     CurrentDisk,
 }
 

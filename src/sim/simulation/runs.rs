@@ -75,7 +75,6 @@ impl Simulation {
         let is_in_order = before.is_none_or(|(before, still_runs)| !still_runs && before.number <= id.number);
         assert!(is_in_order, "deliveries of a scope run in order, one at a time: {id}");
         self.open.insert((machine, life, id));
-        self.measures.on_run();
         let takes = if self.handlers.slow.contains(&machine) { SLOW_RUN } else { self.run_takes };
         let answer = match Role::of(&handler) {
             Role::Dns => self.ask_provider(machine, &invocation, takes),
@@ -93,6 +92,7 @@ impl Simulation {
     }
 
     fn ask_provider(&mut self, machine: usize, run: &Invocation, takes: Duration) -> Answer {
+        self.measures.on_run();
         let asked = Asked::new(run);
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
         for mistake in self.oracle.on_run(&truth, machine, &asked.members(), &self.zone.removed_by(&asked)) {
@@ -168,7 +168,9 @@ impl Simulation {
                 let text = attribute(invocation, "message").unwrap_or_default().to_owned();
                 self.note(Some(machine), What::Said(text.clone()));
                 self.handlers.chat.push(ChatMessage { text, records: self.measures.records().clone() });
-                if let Some(violation) = self.oracle.incidents.on_message(invocation) {
+                if handler.run_on == RunOn::One
+                    && let Some(violation) = self.oracle.incidents.on_message(invocation)
+                {
                     self.note(Some(machine), What::Broken(violation));
                 }
                 done(true, Vec::new())

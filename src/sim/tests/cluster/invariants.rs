@@ -195,17 +195,20 @@ fn a_node_that_skips_a_step_of_a_key_rotation_is_cut_off() {
 }
 
 #[test]
-fn a_reboot_with_a_clock_that_is_behind_extends_maintenance() {
+fn maintenance_that_is_persisted_without_its_limit_is_noticed() {
     control(Invariant::TimedMaintenance, |simulation, has_bug| {
+        if has_bug {
+            simulation.bug = Some(|mut output| {
+                if let Output::Maintain(apps) = &mut output {
+                    apps.iter_mut().for_each(|(_, term)| term.until = None);
+                }
+                vec![output]
+            });
+        }
         simulation.maintain(1, &MaintenanceOrder { on: true, limit: Some(secs(20)), ..Default::default() }).unwrap();
         simulation.run(secs(5));
-        if has_bug {
-            simulation.power_off(1);
-        }
+        simulation.start(1);
         simulation.set_clock_back(1, secs(3600));
-        if has_bug {
-            simulation.start(1);
-        }
     });
 }
 

@@ -8,7 +8,7 @@ use rand::RngExt;
 
 use crate::known::storms;
 use crate::setting::{perhaps_with_backups, secs, seeds, settled, without_holds};
-use crate::troubles::{Troubles, publishes, what_was_done};
+use crate::troubles::{Troubles, publishes, were_judged, what_was_done};
 
 /// Nodes compare their views at least this often, in seconds.
 const EXCHANGE: u64 = 30;
@@ -24,6 +24,7 @@ fn template(seed: u64) -> Template {
 /// Each may have taken the other one out. Afterwards either of them still survives the other one.
 #[test]
 fn two_servers_that_acted_alone_are_soon_both_published() {
+    let mut judged = 0;
     storms(15, |seed| {
         let template = perhaps_with_backups(seed, template(seed));
         let (mut simulation, mut troubles) = (settled(seed, System::Picored, template, 2), Troubles::default());
@@ -38,8 +39,10 @@ fn two_servers_that_acted_alone_are_soon_both_published() {
         let dead = simulation.rng().random_range(0..2);
         simulation.kill(dead);
         simulation.run(secs(25));
+        judged += simulation.report().removals.judged;
         publishes(&mut simulation, &[1 - dead], 0);
     });
+    were_judged(judged);
 }
 
 /// The suspect would get a vote that it does not use, and the survivor would take the lead again and again.
