@@ -5,7 +5,7 @@
 //! (Kulkarni et al., 2014). It shows the time of day, or more if a later epoch was seen. So a node always writes a
 //! later epoch than those it knows.
 //!
-//! The leader's choice among primaries and backups has a receipt too, which precedes the run ([`Receipt::of_choice`]).
+//! The leader's choice among primaries and backups has a receipt too, which precedes the run (`Receipt::of_choice`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
