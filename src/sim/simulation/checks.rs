@@ -67,6 +67,6 @@ impl Simulation {
 
     fn answer_check(&mut self, machine: usize, number: u64, app: &App, is_good: bool) {
         let (took, result) = if is_good { (GOOD_CHECK, Ok(())) } else { (app.timeout, Err("timed out".into())) };
-        self.tell_after(machine, took, Input::CheckDone { number, result });
+        self.schedule_input(machine, took, Input::CheckDone { number, result });
     }
 }

@@ -63,7 +63,7 @@ impl Simulation {
             Output::PersistValues { digest, store } => {
                 let is_saved = self.machines[machine].persist(|disk| disk.values = *store);
                 if self.machines[machine].disk.state != DiskState::Stalled {
-                    self.tell_after(machine, WRITE_VALUES, Input::ValuesPersisted { digest, is_saved });
+                    self.schedule_input(machine, WRITE_VALUES, Input::ValuesPersisted { digest, is_saved });
                 }
             }
             Output::Notice(notice) => self.notice(machine, notice),

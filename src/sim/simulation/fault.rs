@@ -183,7 +183,7 @@ impl Simulation {
         self.fault(Some(machine), format!("has the addresses {addresses:?}"));
         self.machines[machine].interfaces.clone_from(&interfaces);
         self.record_addresses(machine);
-        self.tell_after(machine, Duration::ZERO, Input::Interfaces(interfaces));
+        self.schedule_input(machine, Duration::ZERO, Input::Interfaces(interfaces));
     }
 
     /// Tells a node with a new config the addresses of its interfaces.

@@ -204,7 +204,7 @@ impl Simulation {
     }
 
     /// Gives a node an input after this time, unless its program has ended by then.
-    fn tell_after(&mut self, machine: usize, time: Duration, input: Input) {
+    fn schedule_input(&mut self, machine: usize, time: Duration, input: Input) {
         let life = self.machines[machine].life;
         self.arrivals.push(self.now + time, Arrival::Told { machine, life, input: Box::new(input) });
     }

@@ -121,7 +121,7 @@ impl Simulation {
                 (TaskEnd::Written(file, write_part(disk, file, offset, bytes, is_last)), 1)
             }
         };
-        self.tell_after(machine, Duration::from_millis(ms), Input::Rollout(Box::new(end)));
+        self.schedule_input(machine, Duration::from_millis(ms), Input::Rollout(Box::new(end)));
     }
 
     /// Starts to write a store. A crash before the write has ended loses it.

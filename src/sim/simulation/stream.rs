@@ -264,6 +264,6 @@ impl Simulation {
 
     /// Gives a program an input about a connection.
     fn hand(&mut self, machine: usize, input: Input) {
-        self.tell_after(machine, Duration::ZERO, input);
+        self.schedule_input(machine, Duration::ZERO, input);
     }
 }

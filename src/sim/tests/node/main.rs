@@ -25,6 +25,7 @@ mod own_seed;
 mod persist;
 mod reachability;
 mod reboots;
+mod rebuilt;
 mod receipts;
 mod recheck;
 mod refused_name;
