@@ -157,7 +157,9 @@ async fn broken_ipv6_leaves_while_ipv4_stays() {
     let _entered = network.enter();
     let mut websites = Vec::new();
     for address in ALL {
-        network.run(&format!("ip address add {address} dev lo"));
+        // Without `nodad`, an IPv6 address cannot be bound for a moment.
+        let flag = if address.contains(':') { "nodad" } else { "" };
+        network.run(&format!("ip address add {address} dev lo {flag}"));
         websites.push(Website::switched_at(SocketAddr::new(address.parse().unwrap(), 80)).await);
     }
     let trio = Trio::new(101).await;
