@@ -11,6 +11,7 @@ pub mod cluster;
 pub mod config;
 pub mod dispatcher;
 pub mod election;
+pub mod lifecycle;
 pub mod local;
 pub mod membership;
 pub mod node;

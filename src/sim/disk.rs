@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use picored_core::dispatcher::stored_delivery::StoredDelivery;
 use picored_core::node::{Held, Maintained, OwnedAddresses};
+use picored_core::permissions::lock::Locked;
 use picored_core::protocol::identity::Place;
 use picored_core::protocol::receipt::Receipt;
 use picored_core::protocol::reports::Notified;
@@ -56,6 +57,8 @@ pub struct Disk {
     pub values: values::Store,
     /// The signed orders, and the versions that they have applied.
     pub orders: rollout::Store,
+    /// The entries of `picored.lock`.
+    pub locks: BTreeMap<HandlerName, Locked>,
     /// The files of orders and components.
     pub blobs: BTreeMap<Digest, Vec<u8>>,
     /// The blobs that are being fetched.

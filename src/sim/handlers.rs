@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use picored_core::config::{Handler, Source};
+use picored_core::lifecycle::{Change, Refusal};
 use picored_core::node::Invocation;
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{EventKind, RunEnd};
@@ -70,13 +71,24 @@ pub struct ChatMessage {
     pub records: Sets,
 }
 
+/// What a daemon holds for one handler.
+#[derive(Debug, Default)]
+pub(crate) struct Slot {
+    pub(crate) current: Option<Digest>,
+    pub(crate) kept: Option<Digest>,
+    pub(crate) offered: Option<Digest>,
+    /// The job whose compilation does not end.
+    pub(crate) hanging: Option<u64>,
+}
+
 /// How handlers load and run, unless all goes well.
 #[derive(Debug, Default)]
 pub struct Handlers {
     /// The components of each machine, unless they have the mark 1.
     pub components: BTreeMap<usize, Component>,
-    /// The versions of each handler on each machine: the running one, then those before it.
-    pub versions: BTreeMap<(usize, HandlerName), Vec<Digest>>,
+    pub(crate) slots: BTreeMap<(usize, HandlerName), Slot>,
+    /// The answers to operators' commands.
+    pub answers: Vec<Result<Change, Refusal>>,
     /// Versions whose runs fail, and how.
     pub bad_versions: BTreeMap<Digest, RunEnd>,
     /// If set, those versions fail only on this kind of event.
@@ -94,7 +106,7 @@ pub struct Handlers {
 impl Handlers {
     /// The version of `handler` that runs on `machine`.
     pub fn running(&self, machine: usize, handler: &HandlerName) -> Option<Digest> {
-        self.versions.get(&(machine, handler.clone()))?.first().copied()
+        self.slots.get(&(machine, handler.clone()))?.current
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use picored_core::config::diff::{Change, Plan};
 use picored_core::dispatcher::ledger::Delivery;
-use picored_core::dispatcher::versions::Takeover;
+use picored_core::lifecycle::Takeover;
 use picored_core::node::Notice;
 use picored_core::protocol::node_state::AppState;
 use picored_core::types::digest::Digest;

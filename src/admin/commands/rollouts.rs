@@ -41,6 +41,7 @@ impl Command for ReadBase {
 
 /// The response to [`ReadBase`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "the keys of a JSON object")]
 pub struct RolloutBase {
     /// The cluster, as signatures name it.
     pub cluster: String,
@@ -54,6 +55,18 @@ pub struct RolloutBase {
     pub order: Option<String>,
     /// Whether that order was rolled back, so that its fallback runs instead of its target.
     pub is_rolled_back: bool,
+    /// Whether a newer order is staged or was refused. Its signature can be used until a still newer one is in force.
+    #[serde(default)]
+    pub has_newer_order: bool,
+    /// Whether the version that runs is not proven, so that the next one inherits its fallback.
+    #[serde(default)]
+    pub passes_fallback_on: bool,
+    /// Whether the handler cannot be loaded, or its latest runs have failed.
+    #[serde(default)]
+    pub is_failing: bool,
+    /// Whether this node has no answers from a majority, so that all of this may be outdated.
+    #[serde(default)]
+    pub lacks_majority: bool,
     /// The config's own section for the handler, in TOML.
     pub section: Option<String>,
     /// The version that the running component declares.

@@ -33,7 +33,7 @@ impl Dispatcher {
             self.out.notice(Notice::Event(event.clone()));
             self.offer(known, facts, now, event);
         }
-        self.follow_rollbacks(known, facts, now);
+        self.follow_rollbacks(known, now);
         if known.is_ready() {
             self.report_mismatches(known);
         }

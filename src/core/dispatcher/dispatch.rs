@@ -9,6 +9,7 @@ use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::{Handler, RunOn};
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
+use crate::lifecycle::Run;
 use crate::node::boundary::{Invocation, Notice, Output};
 use crate::types::digest::Digest;
 use crate::types::event::{DeliveryId, EventKind, Outcome, RunEnd};
@@ -76,7 +77,6 @@ impl Dispatcher {
     pub(crate) fn on_run_done(
         &mut self,
         known: &Known,
-        facts: &Facts<'_>,
         now: Now,
         id: &DeliveryId,
         (end, took): (RunEnd, Duration),
@@ -114,10 +114,10 @@ impl Dispatcher {
                     run_ms: took.as_secs_f64() * 1000.0,
                 });
             }
-            self.report_to_rollouts(known, &delivery, outcome, &end, took);
+            let run = Run { kind: delivery.event.kind, end: &end, started: now.at.before(took) };
             self.end(delivery, outcome, Some(end.clone()), took);
             if let Some(version) = version {
-                self.judge_version(known, facts, now, &id.handler, version, &end);
+                self.judge_run(known, now, (id, outcome), version, run);
             }
         }
     }

@@ -35,7 +35,6 @@ pub mod stored_delivery;
 mod unusable;
 mod upgrade;
 mod value_result;
-pub mod versions;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -44,8 +43,8 @@ use rand::rngs::StdRng;
 use crate::cluster::known::Known;
 use crate::dispatcher::agreement::Difference;
 use crate::dispatcher::ledger::{Ledger, Pending, ScopeKey};
-use crate::dispatcher::versions::Versions;
-use crate::node::effect::{Outbox, RolloutNews};
+use crate::lifecycle::Lifecycle;
+use crate::node::effect::{Judgement, Outbox, RolloutNews};
 use crate::protocol::identity::Place;
 use crate::protocol::receipt::Receipt;
 use crate::protocol::reports::Notified;
@@ -53,7 +52,7 @@ use crate::protocol::values::Store;
 use crate::publisher::governor::Governor;
 use crate::types::event::DeliveryId;
 use crate::types::name::{HandlerName, NodeName};
-use crate::types::status::{HeldStatus, LastRun, LastUpgrade, LockStatus, MissingAsk, PinStatus};
+use crate::types::status::{HeldStatus, LastRun, LastUpgrade, LockStatus, MissingAsk, PinStatus, ProblemStatus};
 use crate::types::time::{Instant, Wall};
 
 pub use self::compat::is_failover_handler;
@@ -88,7 +87,6 @@ pub(crate) struct Facts<'a> {
 
 #[derive(Debug, Default)]
 struct HandlerBook {
-    state: String,
     missing: Vec<MissingAsk>,
     /// When the handler reconciles next.
     reconcile_at: Instant,
@@ -100,12 +98,17 @@ struct HandlerBook {
     /// When a run last succeeded, by scope.
     succeeded: BTreeMap<String, Wall>,
     last: Option<LastRun>,
-    versions: Versions,
+    lifecycle: Lifecycle,
+    /// The last verdict on a version on probation.
+    judgement: Option<Judgement>,
+    /// The deliveries that a failed version has given up.
+    given_up: Vec<DeliveryId>,
+    /// Set while a failed version stays.
+    problem: Option<Box<ProblemStatus>>,
     upgrade: Option<LastUpgrade>,
     pinned: Option<Box<PinStatus>>,
     held: Option<Box<HeldStatus>>,
     lock: LockStatus,
-    rejection: upgrade::Rejection,
     watch: changes::Watch,
     runs: single_scope::Runs,
 }
@@ -132,6 +135,8 @@ pub(crate) struct Dispatcher {
     /// How often all nodes had failed in a scope since a run last succeeded.
     retries_after_all_failed: BTreeMap<ScopeKey, u32>,
     next_local_event: u64,
+    /// How many versions the shell was asked to prepare.
+    jobs: u64,
     reports: reports::Reports,
     pub(crate) incidents: incidents::Incidents,
     /// Whether a node of an earlier release, which follows no leader, is a member too.
@@ -155,6 +160,7 @@ impl Dispatcher {
             failing: BTreeMap::new(),
             retries_after_all_failed: BTreeMap::new(),
             next_local_event: 0,
+            jobs: 0,
             reports: reports::Reports::new(),
             incidents: incidents::Incidents::new(notified),
             is_mixed: false,
@@ -178,7 +184,7 @@ impl Dispatcher {
 
     /// Whether the first attempt to load a handler has not ended yet.
     fn is_loading(&self, handler: &HandlerName) -> bool {
-        self.books.get(handler).is_some_and(|book| book.state.is_empty())
+        self.lifecycle(handler).is_some_and(Lifecycle::is_unloaded)
     }
 
     /// Whether no event waits and nothing runs, as nearly always.

@@ -11,7 +11,7 @@ use crate::cluster::known::Known;
 use crate::config::{Handler, RunOn};
 use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::rendezvous;
-use crate::node::boundary::Output;
+use crate::lifecycle::{self, Request};
 use crate::node::effect::Tick;
 use crate::types::event::{Event, EventKind};
 use crate::types::name::{AppName, HandlerName};
@@ -121,10 +121,8 @@ impl Dispatcher {
         let due: Vec<_> = known.settings.handlers.iter().filter(|handler| is_due(handler)).cloned().collect();
         for handler in due {
             self.schedule_reconcile(now.at, &handler);
-            if self.books.get(&handler.name).is_some_and(|book| book.versions.current().is_none()) {
-                // Other nodes that have it run it, so no delivery on this node would try to load it again.
-                self.out.output(Output::Load(handler.name.clone()));
-            }
+            // If it cannot be loaded, other nodes run it, so no delivery on this node would try again.
+            self.on_version(known, now, &handler.name, lifecycle::Event::Request(Request::Load));
             // A run that failed in place of the missing one of two nodes still has to be repeated.
             let is_due =
                 |it: &Self, key: &ScopeKey| !Self::is_substitute(known, facts, key) || it.failed_at.contains_key(key);

@@ -178,6 +178,9 @@ impl Dispatcher {
 
     /// Stores the report of a run on `node`, if it is the newest.
     pub(crate) fn store_report(&mut self, known: &Known, now: Now, node: NodeName, report: RunReport) {
+        if report.epoch > self.reports.get(&(report.handler, report.app.clone())).map_or(0, |runs| runs.epoch) {
+            self.judge_report(known, now, &node, &report);
+        }
         let dns = report.dns.validated();
         let states = self.merged_states(known, &report, &dns.names);
         let RunReport { handler, app, epoch, failure, unusable, .. } = report;

@@ -1,52 +1,33 @@
 //! The dispatcher's part in rollouts: the event for a trial, and what follows from a switch or a rollback.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use super::single_scope::has_single_scope;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
-use crate::config::{Handler, RunOn};
-use crate::dispatcher::ledger::Delivery;
-use crate::node::effect::{Effect, RolloutNews, RunResult};
-use crate::types::event::{DeliveryId, Event, EventKind, Outcome, RunEnd};
+use crate::config::Handler;
+use crate::node::effect::RolloutNews;
+use crate::types::event::{Event, EventKind};
 use crate::types::name::HandlerName;
 use crate::types::snapshot::Snapshot;
 use crate::types::time::Now;
 
 impl Dispatcher {
-    pub(crate) fn on_rollouts(&mut self, news: RolloutNews) {
+    pub(crate) fn on_rollouts(&mut self, known: &Known, facts: &Facts<'_>, now: Now, news: RolloutNews) {
+        for (handler, probation) in &news.probations {
+            if let Some(book) = self.books.get_mut(handler).filter(|_| probation.is_none()) {
+                book.given_up.clear();
+            }
+            self.step(known, now, handler, |it, _| it.follow_order(*probation));
+        }
         self.rollouts = news;
         self.incidents.mark_changed();
+        self.repeat_given_up(known, facts, now);
     }
 
     /// Whether the nodes are changing the version of `handler`, so that a difference between them is no fault.
     pub(super) fn is_switching(&self, handler: &HandlerName) -> bool {
         self.rollouts.switching.contains(handler)
-    }
-
-    pub(super) fn report_to_rollouts(
-        &mut self,
-        known: &Known,
-        delivery: &Delivery,
-        outcome: Outcome,
-        end: &RunEnd,
-        took: Duration,
-    ) {
-        let (id, kind) = (delivery.id.clone(), delivery.event.kind);
-        let is_handed_over = |it: &Handler| it.run_on == RunOn::One && it.on.contains(&EventKind::Reconcile);
-        let is_only_try = kind != EventKind::Reconcile
-            && known.handler(&delivery.key).is_some_and(is_handed_over)
-            && !Self::is_notice(known, delivery);
-        self.out.push(Effect::Ran(RunResult { id, outcome, kind, is_only_try, end: end.clone(), took }));
-    }
-
-    /// Queues a dead letter of a failed version again, unless the `reconcile` after the rollback does its work.
-    pub(crate) fn make_up_for(&mut self, known: &Known, facts: &Facts<'_>, now: Now, id: &DeliveryId) {
-        if known.settings.handlers.iter().any(|handler| handler.name == id.handler && !known.follows_state(handler)) {
-            // If this node no longer runs the scope, the letter stays for the operator.
-            let _ = self.redeliver(known, facts, now, id);
-        }
     }
 
     /// What a dry run of a new version gets: a `reconcile` if it takes one, otherwise an event about this node.

@@ -165,7 +165,7 @@ impl Dispatcher {
     pub(crate) fn handler_tags(&self, known: &Known) -> Vec<HandlerTag> {
         let tags = known.settings.handlers.iter().filter(|handler| !is_per_node(handler)).map(|handler| {
             let book = self.books.get(&handler.name);
-            let tag = HandlerTag::new(handler, book.and_then(|book| book.versions.current()));
+            let tag = HandlerTag::new(handler, book.and_then(|book| book.lifecycle.version()));
             let is_builtin = book.is_some_and(|book| book.pin(handler) == "builtin");
             let stock = super::stock::identity(&handler.source).filter(|_| is_builtin);
             HandlerTag { component: stock.or(tag.component), ..tag }

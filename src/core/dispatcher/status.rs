@@ -22,8 +22,8 @@ impl Dispatcher {
                 state: book.map_or_else(String::new, |book| {
                     // The reason why it cannot be loaded matters more.
                     let is_odd =
-                        book.versions.current().is_some() && book.mismatches.contains_key(&known.settings.name);
-                    if is_odd { CONFIG_MISMATCH.into() } else { book.state.clone() }
+                        book.lifecycle.version().is_some() && book.mismatches.contains_key(&known.settings.name);
+                    if is_odd { CONFIG_MISMATCH.into() } else { book.lifecycle.state().into() }
                 }),
                 run_on: handler.run_on.as_str().into(),
                 notifier: known.handlers.notifiers.contains(&handler.name),
@@ -38,7 +38,7 @@ impl Dispatcher {
                     .collect(),
                 failing: Self::failing_status(known, handler),
                 missing: book.map_or_else(Vec::new, |book| book.missing.clone()),
-                version: book.and_then(|book| book.versions.current()).map(|version| version.to_string()),
+                version: book.and_then(|book| book.lifecycle.version()).map(|version| version.to_string()),
                 watched: handler.watch,
                 pin: book.map_or("", |book| book.pin(handler)).to_owned(),
                 pinned: book.and_then(|book| book.pinned.as_deref().cloned()),

@@ -1,112 +1,230 @@
-//! The versions of a handler, as far as the node is concerned: which one takes over, and when it is rolled back.
+//! Connects each handler's life cycle with the node: it gets the ends of runs, and its decisions reach the shell, the
+//! rollouts and the other nodes.
 //!
 //! A new version reconciles every scope at once, so that its faults show while the operator is watching. A version that
-//! comes back does the same, since deliveries that the failed one gave up would not be tried again.
+//! comes back does the same, and gets the events that the failed one gave up.
 //!
 //! A node that rolls a failed version back *rejects* it in its node state. That version then loses the agreement, however
-//! many nodes have it, and nodes that still have it on trial roll it back too.
+//! many nodes have it, and nodes that still have it on probation roll it back too.
 
-use std::time::Duration;
-
-use super::{Dispatcher, Facts, HandlerBook};
+use super::reports::handler_of;
+use super::{Dispatcher, Facts, HandlerBook, is_failover_handler};
 use crate::cluster::known::Known;
 use crate::config::{Handler, Source};
-use crate::dispatcher::versions::Takeover;
+use crate::lifecycle::{self, Context, Event, Lifecycle, Request, Run, Takeover, Task, Verdict};
 use crate::node::boundary::{Notice, Output};
-use crate::node::effect::Effect;
+use crate::node::effect::{Effect, Judgement};
 use crate::protocol::node_state::ShortDigest;
+use crate::protocol::reports::RunReport;
 use crate::types::digest::Digest;
-use crate::types::event::RunEnd;
-use crate::types::name::HandlerName;
-use crate::types::status::{HeldStatus, LastUpgrade, LockStatus, MissingAsk, PinStatus};
-use crate::types::time::{Instant, Now};
+use crate::types::event::{DeliveryId, Outcome};
+use crate::types::name::{HandlerName, NodeName};
+use crate::types::status::{HeldStatus, LastUpgrade, LockStatus, MissingAsk, PinStatus, ProblemStatus};
+use crate::types::time::Now;
 
-/// For this long after an upgrade a node follows another one's rollback. A node that runs nothing would otherwise stay on
-/// trial for ever, and any member could make it go back.
-const MAX_FOLLOW_TIME: Duration = Duration::from_secs(24 * 3600);
-
-/// What a node knows about failed versions of one handler.
-#[derive(Debug, Default)]
-pub(super) struct Rejection {
-    /// The version that this node rolled back last because it failed.
-    version: Option<Digest>,
-    /// Until when it follows other nodes that roll back its current version.
-    follows_until: Option<Instant>,
-    /// Whether the operator has installed the rejected version again, and other nodes still reject it from before.
-    is_retry: bool,
-}
+/// The maximum number of a handler's deliveries that are repeated after a rollback.
+const MAX_GIVEN_UP: usize = 32;
 
 impl HandlerBook {
-    /// The version that this node rejects. While the version before fails here too, the fault may be the node's.
-    fn rejected(&self) -> Option<Digest> {
-        self.rejection.version.filter(|_| !self.versions.fails())
-    }
-
     /// Why this version runs.
     pub(super) fn pin(&self, handler: &Handler) -> &'static str {
-        match (&handler.source, self.versions.current()) {
+        match (&handler.source, self.lifecycle.version()) {
             (_, None) => "",
             _ if handler.watch => "unpinned",
             (Source::Builtin(_), _) if self.pinned.is_none() => "builtin",
             _ => "pinned",
         }
     }
+
+    fn record_upgrade(&mut self, now: Now, outcome: &str, reason: String) {
+        self.upgrade = Some(LastUpgrade { outcome: outcome.into(), reason, time: now.wall.rfc3339() });
+    }
 }
 
 impl Dispatcher {
-    /// A handler cannot be loaded, for this reason.
-    pub(crate) fn on_handler_state(&mut self, handler: &HandlerName, state: String) {
-        if let Some(book) = self.books.get_mut(handler) {
-            book.state = state;
+    pub(crate) fn lifecycle(&self, handler: &HandlerName) -> Option<&Lifecycle> {
+        self.books.get(handler).map(|book| &book.lifecycle)
+    }
+
+    /// Loads the next handler that has never been loaded, unless another one is being loaded. Compiling a large
+    /// component takes many seconds, and must not delay a failover or its notice.
+    pub(crate) fn load_next(&mut self, known: &Known, now: Now) {
+        let unloaded = known.settings.handlers.iter().filter(|it| self.is_loading(&it.name));
+        let next = unloaded.min_by_key(|it| (!is_failover_handler(it), !matches!(it.source, Source::Builtin(_))));
+        if let Some(next) = next.filter(|_| !self.books.values().any(|book| book.lifecycle.is_loading())) {
+            self.on_version(known, now, &next.name, Event::Request(Request::Load));
         }
+    }
+
+    pub(crate) fn on_version(&mut self, known: &Known, now: Now, handler: &HandlerName, event: Event) {
+        let is_loading = |it: &Self| it.lifecycle(handler).is_some_and(Lifecycle::is_loading);
+        let was_loading = is_loading(self);
+        self.step(known, now, handler, |it, cx| it.handle(cx, event));
+        if was_loading && !is_loading(self) {
+            self.load_next(known, now);
+        }
+    }
+
+    /// Lets the run of a delivery count for or against its version.
+    pub(super) fn judge_run(
+        &mut self,
+        known: &Known,
+        now: Now,
+        (id, outcome): (&DeliveryId, Outcome),
+        version: Digest,
+        run: Run<'_>,
+    ) {
+        self.step(known, now, &id.handler, |it, cx| it.record_run(cx, version, run));
+        if let Some(book) = self.books.get_mut(&id.handler)
+            && matches!(book.judgement, Some(Judgement { verdict: Verdict::RollBack(_), .. }))
+            && matches!(outcome, Outcome::Dead | Outcome::Permanent)
+            && book.given_up.len() < MAX_GIVEN_UP
+        {
+            book.given_up.push(id.clone());
+        }
+    }
+
+    /// The same for a run on another node, if that has the same version.
+    pub(super) fn judge_report(&mut self, known: &Known, now: Now, node: &NodeName, report: &RunReport) {
+        let tag = |node| known.node_states.get(node).and_then(|state| state.handler(report.handler));
+        let own = &known.settings.name;
+        let is_telling = report.failure.as_ref().is_none_or(|failure| !failure.is_delay && !failure.age.is_zero());
+        if let Some(handler) = handler_of(known, &(report.handler, report.app.clone()))
+            && node != own
+            && tag(node) == tag(own)
+            && is_telling
+        {
+            self.step(known, now, &handler.name, |it, cx| it.record_remote_run(cx, report.failure.is_none()));
+        }
+    }
+
+    /// Rolls back the versions on probation that have failed on another node.
+    pub(super) fn follow_rollbacks(&mut self, known: &Known, now: Now) {
+        for Handler { name, .. } in &known.settings.handlers {
+            if let Some(version) = self.lifecycle(name).filter(|it| it.follows_rejections(now)).and_then(Lifecycle::version) {
+                let rejecter = Self::rejecter(known, name, ShortDigest::new(version.bytes()));
+                self.step(known, now, name, |it, cx| it.record_rejecter(cx, rejecter));
+            }
+        }
+    }
+
+    /// Calls the life cycle of a handler, and acts on the results.
+    pub(super) fn step(
+        &mut self,
+        known: &Known,
+        now: Now,
+        name: &HandlerName,
+        call: impl FnOnce(&mut Lifecycle, &mut Context<'_>),
+    ) {
+        let Some(handler) = known.settings.handlers.iter().find(|handler| handler.name == *name) else { return };
+        let Some(HandlerBook { lifecycle, .. }) = self.books.get_mut(name) else { return };
+        let announced = (lifecycle.version(), lifecycle.rejected());
+        let mut cx = Context { handler, now, jobs: &mut self.jobs, out: Vec::new() };
+        call(lifecycle, &mut cx);
+        // They decide whether this node may run the handler, here and for the other nodes.
+        if announced != (lifecycle.version(), lifecycle.rejected()) {
+            self.out.push(Effect::Announce);
+        }
+        for output in cx.out {
+            self.carry_out(now, name, output);
+        }
+        self.report_verdict(now, handler);
+    }
+
+    fn carry_out(&mut self, now: Now, name: &HandlerName, output: lifecycle::Output) {
+        let (Some(book), handler) = (self.books.get_mut(name), name.clone()) else { return };
+        match output {
+            lifecycle::Output::Task(task) => {
+                if matches!(task, Task::EndProbation) {
+                    book.given_up.clear();
+                }
+                self.out.output(Output::Version(handler, Box::new(task)));
+            }
+            lifecycle::Output::Refused(reason) => {
+                book.record_upgrade(now, "refused", reason.clone());
+                self.out.notice(Notice::UpgradeRefused { handler, reason });
+            }
+            lifecycle::Output::TookOver { takeover, version, before, is_notifier, failure } => {
+                let is_news = takeover != Takeover::Load && before != Some(version);
+                if takeover != Takeover::Rollback {
+                    book.given_up.clear();
+                }
+                if is_news {
+                    let outcome = if takeover == Takeover::Rollback { "rolled-back" } else { "upgraded" };
+                    book.record_upgrade(now, outcome, failure.clone().unwrap_or_default());
+                    self.out.notice(match failure.zip(before) {
+                        Some((reason, failed)) => Notice::RolledBack { handler, version, failed, reason },
+                        None => Notice::Takeover { handler, takeover, version, before },
+                    });
+                }
+                self.incidents.resume();
+                let count = self.failing.len();
+                self.failing.retain(|key, _| key.handler != *name);
+                if self.failing.len() < count {
+                    self.out.push(Effect::Announce);
+                }
+                self.out.push(Effect::TookOver { handler: name.clone(), is_notifier, reconciles: is_news });
+            }
+        }
+    }
+
+    /// Passes a changed verdict on to the rollouts, and reports a failed version that has to stay.
+    fn report_verdict(&mut self, now: Now, handler: &Handler) {
+        let (name, Some(book)) = (&handler.name, self.books.get_mut(&handler.name)) else { return };
+        let judgement = book.lifecycle.probation().zip(book.lifecycle.verdict(handler)).map(|(terms, verdict)| {
+            Judgement { verdict, since: terms.since, has_way_back: terms.has_way_back, works: book.lifecycle.works() }
+        });
+        if judgement == book.judgement {
+            return;
+        }
+        book.judgement.clone_from(&judgement);
+        if let Some(Judgement { verdict: Verdict::Stays(reason), .. }) = &judgement {
+            let text = format!("the new version of handler {name} fails, and there is no working one to go back to: {reason}");
+            if let Some(problem) = &mut book.problem {
+                problem.text = text;
+            } else {
+                let remedy = format!("Repair the cause, or install a version that works with `picored handler upgrade {name}`.");
+                let problem = Box::new(ProblemStatus { kind: "version".into(), since: now.wall.rfc3339(), text, remedy });
+                book.problem = Some(problem.clone());
+                self.out.notice(Notice::Problem { problem, is_over: false });
+            }
+        } else if let Some(problem) = book.problem.take() {
+            self.out.notice(Notice::Problem { problem, is_over: true });
+        }
+        if let Some(judgement) = judgement {
+            self.out.push(Effect::Judged(name.clone(), judgement));
+        }
+    }
+
+    /// Gives work to a version that has just taken over.
+    pub(crate) fn start_version(&mut self, known: &Known, facts: &Facts<'_>, now: Now, handler: &HandlerName) {
+        self.reconcile(known, facts, now, handler);
+        self.repeat_given_up(known, facts, now);
+    }
+
+    /// Queues the dead letters of failed versions again, once all nodes have gone back. A `reconcile` does their work
+    /// for a handler that takes one.
+    pub(super) fn repeat_given_up(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+        for handler in &known.settings.handlers {
+            let is_switching = self.is_switching(&handler.name);
+            let book = self.books.get_mut(&handler.name).filter(|book| !is_switching && book.judgement.is_none());
+            let given_up = book.map(|book| std::mem::take(&mut book.given_up)).unwrap_or_default();
+            for id in given_up.iter().filter(|_| !known.follows_state(handler)) {
+                // If this node no longer runs the scope, the letter stays for the operator.
+                let _ = self.redeliver(known, facts, now, id);
+            }
+        }
+    }
+
+    /// The failed versions that stay.
+    pub(crate) fn problems(&self) -> impl Iterator<Item = ProblemStatus> {
+        self.books.values().filter_map(|book| book.problem.as_deref().cloned())
     }
 
     /// A handler asks for what it is not granted.
     pub(crate) fn on_handler_asks(&mut self, handler: &HandlerName, missing: Vec<MissingAsk>) {
         if let Some(book) = self.books.get_mut(handler) {
             book.missing = missing;
-        }
-    }
-
-    pub(crate) fn on_ready(
-        &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        now: Now,
-        handler: &HandlerName,
-        version: Digest,
-        takeover: Takeover,
-    ) {
-        let Some(book) = self.books.get_mut(handler) else { return };
-        self.incidents.resume();
-        book.state = "ready".to_owned();
-        let before = book.versions.current();
-        book.versions.take_over(version, takeover);
-        book.rejection.is_retry = book.rejection.version.take_if(|rejected| *rejected == version).is_some();
-        book.rejection.follows_until = (takeover == Takeover::Upgrade).then(|| now.at + MAX_FOLLOW_TIME);
-        let outcome = match takeover {
-            Takeover::Load => None,
-            Takeover::Upgrade | Takeover::Rollout => Some("upgraded"),
-            Takeover::Rollback => Some("rolled-back"),
-        };
-        if let Some(outcome) = outcome {
-            let (outcome, time) = (outcome.into(), now.wall.rfc3339());
-            book.upgrade = Some(LastUpgrade { outcome, reason: String::new(), time });
-            self.out.notice(Notice::Takeover { handler: handler.clone(), takeover, version, before });
-        }
-        self.failing.retain(|key, _| key.handler != *handler);
-        // The version decides whether this node may run the handler, here and for the other nodes.
-        self.out.push(Effect::Announce);
-        if takeover != Takeover::Load {
-            self.reconcile(known, facts, now, handler);
-        }
-    }
-
-    pub(crate) fn on_upgrade_refused(&mut self, now: Now, handler: HandlerName, reason: String) {
-        if let Some(book) = self.books.get_mut(&handler) {
-            let (outcome, time) = ("refused".into(), now.wall.rfc3339());
-            book.upgrade = Some(LastUpgrade { outcome, reason: reason.clone(), time });
-            self.out.notice(Notice::UpgradeRefused { handler, reason });
         }
     }
 
@@ -118,12 +236,6 @@ impl Dispatcher {
         lock: LockStatus,
     ) {
         let Some(book) = self.books.get_mut(handler) else { return };
-        // A rejection outlasts a restart.
-        let failed = lock.rolled_back.as_ref().filter(|it| it.has_failed).and_then(|it| it.version.parse().ok());
-        if book.rejection.version.is_none() && failed.is_some() && failed != book.versions.current() {
-            book.rejection.version = failed;
-            self.out.push(Effect::Announce);
-        }
         book.lock = lock;
         // A stock handler that an operator has replaced is announced with its own digest.
         if std::mem::replace(&mut book.pinned, pinned).is_some() != book.pinned.is_some() {
@@ -136,67 +248,10 @@ impl Dispatcher {
         }
     }
 
-    /// Rolls a version back if the end of this run shows that it has failed.
-    pub(super) fn judge_version(
-        &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        now: Now,
-        handler: &HandlerName,
-        version: Digest,
-        end: &RunEnd,
-    ) {
-        let Some(book) = self.books.get_mut(handler) else { return };
-        let was_rejecting = book.rejected().is_some();
-        match book.versions.ended(version, end) {
-            Some(_) => self.roll_back(known, facts, now, handler, version, format!("{}: {}", end.word(), end.text())),
-            None if was_rejecting != book.rejected().is_some() => self.out.push(Effect::Announce),
-            None => {}
-        }
-    }
-
-    /// Rolls back the versions on trial that have failed on another node.
-    pub(super) fn follow_rollbacks(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
-        for Handler { name, .. } in &known.settings.handlers {
-            let Some(HandlerBook { versions, rejection, .. }) = self.books.get_mut(name) else { continue };
-            let follows = rejection.follows_until.is_some_and(|until| now.at < until);
-            let Some(version) = versions.current().filter(|_| follows) else { continue };
-            match Self::rejecter(known, name, ShortDigest::new(version.bytes())) {
-                None => rejection.is_retry = false,
-                Some(node) if !rejection.is_retry && versions.end_trial().is_some() => {
-                    self.roll_back(known, facts, now, name, version, format!("it failed on {node}"));
-                }
-                Some(_) => {}
-            }
-        }
-    }
-
-    /// Reports that the current version has just replaced one that `failed`, and lets the shell do the same.
-    fn roll_back(
-        &mut self,
-        known: &Known,
-        facts: &Facts<'_>,
-        now: Now,
-        handler: &HandlerName,
-        failed: Digest,
-        reason: String,
-    ) {
-        let Some(book) = self.books.get_mut(handler) else { return };
-        let Some(version) = book.versions.current() else { return };
-        let (outcome, time) = ("rolled-back".into(), now.wall.rfc3339());
-        book.upgrade = Some(LastUpgrade { outcome, reason: reason.clone(), time });
-        book.rejection = Rejection { version: Some(failed), ..Rejection::default() };
-        self.failing.retain(|key, _| key.handler != *handler);
-        self.out.output(Output::RollBack { handler: handler.clone() });
-        self.out.notice(Notice::RolledBack { handler: handler.clone(), version, failed, reason });
-        self.out.push(Effect::Announce);
-        self.reconcile(known, facts, now, handler);
-    }
-
     /// The rejected versions for this node's state.
     pub(super) fn rejected_tags(&self) -> impl Iterator<Item = ShortDigest> {
         self.books.iter().filter_map(|(name, book)| {
-            let version = ShortDigest::new(book.rejected()?.bytes());
+            let version = ShortDigest::new(book.lifecycle.rejected()?.bytes());
             Some(ShortDigest::of_version(ShortDigest::of_name(name), version))
         })
     }

@@ -41,6 +41,11 @@ impl Election {
         self.size.known_size.max(expected)
     }
 
+    /// How many members elect the leader, dead or alive. A majority of this number is one of the real voters.
+    pub(crate) fn voter_count(&self, known: &Known) -> usize {
+        self.known_size(known).min(2 * self.lead.needed() + 1)
+    }
+
     /// Takes over a new number of expected members.
     pub(crate) fn set_expected_size(&mut self, known: &Known, expect: usize) {
         self.size.has_seen_all &= expect <= known.settings.expect;

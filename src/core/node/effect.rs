@@ -7,29 +7,28 @@ use std::time::Duration;
 
 use super::{Notice, Output};
 use crate::dispatcher::ledger::ScopeKey;
+use crate::lifecycle::{Probation, Verdict};
 use crate::protocol::identity::Identity;
 use crate::protocol::message::Message;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::{Receipt, Scope};
 use crate::protocol::route::Route;
 use crate::protocol::vote::Out;
-use crate::types::event::{DeliveryId, EventKind, Outcome, RunEnd};
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::time::{Instant, Wall};
 
 /// Members that are given up, each with the voters that it does not answer.
 pub(crate) type GivenUp = BTreeMap<ShortDigest, BTreeSet<ShortDigest>>;
 
-/// How a handler's run on this node has ended.
-#[derive(Debug)]
-pub(crate) struct RunResult {
-    pub(crate) id: DeliveryId,
-    pub(crate) outcome: Outcome,
-    pub(crate) kind: EventKind,
-    /// Whether a failure is followed by another node's `reconcile`, instead of a retry with the same event.
-    pub(crate) is_only_try: bool,
-    pub(crate) end: RunEnd,
-    pub(crate) took: Duration,
+/// What this node makes of a version on probation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Judgement {
+    pub(crate) verdict: Verdict,
+    /// When the probation began.
+    pub(crate) since: Instant,
+    pub(crate) has_way_back: bool,
+    /// Whether a run has succeeded, and none has failed here since.
+    pub(crate) works: bool,
 }
 
 /// Where this node is published, for a drain or a stop.
@@ -55,6 +54,8 @@ pub(crate) struct RolloutNews {
     /// The handlers that must not run yet, because an order may replace or remove what this node has started with.
     pub(crate) paused: BTreeSet<HandlerName>,
     pub(crate) failed: Vec<FailedRollout>,
+    /// The handlers that run the new version of an order, each with its probation unless it is confirmed.
+    pub(crate) probations: BTreeMap<HandlerName, Option<Probation>>,
 }
 
 /// An order that was rolled back.
@@ -137,11 +138,14 @@ pub(crate) enum Effect {
     },
     Reconcile(Vec<AppName>),
 
-    /// A run counts for or against a version on probation.
-    Ran(RunResult),
+    /// A version of a handler has taken over.
+    TookOver {
+        handler: HandlerName,
+        is_notifier: bool,
+        reconciles: bool,
+    },
+    Judged(HandlerName, Judgement),
     Rollouts(RolloutNews),
-    /// A version that has been rolled back gave this delivery up.
-    Redeliver(DeliveryId),
 
     /// This node leaves now.
     Leave,

@@ -12,7 +12,7 @@
 //! | `local` | checks, node states, orders of operators; what has changed in the cluster |
 //! | `election` | who leads, who votes, whether a majority gives a member up |
 //! | `publisher` | which members are published |
-//! | `dispatcher` | which handler runs where and when, and what is owed |
+//! | `dispatcher` | which version of a handler runs where and when, and what is owed |
 //! | `values` | the cluster-wide values and their replication |
 //! | `rollout` | signed orders: their replication, staging and probation |
 //!
@@ -42,10 +42,12 @@ use crate::cluster::dirty::Dirty;
 use crate::cluster::known::{Known, PERIOD};
 use crate::dispatcher::Dispatcher;
 use crate::election::Election;
+use crate::lifecycle::Lifecycle;
 use crate::local::Local;
 use crate::peers::Peers;
 use crate::publisher::Publisher;
 use crate::rollout::Rollouts;
+use crate::types::name::HandlerName;
 use crate::types::time::{Instant, Now, TimerQueue};
 use crate::values::Values;
 
@@ -143,6 +145,11 @@ impl Node {
         self.election.acts_until(&self.known, now)
     }
 
+    /// The life cycle of one of this node's handlers.
+    pub fn lifecycle(&self, handler: &HandlerName) -> Option<&Lifecycle> {
+        self.dispatcher.lifecycle(handler)
+    }
+
     /// Takes one input.
     pub fn handle(&mut self, now: Now, input: Input) {
         self.handle_all(now, [input]);
@@ -176,25 +183,17 @@ impl Node {
                 self.local(now, |it, known| it.on_check_done(known, now.at, number, result));
             }
             Input::RunDone { id, end, took, version } => {
-                self.dispatcher(now, |it, known, facts| it.on_run_done(known, facts, now, &id, (end, took), version));
+                self.dispatcher(now, |it, known, _| it.on_run_done(known, now, &id, (end, took), version));
             }
-            Input::HandlerState { handler, state } => {
-                self.dispatcher(now, |it, _, _| it.on_handler_state(&handler, state));
+            Input::LoadHandlers => self.dispatcher(now, |it, known, _| it.load_next(known, now)),
+            Input::Version(handler, event) => {
+                self.dispatcher(now, |it, known, _| it.on_version(known, now, &handler, *event));
             }
             Input::HandlerAsks { handler, missing } => {
                 self.dispatcher(now, |it, _, _| it.on_handler_asks(&handler, missing));
             }
-            Input::HandlerNotifies { handler, is_notifier } => {
-                Local::set_notifier(&mut self.known, handler, is_notifier);
-            }
             Input::HandlerLock { handler, pinned, held, lock } => {
                 self.dispatcher(now, |it, _, _| it.on_lock(&handler, pinned, held, *lock));
-            }
-            Input::HandlerReady { handler, version, takeover } => {
-                self.dispatcher(now, |it, known, facts| it.on_ready(known, facts, now, &handler, version, takeover));
-            }
-            Input::UpgradeRefused { handler, reason } => {
-                self.dispatcher(now, |it, _, _| it.on_upgrade_refused(now, handler, reason));
             }
             Input::HandlerTargetsChanged { handler } => {
                 self.dispatcher(now, |it, known, facts| it.on_targets_changed(known, facts, now, &handler));

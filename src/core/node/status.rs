@@ -47,6 +47,7 @@ impl Node {
             })
         });
         let (name_claim, renewed) = self.peers.name_status(&self.known);
+        let facts = super::wiring::rollout_facts(self.known.seen.at, &self.known, &self.election);
         Status {
             name_claim,
             renewed,
@@ -68,13 +69,13 @@ impl Node {
             failed_updates: self.dispatcher.failed_updates(&self.known),
             update_warnings: self.dispatcher.update_warnings(&self.known),
             absent_handlers: self.known.absent_handlers(),
-            problems: self.peers.problem_status(),
+            problems: self.peers.problem_status().into_iter().chain(self.dispatcher.problems()).collect(),
             // The shell adds these two: only it sees certificates and compilations.
             certificates: Vec::new(),
             compiling: None,
             foreign: self.dispatcher.foreign_status(&self.known),
             handlers: self.dispatcher.handler_status(&self.known),
-            rollouts: self.rollouts.status(&self.known, &self.unseen()),
+            rollouts: self.rollouts.status(&self.known, &facts, &self.unseen()),
             rejected_orders: self.rollouts.rejected(),
             datagrams: self.peers.counts().map(|(fate, count)| (fate.to_owned(), count)).collect(),
             deliveries: self.dispatcher.delivery_status(&self.known),

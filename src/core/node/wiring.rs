@@ -1,7 +1,7 @@
 //! All that passes between the owners: the facts that each one gets, and where its effects go.
 
-use super::Node;
 use super::effect::Effect;
+use super::{Node, Output};
 use crate::cluster::dirty::Dirty;
 use crate::cluster::known::Known;
 use crate::config::TwoNode;
@@ -63,6 +63,14 @@ pub(super) fn dispatcher_facts<'a>(
     }
 }
 
+pub(super) fn rollout_facts<'a>(now: Instant, known: &Known, election: &'a Election) -> rollout::Facts<'a> {
+    rollout::Facts {
+        leader: election.leader(known),
+        has_quorum: election.has_quorum(known, now),
+        voters: election.voter_count(known),
+    }
+}
+
 impl Node {
     /// Calls the owner `peers`, and carries out its effects. The next four do the same for other owners.
     pub(super) fn peers<T>(&mut self, now: Now, call: impl FnOnce(&mut Peers, &mut Known) -> T) -> T {
@@ -110,14 +118,17 @@ impl Node {
         now: Now,
         call: impl FnOnce(&mut Rollouts, &Known, &rollout::Facts<'_>) -> T,
     ) -> T {
-        let (leader, has_quorum) = (self.election.leader(&self.known), self.election.has_quorum(&self.known, now.at));
-        let result = call(&mut self.rollouts, &self.known, &rollout::Facts { leader, has_quorum });
+        let result = call(&mut self.rollouts, &self.known, &rollout_facts(now.at, &self.known, &self.election));
         self.rollouts.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
         result
     }
 
     pub(super) fn carry_out(&mut self, now: Now, effect: Effect) {
         match effect {
+            Effect::Output(task @ Output::Version(..)) => {
+                let earlier = self.outputs.iter().take_while(|output| matches!(output, Output::Version(..))).count();
+                self.outputs.insert(earlier, task);
+            }
             Effect::Output(output) => self.outputs.push_back(output),
             Effect::Wake(at, tick) => self.timers.push(at, tick),
             Effect::Send(to, message) => {
@@ -172,12 +183,17 @@ impl Node {
             Effect::Reconcile(apps) => {
                 self.dispatcher(now, |it, known, facts| it.reconcile_apps(known, facts, now, &apps));
             }
-            Effect::Ran(run) => self.rollouts.record_run(now.at, run),
+            Effect::TookOver { handler, is_notifier, reconciles } => {
+                Local::set_notifier(&mut self.known, handler.clone(), is_notifier);
+                if reconciles {
+                    self.dispatcher(now, |it, known, facts| it.start_version(known, facts, now, &handler));
+                }
+            }
+            Effect::Judged(handler, judgement) => self.rollouts.on_judgement(now.at, handler, judgement),
             Effect::Rollouts(news) => {
-                self.dispatcher.on_rollouts(news);
+                self.dispatcher(now, |it, known, facts| it.on_rollouts(known, facts, now, news));
                 self.known.dirty = Dirty::All;
             }
-            Effect::Redeliver(id) => self.dispatcher(now, |it, known, facts| it.make_up_for(known, facts, now, &id)),
             Effect::Leave => {
                 self.election.retire();
                 let introduced = self.peers.introduced_to().map(|(name, address)| (name.clone(), address)).collect();

@@ -13,6 +13,7 @@ use crate::config::{Handler, Reference, Source};
 use crate::permissions::wants::WantStatus;
 use crate::types::digest::Digest;
 use crate::types::status::{GainStatus, HeldStatus};
+use crate::types::time::Wall;
 
 /// Interfaces that toolchains and standard libraries import whether they use them or not. The host gives them no files,
 /// environment or sockets. A name that ends with `/` matches all names that start with it.
@@ -124,6 +125,20 @@ pub struct Locked {
     /// Whether the pinned component is unknown because the lock file was damaged. Then every component needs approval.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_lost: bool,
+    /// Set while the component that runs is on probation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub probation: Option<LockedProbation>,
+}
+
+/// What a restart must not lose of a probation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LockedProbation {
+    /// When it began.
+    pub since: Wall,
+    /// The SHA-256 of the handler's section.
+    pub section: Digest,
+    /// Whether the component before was seen to work.
+    pub has_way_back: bool,
 }
 
 /// A component that was rolled back.
@@ -191,6 +206,28 @@ impl Locked {
         self.source_sha256.as_ref() != Some(now) && self.pinned.as_ref().is_none_or(|pinned| pinned.sha256 != *now)
     }
 
+    /// Checks whether `new`, which the config has just begun to name, may be pinned without an operator's command.
+    ///
+    /// # Errors
+    /// If it was rolled back, or asks for more than the component before.
+    pub fn admit(&self, new: &Pin, own: Option<&Pin>, Handler { name, source, .. }: &Handler) -> Result<(), String> {
+        if self.rolled_back.is_some_and(|it| it.sha256 == new.sha256) {
+            return Err(format!(
+                "{source} was rolled back. To try it again, type `picored handler upgrade {name} {source}`"
+            ));
+        }
+        let gains: Vec<_> = self.measure(own).into_iter().flat_map(|own| new.gains(own)).map(String::as_str).collect();
+        if gains.is_empty() {
+            return Ok(());
+        }
+        let file = if let Source::File(path) = source { path.display().to_string() } else { source.to_string() };
+        Err(format!(
+            "{source} asks for more than the component before: {}. To allow that, type `picored handler upgrade {name} \
+             {file}` and approve it",
+            gains.join(", ")
+        ))
+    }
+
     /// Pins `new` and returns true, or lets it wait for approval. `own` is the component that runs if none is pinned.
     pub fn offer(&mut self, new: Pin, consent: Consent, own: Option<&Pin>) -> bool {
         let is_pinned = self.pinned.as_ref().is_some_and(|pinned| pinned.sha256 == new.sha256);
@@ -244,6 +281,7 @@ impl Locked {
     /// Pins the component that was pinned before. If there was none, the built-in one runs.
     pub fn go_back(&mut self, has_failed: bool) {
         let left = std::mem::replace(&mut self.pinned, self.before.take());
+        self.probation = None;
         self.rolled_back = left.map(|pin| RolledBack { sha256: pin.sha256, has_failed }).or(self.rolled_back);
     }
 

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::wire::{self, Wire};
+use crate::protocol::wire::{self, Later, Wire};
 use crate::types::digest::Digest;
 use crate::types::name::HandlerName;
 use crate::types::rollout::Version;
@@ -47,18 +47,33 @@ impl Record {
     }
 }
 
+/// The value of [`Line::failures`] from which on a version is rolled back.
+pub(crate) const FAILED: u8 = 3;
+
+/// How a node wants a probation to end.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Vote {
+    #[default]
+    None,
+    RollBack,
+    Confirm,
+}
+
 /// A record, and how far the reporting node has got with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Line {
     pub(crate) handler: HandlerName,
     pub(crate) record: Record,
     pub(crate) step: Step,
-    /// Why the node refuses the order, or how its last run on probation failed.
+    /// Why the node refuses the order, or wants it rolled back.
     pub(crate) reason: String,
-    /// How much its runs on probation count against the new version.
+    /// [`FAILED`] if the new version has failed on this node. Nodes of 0.3.0 count failed runs here.
     pub(crate) failures: u8,
-    /// Whether one of these runs has succeeded.
+    /// Whether a run of that version has succeeded, and none has failed on this node since.
     pub(crate) has_succeeded: bool,
+    /// Nodes of 0.3.0 do not vote: each of them decides alone.
+    pub(crate) vote: Vote,
+    pub(crate) later: Later,
 }
 
 /// Everything that one node says about rollouts. Nodes that have finished have equal reports.

@@ -1,8 +1,9 @@
 //! Decides what happens next: the phase of each order, and this node's next job for it.
 //!
-//! An order is committed when every node that is up and takes part is ready, and one of them has tried the new version.
-//! If one of them refuses, the order is refused for all. Nodes that are down, or cannot take part, are not waited for.
-//! Nor is a minority that refuses the order in force too, or one misconfigured node could block a rollback.
+//! An order is committed when a majority and every other node that is up are ready, and one of them has tried the new
+//! version. If one of them refuses, the order is refused for all. Nodes that are down, or cannot take part, are not
+//! waited for. A minority has no veto over an order without a fallback, such as a rollback, nor if it refuses the order
+//! in force too.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,17 +13,19 @@ use super::{Facts, Key, Rollout, Rollouts};
 use crate::cluster::known::Known;
 use crate::node::boundary::Notice;
 use crate::node::effect::{Effect, FailedRollout, RolloutNews};
-use crate::protocol::rollout::{MAX_REASON, Record};
+use crate::protocol::rollout::{MAX_REASON, Record, Vote};
 use crate::types::name::{HandlerName, NodeName};
-use crate::types::rollout::{Job, JobEnd, Task, Version};
+use crate::types::rollout::{Job, JobEnd, Probation, Task, Version};
 use crate::types::status::{Phase, Step};
 use crate::types::text::{list, shorten};
 use crate::types::time::{Instant, Now, Wall};
 
 /// An order is refused if the nodes are not ready after this time.
 const MAX_STAGING_TIME: Duration = Duration::from_secs(15 * 60);
-/// How often staging and catching up are checked without any news, because they also depend on the quorum or the time.
+/// How often staging, votes and catching up are checked without any news, because they also depend on the quorum or the time.
 const WAITING_INTERVAL: Duration = Duration::from_secs(1);
+/// An order without a fallback waits this long for a minority that is not ready.
+const MAX_WAIT_FOR_MINORITY: Duration = Duration::from_secs(5);
 /// A node that refused a committed order tries again after this time, as its disk or a secret may have been repaired.
 const RETRY_AFTER_REFUSAL: Duration = Duration::from_secs(300);
 /// After joining, runs wait for the members' orders for at most this time.
@@ -36,10 +39,13 @@ impl Rollouts {
         }
         if self.is_enabled {
             self.merge_reports(known, now.at);
+        }
+        if self.is_enabled && facts.has_quorum {
+            self.vote(known, now.at);
             let decided = self.rollouts.values().filter_map(|rollout| {
                 let (phase, reason) = match rollout.record.phase {
                     Phase::Staging => self.judge_staging(known, facts, now.at, rollout),
-                    Phase::Probation => self.judge_probation(known, now.at, rollout),
+                    Phase::Probation => self.judge_probation(known, facts, rollout),
                     _ => None,
                 }?;
                 let (time, reason) =
@@ -54,16 +60,21 @@ impl Rollouts {
             self.start_next_job(known, facts, now.at, &key);
         }
         if std::mem::take(&mut self.is_unsaved) {
+            let store = self.store();
+            self.without_way_back.clone_from(&store.without_way_back);
             self.saving += 1;
-            self.start(Task::Persist(self.store()));
+            self.start(Task::Persist(store));
         }
         self.write_report();
         let next_transfer = self.run_transfers(known, now.at);
-        let is_staging = self.rollouts.values().any(|rollout| rollout.record.phase == Phase::Staging);
+        let is_open = |it: &Rollout| match it.record.phase {
+            Phase::Probation => it.ballot.vote != Vote::None || it.ballot.own_failure().is_some(),
+            phase => phase == Phase::Staging,
+        };
+        let is_open = self.rollouts.values().any(is_open);
         self.inform_dispatcher(known, now.at);
-        let is_waiting = is_staging || !self.news.paused.is_empty();
+        let is_waiting = is_open || !self.news.paused.is_empty();
         self.due = next_transfer.into_iter().chain(is_waiting.then(|| now.at + WAITING_INTERVAL)).min();
-        self.repeat_given_up();
     }
 
     /// The phase that follows staging and the reason for it, if it is decided.
@@ -74,50 +85,73 @@ impl Rollouts {
         now: Instant,
         rollout: &Rollout,
     ) -> Option<(Phase, String)> {
-        let progress = self.votes(known, rollout);
-        if let Some((node, _, reason)) = progress.iter().find(|(_, step, _)| *step == Step::Refused) {
-            return Some((Phase::Refused, format!("{node}: {reason}")));
+        let answers = self.answers(known, rollout);
+        let voters = self.voters(known, facts, rollout);
+        let is_majority = |is_meant: fn(Step) -> bool| 2 * answers.iter().filter(|it| is_meant(it.1)).count() > voters;
+        let is_ready = |step| matches!(step, Step::Ready | Step::Tried);
+        if !is_majority(|step| !matches!(step, Step::Waiting | Step::Offline | Step::Unable)) {
+            return None;
         }
-        if rollout.missing.is_some_and(|(file, _)| self.is_unavailable(file)) {
+        if let Some((node, _, reason)) = answers.iter().find(|(_, step, _)| *step == Step::Refused) {
+            let is_vetoed = rollout.terms.probation != Probation::None
+                || !is_majority(|step| !matches!(step, Step::Refused | Step::Offline | Step::Unable));
+            if is_vetoed {
+                return Some((Phase::Refused, format!("{node}: {reason}")));
+            }
+        }
+        let waited = now.since(rollout.since);
+        if rollout.missing.is_some_and(|(file, _)| self.is_unavailable(file))
+            && (rollout.terms.probation != Probation::None || !is_majority(is_ready))
+        {
             let reason = "no server that it can reach has an intact copy of the component";
             return Some((Phase::Refused, format!("{}: {reason}", known.settings.name)));
         }
-        let is_late = |step| !matches!(step, Step::Ready | Step::Tried | Step::Offline | Step::Unable);
-        let late: Vec<_> = progress.iter().filter(|(_, step, _)| is_late(*step)).collect();
-        let is_tried = progress.iter().any(|(_, step, _)| *step == Step::Tried);
-        if late.is_empty() && is_tried && known.is_ready() && facts.has_quorum {
+        let late: Vec<_> = answers.iter().filter(|(_, step, _)| !is_ready(*step) && !step.is_final()).collect();
+        let has_waited = rollout.terms.probation == Probation::None && waited >= MAX_WAIT_FOR_MINORITY;
+        let is_tried = answers.iter().any(|(_, step, _)| *step == Step::Tried);
+        if is_majority(is_ready) && (late.is_empty() || has_waited) && is_tried && known.is_ready() {
             return Some((Phase::Probation, String::new()));
         }
-        (now.since(rollout.since) >= MAX_STAGING_TIME).then(|| {
+        (waited >= MAX_STAGING_TIME).then(|| {
             let late: Vec<_> = late.iter().map(|(node, step, _)| format!("{node} ({step})")).collect();
             let awaited = if late.is_empty() { "a majority of the servers".into() } else { list(&late, 5) };
             (Phase::Refused, format!("waited {} minutes for {awaited}", MAX_STAGING_TIME.as_secs() / 60))
         })
     }
 
+    /// How many nodes count for a majority on `rollout`. Those that are up and cannot take part do not.
+    pub(super) fn voters(&self, known: &Known, facts: &Facts<'_>, rollout: &Rollout) -> usize {
+        let count = |is_meant: fn(Step) -> bool| self.progress(known, rollout).filter(|it| is_meant(it.1)).count();
+        facts.voters.max(count(|step| step != Step::Offline)) - count(|step| step == Step::Unable)
+    }
+
     /// Each member's step with a staged order. A minority that refuses the order in force as well counts as unable.
-    fn votes<'a>(&'a self, known: &'a Known, rollout: &'a Rollout) -> Vec<(&'a NodeName, Step, &'a str)> {
-        let mut votes: Vec<_> = self.progress(known, rollout).collect();
-        let voters = votes.iter().filter(|(_, step, _)| !matches!(step, Step::Offline | Step::Unable)).count();
-        let is_minority = 2 * votes.iter().filter(|(_, step, _)| *step == Step::Refused).count() < voters;
+    fn answers<'a>(&'a self, known: &'a Known, rollout: &'a Rollout) -> Vec<(&'a NodeName, Step, &'a str)> {
+        let mut answers: Vec<_> = self.progress(known, rollout).collect();
+        let voters = answers.iter().filter(|(_, step, _)| !matches!(step, Step::Offline | Step::Unable)).count();
+        let is_minority = 2 * answers.iter().filter(|(_, step, _)| *step == Step::Refused).count() < voters;
         if let Some(in_force) = self.rollouts.get(&(rollout.terms.handler.clone(), true)).filter(|_| is_minority) {
-            for ((_, vote, _), (_, step_in_force, _)) in votes.iter_mut().zip(self.progress(known, in_force)) {
-                *vote = match (*vote, step_in_force) {
+            for ((_, answer, _), (_, step_in_force, _)) in answers.iter_mut().zip(self.progress(known, in_force)) {
+                *answer = match (*answer, step_in_force) {
                     (Step::Refused, Step::Refused) => Step::Unable,
                     (Step::Refused, step) if !step.is_final() => Step::Waiting,
-                    (vote, _) => vote,
+                    (answer, _) => answer,
                 };
             }
         }
-        votes
+        answers
     }
 
     /// The node that tries a new version: the leader, since it usually runs the handlers, or else the first by name.
-    /// Nodes that refuse the order are passed over.
-    fn tester<'a>(&self, known: &'a Known, facts: &Facts<'_>, rollout: &Rollout) -> Option<&'a NodeName> {
+    /// Nodes that refuse the order are passed over, and so are those that are no longer waited for.
+    fn tester<'a>(&self, known: &'a Known, facts: &Facts<'_>, now: Instant, rollout: &Rollout) -> Option<&'a NodeName> {
         let leader = facts.leader.filter(|_| facts.has_quorum)?;
+        let has_waited = rollout.terms.probation == Probation::None && now.since(rollout.since) >= MAX_WAIT_FOR_MINORITY;
         let others = participants(known).map(|(name, _)| name);
-        let others = others.filter(|name| self.reported_step(known, name, rollout).0 != Step::Refused);
+        let others = others.filter(|name| match self.reported_step(known, name, rollout).0 {
+            Step::Refused => false,
+            step => !has_waited || matches!(step, Step::Ready | Step::Trying | Step::Tried),
+        });
         others.chain([&known.settings.name]).min_by_key(|name| (*name != leader, *name))
     }
 
@@ -126,7 +160,7 @@ impl Rollouts {
         let ((handler, is_committed), version) = (key, rollout.version());
         let is_applied = self.applied.get(handler) == Some(&version) && !self.damaged.contains(handler);
         let may_retry = rollout.refusal.as_ref().is_some_and(|(at, _)| now.since(*at) >= RETRY_AFTER_REFUSAL);
-        let is_tester = || known.is_ready() && self.tester(known, facts, rollout) == Some(&known.settings.name);
+        let is_tester = || known.is_ready() && self.tester(known, facts, now, rollout) == Some(&known.settings.name);
         let (step, job) = match rollout.step {
             Step::Refused if !(*is_committed && may_retry) => return,
             _ if rollout.record.phase == Phase::Refused => (Step::Unchanged, None),
@@ -164,10 +198,7 @@ impl Rollouts {
         match (end, job) {
             (JobEnd::Done, Job::Prepare) => rollout.set_step(Step::Ready),
             (JobEnd::Done, Job::Try) => rollout.set_step(Step::Tried),
-            (JobEnd::Done, Job::Apply) => {
-                rollout.set_step(Step::Done);
-                rollout.runs.start(now, self.failing.contains(handler));
-            }
+            (JobEnd::Done, Job::Apply) => rollout.set_step(Step::Done),
             (JobEnd::Unprepared, _) => rollout.set_step(Step::Waiting),
             (JobEnd::Missing { file, max_bytes }, _) => {
                 rollout.set_step(Step::Fetching);
@@ -211,7 +242,8 @@ impl Rollouts {
             time: Wall(record.time),
             reason: record.reason.clone(),
         });
-        let news = RolloutNews { switching: self.switching(known, now), paused, failed: failed.collect() };
+        let (switching, probations) = (self.switching(known, now), self.probations(known));
+        let news = RolloutNews { switching, paused, failed: failed.collect(), probations };
         if news != self.news {
             self.news = news.clone();
             self.out.push(Effect::Rollouts(news));

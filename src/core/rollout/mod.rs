@@ -2,7 +2,8 @@
 //!
 //! There is no coordinator. Each node reports the orders that it has and its own progress, and fetches the reports of
 //! the others (`transfer`). Phases only grow, and merge by their maximum (`replicate`). Any node advances a phase when
-//! the reports allow it (`advance`, `probation`), so a rollout does not depend on the node that took the order.
+//! the reports of a majority allow it (`advance`, `probation`), so a rollout does not depend on the node that took the
+//! order.
 //!
 //! A member can lie about a phase, but an order counts only after the shell has verified its signature.
 
@@ -16,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::rngs::StdRng;
 
-use self::probation::Runs;
+use self::probation::Ballot;
 use self::replicate::Check;
 use self::transfer::Transfer;
 use crate::cluster::known::Known;
@@ -24,9 +25,8 @@ use crate::node::boundary::Output;
 use crate::node::effect::{Outbox, RolloutNews};
 use crate::protocol::rollout::{Item, MAX_ROLLOUTS, Record, Report};
 use crate::types::digest::Digest;
-use crate::types::event::DeliveryId;
 use crate::types::name::{HandlerName, NodeName};
-use crate::types::rollout::{Store, Task, TaskEnd, Terms, Trust, Version};
+use crate::types::rollout::{Probation, Store, Task, TaskEnd, Terms, Trust, Version};
 use crate::types::status::{Phase, Step};
 use crate::types::time::Instant;
 
@@ -59,6 +59,8 @@ pub enum SubmitError {
 pub(crate) struct Facts<'a> {
     pub(crate) leader: Option<&'a NodeName>,
     pub(crate) has_quorum: bool,
+    /// How many nodes count for a majority, whether they are up or not.
+    pub(crate) voters: usize,
 }
 
 /// One order, and this node's progress with it.
@@ -74,13 +76,13 @@ struct Rollout {
     /// The file that is being fetched, and its maximum size.
     missing: Option<(Digest, u64)>,
     is_applying: bool,
-    runs: Runs,
+    ballot: Ballot,
 }
 
 impl Rollout {
     fn new(now: Instant, terms: Terms, record: Record) -> Self {
-        let (step, runs) = (Step::Waiting, Runs::default());
-        Self { terms, record, since: now, step, refusal: None, missing: None, is_applying: false, runs }
+        let (step, ballot) = (Step::Waiting, Ballot::default());
+        Self { terms, record, since: now, step, refusal: None, missing: None, is_applying: false, ballot }
     }
 
     fn version(&self) -> Version {
@@ -120,10 +122,8 @@ pub(crate) struct Rollouts {
     /// The digest of the last report that has arrived from each of them. It counts until the next one is fetched.
     heard: BTreeMap<NodeName, u64>,
     transfers: BTreeMap<Item, Transfer>,
-    /// The handlers whose last run failed on this node.
-    failing: BTreeSet<HandlerName>,
-    /// The deliveries that versions on probation have given up, each with its order.
-    given_up: Vec<(Digest, DeliveryId)>,
+    /// The orders on probation whose fallback was failing or is gone.
+    without_way_back: BTreeSet<Digest>,
     /// What the dispatcher was told last.
     news: RolloutNews,
     /// When [`Self::advance`] has to be called, even if no member changes.
@@ -151,8 +151,7 @@ impl Rollouts {
             reports: BTreeMap::new(),
             heard: BTreeMap::new(),
             transfers: BTreeMap::new(),
-            failing: BTreeSet::new(),
-            given_up: Vec::new(),
+            without_way_back: BTreeSet::new(),
             news: RolloutNews::default(),
             due: None,
             is_unsaved: false,
@@ -165,7 +164,7 @@ impl Rollouts {
 
     /// Takes the store from the disk. Its orders count after [`Self::trust`].
     pub(crate) fn restore(&mut self, store: Store) {
-        (self.distrusted, self.applied) = (store.orders, store.applied);
+        (self.distrusted, self.applied, self.without_way_back) = (store.orders, store.applied, store.without_way_back);
     }
 
     /// Follows a new config. The shell has dropped all jobs, so they are started again.
@@ -183,6 +182,7 @@ impl Rollouts {
         self.rollouts.values_mut().for_each(|rollout| rollout.set_step(Step::Waiting));
         self.is_unsaved |= self.applied.extract_if(.., |handler, _| trust.withdrawn.contains(handler)).count() > 0;
         self.checks.clear();
+        self.without_way_back.extend(trust.without_way_back);
         (self.is_enabled, self.damaged, self.due) = (trust.is_enabled, trust.damaged, Some(now));
     }
 
@@ -200,7 +200,9 @@ impl Rollouts {
             Some(newest) if newest.sequence >= sequence => {
                 return Err(SubmitError::Outdated { sequence, highest: newest.sequence });
             }
-            Some(newest) if newest.phase == Phase::Staging => return Err(SubmitError::Busy(handler)),
+            Some(newest) if newest.phase == Phase::Staging && terms.probation != Probation::None => {
+                return Err(SubmitError::Busy(handler));
+            }
             _ if !(known.is_member() && facts.has_quorum) => return Err(SubmitError::NoQuorum),
             _ if !self.has_room_for(&handler) => return Err(SubmitError::TooMany),
             _ => {}
@@ -238,7 +240,10 @@ impl Rollouts {
     }
 
     pub(crate) fn store(&self) -> Store {
-        Store { orders: [self.trusted(), self.distrusted.clone()].concat(), applied: self.applied.clone() }
+        let orders = [self.trusted(), self.distrusted.clone()].concat();
+        let open = orders.iter().filter(|(_, record)| record.phase == Phase::Probation).map(|(_, record)| record.order);
+        let without_way_back = open.filter(|order| self.without_way_back.contains(order)).collect();
+        Store { orders, applied: self.applied.clone(), without_way_back }
     }
 
     /// The orders and components that the shell has to keep.

@@ -1,161 +1,147 @@
-//! Judges a new version by its first real runs on all nodes.
+//! Ends the probation of an order by a vote.
 //!
-//! Failures are added up across nodes, because a node whose run fails hands its scope to the next one. A success proves
-//! little if the run had nothing to do, so probation outlasts the `reconcile` that follows every switch.
+//! Each node votes once: for its own verdict on the version, or for the first one that it hears of. So the two sides of
+//! a split cannot both decide, and a node that was cut off cannot undo what the others have done.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::collections::BTreeMap;
 
-use super::{Rollout, Rollouts};
+use super::{Facts, Rollout, Rollouts};
 use crate::cluster::known::Known;
 use crate::config::RunOn;
-use crate::node::effect::{Effect, RunResult};
-use crate::protocol::rollout::MAX_REASON;
-use crate::types::event::{EventKind, Outcome, RunEnd, StopReason};
-use crate::types::rollout::Probation;
+use crate::lifecycle::{PROVEN_AFTER, Probation, Verdict};
+use crate::node::effect::Judgement;
+use crate::protocol::rollout::{FAILED, Line, MAX_REASON, Vote};
+use crate::types::name::{HandlerName, NodeName};
+use crate::types::rollout;
 use crate::types::status::{Phase, Step};
 use crate::types::text::shorten;
 use crate::types::time::Instant;
 
-/// A version is rolled back when this many runs have failed.
-const MAX_FAILURES: u8 = 3;
-/// It is confirmed when this many runs on one node have handled a real event or changed something.
-const PROVEN_AFTER_RUNS: u8 = 10;
-/// On a quiet cluster, any successful run confirms it after this time.
-const PROVEN_AFTER: Duration = Duration::from_secs(24 * 3600);
-/// The maximum number of deliveries that are repeated after rollbacks.
-const MAX_GIVEN_UP: usize = 64;
-
-/// This node's runs of a version on probation.
+/// This node's part in a probation.
 #[derive(Debug, Default)]
-pub(super) struct Runs {
-    /// When the version took over, unless that was before this node's start.
-    since: Option<Instant>,
-    /// Whether the version before failed here too, and no run has succeeded since.
-    is_excused: bool,
-    /// The failures since the last success with the same kind of event.
-    failures: BTreeMap<EventKind, u8>,
-    pub(super) last_failure: String,
-    /// The kinds of events that it has handled.
-    handled: BTreeSet<EventKind>,
-    proven: u8,
+pub(super) struct Ballot {
+    /// Its own verdict. A failure stands, whatever runs follow.
+    verdict: Verdict,
+    /// Whether a run has succeeded, and none has failed here since.
+    pub(super) works: bool,
+    pub(super) vote: Vote,
+    /// For a vote to roll back: where and how the version has failed.
+    reason: String,
 }
 
-impl Runs {
-    pub(super) fn start(&mut self, now: Instant, was_failing: bool) {
-        *self = Self { since: Some(now), is_excused: was_failing, ..Self::default() };
+impl Ballot {
+    /// How the version has failed on this node, if it has to be rolled back for that.
+    pub(super) fn own_failure(&self) -> Option<&str> {
+        if let Verdict::RollBack(reason) = &self.verdict { Some(reason) } else { None }
     }
 
-    pub(super) fn has_succeeded(&self) -> bool {
-        !self.handled.is_empty()
-    }
-
-    pub(super) fn failures(&self) -> u8 {
-        self.failures.values().copied().fold(0, u8::saturating_add)
+    pub(super) fn reason(&self) -> &str {
+        self.own_failure().unwrap_or(&self.reason)
     }
 }
 
-/// How much the end of a run counts against its version; `None` if it says nothing about the version.
-const fn weight(end: &RunEnd) -> Option<u8> {
-    match end {
-        RunEnd::Done { .. } => Some(0),
-        RunEnd::RetryAfter(..) | RunEnd::Stopped(StopReason::Fenced, _) => None,
-        // The cause may be a provider or the machine.
-        RunEnd::Retry(_) | RunEnd::Stopped(StopReason::Timeout | StopReason::Load | StopReason::Host, _) => Some(1),
-        RunEnd::Permanent(_) | RunEnd::Stopped(..) => Some(MAX_FAILURES),
-    }
+fn runs_on_each(known: &Known, rollout: &Rollout) -> bool {
+    known.settings.handlers.iter().any(|it| it.name == rollout.terms.handler && it.run_on == RunOn::Every)
 }
 
 impl Rollouts {
-    pub(crate) fn record_run(&mut self, now: Instant, run: RunResult) {
-        let RunResult { id, outcome, kind, is_only_try, end, took } = run;
-        let Some(weight) = weight(&end).filter(|_| self.is_enabled) else { return };
-        let handler = id.handler.clone();
-        if weight == 0 {
-            self.failing.remove(&handler);
-        } else {
-            self.failing.insert(handler.clone());
-        }
-        let rollout = self.rollouts.get_mut(&(handler, true));
-        let is_suspect = |it: &Rollout| match it.record.phase {
-            Phase::Probation => it.step == Step::Done,
-            phase => phase == Phase::RolledBack && it.step != Step::Done,
+    pub(crate) fn on_judgement(&mut self, now: Instant, handler: HandlerName, judgement: Judgement) {
+        let Judgement { verdict, since, has_way_back, works } = judgement;
+        let is_meant = |it: &&mut Rollout| it.record.phase == Phase::Probation && it.since == since;
+        let Some(Rollout { ballot, record, .. }) = self.rollouts.get_mut(&(handler, true)).filter(is_meant) else {
+            return;
         };
-        if let Some(rollout) = rollout.as_deref().filter(|it| is_suspect(it))
-            && matches!(outcome, Outcome::Dead | Outcome::Permanent)
-            && self.given_up.len() < MAX_GIVEN_UP
-        {
-            self.given_up.push((rollout.record.order, id));
-        }
-        let rollout = rollout.filter(|it| it.record.phase == Phase::Probation && it.step == Step::Done);
-        let Some(Rollout { runs, terms, since, .. }) = rollout else { return };
-        if runs.since.is_some_and(|since| now.before(took) < since) {
-            // A run of the version before.
-            runs.is_excused = weight > 0 && !runs.has_succeeded();
-        } else if let RunEnd::Done { changed, .. } = end {
-            runs.failures.remove(&kind);
-            runs.handled.insert(kind);
-            runs.is_excused = false;
-            runs.proven = match terms.probation == Probation::FirstRun || now.since(*since) >= PROVEN_AFTER {
-                true => PROVEN_AFTER_RUNS,
-                false => runs.proven.saturating_add(u8::from(changed || kind != EventKind::Reconcile)),
-            };
-        } else if !runs.is_excused {
-            // No more evidence is to come if the version fails only on this kind of event.
-            let weight = if is_only_try && !runs.handled.contains(&kind) { MAX_FAILURES } else { weight };
-            let failures = runs.failures.entry(kind).or_default();
-            *failures = failures.saturating_add(weight);
-            runs.last_failure = shorten(&format!("{kind}: {}: {}", end.word(), end.text()), MAX_REASON);
-        }
+        ballot.works = works;
+        ballot.verdict = match (std::mem::take(&mut ballot.verdict), verdict) {
+            (Verdict::RollBack(reason), _) | (_, Verdict::RollBack(reason)) => {
+                Verdict::RollBack(shorten(&reason, MAX_REASON))
+            }
+            (_, verdict) => verdict,
+        };
+        self.is_unsaved |= !has_way_back && self.without_way_back.insert(record.order);
         self.due = Some(now);
     }
 
-    /// Has the deliveries repeated that a failed version gave up, once all nodes have gone back.
-    pub(super) fn repeat_given_up(&mut self) {
-        self.given_up.retain(|(order, id)| {
-            let rollout = self.rollouts.get(&(id.handler.clone(), true)).filter(|it| it.record.order == *order);
-            match rollout.map(|rollout| rollout.record.phase) {
-                Some(Phase::RolledBack) if !self.news.switching.contains(&id.handler) => {
-                    self.out.push(Effect::Redeliver(id.clone()));
-                    false
-                }
-                phase => matches!(phase, Some(Phase::Probation | Phase::RolledBack)),
-            }
-        });
+    /// For each order whose new version runs here: the terms of its probation, or `None` if it is confirmed.
+    pub(super) fn probations(&self, known: &Known) -> BTreeMap<HandlerName, Option<Probation>> {
+        let applied = self.rollouts.values().filter(|it| it.step == Step::Done && it.record.phase != Phase::RolledBack);
+        let probation = |rollout: &Rollout| Probation {
+            since: rollout.since,
+            is_first_version: rollout.terms.probation == rollout::Probation::FirstRun,
+            has_way_back: self.has_way_back(rollout),
+            works_elsewhere: runs_on_each(known, rollout) && self.lines(rollout).any(|(_, line)| line.has_succeeded),
+        };
+        let is_open = |rollout: &Rollout| rollout.record.phase == Phase::Probation;
+        applied.map(|it| (it.terms.handler.clone(), is_open(it).then(|| probation(it)))).collect()
     }
 
-    /// Whether the version has succeeded: on one node, or on all that take part if each of them runs the handler.
+    fn has_way_back(&self, rollout: &Rollout) -> bool {
+        !self.without_way_back.contains(&rollout.record.order)
+    }
+
+    /// What the other members report on an order.
+    fn lines<'a>(&'a self, rollout: &'a Rollout) -> impl Iterator<Item = (&'a NodeName, &'a Line)> {
+        self.heard.keys().filter_map(|node| Some((node, self.report_of(node)?.line(&rollout.record.order)?)))
+    }
+
+    /// Whether the version works: on one node, or on all that take part if each of them runs the handler.
     pub(super) fn has_succeeded(&self, known: &Known, rollout: &Rollout) -> bool {
         let takes_part = |step| !matches!(step, Step::Offline | Step::Unable | Step::Refused);
         let mut results = self.progress(known, rollout).filter(|(_, step, _)| takes_part(*step)).map(|(node, ..)| {
             if *node == known.settings.name {
-                return (rollout.runs.has_succeeded(), rollout.runs.failures());
+                return rollout.ballot.works;
             }
-            let line = self.report_of(node).and_then(|report| report.line(&rollout.record.order));
-            line.map_or((false, 0), |line| (line.has_succeeded, line.failures))
+            self.report_of(node).and_then(|it| it.line(&rollout.record.order)).is_some_and(|line| line.has_succeeded)
         });
-        if known.settings.handlers.iter().any(|it| it.name == rollout.terms.handler && it.run_on == RunOn::Every) {
-            results.all(|(has_succeeded, failures)| has_succeeded && failures == 0)
-        } else {
-            results.any(|(has_succeeded, _)| has_succeeded)
+        if runs_on_each(known, rollout) { results.all(|works| works) } else { results.any(|works| works) }
+    }
+
+    /// Casts this node's vote on each order on probation, if it can.
+    pub(super) fn vote(&mut self, known: &Known, now: Instant) {
+        let open = self.rollouts.iter().filter(|(_, it)| it.record.phase == Phase::Probation);
+        let open = open.filter(|(_, rollout)| rollout.ballot.vote == Vote::None);
+        let votes = open.filter_map(|(key, rollout)| Some((key.clone(), self.choice(known, now, rollout)?)));
+        for (key, (vote, reason)) in votes.collect::<Vec<_>>() {
+            if let Some(Rollout { ballot, .. }) = self.rollouts.get_mut(&key) {
+                (ballot.vote, ballot.reason) = (vote, shorten(&reason, MAX_REASON));
+            }
         }
     }
 
-    /// The phase that follows probation and the reason for it, if it is decided.
-    pub(super) fn judge_probation(&self, known: &Known, now: Instant, rollout: &Rollout) -> Option<(Phase, String)> {
-        let others = self.heard.keys().filter_map(|node| {
-            let line = self.report_of(node)?.line(&rollout.record.order)?;
-            Some((line.failures, node, &line.reason))
+    fn choice(&self, known: &Known, now: Instant, rollout: &Rollout) -> Option<(Vote, String)> {
+        let own = rollout.ballot.own_failure().map(|reason| format!("{}: {reason}", known.settings.name));
+        let mut heard = self.lines(rollout).filter_map(|(node, line)| match line.failures {
+            FAILED.. => Some(format!("{node}: {}", line.reason)),
+            _ => (line.vote == Vote::RollBack).then(|| line.reason.clone()),
         });
-        let own = (rollout.runs.failures(), &known.settings.name, &rollout.runs.last_failure);
-        let all: Vec<_> = others.chain([own]).collect();
-        let failures = all.iter().map(|(failures, ..)| *failures).fold(0, u8::saturating_add);
-        let (_, node, reason) = all.into_iter().max()?;
-        if failures >= MAX_FAILURES {
-            return Some((Phase::RolledBack, format!("{node}: {reason}")));
+        if let Some(reason) = own.or_else(|| heard.next()).filter(|_| self.has_way_back(rollout)) {
+            return Some((Vote::RollBack, reason));
         }
-        let is_proven = rollout.runs.proven >= PROVEN_AFTER_RUNS
+        let is_proven = rollout.ballot.verdict == Verdict::Proven
             && (self.has_succeeded(known, rollout) || now.since(rollout.since) >= PROVEN_AFTER);
-        is_proven.then(|| (Phase::Confirmed, String::new()))
+        (is_proven || self.lines(rollout).any(|(_, line)| line.vote == Vote::Confirm))
+            .then(|| (Vote::Confirm, String::new()))
+    }
+
+    /// The phase that follows probation and the reason for it, if it is decided. A tie goes back.
+    pub(super) fn judge_probation(
+        &self,
+        known: &Known,
+        facts: &Facts<'_>,
+        rollout: &Rollout,
+    ) -> Option<(Phase, String)> {
+        let Ballot { vote, reason, .. } = &rollout.ballot;
+        let votes = 1 + self.lines(rollout).filter(|(_, line)| line.vote == *vote).count();
+        // A member that rejects the order itself reports nothing on it.
+        let abstains = |(node, step, _): &(&NodeName, Step, &str)| {
+            *step == Step::Refused && **node != known.settings.name && self.lines(rollout).all(|(it, _)| it != *node)
+        };
+        let abstentions = self.progress(known, rollout).filter(abstains).count();
+        let voters = self.voters(known, facts, rollout).saturating_sub(abstentions);
+        match vote {
+            Vote::RollBack if 2 * votes >= voters => Some((Phase::RolledBack, reason.clone())),
+            Vote::Confirm if 2 * votes > voters => Some((Phase::Confirmed, String::new())),
+            _ => None,
+        }
     }
 }

@@ -5,11 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::probation::Ballot;
 use super::{Rollout, Rollouts, key};
 use crate::cluster::known::Known;
 use crate::node::boundary::Notice;
 use crate::node::effect::Effect;
-use crate::protocol::rollout::{Line, MAX_REASON, MAX_REJECTED, Record, Report};
+use crate::protocol::rollout::{FAILED, Line, MAX_REASON, MAX_REJECTED, Record, Report};
 use crate::protocol::wire;
 use crate::types::digest::Digest;
 use crate::types::name::{HandlerName, NodeName};
@@ -33,6 +34,8 @@ pub(super) struct Check {
 #[derive(Debug, PartialEq, Eq)]
 enum State {
     Fetching,
+    /// The disk did not take it, for this reason. It is fetched again.
+    Unstored(String),
     Verifying,
     Valid(Terms),
     Rejected(String),
@@ -40,7 +43,12 @@ enum State {
 
 impl Check {
     pub(super) fn is_fetching(&self) -> bool {
-        self.state == State::Fetching
+        matches!(self.state, State::Fetching | State::Unstored(_))
+    }
+
+    /// Why this node does not follow the order.
+    const fn refusal(&self) -> Option<&String> {
+        if let State::Unstored(reason) | State::Rejected(reason) = &self.state { Some(reason) } else { None }
     }
 
     pub(super) fn is_verifying(&self) -> bool {
@@ -93,7 +101,13 @@ impl Rollouts {
         let mut new = Rollout::new(now, terms, record);
         if let Some(held) = replaced.into_iter().find(|it| it.version() == new.version() && it.step != Step::Unchanged)
         {
-            new = Rollout { record: new.record, since: now, ..held };
+            let is_commit = key.1 && !held.record.phase.is_committed();
+            let since = if held.record.phase == new.record.phase { held.since } else { now };
+            new = Rollout { record: new.record, since, ..held };
+            if new.step == Step::Refused && is_commit {
+                // The others were not stopped by this, so it may have been a passing fault, as in a dry run.
+                new.set_step(Step::Waiting);
+            }
         }
         self.rollouts.insert(key, new);
         true
@@ -157,6 +171,16 @@ impl Rollouts {
         }
     }
 
+    /// Refuses an order for as long as the disk does not take it.
+    pub(super) fn on_unstored(&mut self, order: Digest, reason: &str) {
+        let Some(check) = self.checks.get_mut(&order) else { return };
+        let reason = shorten(reason, MAX_REASON);
+        if check.state == State::Fetching {
+            self.out.notice(Notice::UpgradeRefused { handler: check.handler.clone(), reason: reason.clone() });
+        }
+        check.state = State::Unstored(reason);
+    }
+
     pub(super) fn on_verified(&mut self, order: Digest, terms: Result<Terms, String>) {
         let Some(check) = self.checks.get_mut(&order) else { return };
         check.state = match terms {
@@ -171,11 +195,8 @@ impl Rollouts {
 
     /// The orders that are in force on other nodes, but fail this node's verification.
     pub(crate) fn rejected(&self) -> Vec<RejectedOrder> {
-        let rejected = self.checks.iter().filter_map(|(order, check)| match &check.state {
-            State::Rejected(reason) if check.is_committed => {
-                Some(RejectedOrder { handler: check.handler.to_string(), order: *order, reason: reason.clone() })
-            }
-            _ => None,
+        let rejected = self.checks.iter().filter(|(_, check)| check.is_committed).filter_map(|(order, check)| {
+            Some(RejectedOrder { handler: check.handler.to_string(), order: *order, reason: check.refusal()?.clone() })
         });
         rejected.collect()
     }
@@ -183,21 +204,20 @@ impl Rollouts {
     /// Updates this node's report, and announces it if it has changed.
     pub(super) fn write_report(&mut self) {
         let line = |rollout: &Rollout| {
-            let runs = Some(&rollout.runs).filter(|_| rollout.record.phase == Phase::Probation);
-            let refusal = rollout.refusal.as_ref().map(|(_, reason)| reason);
+            let ballot = Some(&rollout.ballot).filter(|_| rollout.record.phase == Phase::Probation);
+            let refusal = rollout.refusal.as_ref().map(|(_, reason)| reason.as_str());
             Line {
                 handler: rollout.terms.handler.clone(),
                 record: rollout.record.clone(),
                 step: self.own_step(rollout),
-                reason: refusal.or(runs.map(|runs| &runs.last_failure)).cloned().unwrap_or_default(),
-                failures: runs.map_or(0, |runs| runs.failures()),
-                has_succeeded: runs.is_some_and(|runs| runs.has_succeeded()),
+                reason: refusal.or(ballot.map(Ballot::reason)).unwrap_or_default().to_owned(),
+                failures: ballot.and_then(Ballot::own_failure).map_or(0, |_| FAILED),
+                has_succeeded: ballot.is_some_and(|ballot| ballot.works),
+                vote: ballot.map(|ballot| ballot.vote).unwrap_or_default(),
+                later: wire::Later::default(),
             }
         };
-        let rejected = self.checks.iter().filter_map(|(order, check)| match &check.state {
-            State::Rejected(reason) => Some((*order, reason.clone())),
-            _ => None,
-        });
+        let rejected = self.checks.iter().filter_map(|(order, check)| Some((*order, check.refusal()?.clone())));
         let report = Report {
             lines: self.rollouts.values().map(line).collect(),
             rejected: rejected.take(MAX_REJECTED).collect(),

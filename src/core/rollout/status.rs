@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Rollout, Rollouts};
+use super::{Facts, Rollout, Rollouts};
 use crate::cluster::known::Known;
 use crate::types::name::NodeName;
 use crate::types::status::{NodeProgress, Phase, RolloutStatus, Step};
@@ -55,12 +55,12 @@ impl Rollouts {
 
     /// Each handler's order in force, and then a newer one that is staged or was refused. `unseen` are the members
     /// that this node knows only by name.
-    pub(crate) fn status(&self, known: &Known, unseen: &BTreeSet<&NodeName>) -> Vec<RolloutStatus> {
+    pub(crate) fn status(&self, known: &Known, facts: &Facts<'_>, unseen: &BTreeSet<&NodeName>) -> Vec<RolloutStatus> {
         let keys = self.handlers().into_iter().flat_map(|handler| [(handler.clone(), true), (handler.clone(), false)]);
-        keys.filter_map(|key| self.rollouts.get(&key)).map(|rollout| self.status_of(known, unseen, rollout)).collect()
+        keys.filter_map(|key| self.rollouts.get(&key)).map(|rollout| self.status_of(known, facts, unseen, rollout)).collect()
     }
 
-    fn status_of(&self, known: &Known, unseen: &BTreeSet<&NodeName>, rollout: &Rollout) -> RolloutStatus {
+    fn status_of(&self, known: &Known, facts: &Facts<'_>, unseen: &BTreeSet<&NodeName>, rollout: &Rollout) -> RolloutStatus {
         let record = &rollout.record;
         let mut nodes: BTreeMap<_, _> = unseen.iter().map(|name| (*name, (Step::Offline, ""))).collect();
         nodes.extend(self.progress(known, rollout).map(|(name, step, reason)| match step {
@@ -72,7 +72,9 @@ impl Rollouts {
             step,
             reason: reason.to_owned(),
         };
+        let answers = nodes.values().filter(|(step, _)| !matches!(step, Step::Waiting | Step::Offline | Step::Unable));
         RolloutStatus {
+            lacks_majority: !facts.has_quorum || 2 * answers.count() <= self.voters(known, facts, rollout),
             handler: rollout.terms.handler.to_string(),
             order: record.order,
             sequence: record.sequence,

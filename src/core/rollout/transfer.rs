@@ -36,6 +36,7 @@ const MAX_CONNECTION_AGE: Duration = Duration::from_secs(2);
 /// The pause after no member could supply the item. It doubles with each round.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const MAX_PAUSE: Duration = Duration::from_secs(60);
+const PAUSE_AFTER_DISK_ERROR: Duration = Duration::from_secs(20);
 /// After this many rounds, about 15 seconds, a file counts as unavailable.
 const MAX_ROUNDS: u32 = 6;
 
@@ -243,7 +244,11 @@ impl Rollouts {
             Ok(()) => None,
             Err(WriteError::Disk(reason)) => Some(reason),
         };
-        self.transfers.remove(&item);
+        if failure.is_some() && self.checks.contains_key(&file) {
+            (transfer.source, transfer.rounds, transfer.due) = (None, MAX_ROUNDS, now + PAUSE_AFTER_DISK_ERROR);
+        } else {
+            self.transfers.remove(&item);
+        }
         for rollout in self.rollouts.values_mut().filter(|it| it.missing.is_some_and(|(missing, _)| missing == file)) {
             match &failure {
                 None => rollout.set_step(Step::Waiting),
@@ -252,7 +257,7 @@ impl Rollouts {
         }
         match failure {
             None => self.verify(file),
-            Some(reason) => self.on_verified(file, Err(reason)),
+            Some(reason) => self.on_unstored(file, &reason),
         }
     }
 

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use picored_core::config::{App, Check, GovernorRules, Handler, Profile, RunOn, Seed, Source, TcpCheck, TwoNode};
-use picored_core::dispatcher::versions::Takeover;
+use picored_core::lifecycle::{Authority, Candidate, Event, Task};
 use picored_core::node::{Input, Node, Output, Settings};
 use picored_core::protocol::envelope::{Cluster, ClusterKey, MAX_DATAGRAM, MAX_FRAME, Sealer};
 use picored_core::protocol::identity::Identity;
@@ -206,9 +206,12 @@ impl Fuzz {
                     self.nodes[node].handle(now, Input::CheckDone { number, result: Ok(()) });
                 }
                 // Runs succeed, so the node gossips receipts.
-                Output::Load(handler) => {
-                    let (version, takeover) = (digest::Digest::new([1; 32]), Takeover::Load);
-                    self.nodes[node].handle(now, Input::HandlerReady { handler, version, takeover });
+                Output::Version(handler, task) => {
+                    if let Task::Prepare { job, .. } = *task {
+                        let found = Ok(Some(Candidate::unpinned(digest::Digest::new([1; 32]))));
+                        let event = Box::new(Event::Prepared { job, found, authority: Authority::Order });
+                        self.nodes[node].handle(now, Input::Version(handler, event));
+                    }
                 }
                 Output::Invoke(run) => {
                     let end = RunEnd::Done { changed: true, text: String::new(), attributes: Vec::new() };

@@ -54,6 +54,9 @@ pub struct Store {
     pub orders: Vec<(Terms, Record)>,
     /// What each handler runs on this node. It lags behind `orders` until the node can switch.
     pub applied: BTreeMap<HandlerName, Version>,
+    /// The orders on probation whose fallback was failing or is gone.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub without_way_back: BTreeSet<Digest>,
 }
 
 /// What the config makes of the stored orders, at a start or after a reload.
@@ -67,6 +70,8 @@ pub struct Trust {
     pub withdrawn: BTreeSet<HandlerName>,
     /// The handlers whose applied version has lost its component.
     pub damaged: BTreeSet<HandlerName>,
+    /// The stored orders whose fallback is a section that the config has lost since.
+    pub without_way_back: BTreeSet<Digest>,
 }
 
 /// Work on one version of a handler.

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use hyper::StatusCode;
+use picored_core::lifecycle;
 use picored_core::node::{BeatError, Held, HoldError, Input, ManualError, Notice, ValueError};
 use picored_core::permissions::lock::Consent;
 use picored_core::protocol::values::ValueSignature;
@@ -15,7 +16,6 @@ use picored_core::types::tag::Text;
 use picored_core::types::value_status::ValueStatus;
 
 use super::Driver;
-use super::handlers::Order;
 use super::reload::Request;
 use crate::admin::{self, AnyCall, Call, HandlerCall, NodeCall, Refusal, Reply, ValueCall};
 use crate::telemetry::notices;
@@ -53,14 +53,15 @@ impl Driver {
             }
             HandlerCall::Upgrade(Call { args, body, reply }) => {
                 let consent = if args.no_downgrade { Consent::NoDowngrade } else { Consent::SameRights };
-                self.change_handler(args.handler, Order::Upgrade(body, args.provenance, consent), reply);
+                let request = |ticket| lifecycle::Request::Upgrade(ticket, consent);
+                self.command_version(args.handler, request, Some((body, args.provenance)), reply);
             }
             HandlerCall::Approve(Call { args, reply, .. }) => match args.digest() {
-                Ok(digest) => self.change_handler(args.handler, Order::Approve(digest), reply),
+                Ok(digest) => self.command_version(args.handler, |ticket| lifecycle::Request::Approve(ticket, digest), None, reply),
                 Err(refusal) => drop(reply.send(Err(refusal))),
             },
             HandlerCall::Rollback(Call { args, reply, .. }) => {
-                self.change_handler(args.handler, Order::Rollback, reply);
+                self.command_version(args.handler, lifecycle::Request::Rollback, None, reply);
             }
             HandlerCall::TestNotice(Call { args, reply, .. }) => self.test_notice(args.handler, reply),
             HandlerCall::Redeliver(Call { args, reply, .. }) => self.redeliver(&args.delivery, reply),
@@ -92,11 +93,6 @@ impl Driver {
         let done = self.node.write_signed_value(self.clock.now(), key, text, signature);
         let refused = |error: ValueError| Refusal::new(StatusCode::CONFLICT, error.to_string());
         self.reply_when_persisted(done.map_err(refused), reply);
-    }
-
-    fn change_handler(&mut self, handler: HandlerName, order: Order, reply: Reply<admin::HandlerChange>) {
-        let input = self.handlers.change(handler, order, reply);
-        self.tell(input);
     }
 
     fn run_manually(&mut self, run: &admin::Run, reply: Reply<admin::HandlerRun>) {

@@ -6,7 +6,6 @@
 mod checks;
 mod commands;
 mod deliveries;
-mod deployment;
 mod failures;
 mod handlers;
 mod interfaces;
@@ -15,6 +14,7 @@ mod maintenance;
 mod reload;
 mod rollout;
 mod runs;
+mod slot;
 mod status;
 mod versions;
 mod watch;
@@ -26,15 +26,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use picored_core::config::{Config, Handler};
-use picored_core::dispatcher::versions::Takeover;
+use picored_core::config::Config;
+use picored_core::lifecycle;
 use picored_core::node::{Input, Node, Notice, Output};
 use picored_core::protocol::restart::RestartNote;
 use picored_core::types::event::DeliveryId;
 use picored_core::types::name::HandlerName;
 use picored_core::types::status::ProblemStatus;
 use picored_core::types::time::{Instant, Now, Wall};
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc};
 use tokio::task::AbortHandle;
 
 pub use self::deliveries::letters;
@@ -44,7 +44,7 @@ use self::reload::{Reload, Request};
 use self::rollout::Rollouts;
 pub use self::rollout::{Audit, Sections};
 use self::versions::Found;
-use crate::admin::{AnyCall, HandlerChange, HandlerRun, Maintained, Refusal, Reply};
+use crate::admin::{AnyCall, HandlerRun, Maintained, Reply};
 use crate::checks::Prober;
 use crate::handler::Host;
 use crate::net::gossip::{Socket, Streams};
@@ -102,17 +102,10 @@ pub fn wall() -> Wall {
 enum Report {
     /// With an input for the node.
     Node(Input),
-    /// With a first version of a handler, or why there is none. `order` is the sequence number of a signed section.
-    Loaded { config: Box<Handler>, order: Option<u64>, found: Result<Found, String> },
-    /// With another version of a handler, if there is any. `reply` waits for the result.
-    Prepared {
-        handler: HandlerName,
-        takeover: Takeover,
-        found: Result<Option<Found>, Refusal>,
-        reply: Option<Reply<HandlerChange>>,
-    },
-    /// A watched file has changed. `taken` waits to learn whether the change is looked at.
-    FileChanged { handler: HandlerName, taken: oneshot::Sender<bool> },
+    /// With a version of a handler, if there is a new one.
+    Prepared { handler: HandlerName, job: u64, found: Result<Option<Found>, lifecycle::Refusal> },
+    /// The watched file of this handler has changed.
+    FileChanged(HandlerName),
 }
 
 /// What the driver needs beside the node.
@@ -249,7 +242,7 @@ impl Driver {
     /// # Errors
     /// If another node has this name, or the socket fails for good.
     pub async fn run(&mut self) -> anyhow::Result<()> {
-        self.handlers.start();
+        self.start_handlers();
         self.watch_interfaces();
         let mut told_to_stop = 0;
         loop {
@@ -274,10 +267,11 @@ impl Driver {
                     self.take_datagrams();
                 }
                 input = self.streams.next() => self.node.handle(self.clock.now(), input),
-                Some(report) = self.reports.1.recv() => {
-                    let news = self.handlers.take(report);
-                    self.tell(news);
-                }
+                Some(report) = self.reports.1.recv() => match report {
+                    Report::Node(input) => self.tell(input),
+                    Report::Prepared { handler, job, found } => self.on_prepared(handler, job, found),
+                    Report::FileChanged(handler) => self.request_version(handler, lifecycle::Request::ReadFile),
+                },
                 Some(number) = self.kept.more() => {
                     for (word, time) in self.kept.release(number) {
                         self.tell_people(&word, time);
@@ -386,16 +380,11 @@ impl Driver {
                         check.abort();
                     }
                 }
-                Output::Load(handler) => self.handlers.load(&handler),
+                Output::Version(handler, task) => self.do_version_task(handler, *task),
                 Output::Invoke(run) => {
-                    if let Some(word) = self.handlers.invoke(*run) {
+                    if let Some(word) = self.invoke(*run) {
                         self.say(word, now.wall);
                     }
-                }
-                Output::RollBack { handler } => {
-                    self.handlers.roll_back(&handler);
-                    self.report_notifier(&handler);
-                    self.tell_rights(handler);
                 }
                 Output::RaiseGeneration(generation) => {
                     if let Err(error) = self.state.raise_generation(generation) {
@@ -448,42 +437,11 @@ impl Driver {
         }
     }
 
-    fn tell(&mut self, news: Option<Input>) {
-        let Some(input) = news else { return };
-        let ready = match &input {
-            Input::HandlerReady { handler, .. } => Some(handler.clone()),
-            Input::CheckDone { number, .. } => {
-                self.checks.remove(number);
-                None
-            }
-            _ => None,
-        };
-        if let Some(handler) = &ready {
-            self.report_notifier(handler);
+    fn tell(&mut self, input: Input) {
+        if let Input::CheckDone { number, .. } = &input {
+            self.checks.remove(number);
         }
         self.node.handle(self.clock.now(), input);
-        if let Some(handler) = ready {
-            self.tell_rights(handler);
-        }
-    }
-
-    /// Whether the running version asks for incidents.
-    fn report_notifier(&mut self, handler: &HandlerName) {
-        let is_notifier = self.handlers.current(handler).is_some_and(|loaded| loaded.description().is_notifier);
-        self.node.handle(self.clock.now(), Input::HandlerNotifies { handler: handler.clone(), is_notifier });
-    }
-
-    /// What the running version asks for and is not granted, and its entry in the lock.
-    fn tell_rights(&mut self, handler: HandlerName) {
-        let missing = self.handlers.current(&handler).map(|loaded| loaded.missing()).unwrap_or_default();
-        for ask in &missing {
-            tracing::warn!(target: "picored::handler", %handler, ask = ask.ask, remedy = ask.remedy, "is not granted");
-        }
-        let lock = self.handlers.lock_status(&handler);
-        self.node.handle(self.clock.now(), Input::HandlerAsks { handler, missing });
-        if let Some(lock) = lock {
-            self.node.handle(self.clock.now(), lock);
-        }
     }
 
     /// Starts a task whose result comes in as an input.

@@ -11,16 +11,17 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use hyper::StatusCode;
-use picored_core::config::diff::{Kind, Plan, Subject, diff};
+use picored_core::config::diff::{Kind, Plan, diff};
 use picored_core::config::{Config, Handler, Source};
+use picored_core::lifecycle::{self, Lifecycle};
 use picored_core::node::{Input, Reconfiguration};
 use picored_core::permissions::lock::needs_pin;
 use picored_core::protocol::keys::Keyring;
+use picored_core::types::digest::Digest;
 use picored_core::types::name::{AppName, HandlerName};
 use picored_core::types::rollout::Store;
 use tokio::task::JoinHandle;
 
-use super::handlers::Standing;
 use super::rollout::{Audit, Sections};
 use super::versions::{self, Found};
 use super::{Driver, config_file};
@@ -28,7 +29,7 @@ use crate::admin::{Refusal, Reloaded, Reply};
 use crate::apply::Client;
 use crate::checks::Prober;
 use crate::diagnostics::config_lint;
-use crate::handler::{self, Host, Managed, Secrets};
+use crate::handler::{self, Host, Loaded, Managed, Secrets};
 use crate::net::tls::Tls;
 use crate::storage::state_dir::{Components, SignedFiles, cluster_keys};
 use crate::telemetry::notices;
@@ -59,6 +60,16 @@ struct Attempt {
     requests: Vec<Request>,
     /// The generation of the rollouts when it started.
     rollouts: u64,
+    /// The revision of each handler's life cycle then.
+    revisions: BTreeMap<HandlerName, u64>,
+}
+
+/// A handler as it is when a reload starts.
+struct Standing {
+    config: Handler,
+    current: Option<Arc<Loaded>>,
+    /// What its file held when it was last read.
+    source: Option<Digest>,
 }
 
 /// A config that can be applied, unless its plan forbids it.
@@ -125,18 +136,27 @@ impl Driver {
             let apps =
                 status.members.iter().flat_map(|member| &member.apps).filter_map(|app| AppName::new(&app.name).ok());
             let old = (config, self.handlers.sections().clone(), self.node.orders());
-            let preparing =
-                prepare(host, state_dir, path, old, self.handlers.standing(), (apps.collect(), status.known_size));
+            let standing = self.handlers.configs().map(|config| {
+                let (name, source) = (&config.name, self.node.lifecycle(&config.name).and_then(Lifecycle::file));
+                (name.clone(), Standing { config: config.clone(), current: self.handlers.current(name), source })
+            });
+            let preparing = prepare(host, state_dir, path, old, standing.collect(), (apps.collect(), status.known_size));
             let (task, requests) = (tokio::spawn(preparing), std::mem::take(&mut self.reload.waiting));
-            self.reload.current = Some(Attempt { task, requests, rollouts: self.rollouts.generation() });
+            self.reload.current = Some(Attempt { task, requests, rollouts: self.rollouts.generation(), revisions: self.revisions() });
         }
+    }
+
+    fn revisions(&self) -> BTreeMap<HandlerName, u64> {
+        let revision = |it: &Handler| Some((it.name.clone(), self.node.lifecycle(&it.name)?.revision()));
+        self.handlers.configs().filter_map(revision).collect()
     }
 
     /// Applies the prepared config if that was requested, and answers all requests.
     pub(super) fn take_in(&mut self, prepared: Result<Prepared, Refusal>) {
-        let Some(Attempt { requests, rollouts, .. }) = self.reload.current.take() else { return };
-        if rollouts != self.rollouts.generation() {
-            // The config was compared with orders that have changed since.
+        let Some(Attempt { requests, rollouts, revisions, .. }) = self.reload.current.take() else { return };
+        let (mut found, now) = (prepared.iter().flat_map(|prepared| prepared.found.keys()), self.revisions());
+        if rollouts != self.rollouts.generation() || found.any(|name| revisions.get(name) != now.get(name)) {
+            // The config was compared with orders or versions that have changed since.
             self.reload.waiting.extend(requests);
             return self.begin_reload();
         }
@@ -164,7 +184,7 @@ impl Driver {
             answer(orders, &done);
         }
         // Components that were read and not used need no copy.
-        if !self.handlers.is_busy()
+        if !self.is_changing_versions()
             && !self.rollouts.is_busy()
             && let Err(error) = self.state.retain_components(&self.reload.config.handlers)
         {
@@ -196,10 +216,6 @@ impl Driver {
             }
             return Ok(Reloaded { applied: true, plan, warnings });
         }
-        let handlers = plan.changes.iter().filter(|change| change.what == Subject::Handler);
-        if let Some(name) = self.handlers.changing(handlers.filter_map(|change| change.name.as_deref())) {
-            return Err(conflict(format!("an upgrade or rollback of {name} is under way, or just over: reload again")));
-        }
         let old = with_sections(&self.reload.config, self.handlers.sections());
         let running = with_sections(&config, &audit.sections);
         let new = reconfiguration(&config, running.handlers.clone());
@@ -212,18 +228,14 @@ impl Driver {
         self.handlers.host().replace_tls(tls);
         let client = Client::new(self.reload.path.clone(), self.state.path().to_owned());
         self.handlers.host().replace_managed(Managed::of(&config, client));
-        self.handlers.replace_sections(audit.sections, &audit.trust.withdrawn);
-        for input in self.handlers.replace(&running.handlers, found) {
-            self.tell(Some(input));
-        }
-        audit.trust.withdrawn.iter().for_each(|handler| self.handlers.load(handler));
+        self.reload_handlers((&running.handlers, audit.sections), found, &audit.trust.withdrawn);
         for handler in with_changed_targets(&old, &running) {
-            self.tell(Some(Input::HandlerTargetsChanged { handler }));
+            self.tell(Input::HandlerTargetsChanged { handler });
         }
         let held = plan.changes.iter().filter(|change| change.change == Kind::Held);
         for handler in &running.handlers {
             if held.clone().any(|held| held.name.as_deref() == Some(handler.name.as_str())) {
-                self.handlers.look(&handler.name);
+                self.request_version(handler.name.clone(), lifecycle::Request::ReadFile);
             }
         }
         self.reload.config = Arc::new(config);

@@ -8,13 +8,13 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use hyper::StatusCode;
 use picored_core::config::{Handler, Source};
-use picored_core::permissions::lock::{Consent, Locked, Pin, needs_pin};
+use picored_core::lifecycle::Refusal;
+use picored_core::permissions::lock::{Locked, Pin, needs_pin};
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
 
-use crate::admin::{Provenance, Refusal, Upload};
+use crate::admin::{Provenance, Upload};
 use crate::handler::{self, Description, Host, LoadError, Loaded, MAX_COMPONENT_BYTES};
 use crate::storage::state_dir::Components;
 
@@ -25,14 +25,19 @@ pub(super) struct Found {
     pub(super) pin: Option<Pin>,
     /// What the handler's file held, if it was read.
     pub(super) source: Option<Digest>,
-    /// Who agreed to it.
-    pub(super) consent: Consent,
+    /// Whether it is of an earlier source, because the present one cannot run.
+    pub(super) is_of_earlier_source: bool,
 }
 
 impl Found {
+    /// A version that needs no entry in the lock, or has one already.
+    pub(super) const fn unpinned(loaded: Arc<Loaded>) -> Self {
+        Self { loaded, pin: None, source: None, is_of_earlier_source: false }
+    }
+
     /// What an operator should know before a reload lets it replace `running`.
     pub(super) fn warning(&self, name: &HandlerName, running: Option<&Loaded>) -> Option<String> {
-        if self.consent == Consent::None {
+        if self.is_of_earlier_source {
             return Some(format!("{name} keeps its component until `picored handler sync` fetches the new one"));
         }
         let [old, new] = [running?, &self.loaded].map(|loaded| pin(loaded, Provenance::default()));
@@ -96,7 +101,7 @@ async fn of_earlier_source(
     });
     let (place, provenance, source) = found.await.ok()??;
     let loaded = host.load_copy(&at(config, &place), &config.source, before).await.ok()?;
-    Some(Found { pin: Some(pin(&loaded, provenance)), loaded, source, consent: Consent::None })
+    Some(Found { pin: Some(pin(&loaded, provenance)), loaded, source, is_of_earlier_source: true })
 }
 
 async fn of_source(
@@ -114,33 +119,13 @@ async fn of_source(
     let pin = match pinned {
         None if needs_pin(config) && is_kept => {
             let new = pin(&loaded, Provenance::default());
-            // Another source, which no operator has approved yet.
-            if locked.rolled_back.is_some_and(|it| it.sha256 == new.sha256) {
-                let Handler { name, source, .. } = config;
-                return Err(format!(
-                    "{source} was rolled back. To try it again, type `picored handler upgrade {name} {source}`"
-                ));
-            }
-            locked.measure(own.as_ref()).map_or(Ok(()), |own| no_more_than(&new, own, config))?;
+            locked.admit(&new, own.as_ref(), config)?;
             Some(new)
         }
         pinned => pinned,
     };
     let source = source.or_else(|| pin.is_none().then(|| loaded.digest()));
-    Ok(Found { loaded, pin, source, consent: Consent::Full })
-}
-
-fn no_more_than(new: &Pin, own: &Pin, config: &Handler) -> Result<(), String> {
-    let gains: Vec<_> = new.gains(own).map(String::as_str).collect();
-    if gains.is_empty() {
-        return Ok(());
-    }
-    let (Handler { name, source, .. }, gains) = (config, gains.join(", "));
-    let file = if let Source::File(path) = source { path.display().to_string() } else { source.to_string() };
-    Err(format!(
-        "{source} asks for more than the component before: {gains}. To allow that, type `picored handler upgrade \
-         {name} {file}` and approve it"
-    ))
+    Ok(Found { pin, source, ..Found::unpinned(loaded) })
 }
 
 /// Where a handler's component is, its entry in the lock, and what the handler's file holds.
@@ -235,31 +220,31 @@ pub(super) async fn of_upload(
     components: Components,
     config: Handler,
     before: Option<Arc<Loaded>>,
-    (upload, provenance, consent): (Upload, Provenance, Consent),
+    sent: Arc<(Upload, Provenance)>,
 ) -> Result<Found, Refusal> {
     const NAME: &str = "the component";
-    let source = config.source.clone();
+    let (source, provenance) = (config.source.clone(), sent.1.clone());
     let kept = apart(move || {
+        let upload = &sent.0;
         let sent = Source::File(upload.path().to_owned());
-        handler::digest(&sent).map_err(|error| unfit(told(&error, &sent, NAME)))?;
-        let digest = keep(&components, upload.path());
-        let digest = digest.map_err(|reason| Refusal::new(StatusCode::INSUFFICIENT_STORAGE, reason))?;
+        handler::digest(&sent).map_err(|error| Refusal::Unfit(told(&error, &sent, NAME)))?;
+        let digest = keep(&components, upload.path()).map_err(Refusal::Disk)?;
         let held = handler::digest(&source).ok();
         Ok((digest, Source::File(components.path(&digest)), held))
     });
-    let (digest, place, source) = kept.await.map_err(fault)??;
+    let (digest, place, source) = kept.await.map_err(Refusal::Fault)??;
     let loaded = match before {
         Some(before) if before.digest() == digest => before,
         before => {
             let origin = origin(&config, provenance.reference.as_deref());
             let loaded = host.load_copy(&at(&config, &place), &origin, before).await;
-            loaded.map_err(|error| unfit(told(&error, &place, NAME)))?
+            loaded.map_err(|error| Refusal::Unfit(told(&error, &place, NAME)))?
         }
     };
     // The built-in component is not pinned, so that the next release of picored replaces it.
     let is_builtin = !needs_pin(&config) && source == Some(digest);
     let pin = (!is_builtin).then(|| pin(&loaded, provenance));
-    Ok(Found { loaded, pin, source: source.filter(|_| needs_pin(&config)), consent })
+    Ok(Found { pin, source: source.filter(|_| needs_pin(&config)), ..Found::unpinned(loaded) })
 }
 
 /// The version that waits for approval, if it is `version`.
@@ -274,7 +259,7 @@ pub(super) async fn of_held(
     let Some(held) = held.filter(|held| held.sha256 == version) else {
         let reason =
             format!("no component {version} of {} waits to be approved: see `picored handler list`", config.name);
-        return Err(Refusal::new(StatusCode::CONFLICT, reason));
+        return Err(Refusal::Conflict(reason));
     };
     of_pin(&host, components, &config, before, held).await
 }
@@ -289,8 +274,8 @@ pub(super) async fn of_before(
     match locked(&components, &config).await? {
         Some(Locked { before: Some(pin), .. }) => of_pin(&host, components, &config, before, pin).await,
         Some(Locked { pinned: Some(_), .. }) if !needs_pin(&config) => {
-            let loaded = host.load_after(&config, before).await.map_err(|error| unfit(error.to_string()))?;
-            Ok(Found { loaded, pin: None, source: None, consent: Consent::Full })
+            let loaded = host.load_after(&config, before).await.map_err(|error| Refusal::Unfit(error.to_string()))?;
+            Ok(Found::unpinned(loaded))
         }
         _ => {
             let name = &config.name;
@@ -298,7 +283,7 @@ pub(super) async fn of_before(
                 "there is nothing to go back to: one component before is kept. `picored handler upgrade {name} FILE` \
                  installs any other"
             );
-            Err(Refusal::new(StatusCode::CONFLICT, reason))
+            Err(Refusal::Conflict(reason))
         }
     }
 }
@@ -306,8 +291,8 @@ pub(super) async fn of_before(
 /// The handler's present entry in the lock.
 async fn locked(components: &Components, config: &Handler) -> Result<Option<Locked>, Refusal> {
     let components = components.clone();
-    let locked = apart(move || components.locked()).await.map_err(fault)?;
-    Ok(locked.map_err(|error| fault(error.to_string()))?.filter(|locked| locked.is_of(config)))
+    let locked = apart(move || components.locked()).await.map_err(Refusal::Fault)?;
+    Ok(locked.map_err(|error| Refusal::Fault(error.to_string()))?.filter(|locked| locked.is_of(config)))
 }
 
 /// What the lock names.
@@ -319,10 +304,10 @@ async fn of_pin(
     pin: Pin,
 ) -> Result<Found, Refusal> {
     let looked = apart(move || intact(&components, &pin).map(|place| (place, pin)));
-    let (place, pin) = looked.await.map_err(fault)?.map_err(unfit)?;
+    let (place, pin) = looked.await.map_err(Refusal::Fault)?.map_err(Refusal::Unfit)?;
     let loaded = host.load_copy(&at(config, &place), &origin(config, pin.reference.as_deref()), before).await;
-    let loaded = loaded.map_err(|error| unfit(told(&error, &place, "the component")))?;
-    Ok(Found { loaded, pin: Some(pin), source: None, consent: Consent::Full })
+    let loaded = loaded.map_err(|error| Refusal::Unfit(told(&error, &place, "the component")))?;
+    Ok(Found { pin: Some(pin), ..Found::unpinned(loaded) })
 }
 
 /// What the handler's file holds now, if that differs from `known`, its content at the last look.
@@ -334,23 +319,23 @@ pub(super) async fn of_file(
     known: Option<Digest>,
 ) -> Result<Option<Found>, Refusal> {
     let source = config.source.clone();
-    let digest = apart(move || handler::digest(&source)).await.map_err(fault)?;
-    if known == Some(digest.map_err(|error| unfit(error.to_string()))?) {
+    let digest = apart(move || handler::digest(&source)).await.map_err(Refusal::Fault)?;
+    if known == Some(digest.map_err(|error| Refusal::Unfit(error.to_string()))?) {
         return Ok(None);
     }
     let place = match &config.source {
         Source::File(path) if needs_pin(&config) => {
             let path = path.clone();
             let kept = apart(move || keep(&components, &path).map(|digest| Source::File(components.path(&digest))));
-            kept.await.map_err(fault)?.map_err(fault)?
+            kept.await.map_err(Refusal::Fault)?.map_err(Refusal::Fault)?
         }
         source => source.clone(),
     };
     let loaded = host.load_copy(&at(&config, &place), &config.source, before).await;
-    let loaded = loaded.map_err(|error| unfit(told(&error, &place, &config.source.to_string())))?;
+    let loaded = loaded.map_err(|error| Refusal::Unfit(told(&error, &place, &config.source.to_string())))?;
     let pin = needs_pin(&config).then(|| pin(&loaded, Provenance::default()));
     let source = Some(loaded.digest());
-    Ok(Some(Found { loaded, pin, source, consent: Consent::None }))
+    Ok(Some(Found { pin, source, ..Found::unpinned(loaded) }))
 }
 
 /// The handler, with its component at this path.
@@ -367,14 +352,6 @@ fn origin(config: &Handler, reference: Option<&str>) -> Source {
 /// Why a component cannot run. The text has the `name` that the operator knows, not the path of the copy.
 fn told(error: &LoadError, place: &Source, name: &str) -> String {
     error.to_string().replace(&place.to_string(), name)
-}
-
-fn unfit(reason: String) -> Refusal {
-    Refusal::new(StatusCode::UNPROCESSABLE_ENTITY, reason)
-}
-
-fn fault(text: String) -> Refusal {
-    Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, text)
 }
 
 /// Runs `work`, which reads files, beside the driver's thread.

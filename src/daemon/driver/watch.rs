@@ -1,13 +1,13 @@
 //! Watches a handler's file, and reports when it has changed and is no longer being written. It does not read the file.
 //!
 //! For `watch = true`, during the development of a handler. It polls, because that works on every file system and with
-//! every way of saving. The driver's `handlers` start it and decide what a change means.
+//! every way of saving. The handler's life cycle decides what a change means.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use picored_core::types::name::HandlerName;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 
 use super::Report;
 use crate::sys::file_stamp::Stamp;
@@ -45,16 +45,9 @@ pub(super) fn watch(
             tokio::time::sleep(LOOK_EVERY).await;
             let now = Stamp::at(&path);
             if watch.look(now) {
-                let (taken, answer) = oneshot::channel();
-                let report = Report::FileChanged { handler: handler.clone(), taken };
-                if reports.send(report).await.is_err() {
+                watch.told = now;
+                if reports.send(Report::FileChanged(handler.clone())).await.is_err() {
                     return;
-                }
-                match answer.await {
-                    Ok(true) => watch.told = now,
-                    // Something else is under way: try again at the next look.
-                    Ok(false) => {}
-                    Err(_) => return,
                 }
             }
         }

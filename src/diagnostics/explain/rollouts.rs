@@ -81,6 +81,7 @@ mod tests {
             phase: Phase::Probation,
             reason: String::new(),
             has_succeeded: true,
+            lacks_majority: false,
             nodes: (1..).zip(steps).map(node).collect(),
         };
         assert_eq!(summary(&rollout), "dns: probation (2 done, web2 offline, web3 unable)");

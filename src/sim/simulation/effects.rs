@@ -33,11 +33,8 @@ impl Simulation {
             Output::AskWitness { number, app } => self.ask_witness(machine, number, &app),
             Output::Observe { number, app } => self.observe(machine, number, &app),
             Output::EndCheck { number } => self.checks.cancelled.push((machine, number)),
-            Output::Load(handler) => self.load(machine, handler),
+            Output::Version(handler, task) => self.do_version_task(machine, handler, *task),
             Output::Invoke(run) => self.start_run(machine, run),
-            Output::RollBack { handler } => {
-                self.handlers.versions.get_mut(&(machine, handler)).expect("a version was loaded").remove(0);
-            }
             Output::Rollout(task) => self.start_task(machine, *task),
             Output::MaintenanceDone { result, .. } => self.remote_maintenance.push(*result),
             Output::RaiseGeneration(generation) => {

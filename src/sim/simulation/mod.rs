@@ -11,6 +11,7 @@ mod rollouts;
 mod runs;
 mod state;
 mod stream;
+mod versions;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};

@@ -94,7 +94,7 @@ impl Simulation {
         }
         self.fault(Some(machine), format!("starts at {address} as #{}", settings.boot));
         self.addresses.insert(address, machine);
-        self.handlers.versions.retain(|(other, _), _| *other != machine);
+        self.handlers.slots.retain(|(other, _), _| *other != machine);
         let state = &mut self.machines[machine];
         (state.disk.generation, state.address) = (settings.boot, address);
         (state.apps, state.handlers) = (settings.apps.clone(), settings.handlers.clone());

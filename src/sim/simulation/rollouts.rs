@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use picored_core::dispatcher::versions::Takeover;
+use picored_core::lifecycle::{Authority, Takeover};
 use picored_core::node::{Input, SubmitError};
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
@@ -14,7 +14,6 @@ use rand::RngExt;
 
 use super::Simulation;
 use crate::disk::{Disk, DiskState, NO_SPACE};
-use crate::handlers::version;
 use crate::machine::Arrival;
 
 /// Several blocks, and no multiple of a chunk.
@@ -75,7 +74,8 @@ impl Rollouts {
         digest
     }
 
-    pub(super) fn mark(&self, version: Version) -> u8 {
+    /// The mark of the version that an order's target or fallback stands for.
+    pub fn mark(&self, version: Version) -> u8 {
         self.signed[&version.order].marks[usize::from(version.is_fallback)]
     }
 }
@@ -147,7 +147,8 @@ impl Simulation {
             Job::Try if self.rollouts.fails_trial == Some(mark) => JobEnd::Refused("the dry run failed".into()),
             Job::Prepare | Job::Try => JobEnd::Done,
             Job::Apply => {
-                self.take_over(machine, handler.clone(), version(mark), Takeover::Rollout);
+                let takeover = if ordered.is_fallback { Takeover::Rollback } else { Takeover::Rollout };
+                self.replace(machine, handler, mark, (takeover, Authority::Order));
                 JobEnd::Done
             }
         }

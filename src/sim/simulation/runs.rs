@@ -1,18 +1,16 @@
-//! Loads and runs handlers. The oracle judges each run when it starts, and the run takes effect when it ends.
+//! Runs handlers. The oracle judges each run when it starts, and the run takes effect when it ends.
 
 use std::time::Duration;
 
 use picored_core::config::{Handler, RunOn};
-use picored_core::dispatcher::versions::Takeover;
 use picored_core::node::{Input, Invocation};
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{RunEnd, StopReason};
-use picored_core::types::name::HandlerName;
 use picored_core::types::time::Instant;
 
 use super::Simulation;
 use crate::disk::{DiskState, NO_SPACE};
-use crate::handlers::{ChatMessage, Component, Role, SLOW_RUN, attribute, version};
+use crate::handlers::{ChatMessage, Role, SLOW_RUN, attribute};
 use crate::machine::Arrival;
 use crate::measure::Truth;
 use crate::provider::{self, Answer, Asked, RUN_TIMEOUT};
@@ -29,43 +27,6 @@ pub(crate) struct Run {
 }
 
 impl Simulation {
-    /// Loads a handler on a machine: the version of the order in force, or else the config's.
-    pub fn load(&mut self, machine: usize, handler: HandlerName) {
-        let ordered = self.machines[machine].disk.orders.applied.get(&handler).map(|it| self.rollouts.mark(*it));
-        let configured = self.handlers.components.get(&machine).copied();
-        match ordered.map(Component::Marked).or(configured).unwrap_or(Component::Marked(1)) {
-            Component::Hanging => {}
-            Component::Broken => self.tell(machine, Input::HandlerState { handler, state: "broken".into() }),
-            Component::Marked(mark) => {
-                let is_first = self.handlers.running(machine, &handler).is_none();
-                let takeover = if is_first { Takeover::Load } else { Takeover::Upgrade };
-                self.take_over(machine, handler, version(mark), takeover);
-            }
-        }
-    }
-
-    /// Loads the handlers of a machine that have no version yet, and forgets those that it has no more.
-    pub(super) fn load_missing(&mut self, machine: usize) {
-        let names: Vec<_> = self.machines[machine].handlers.iter().map(|handler| handler.name.clone()).collect();
-        self.handlers.versions.retain(|(other, name), _| *other != machine || names.contains(name));
-        for name in names {
-            if self.handlers.running(machine, &name).is_none() {
-                self.load(machine, name);
-            }
-        }
-    }
-
-    /// Switches a handler to a version.
-    pub fn take_over(&mut self, machine: usize, handler: HandlerName, version: Digest, takeover: Takeover) {
-        if self.handlers.running(machine, &handler) != Some(version) {
-            self.handlers.versions.entry((machine, handler.clone())).or_default().insert(0, version);
-        }
-        if self.machines[machine].handler(&handler).is_some_and(|it| Role::of(it) == Role::Notifier) {
-            self.tell(machine, Input::HandlerNotifies { handler: handler.clone(), is_notifier: true });
-        }
-        self.tell(machine, Input::HandlerReady { handler, version, takeover });
-    }
-
     pub(super) fn start_run(&mut self, machine: usize, invocation: Box<Invocation>) {
         let (life, name) = (self.machines[machine].life, &invocation.delivery.key.handler);
         let handler = self.machines[machine].handler(name).expect("only configured handlers run").clone();

@@ -9,7 +9,7 @@ pub(crate) mod history;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use picored_core::dispatcher::versions::Takeover;
+use picored_core::lifecycle::Takeover;
 use picored_core::node::Notice;
 use picored_core::protocol::node_state::AppState;
 use picored_core::types::event::{EventKind, RunEnd};

@@ -13,6 +13,7 @@ use crate::operator::{Goal, SignedOrder, Target};
 const MAX_CLOCK_SKEW_MS: u64 = 5 * 60 * 1000;
 
 /// The state that a new order starts from.
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct Base {
     /// The cluster's label.
     pub(super) cluster: String,
@@ -20,6 +21,12 @@ pub(super) struct Base {
     pub(super) current: Goal,
     /// What ran before, if it is kept.
     pub(super) previous: Option<Goal>,
+    /// Whether a new version inherits that as its fallback, because the present one is not proven.
+    passes_fallback_on: bool,
+    /// Whether a signature exists with which a server could bring another goal into force.
+    pub(super) is_revocable: bool,
+    /// Whether what runs now fails.
+    pub(super) is_failing: bool,
     /// The goal of the newest order, if it failed and was rolled back.
     pub(super) failed: Option<Goal>,
     /// The section that runs now, signed or from the config.
@@ -56,6 +63,11 @@ impl Base {
                  config, and run `picored reload`"
             );
         }
+        ensure!(
+            !reported.lacks_majority,
+            "this server has no answers from a majority of its cluster, so nothing was signed: see `picored status`, \
+             or run the command on another server"
+        );
         let mut keys = vec![own_key.clone()];
         keys.extend(config.iter().flat_map(|config| config.operator.keys.iter().cloned()));
         let (mut current, mut previous, mut failed, mut is_trusted) = (Goal::Config, None, None, true);
@@ -85,6 +97,9 @@ impl Base {
         let version = current.target().map(|target| target.version.clone()).or(reported.version);
         let delegated = Operator::parse_section(&reported.delegated).context("cannot read the server's [operator]")?;
         Ok(Self {
+            is_revocable: reported.has_newer_order || previous.is_some() || failed.is_some(),
+            passes_fallback_on: reported.passes_fallback_on,
+            is_failing: reported.is_failing,
             cluster,
             current,
             previous,
@@ -98,6 +113,11 @@ impl Base {
             held_reference,
             sequence,
         })
+    }
+
+    /// The last goal that was seen to work.
+    pub(super) fn fallback(&self) -> &Goal {
+        self.previous.as_ref().filter(|_| self.passes_fallback_on).unwrap_or(&self.current)
     }
 
     /// Whether the newest order had this section and component, and was rolled back.
@@ -184,6 +204,16 @@ pub(super) mod tests {
         let base = base(&own, Some(signed), &serde_json::json!({ "is_rolled_back": true })).unwrap();
         assert!(base.has_failed(&goal("2", "")) && !base.has_failed(&goal("2", "config = { url = \"fixed\" }")));
         assert_eq!((base.current, base.previous, base.failed), (goal("1", ""), None, Some(goal("2", ""))));
+    }
+
+    #[test]
+    fn unproven_version_passes_its_fallback_on() {
+        let own = TestKey::new();
+        for (is_unproven, fallback) in [(true, "1"), (false, "2")] {
+            let signed = own.sign(&order(goal("2", ""), Some(goal("1", ""))));
+            let base = base(&own, Some(signed), &serde_json::json!({ "passes_fallback_on": is_unproven })).unwrap();
+            assert_eq!(*base.fallback(), goal(fallback, ""));
+        }
     }
 
     #[test]

@@ -47,6 +47,9 @@ pub(super) struct ClusterArgs {
     /// With --yes, also roll out a version that has just failed and was rolled back
     #[arg(long, requires = "yes")]
     retry: bool,
+    /// Never go back to the version before, as after a security fix. Also revokes all earlier orders
+    #[arg(long, requires = "signed")]
+    no_fallback: bool,
     /// How long to follow the rollout at most
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "10m", requires = "signed")]
     timeout: Duration,
@@ -112,7 +115,7 @@ impl Session<'_> {
         if self.base.section.is_some() && goal != self.base.current {
             bail!("there is a handler {name} already: change it with `picored handler upgrade {name} --cluster`");
         }
-        self.carry_out(goal, Some(self.base.current.clone()), Some(&artifact))
+        self.carry_out(goal, self.fallback(), Some(&artifact))
     }
 
     /// `handler upgrade`: another component, other settings, or both.
@@ -120,7 +123,7 @@ impl Session<'_> {
         let written = flags.read_section(self.name)?;
         let is_written = written.is_some();
         let start = written.map_or_else(|| self.present_section(), Ok)?;
-        let fallback = Some(self.base.current.clone());
+        let fallback = self.fallback();
         let keeps_source = self.base.section.as_ref().is_some_and(|present| present.source == start.source);
         let source = match (source, &self.base.current) {
             (Some(source), _) => parse(source)?,
@@ -153,34 +156,39 @@ impl Session<'_> {
         let origin = self.base.held_reference.as_deref();
         let target = artifact::held(self.present_section()?, digest, size, &held.says, origin, self.config.as_ref())?;
         review::show_gains(&held);
-        self.carry_out(Goal::Run(target), Some(self.base.current.clone()), None)
+        self.carry_out(Goal::Run(target), self.fallback(), None)
     }
 
     /// `handler rollback`. The order has no fallback, because that would be the version that the operator rejects.
     pub(super) fn rollback(&self, to_config: bool) -> anyhow::Result<ExitCode> {
-        if to_config {
-            return self.carry_out(Goal::Config, None, None);
+        let Self { name, base, .. } = self;
+        let verb = if base.current == Goal::Removed { "add" } else { "upgrade" };
+        let or_config =
+            if base.current == Goal::Config { "" } else { ", or return to each server's config with --to-config" };
+        let remedy = format!("name one with `picored handler {verb} {name} --cluster`{or_config}");
+        let goal = if to_config { &Goal::Config } else { base.previous.as_ref().unwrap_or(&base.current) };
+        let stays = *goal == base.current;
+        if !to_config {
+            self.require_trusted_base()?;
+            ensure!(!stays || base.is_revocable, "the cluster keeps no earlier version of {name}: {remedy}");
         }
-        let name = self.name;
-        self.require_trusted_base()?;
-        let goal = match (&self.base.previous, &self.base.failed) {
-            (Some(previous), _) => previous,
-            (None, Some(_)) => &self.base.current,
-            (None, None) => bail!(
-                "the cluster keeps no earlier version of {name}: name one with `picored handler {} {name} --cluster`, \
-                 or return to each server's config with --to-config",
-                if self.base.current == Goal::Removed { "add" } else { "upgrade" }
-            ),
-        };
-        self.carry_out(goal.clone(), None, None)
+        let code = self.carry_out(goal.clone(), None, None)?;
+        ensure!(!(stays && base.is_failing), "{name} still fails, and the cluster keeps no earlier version: {remedy}");
+        // All that the command has done is to revoke an order that never ran.
+        ensure!(to_config || !stays || base.failed.is_some(), "the cluster keeps no earlier version of {name}: {remedy}");
+        Ok(code)
     }
 
     /// `handler remove`.
     pub(super) fn remove(&self) -> anyhow::Result<ExitCode> {
-        if self.base.section.is_none() && self.base.current == Goal::Config {
+        if self.base.section.is_none() && self.base.current == Goal::Config && !self.base.is_revocable {
             bail!("the server has no handler {}: see `picored handler list`", self.name);
         }
         self.carry_out(Goal::Removed, None, None)
+    }
+
+    fn fallback(&self) -> Option<Goal> {
+        (!self.args.no_fallback).then(|| self.base.fallback().clone())
     }
 
     /// The section that runs now, as the start of a new one.
@@ -207,7 +215,9 @@ impl Session<'_> {
 
     fn carry_out(&self, goal: Goal, fallback: Option<Goal>, artifact: Option<&Artifact>) -> anyhow::Result<ExitCode> {
         let Self { args, json, name, base, server, .. } = self;
-        if goal == base.current && !base.has_other_signer {
+        // An order without a fallback leaves no phase to choose, so it revokes all earlier ones.
+        let revokes = base.is_revocable && fallback.is_none();
+        if goal == base.current && !base.has_other_signer && !revokes {
             return progress::unchanged(server, name, *json);
         }
         if args.yes && !args.retry && base.has_failed(&goal) {
@@ -215,7 +225,7 @@ impl Session<'_> {
                 "this version of {name} has failed with this section, and was rolled back: add --retry to try it again"
             );
         }
-        // An order that only gets another signature has nothing to go back to.
+        // An order that only gets another signature, or returns to what has worked, has nothing to go back to.
         let fallback = fallback.filter(|fallback| *fallback != goal);
         if fallback.as_ref().and_then(Goal::target).is_some() {
             self.require_trusted_base()?;

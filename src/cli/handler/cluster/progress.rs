@@ -118,6 +118,11 @@ fn failure(status: &RolloutStatus) -> Option<String> {
             let names = servers(status, |step| !step.is_final()).unwrap_or_else(|| "the servers".into());
             Some(format!("timed out waiting for {names}. The rollout continues: see `picored status`"))
         }
+        _ if status.lacks_majority => Some(
+            "the server has lost the majority of its cluster, so the result is not known: see `picored status` on \
+             another server"
+                .into(),
+        ),
         _ => servers(status, |step| step == Step::Refused)
             .map(|names| format!("the order is in force, but was refused by {names}")),
     }
@@ -142,12 +147,16 @@ mod tests {
 
     #[test]
     fn command_fails_unless_every_server_that_can_runs_the_goal() {
-        let failure = |phase, step| {
+        let status = |phase, step| {
             let node = |node: &str, step| NodeProgress { node: node.into(), step, reason: String::new() };
             let (handler, reason, order) = ("dns".into(), "why".into(), Digest::of(b""));
             let nodes = vec![node("web1", Step::Done), node("web2", step)];
-            failure(&RolloutStatus { handler, order, sequence: 1, phase, reason, has_succeeded: true, nodes })
+            let (has_succeeded, lacks_majority) = (true, false);
+            RolloutStatus { handler, order, sequence: 1, phase, reason, has_succeeded, lacks_majority, nodes }
         };
+        let cut_off = RolloutStatus { lacks_majority: true, ..status(Phase::Confirmed, Step::Offline) };
+        assert!(failure(&cut_off).unwrap().contains("lost the majority"));
+        let failure = |phase, step| failure(&status(phase, step));
         for step in [Step::Done, Step::Offline, Step::Unable] {
             assert_eq!(failure(Phase::Probation, step), None);
         }

@@ -1,7 +1,7 @@
 //! The text that the operator reads before signing an order.
 //!
-//! It is made from the order itself. Every line of the new section is there, and every line of the fallback, which is
-//! the present section. Foreign text is escaped, so it cannot hide or fake a line.
+//! It is made from the order itself. Every line of the new section is there, and every line of the fallback.
+//! Foreign text is escaped, so it cannot hide or fake a line.
 
 use std::fmt::Write;
 
@@ -57,6 +57,10 @@ impl Review {
 
         let old = base.section.as_ref().map(Handler::to_section).unwrap_or_default();
         text += &diff(&old, target.map_or("", |target| &target.section));
+        if let Some(inherited) = order.fallback.as_ref().filter(|it| **it != base.current).and_then(Goal::target) {
+            text += "\nthe present version is not proven, so the fallback has this section:";
+            text += &diff(&inherited.section, &inherited.section);
+        }
         text += &list("new rights", &gains);
         if let Some((artifact, section)) = artifact.zip(section.as_ref()) {
             text += &list("asked for, but not granted", &denied(artifact, section));

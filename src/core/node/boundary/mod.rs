@@ -17,7 +17,7 @@ use crate::config::App;
 use crate::dispatcher::agreement::Difference;
 use crate::dispatcher::ledger::Delivery;
 use crate::dispatcher::stored_delivery::StoredDelivery;
-use crate::dispatcher::versions::Takeover;
+use crate::lifecycle::{self, Takeover};
 use crate::protocol::envelope::Refusal;
 use crate::protocol::identity::Place;
 use crate::protocol::node_state::AppState;
@@ -110,26 +110,16 @@ pub enum Input {
         /// The version that ran, or `None` if none could be loaded.
         version: Option<Digest>,
     },
-    /// A handler cannot be loaded.
-    HandlerState {
-        /// The handler.
-        handler: HandlerName,
-        /// The reason, as people see it.
-        state: String,
-    },
+    /// Load the handlers that have no version yet. The shell says this at its start, and after another config.
+    LoadHandlers,
+    /// Something that concerns the version of this handler.
+    Version(HandlerName, Box<lifecycle::Event>),
     /// A handler was loaded. This is what it asks for and is not granted.
     HandlerAsks {
         /// The handler.
         handler: HandlerName,
         /// The permissions that it is not granted.
         missing: Vec<MissingAsk>,
-    },
-    /// Whether the version of a handler that takes over next asks for incidents instead of events.
-    HandlerNotifies {
-        /// The handler.
-        handler: HandlerName,
-        /// Whether it does.
-        is_notifier: bool,
     },
     /// What `picored.lock` says about a handler.
     HandlerLock {
@@ -141,22 +131,6 @@ pub enum Input {
         held: Option<Box<HeldStatus>>,
         /// The rest.
         lock: Box<LockStatus>,
-    },
-    /// A version of a handler takes over: every run that starts from now on uses it.
-    HandlerReady {
-        /// The handler.
-        handler: HandlerName,
-        /// The version.
-        version: Digest,
-        /// Why it takes over.
-        takeover: Takeover,
-    },
-    /// A new version of a handler cannot be used; the old one stays.
-    UpgradeRefused {
-        /// The handler.
-        handler: HandlerName,
-        /// The reason.
-        reason: String,
     },
     /// A reload has changed a file or an action that a handler is granted, so the handler must run again.
     HandlerTargetsChanged {
@@ -251,16 +225,11 @@ pub enum Output {
         /// The check's number.
         number: u64,
     },
-    /// Load a handler that could not be loaded, and answer with [`Input::HandlerReady`] or [`Input::HandlerState`].
-    Load(HandlerName),
+    /// Do a task for the version of this handler. These come before all other outputs, so that no run starts with a
+    /// version that has been replaced.
+    Version(HandlerName, Box<lifecycle::Task>),
     /// Run a handler, and answer with [`Input::RunDone`].
     Invoke(Box<Invocation>),
-    /// The version of this handler that took over last has failed. The one before it runs again, from the next
-    /// [`Output::Invoke`] on.
-    RollBack {
-        /// The handler.
-        handler: HandlerName,
-    },
     /// This generation is in use, so the boot of the next start must be higher.
     RaiseGeneration(u64),
     /// Keep these members for the next start, when every seed may be gone.

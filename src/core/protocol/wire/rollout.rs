@@ -1,15 +1,16 @@
 //! The bytes of reports about rollouts, and of chunks.
 
 use super::{Wire, fields, kinds, read_sized, write_sized};
-use crate::protocol::rollout::{Chunk, Item, Line, Record, Report};
+use crate::protocol::rollout::{Chunk, Item, Line, Record, Report, Vote};
 use crate::types::digest::Digest;
 use crate::types::status::{Phase, Step};
 
 fields!(fixed Record { sequence, phase, order, time, reason });
-fields!(growing Line { handler, record, step, reason, failures, has_succeeded });
+fields!(growing Line { handler, record, step, reason, failures, has_succeeded; optional vote; later });
 fields!(growing Report { lines, rejected });
 fields!(fixed Chunk { item, offset, size, is_last, bytes });
 kinds!(Item { 0 Report(digest), 1 File(digest) });
+kinds!(Vote { 0 None, 1 RollBack, 2 Confirm });
 kinds!(Phase { 0 Staging, 1 Refused, 2 Probation, 3 RolledBack, 4 Confirmed });
 kinds!(Step {
     0 Waiting, 1 Fetching, 2 Compiling, 3 Ready, 4 Trying, 5 Tried, 6 Done, 7 Refused, 8 Unchanged, 9 Offline, 10 Unable
@@ -36,7 +37,8 @@ mod tests {
         let (order, phase) = (Digest::new([7; 32]), Phase::RolledBack);
         let record = Record { sequence: number, phase, order, time: number, reason: reason.into() };
         let (handler, reason) = (handler.parse().unwrap(), reason.into());
-        Line { handler, record, step: Step::Done, reason, failures: 3, has_succeeded: true }
+        let (vote, later) = Default::default();
+        Line { handler, record, step: Step::Done, reason, failures: 3, has_succeeded: true, vote, later }
     }
 
     #[test]
@@ -52,6 +54,11 @@ mod tests {
         }
         let report = Report { lines: vec![line("h", 4, "r")], rejected: Vec::new() };
         let bytes = [&b"\x2f\x01\x2c\x01h\x04\x03"[..], &[7; 32], b"\x04\x01r\x06\x01r\x03\x01\x00"].concat();
+        assert_eq!(report.encode(), bytes);
+        assert_eq!(Report::decode(&bytes), Some(report.clone()));
+
+        let report = Report { lines: vec![Line { vote: Vote::Confirm, ..report.lines[0].clone() }], ..report };
+        let bytes = [&b"\x30\x01\x2d\x01h\x04\x03"[..], &[7; 32], b"\x04\x01r\x06\x01r\x03\x01\x02\x00"].concat();
         assert_eq!(report.encode(), bytes);
         assert_eq!(Report::decode(&bytes), Some(report));
     }

@@ -131,6 +131,9 @@ pub struct RolloutStatus {
     /// Whether the order is confirmed, or a run on probation has succeeded on a node that is up: on each of them, if
     /// each runs the handler.
     pub has_succeeded: bool,
+    /// Whether this node has no answers to the order's present phase from a majority, so that it may be wrong.
+    #[serde(default)]
+    pub lacks_majority: bool,
     /// Every known node, by name.
     pub nodes: Vec<NodeProgress>,
 }

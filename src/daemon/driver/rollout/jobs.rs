@@ -34,7 +34,7 @@ pub(super) struct Context {
 
 /// A version that can take over at once.
 pub(in crate::daemon::driver) enum Staged {
-    /// The config's own section, if it has one. A rollback goes ahead even if its component cannot be loaded.
+    /// The config's own section, if it has one. If nothing runs, it may lack a version.
     Config(Option<(Handler, Result<Found, String>)>),
     Removed,
     Signed(Signed, Found),
@@ -67,7 +67,10 @@ impl Context {
     /// Stores an operator's order and its component, if this node would run them. Blocks.
     pub(super) fn accept(&self, args: &Submit, upload: &Upload) -> Result<(Digest, Terms), Refusal> {
         let invalid = |reason: String| Refusal::new(StatusCode::UNPROCESSABLE_ENTITY, reason);
-        let disk = |error| Refusal::new(StatusCode::INSUFFICIENT_STORAGE, self.disk_error(&error));
+        let disk = |error| {
+            let reason = format!("{}. Free disk space, or run the command on another server", self.disk_error(&error));
+            Refusal::new(StatusCode::INSUFFICIENT_STORAGE, reason)
+        };
         let length = usize::try_from(args.order_bytes).unwrap_or(usize::MAX);
         if length > MAX_ORDER_BYTES {
             return Err(invalid(OrderError::TooLarge(length).to_string()));
@@ -134,7 +137,7 @@ impl Context {
         let target = match sections::goal(&order, version) {
             Goal::Run(target) => target.clone(),
             Goal::Removed => return Ok((Staged::Removed, None)),
-            Goal::Config => return Ok((self.prepare_own(&order.handler, version).await?, None)),
+            Goal::Config => return Ok((self.prepare_own(&order.handler, !version.is_fallback || before.is_some()).await?, None)),
         };
         let context = self.clone();
         let admitted = blocking(move || {
@@ -156,12 +159,12 @@ impl Context {
         Ok((Staged::Signed(signed, found), credentials))
     }
 
-    async fn prepare_own(&self, name: &HandlerName, version: Version) -> Result<Staged, JobEnd> {
+    async fn prepare_own(&self, name: &HandlerName, must_run: bool) -> Result<Staged, JobEnd> {
         let Some(handler) = self.config.handlers.iter().find(|handler| handler.name == *name) else {
             return Ok(Staged::Config(None));
         };
         match versions::of_config(&self.host, &self.components(name), handler, None).await {
-            Err(reason) if !version.is_fallback => Err(refused(format!("the config's section cannot run: {reason}"))),
+            Err(reason) if must_run => Err(refused(format!("the config's section cannot run: {reason}"))),
             found => Ok(Staged::Config(Some((handler.clone(), found)))),
         }
     }

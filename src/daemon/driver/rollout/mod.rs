@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 use picored_core::config::{Handler, MAX_HANDLERS};
-use picored_core::dispatcher::versions::Takeover;
+use picored_core::lifecycle::{Lifecycle, Takeover};
 use picored_core::node::Input;
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
@@ -21,6 +21,7 @@ use picored_core::types::status::{Phase, RolloutStatus};
 use tokio::task::JoinSet;
 
 use self::jobs::{Context, Credentials, Staged};
+pub(super) use self::sections::Signed;
 pub use self::sections::{Audit, Sections};
 use super::{Driver, reload};
 use crate::admin::{Call, ReadBase, Refusal, Reply, RolloutBase, RolloutCall, Submit};
@@ -129,13 +130,18 @@ impl Driver {
         let (context, orders) = (self.context(), self.node.trusted_orders());
         let records = || orders.iter().filter(|(terms, _)| terms.handler == handler).map(|(_, record)| record);
         let in_force = records().find(|record| record.phase.is_committed());
-        let config = &context.config;
+        let (config, lifecycle, status) = (&context.config, self.node.lifecycle(&handler), self.node.status());
+        let mut rollouts = status.rollouts.iter().filter(|it| it.handler == handler.as_str() && it.phase.is_committed());
         let base = RolloutBase {
             cluster: config.cluster_label(),
             is_enabled: config.operator.is_enabled(),
             delegated: config.operator.to_section(),
             sequence: records().map(|record| record.sequence).max().unwrap_or_default(),
             is_rolled_back: in_force.is_some_and(|record| record.phase == Phase::RolledBack),
+            has_newer_order: records().any(|record| !record.phase.is_committed()),
+            passes_fallback_on: in_force.is_some() && lifecycle.is_some_and(Lifecycle::passes_fallback_on),
+            is_failing: lifecycle.is_some_and(Lifecycle::is_failing),
+            lacks_majority: !status.quorum || rollouts.any(|it| it.lacks_majority),
             section: config.handlers.iter().find(|own| own.name == handler).map(Handler::to_section),
             version: self.handlers.current(&handler).map(|loaded| loaded.description().version.clone()),
             ..RolloutBase::default()
@@ -331,8 +337,7 @@ impl Driver {
             return JobEnd::Refused(error.to_string());
         }
         let takeover = if version.is_fallback { Takeover::Rollback } else { Takeover::Rollout };
-        let input = self.handlers.switch(sections, name, next, takeover);
-        self.tell(input);
+        self.switch_handler(sections, name, next, takeover);
         JobEnd::Done
     }
 

@@ -9,7 +9,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use picored_core::config::{Config, Handler, Source};
-use picored_core::permissions::lock::Consent;
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
 use picored_core::types::rollout::{JobEnd, Probation, Store, Terms, Trust, Version};
@@ -99,7 +98,7 @@ impl Signed {
         if self.component.as_ref().is_some_and(|(digest, _)| *digest != loaded.digest()) {
             return Err(LOST.into());
         }
-        Ok(Found { loaded, pin: None, source: None, consent: Consent::Full })
+        Ok(Found::unpinned(loaded))
     }
 }
 
@@ -165,9 +164,16 @@ pub struct Audit {
 
 impl Audit {
     pub(in crate::daemon) fn new(files: &SignedFiles, config: &Config, store: &Store) -> Self {
-        let orders = store.orders.iter().map(|(_, record)| record.order);
-        let distrusted = orders.filter(|order| read_order(files, config, *order).is_err()).collect();
-        let trust = Trust { is_enabled: config.operator.is_enabled(), distrusted, ..Trust::default() };
+        let mut trust = Trust { is_enabled: config.operator.is_enabled(), ..Trust::default() };
+        for (stored, record) in &store.orders {
+            match read_order(files, config, record.order).map(|order| terms(&order, config).probation) {
+                Err(_) => _ = trust.distrusted.insert(record.order),
+                Ok(Probation::FirstRun) if stored.probation == Probation::Full => {
+                    trust.without_way_back.insert(record.order);
+                }
+                Ok(_) => {}
+            }
+        }
         let mut audit = Self { trust, ..Self::default() };
         for (name, version) in &store.applied {
             if let Err(end) = audit.restore(files, config, name, *version) {

@@ -313,7 +313,7 @@ fn a_run_reads_the_set_only_after_its_handler_is_compiled() {
     net.handlers.components.clear();
     let dns = net.settings(0).handlers.remove(0).name;
     let leader = leader(&net);
-    net.load(leader, dns);
+    net.finish_loading(leader, &dns);
     net.run(1000);
     assert_eq!(crate::net::wanted(net.runs()[0].2), names(0..2));
 }

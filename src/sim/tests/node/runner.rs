@@ -241,8 +241,7 @@ fn a_component_that_the_majority_loaded_takes_over() {
                 shown(&net, first),
                 ("ready".into(), if count == 0 { vec![] } else { odd(others[0], "component") })
             );
-            net.handlers.components.insert(slot, Component::Marked(2));
-            net.load(slot, dns.clone());
+            net.upgrade(slot, &dns, 2);
             net.run(50);
         }
         // The handler's timeout, and the time that a provider may take on top.
@@ -256,8 +255,7 @@ fn a_component_that_the_majority_loaded_takes_over() {
         assert_eq!(net.record(), net.healthy());
         assert_ne!(net.writer(), Some(first));
         // It loads the same component, so no node differs any longer.
-        net.handlers.components.insert(first, Component::Marked(2));
-        net.load(first, dns);
+        net.upgrade(first, &dns, 2);
         net.run(1000);
         assert!((0..3).all(|slot| shown(&net, slot) == ("ready".into(), vec![])));
     }
@@ -328,7 +326,7 @@ fn events_wait_while_a_node_loads_its_component() {
         net.run(15_000);
         assert_eq!(runners(&net), [1].into());
         net.handlers.components.remove(&0);
-        net.load(0, "dns".parse().unwrap());
+        net.finish_loading(0, &"dns".parse().unwrap());
         let heard = net.runs().into_iter().filter(|(.., run)| run.delivery.event.member.is_some());
         assert_eq!(heard.map(|(_, node, _)| node).collect::<BTreeSet<_>>(), runs.into_iter().collect());
     }

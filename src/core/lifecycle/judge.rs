@@ -1,0 +1,136 @@
+//! Judges a new version by its runs. `docs/rollouts.md` states the rule.
+
+use std::time::Duration;
+
+use crate::config::Handler;
+use crate::types::event::{EventKind, RunEnd, StopReason};
+use crate::types::time::Instant;
+
+/// A version is proven when this many runs have handled a real event or changed something.
+const PROVEN_AFTER_RUNS: u8 = 10;
+/// On a quiet cluster, any successful run proves it after this time.
+pub(crate) const PROVEN_AFTER: Duration = Duration::from_secs(24 * 3600);
+/// For how long timeouts and retries may be the fault of a provider.
+const PROVIDER_OUTAGE: Duration = Duration::from_secs(90);
+/// The same for a handler that only writes files and runs actions.
+const LOCAL_OUTAGE: Duration = Duration::from_secs(15);
+
+/// The terms on which a version is judged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Probation {
+    /// When the version took over.
+    pub since: Instant,
+    /// Whether going back would remove the handler. Then one successful run is enough.
+    pub is_first_version: bool,
+    /// Whether picored may go back by itself.
+    pub has_way_back: bool,
+    /// Whether each server runs the handler, and it works on another one.
+    pub works_elsewhere: bool,
+}
+
+/// What becomes of a version on probation.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Verdict {
+    /// Its runs do not tell yet.
+    #[default]
+    Open,
+    /// It works.
+    Proven,
+    /// It has failed for this reason, and its fallback takes over.
+    RollBack(String),
+    /// It has failed for this reason, but there is nothing better.
+    Stays(String),
+}
+
+/// A run on this node that has ended.
+#[derive(Clone, Copy, Debug)]
+pub struct Run<'a> {
+    /// The kind of its event.
+    pub kind: EventKind,
+    /// How it ended.
+    pub end: &'a RunEnd,
+    /// When it started.
+    pub started: Instant,
+}
+
+/// What is known about the runs of one version.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Runs {
+    /// When one last succeeded, on any node.
+    succeeded: Option<Instant>,
+    /// How many have handled a real event or changed something on this node.
+    useful: u8,
+    /// This node's failures since the last success.
+    failure: Option<Failure>,
+    /// Whether other nodes have failed repeatedly since then.
+    fails_elsewhere: bool,
+}
+
+#[derive(Clone, Debug)]
+struct Failure {
+    /// When the first failed run ended, and when the last one started.
+    first: Instant,
+    last: Instant,
+    /// Whether another try cannot help, so that the version is to blame.
+    is_final: bool,
+    reason: String,
+}
+
+impl Runs {
+    pub(super) fn record(&mut self, now: Instant, Run { kind, end, started }: Run<'_>) {
+        let is_final = match end {
+            RunEnd::Done { changed, .. } => {
+                self.useful = self.useful.saturating_add(u8::from(*changed || kind != EventKind::Reconcile));
+                return self.record_success(now);
+            }
+            // Neither a provider's pause nor a run that this node has stopped says anything about the version.
+            RunEnd::RetryAfter(..) | RunEnd::Stopped(StopReason::Fenced, _) => return,
+            RunEnd::Retry(_) | RunEnd::Stopped(StopReason::Timeout | StopReason::Load | StopReason::Host, _) => false,
+            RunEnd::Permanent(_) | RunEnd::Stopped(..) => true,
+        };
+        if self.failure.as_ref().is_none_or(|failure| is_final || !failure.is_final) {
+            let first = self.failure.as_ref().map_or(now, |failure| failure.first);
+            let reason = format!("{kind}: {}: {}", end.word(), end.text());
+            self.failure = Some(Failure { first, last: started, is_final, reason });
+        }
+    }
+
+    pub(super) fn record_success(&mut self, now: Instant) {
+        (self.succeeded, self.failure, self.fails_elsewhere) = (Some(now), None, false);
+    }
+
+    pub(super) const fn record_failures_elsewhere(&mut self) {
+        self.fails_elsewhere = true;
+    }
+
+    /// Another node has found that the version fails.
+    pub(super) fn record_rejection(&mut self, now: Instant, reason: String) {
+        self.failure = Some(Failure { first: now, last: now, is_final: true, reason });
+    }
+
+    /// Whether a run has succeeded, and none has failed since.
+    pub(super) const fn works(&self) -> bool {
+        self.succeeded.is_some() && self.failure.is_none()
+    }
+
+    /// Whether the latest runs have failed. One timeout or retry is not enough.
+    pub(super) fn is_failing(&self) -> bool {
+        self.fails_elsewhere || self.failure.as_ref().is_some_and(|it| it.is_final || it.last > it.first)
+    }
+}
+
+pub(super) fn judge(handler: &Handler, probation: &Probation, runs: &Runs) -> Verdict {
+    let has_provider = !handler.http.is_empty() || !handler.dns.is_empty();
+    let is_local = !(has_provider || handler.files.is_empty() && handler.actions.is_empty());
+    let outage = if is_local { LOCAL_OUTAGE } else { PROVIDER_OUTAGE };
+    let counts = |it: &Failure| it.is_final || it.last.since(it.first) >= outage && !probation.works_elsewhere;
+    let proves = |at: Instant| {
+        probation.is_first_version || runs.useful >= PROVEN_AFTER_RUNS || at.since(probation.since) >= PROVEN_AFTER
+    };
+    match &runs.failure {
+        Some(failure) if counts(failure) && probation.has_way_back => Verdict::RollBack(failure.reason.clone()),
+        Some(failure) if counts(failure) => Verdict::Stays(failure.reason.clone()),
+        None if runs.succeeded.is_some_and(proves) => Verdict::Proven,
+        _ => Verdict::Open,
+    }
+}

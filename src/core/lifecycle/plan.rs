@@ -1,0 +1,210 @@
+//! Decides what becomes of a candidate: whether it runs or waits for approval, what the lock says then, and which
+//! version is its fallback. Nothing changes here.
+
+use super::boundary::{Candidate, Pinning, Request, Takeover};
+use super::judge::{PROVEN_AFTER, Probation, Runs};
+use super::{Context, Lifecycle, State};
+use crate::config::{Handler, Source};
+use crate::permissions::lock::{Consent, Locked, LockedProbation, Pin};
+use crate::types::digest::Digest;
+use crate::types::time::Instant;
+
+/// The version that new runs use.
+#[derive(Clone, Debug)]
+pub(super) struct Running {
+    pub(super) pin: Pin,
+    pub(super) is_notifier: bool,
+    pub(super) since: Instant,
+    pub(super) runs: Runs,
+    /// The version before, if the shell has it in memory.
+    pub(super) kept: Option<Digest>,
+    /// Set while this node alone judges the version.
+    pub(super) probation: Option<Probation>,
+    /// What this node knows of the fallback of the order that brought the version; `None` if no handler ran before.
+    pub(super) fallback_works: Option<bool>,
+}
+
+impl Running {
+    pub(super) fn new(now: Instant, Candidate { pin, is_notifier, .. }: Candidate) -> Self {
+        Self { pin, is_notifier, since: now, runs: Runs::default(), kept: None, probation: None, fallback_works: None }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Next {
+    Run(Running, Takeover),
+    Stay,
+    Stop(String),
+}
+
+/// What happens once the lock is written.
+#[derive(Clone, Debug)]
+pub(super) struct Plan {
+    pub(super) request: Request,
+    pub(super) next: Next,
+    /// Whether the plan is dropped if the lock cannot be written.
+    pub(super) needs_lock: bool,
+    pub(super) pinning: Option<Pinning>,
+    /// What the handler's file is known to hold from then on.
+    pub(super) file: Option<Digest>,
+    /// Whether it holds something else, which has yet to be read.
+    pub(super) has_new_file: bool,
+    /// The component that the lock named before.
+    pub(super) pinned: Option<Digest>,
+    pub(super) downgrade: Option<[String; 2]>,
+    pub(super) is_held: bool,
+}
+
+impl Plan {
+    pub(super) const fn new(request: Request, next: Next) -> Self {
+        Self {
+            request,
+            next,
+            needs_lock: true,
+            pinning: None,
+            file: None,
+            has_new_file: false,
+            pinned: None,
+            downgrade: None,
+            is_held: false,
+        }
+    }
+}
+
+fn digest(pin: Option<&Pin>) -> Option<Digest> {
+    pin.map(|pin| pin.sha256)
+}
+
+fn section(handler: &Handler) -> Digest {
+    Digest::of(handler.to_section().as_bytes())
+}
+
+/// The plan for the version that a handler's section names.
+pub(super) fn load(cx: &Context<'_>, candidate: Candidate, takeover: Takeover, locked: &mut Locked) -> Plan {
+    let (pin, file) = (candidate.is_pinned.then(|| candidate.pin.clone()), candidate.file);
+    if locked.is_lost && pin.is_some() {
+        let (name, version) = (&cx.handler.name, candidate.pin.sha256);
+        locked.held = pin;
+        let reason = format!(
+            "is not pinned: picored.lock is damaged, which said what may run: look at `picored handler list`, then say \
+             `picored handler approve {name} {version}`"
+        );
+        return Plan::new(Request::Load, Next::Stop(reason));
+    }
+    let (is_known, mut pinning) = (digest(locked.pinned.as_ref()) == digest(pin.as_ref()), None);
+    if !is_known {
+        if candidate.is_of_earlier_source {
+            pinning = Some(Pinning::EarlierSource);
+        } else if locked.pinned.is_none() {
+            (locked.source_sha256, pinning) = (file, Some(Pinning::FirstUse));
+        }
+        (locked.pinned, locked.before, locked.replaced) = (pin, None, None);
+    }
+    if matches!(cx.handler.source, Source::Builtin(_)) && locked.pinned.is_none() {
+        // If the config names a file later, that may have no more rights.
+        locked.replaced = Some(candidate.pin.clone());
+    }
+    // With other settings, a failure need not be the component's, and the fallback was never seen to work.
+    locked.probation.take_if(|it| !is_known || takeover != Takeover::Load || it.section != section(cx.handler));
+    let probation = locked.probation.map(|LockedProbation { since, has_way_back, .. }| {
+        local_probation(cx.now.at.before(cx.now.wall.since(since).min(PROVEN_AFTER)), has_way_back)
+    });
+    let is_pinned = locked.pinned.is_some();
+    Plan {
+        needs_lock: !is_known,
+        pinning,
+        file: if is_pinned { locked.source_sha256 } else { file },
+        has_new_file: is_pinned && file.is_some_and(|now| locked.is_news(&now)),
+        ..Plan::new(Request::Load, Next::Run(Running { probation, ..Running::new(cx.now.at, candidate) }, takeover))
+    }
+}
+
+const fn local_probation(since: Instant, has_way_back: bool) -> Probation {
+    Probation { since, is_first_version: false, has_way_back, works_elsewhere: false }
+}
+
+impl Lifecycle {
+    /// Whether the next version gets the running one's fallback, because the running one is not proven.
+    pub fn passes_fallback_on(&self) -> bool {
+        self.probation().is_some_and(|probation| probation.has_way_back && !probation.is_first_version)
+    }
+
+    /// Whether the fallback of a version that takes over now was seen to work; `None` if no handler ran before.
+    pub(super) fn fallback_works(&self) -> Option<bool> {
+        (!matches!(self.state, State::Unloaded)).then(|| self.passes_fallback_on() || !self.is_failing())
+    }
+
+    /// The plan for the candidate of any request but [`Request::Load`].
+    pub(super) fn plan(&self, cx: &Context<'_>, request: Request, candidate: Candidate, locked: &mut Locked) -> Plan {
+        let (running, version) = (self.version(), candidate.pin.sha256);
+        if running.is_some() && locked.pinned.is_some() && digest(locked.pinned.as_ref()) != running {
+            // The disk has refused the last rollback.
+            if running != Some(version) || !request.goes_back() {
+                locked.go_back(self.rejection.version.is_some());
+            }
+        }
+        let (file, pinned) = (candidate.file.or(self.file), digest(locked.pinned.as_ref()));
+        let mut plan = Plan { file, pinned, ..Plan::new(request, Next::Stay) };
+        let (next, takeover) = if plan.request.goes_back() {
+            locked.go_back(matches!(plan.request, Request::Revert(_)));
+            plan.needs_lock = false;
+            (Some(Running::new(cx.now.at, candidate)), Takeover::Rollback)
+        } else {
+            (self.plan_upgrade(cx, &mut plan, candidate, locked), Takeover::Upgrade)
+        };
+        if let Some(next) = next.filter(|_| running != Some(version)) {
+            plan.next = Next::Run(next, takeover);
+        }
+        plan
+    }
+
+    /// Returns the new version, unless it may not run yet.
+    fn plan_upgrade(
+        &self,
+        cx: &Context<'_>,
+        plan: &mut Plan,
+        candidate: Candidate,
+        locked: &mut Locked,
+    ) -> Option<Running> {
+        let consent = match plan.request {
+            Request::Upgrade(_, consent) => consent,
+            Request::Approve(..) => Consent::Full,
+            _ => Consent::None,
+        };
+        let (new, running, fallback) = (&candidate.pin, self.running(), locked.before.clone());
+        let own = running.map(|running| &running.pin);
+        let older = locked.pinned.as_ref().or(own).filter(|old| candidate.is_pinned && new.is_older_than(old));
+        plan.downgrade = older.map(|old| [old.version.clone(), new.version.clone()]);
+        if consent == Consent::NoDowngrade && plan.downgrade.is_some() {
+            return None;
+        }
+        if candidate.is_pinned {
+            if consent != Consent::None {
+                // An operator's decision is newer than the file.
+                locked.source_sha256 = candidate.file.or(locked.source_sha256);
+            }
+            plan.is_held = !locked.offer(new.clone(), consent, own);
+        } else {
+            locked.unpin();
+        }
+        if plan.is_held || digest(own) == Some(new.sha256) {
+            return None;
+        }
+        locked.probation = None;
+        let mut next = Running { kept: digest(own), ..Running::new(cx.now.at, candidate) };
+        let Some(running) = running else { return Some(next) };
+        if self.passes_fallback_on() {
+            // Without a pin, the fallback is the built-in component or a watched file.
+            let is_unpinned = fallback.is_none() && locked.pinned.is_none() && !cx.handler.watch;
+            if is_unpinned || running.kept.or(digest(fallback.as_ref())) == Some(next.pin.sha256) {
+                // It is the fallback itself, so it is known to work.
+                return Some(next);
+            }
+            (next.kept, locked.before) = (running.kept, fallback);
+        }
+        let has_way_back = self.fallback_works() == Some(true);
+        next.probation = Some(local_probation(cx.now.at, has_way_back));
+        locked.probation = Some(LockedProbation { since: cx.now.wall, section: section(cx.handler), has_way_back });
+        Some(next)
+    }
+}

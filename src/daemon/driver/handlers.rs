@@ -1,0 +1,323 @@
+//! The handlers of this daemon, and the tasks of their life cycles: compile a version, write the lock, switch, answer.
+//!
+//! The node decides which version runs. A run keeps the version that it started with.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::Future;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::StatusCode;
+use picored_core::config::Handler;
+use picored_core::lifecycle::{self, Authority, Event, Origin, Request, Takeover, Task, Ticket};
+use picored_core::node::{Input, Invocation};
+use picored_core::types::event::{RunEnd, StopReason};
+use picored_core::types::name::HandlerName;
+use tokio::sync::mpsc;
+use tokio::task::AbortHandle;
+use tokio::time::Instant;
+
+use super::deliveries::Word;
+use super::rollout::Sections;
+use super::runs::Runs;
+use super::slot::{Command, Slot, refusal};
+use super::versions::{self, Found};
+use super::{Driver, Report};
+use crate::admin::{HandlerChange, Provenance, Refusal, Reply, Upload};
+use crate::handler::{Host, Loaded};
+use crate::storage::state_dir::StateDir;
+use crate::telemetry::metrics::Metrics;
+use crate::telemetry::notices;
+
+/// All handlers of the config and of signed orders.
+pub(super) struct Handlers {
+    host: Host,
+    state_dir: PathBuf,
+    slots: BTreeMap<HandlerName, Slot>,
+    sections: Sections,
+    last_ticket: Ticket,
+    metrics: Metrics,
+    reports: mpsc::Sender<Report>,
+    pub(super) runs: Runs,
+}
+
+impl Handlers {
+    pub(super) fn new(
+        host: Host,
+        state: &StateDir,
+        (own, sections): (&[Handler], Sections),
+        metrics: Metrics,
+        reports: mpsc::Sender<Report>,
+    ) -> Self {
+        if let Err(error) = state.retain_components(own) {
+            tracing::error!(target: "picored::handler", %error, "the lock cannot be used: handlers that it pins do not run");
+        }
+        let state_dir = state.path().to_owned();
+        let slot = |config: Handler| (config.name.clone(), Slot::new(&state_dir, config));
+        let slots = sections.apply_to(own).into_iter().map(slot).collect();
+        let runs = Runs::new(state, metrics.clone(), reports.clone());
+        Self { host, state_dir, slots, sections, last_ticket: 0, metrics, reports, runs }
+    }
+
+    /// The host that loads them.
+    pub(super) const fn host(&self) -> &Host {
+        &self.host
+    }
+
+    pub(super) const fn sections(&self) -> &Sections {
+        &self.sections
+    }
+
+    /// The sections in force.
+    pub(super) fn configs(&self) -> impl Iterator<Item = &Handler> {
+        self.slots.values().map(|slot| &slot.config)
+    }
+
+    /// What runs now, if anything could be loaded yet.
+    pub(super) fn current(&self, name: &HandlerName) -> Option<Arc<Loaded>> {
+        self.slots.get(name)?.current.clone()
+    }
+
+    fn authority(&self, slot: &Slot) -> Authority {
+        match self.sections.get(&slot.config.name) {
+            Some(_) => Authority::Order,
+            None => Authority::Lock(slot.locked().map_err(|error| error.to_string())),
+        }
+    }
+
+    /// Starts to compile the version at `origin`.
+    fn prepare(&self, slot: &Slot, job: u64, origin: Origin) {
+        let (host, components, config) = (self.host.clone(), slot.components.clone(), slot.config.clone());
+        let (handler, running) = (config.name.clone(), slot.current.clone());
+        let (signed, upload) = (self.sections.get(&handler).cloned().map(Box::new), slot.upload(origin));
+        report(&self.reports, async move {
+            let found = match (origin, signed, upload) {
+                (Origin::File(known), ..) => versions::of_file(host, components, config, running, known).await,
+                (Origin::Held(held), ..) => versions::of_held(host, components, config, running, held).await.map(Some),
+                (Origin::Before | Origin::Kept, ..) => {
+                    versions::of_before(host, components, config, running).await.map(Some)
+                }
+                (.., Some(upload)) => versions::of_upload(host, components, config, running, upload).await.map(Some),
+                (_, Some(signed), _) => signed.load(&host, None).await.map(Some).map_err(lifecycle::Refusal::Unfit),
+                _ => {
+                    let found = versions::of_config(&host, &components, &config, None).await;
+                    found.map(Some).map_err(lifecycle::Refusal::Unfit)
+                }
+            };
+            Report::Prepared { handler, job, found }
+        });
+    }
+
+    /// Starts the runs that have waited for a version, or fails them for this reason.
+    fn start_waiting(&mut self, name: &HandlerName, reason: &str) {
+        let Some(slot) = self.slots.get_mut(name) else { return };
+        for (run, since) in std::mem::take(&mut slot.waiting) {
+            if let Some(version) = &slot.current {
+                if let Word::Started(delivery, waited, version) = self.runs.start(version, run, since) {
+                    notices::started(&delivery, waited, Some(version));
+                }
+                continue;
+            }
+            let (end, waited) = (RunEnd::Stopped(StopReason::Load, reason.to_owned()), run.queued + since.elapsed());
+            notices::started(&run.delivery, waited, None);
+            self.metrics.run_began(name.as_str(), waited);
+            self.metrics.run_ended(name.as_str(), Duration::ZERO);
+            let input = Input::RunDone { id: run.delivery.id, end, took: Duration::ZERO, version: None };
+            report(&self.reports, async { Report::Node(input) });
+        }
+    }
+
+    /// Drops a handler, and ends whatever waits for it.
+    fn remove(&mut self, name: &HandlerName, reason: &str) -> Option<Slot> {
+        self.start_waiting(name, reason);
+        let mut slot = self.slots.remove(name)?;
+        for Command { reply, .. } in std::mem::take(&mut slot.commands).into_values() {
+            let _ = reply.send(Err(Refusal::new(StatusCode::CONFLICT, reason)));
+        }
+        Some(slot)
+    }
+}
+
+impl Driver {
+    /// Watches the handlers' files, and has the handlers loaded.
+    pub(super) fn start_handlers(&mut self) {
+        self.handlers.slots.values_mut().for_each(|slot| slot.watch(&self.reports.0));
+        self.tell(Input::LoadHandlers);
+        self.release_memory_if_idle();
+    }
+
+    /// Whether a component may be about to be pinned.
+    pub(super) fn is_changing_versions(&self) -> bool {
+        self.handlers.slots.keys().filter_map(|name| self.node.lifecycle(name)).any(lifecycle::Lifecycle::is_busy)
+    }
+
+    /// Gives back the memory that only the start or a compilation needed.
+    fn release_memory_if_idle(&self) {
+        if !self.is_changing_versions() {
+            crate::sys::memory::release();
+        }
+    }
+
+    pub(super) fn request_version(&mut self, name: HandlerName, request: Request) {
+        self.tell(Input::Version(name, Box::new(Event::Request(request))));
+    }
+
+    /// Passes an operator's command on, with the component that came with it.
+    pub(super) fn command_version(
+        &mut self,
+        name: HandlerName,
+        request: impl FnOnce(Ticket) -> Request,
+        upload: Option<(Upload, Provenance)>,
+        reply: Reply<HandlerChange>,
+    ) {
+        let Handlers { slots, sections, last_ticket, .. } = &mut self.handlers;
+        let Some(slot) = slots.get_mut(&name) else {
+            let reason = format!("this server has no handler {name}; if its config has one now, run `picored reload`");
+            let removed = sections.overrides(&name).then(|| refusal(lifecycle::Refusal::signed(&name)));
+            return drop(reply.send(Err(removed.unwrap_or_else(|| Refusal::new(StatusCode::NOT_FOUND, reason)))));
+        };
+        *last_ticket += 1;
+        slot.commands.insert(*last_ticket, Command { upload: upload.map(Arc::new), reply });
+        let request = request(*last_ticket);
+        self.request_version(name, request);
+    }
+
+    pub(super) fn on_prepared(&mut self, name: HandlerName, job: u64, found: Result<Option<Found>, lifecycle::Refusal>) {
+        let Some(slot) = self.handlers.slots.get_mut(&name) else { return };
+        let found = found.map(|found| found.map(|found| slot.offer(found)));
+        let authority = self.handlers.authority(&self.handlers.slots[&name]);
+        self.tell(Input::Version(name, Box::new(Event::Prepared { job, found, authority })));
+    }
+
+    /// Gives a handler the section that the node has just got, and the version for it.
+    fn replace_handler(&mut self, config: Handler, found: Result<Found, String>, takeover: Takeover) {
+        let (Handlers { slots, state_dir, .. }, name) = (&mut self.handlers, config.name.clone());
+        let slot = slots.entry(name.clone()).or_insert_with(|| Slot::new(state_dir, config.clone()));
+        if takeover != Takeover::Upgrade {
+            slot.config = config;
+            slot.watch(&self.reports.0);
+        }
+        let found = found.map(|found| slot.offer(found));
+        let authority = self.handlers.authority(&self.handlers.slots[&name]);
+        self.tell(Input::Version(name, Box::new(Event::Replaced { takeover, found, authority })));
+    }
+
+    /// Follows a reload. `found` has the versions of new and changed handlers, or why there is none yet. The signed
+    /// components of the handlers in `withdrawn` stop at once.
+    pub(super) fn reload_handlers(
+        &mut self,
+        (handlers, sections): (&[Handler], Sections),
+        mut found: BTreeMap<HandlerName, Result<Found, String>>,
+        withdrawn: &BTreeSet<HandlerName>,
+    ) {
+        let before = std::mem::replace(&mut self.handlers.sections, sections);
+        let gone = self.handlers.slots.keys().filter(|name| handlers.iter().all(|handler| handler.name != **name));
+        for name in gone.cloned().collect::<Vec<_>>() {
+            if let Some(slot) = self.handlers.remove(&name, "the handler was taken out of the config")
+                && let Err(error) = slot.components.forget()
+            {
+                tracing::warn!(target: "picored::handler", handler = %name, %error, "the next start takes it out of the lock");
+            }
+        }
+        for handler @ Handler { name, .. } in handlers {
+            let is_withdrawn = withdrawn.contains(name) && before.get(name).is_some();
+            let slot = self.handlers.slots.get(name).filter(|_| before.get(name).is_none());
+            let has_only_new_bytes = slot.is_some_and(|slot| slot.config == *handler && slot.current.is_some());
+            match found.remove(name) {
+                Some(found) if has_only_new_bytes => self.replace_handler(handler.clone(), found, Takeover::Upgrade),
+                Some(found) => self.replace_handler(handler.clone(), found, Takeover::Load),
+                None if is_withdrawn => {
+                    let stopped = Err("its signed order no longer applies here".into());
+                    self.replace_handler(handler.clone(), stopped, Takeover::Load);
+                    self.request_version(name.clone(), Request::Load);
+                }
+                None => {}
+            }
+        }
+        self.tell(Input::LoadHandlers);
+    }
+
+    /// Follows a signed order: `next` takes over, or the handler is removed.
+    pub(super) fn switch_handler(
+        &mut self,
+        sections: Sections,
+        name: &HandlerName,
+        next: Option<(Handler, Result<Found, String>)>,
+        takeover: Takeover,
+    ) {
+        self.handlers.sections = sections;
+        match next {
+            Some((config, found)) => self.replace_handler(config, found, takeover),
+            None => drop(self.handlers.remove(name, "the handler was removed")),
+        }
+        self.tell(Input::LoadHandlers);
+    }
+
+    /// Starts a run with the version of this moment, or as soon as there is one.
+    pub(super) fn invoke(&mut self, run: Invocation) -> Option<Word> {
+        let name = run.delivery.key.handler.clone();
+        let slot = self.handlers.slots.get_mut(&name)?;
+        if let Some(version) = &slot.current {
+            return Some(self.handlers.runs.start(version, run, Instant::now()));
+        }
+        slot.waiting.push((run, Instant::now()));
+        self.request_version(name, Request::Load);
+        None
+    }
+
+    pub(super) fn do_version_task(&mut self, name: HandlerName, task: Task) {
+        let Some(slot) = self.handlers.slots.get_mut(&name) else { return };
+        match task {
+            Task::Prepare { job, origin } => match slot.kept.clone().filter(|_| origin == Origin::Kept) {
+                Some(kept) => self.on_prepared(name, job, Ok(Some(Found::unpinned(kept)))),
+                None => self.handlers.prepare(&self.handlers.slots[&name], job, origin),
+            },
+            Task::Store(locked, pinning) => {
+                let stored = slot.store(*locked, pinning);
+                self.tell(Input::Version(name, Box::new(Event::Stored(stored))));
+            }
+            Task::EndProbation => slot.end_probation(),
+            Task::Switch { kept } => {
+                slot.switch(kept);
+                let missing = slot.current.as_ref().map(|loaded| loaded.missing()).unwrap_or_default();
+                for ask in &missing {
+                    tracing::warn!(target: "picored::handler", handler = %name, ask = ask.ask, remedy = ask.remedy, "is not granted");
+                }
+                self.handlers.start_waiting(&name, "");
+                self.tell(Input::HandlerAsks { handler: name, missing });
+            }
+            Task::Stop(reason) => {
+                tracing::error!(target: "picored::handler", handler = %name, %reason, "a handler is not ready");
+                (slot.current, slot.kept) = (None, None);
+                self.handlers.start_waiting(&name, &reason);
+            }
+            Task::Answer(ticket, result) => slot.answer(ticket, result),
+            Task::Release { tidy } => {
+                slot.offered = None;
+                if tidy {
+                    slot.components.tidy();
+                }
+                if let Some(status) = slot.lock_status(self.handlers.sections.get(&name)) {
+                    self.tell(status);
+                }
+                self.release_memory_if_idle();
+            }
+        }
+    }
+}
+
+/// Starts a task whose end is a report.
+pub(super) fn report(
+    reports: &mpsc::Sender<Report>,
+    task: impl Future<Output = Report> + Send + 'static,
+) -> AbortHandle {
+    let reports = reports.clone();
+    // A future that is awaited by value is stored twice, which costs memory on the stack.
+    let task = Box::pin(task);
+    let task = tokio::spawn(async move {
+        // This fails only after the driver has ended.
+        let _ = reports.send(task.await).await;
+    });
+    task.abort_handle()
+}

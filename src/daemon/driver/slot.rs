@@ -1,0 +1,175 @@
+//! What the daemon holds for one handler: its compiled versions, its entry in `picored.lock`, and whoever waits for it.
+//!
+//! The lock is read and written on the driver's thread, so that nothing happens in between. The file is small and
+//! changes only with an upgrade. A signed section bypasses it, so the entry is unchanged when the config's section
+//! runs again.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use picored_core::config::{Handler, Source};
+use picored_core::lifecycle::{self, Candidate, Change, Origin, Pinning, Ticket};
+use picored_core::node::{Input, Invocation};
+use picored_core::permissions::lock::{Locked, Pin};
+use picored_core::types::digest::Digest;
+use picored_core::types::status::{HeldStatus, LockStatus, PinStatus, RolledBackStatus};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::rollout::Signed;
+use super::versions::{self, Found};
+use super::{Report, watch};
+use crate::admin::{HandlerChange, Provenance, Refusal, Reply, Upload};
+use crate::handler::{Loaded, want_status};
+use crate::storage::state_dir::Components;
+
+pub(super) struct Slot {
+    pub(super) config: Handler,
+    pub(super) components: Components,
+    /// The version that new runs use. None until one is loaded.
+    pub(super) current: Option<Arc<Loaded>>,
+    /// The version for a rollback, if it has run since the start.
+    pub(super) kept: Option<Arc<Loaded>>,
+    /// The version that the node is deciding about.
+    pub(super) offered: Option<Arc<Loaded>>,
+    /// Runs that wait for the first version, and since when. The ledger starts one a scope.
+    pub(super) waiting: Vec<(Invocation, Instant)>,
+    pub(super) commands: BTreeMap<Ticket, Command>,
+    /// Watches the file, until this is dropped.
+    watcher: JoinSet<()>,
+}
+
+/// An operator's command that has no answer yet.
+pub(super) struct Command {
+    /// The component that came with it.
+    pub(super) upload: Option<Arc<(Upload, Provenance)>>,
+    pub(super) reply: Reply<HandlerChange>,
+}
+
+impl Slot {
+    pub(super) fn new(state_dir: &Path, config: Handler) -> Self {
+        Self {
+            components: Components::new(state_dir.to_owned(), config.name.clone()),
+            current: None,
+            kept: None,
+            offered: None,
+            waiting: Vec::new(),
+            commands: BTreeMap::new(),
+            watcher: JoinSet::new(),
+            config,
+        }
+    }
+
+    /// Watches the file that the config names now, and no earlier one.
+    pub(super) fn watch(&mut self, reports: &mpsc::Sender<Report>) {
+        self.watcher = JoinSet::new();
+        if let Source::File(path) = &self.config.source
+            && self.config.watch
+        {
+            self.watcher.spawn(watch::watch(path.clone(), self.config.name.clone(), reports.clone()));
+        }
+    }
+
+    /// The handler's entry in the lock, if it is about the present source.
+    pub(super) fn locked(&self) -> io::Result<Locked> {
+        versions::locked_now(&self.components, &self.config)
+    }
+
+    pub(super) fn upload(&self, origin: Origin) -> Option<Arc<(Upload, Provenance)>> {
+        if let Origin::Upload(ticket) = origin { self.commands.get(&ticket)?.upload.clone() } else { None }
+    }
+
+    /// Holds a version ready, and describes it for the node.
+    pub(super) fn offer(&mut self, Found { loaded, pin, source, is_of_earlier_source }: Found) -> Candidate {
+        let (is_pinned, is_notifier) = (pin.is_some(), loaded.description().is_notifier);
+        let pin = pin.unwrap_or_else(|| versions::pin(&loaded, Provenance::default()));
+        self.offered = Some(loaded);
+        Candidate { pin, is_pinned, file: source, is_of_earlier_source, is_notifier }
+    }
+
+    /// Lets the offered version take over.
+    pub(super) fn switch(&mut self, kept: Option<Digest>) {
+        let earlier = [std::mem::replace(&mut self.current, self.offered.take()), self.kept.take()];
+        self.kept = earlier.into_iter().flatten().find(|loaded| Some(loaded.digest()) == kept);
+    }
+
+    pub(super) fn store(&self, locked: Locked, pinning: Option<Pinning>) -> Result<(), String> {
+        let Handler { name: handler, source, .. } = &self.config;
+        let version = self.offered.as_ref().map(|loaded| loaded.digest().short());
+        match pinning {
+            Some(Pinning::FirstUse) => tracing::info!(target: "picored::handler", %handler, version, %source, "pinned"),
+            Some(Pinning::EarlierSource) => {
+                let text = "the component of the earlier source runs on; `picored handler sync` installs the new one";
+                tracing::warn!(target: "picored::handler", %handler, version, %source, "{text}");
+            }
+            None => {}
+        }
+        self.components.lock(locked).map_err(|error| {
+            let text = "the lock cannot be written: the next start goes by its old content";
+            tracing::warn!(target: "picored::handler", %handler, %error, "{text}");
+            error.to_string()
+        })
+    }
+
+    /// If this fails, the probation goes on after a restart.
+    pub(super) fn end_probation(&self) {
+        if let Ok(locked @ Locked { probation: Some(_), .. }) = self.locked() {
+            let _ = self.store(Locked { probation: None, ..locked }, None);
+        }
+    }
+
+    pub(super) fn answer(&mut self, ticket: Ticket, result: Result<Change, lifecycle::Refusal>) {
+        let Some(Command { reply, .. }) = self.commands.remove(&ticket) else { return };
+        let change = |Change { version, before, downgrade, is_held }| HandlerChange {
+            handler: self.config.name.to_string(),
+            version: version.map(|version| version.to_string()).unwrap_or_default(),
+            before: before.map(|before| before.to_string()),
+            downgrade,
+            held: is_held.then(|| self.held(&self.locked().ok()?)).flatten(),
+        };
+        // The caller may be gone.
+        let _ = reply.send(result.map(change).map_err(refusal));
+    }
+
+    fn held(&self, locked: &Locked) -> Option<HeldStatus> {
+        locked.held.as_ref()?;
+        let own = self.current.as_ref().map(|loaded| versions::pin(loaded, Provenance::default()));
+        locked.held_status(own.as_ref(), |kind, value| want_status(kind, value, &self.config))
+    }
+
+    /// The input that shows the lock in the status, or the signed section in its place. There is none while nothing
+    /// runs or waits for approval.
+    pub(super) fn lock_status(&self, signed: Option<&Signed>) -> Option<Input> {
+        let handler = self.config.name.clone();
+        let semver = self.current.as_ref().map(|loaded| loaded.description().version.clone());
+        let mut lock = Box::new(LockStatus { semver: semver.filter(|it| !it.is_empty()), ..LockStatus::default() });
+        let (pinned, held) = if let Some(signed) = signed {
+            (signed.provenance.clone().map(|Provenance { reference, signer }| PinStatus { reference, signer }), None)
+        } else {
+            let locked = self.locked().unwrap_or_else(|error| {
+                tracing::error!(target: "picored::handler", %handler, %error, "the lock cannot be read");
+                Locked::new(&self.config)
+            });
+            lock.differs_from_config = locked.differs_from(&self.config.source);
+            lock.rolled_back =
+                locked.rolled_back.map(|it| RolledBackStatus { version: it.sha256.to_string(), has_failed: it.has_failed });
+            let held = self.held(&locked);
+            (locked.pinned.map(|Pin { reference, signer, .. }| PinStatus { reference, signer }), held)
+        };
+        let (pinned, held) = (pinned.map(Box::new), held.map(Box::new));
+        (self.current.is_some() || held.is_some()).then_some(Input::HandlerLock { handler, pinned, held, lock })
+    }
+}
+
+pub(super) fn refusal(refusal: lifecycle::Refusal) -> Refusal {
+    match refusal {
+        lifecycle::Refusal::Conflict(reason) => Refusal::new(StatusCode::CONFLICT, reason),
+        lifecycle::Refusal::Unfit(reason) => Refusal::new(StatusCode::UNPROCESSABLE_ENTITY, reason),
+        lifecycle::Refusal::Disk(reason) => Refusal::new(StatusCode::INSUFFICIENT_STORAGE, reason),
+        lifecycle::Refusal::Fault(reason) => Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, reason),
+    }
+}
