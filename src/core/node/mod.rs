@@ -236,7 +236,7 @@ impl Node {
                     self.local.recheck_remote_handlers();
                     self.dispatcher(now, |it, known, _| it.repeat_failures(known));
                     self.dispatcher(now, |it, _, _| it.expire_letters(now.wall));
-                    self.values(now, |it, known| it.resync(known, now.at));
+                    self.values(now, |it, known| it.resync(known, now));
                     self.advance_rollouts(now);
                 }
                 Tick::LookAgain(key) => {

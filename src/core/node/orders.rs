@@ -159,7 +159,7 @@ impl Node {
 
     /// Applies the config's `[operator]` to values. Call it before the first input, and after each reload.
     pub fn set_value_signers(&mut self, now: Now, config: &Config) {
-        self.values(now, |it, _| it.set_trust(config.cluster_label(), config.operator.clone()));
+        self.values(now, |it, _| it.set_trust(now.wall, config.cluster_label(), config.operator.clone()));
         self.settle(now);
     }
 

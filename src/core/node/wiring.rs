@@ -229,7 +229,7 @@ impl Node {
             Message::ValuesPage(page) => self.values(now, |it, known| it.on_page(known, now.at, from, &sender, page)),
             Message::ResultRequest(key) => {
                 let handlers = self.dispatcher(now, |it, known, facts| it.value_result(known, facts, &key));
-                self.values(now, |it, _| it.on_result_request(from, key, handlers));
+                self.values(now, |it, _| it.on_result_request(now.wall, from, key, handlers));
             }
             Message::ResultResponse { key, revision, result } => {
                 self.values(now, |it, known| it.on_result(known, (from, sender), &key, &revision, &result));

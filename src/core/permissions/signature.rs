@@ -112,6 +112,11 @@ impl Signature {
         }
     }
 
+    /// The ID of the key that the signature names. Only [`Self::verify`] shows that this key made it.
+    pub const fn key(&self) -> KeyId {
+        self.key
+    }
+
     /// Checks that one of `keys` signed `payload` for `purpose`, and returns that key's ID.
     ///
     /// # Errors

@@ -1,5 +1,6 @@
 //! What nodes send each other: messages and broadcasts, their encoding, encryption and replay protection.
 
+pub(crate) mod accepted;
 pub mod broadcast;
 pub(crate) mod chosen;
 pub mod envelope;

@@ -12,6 +12,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::permissions::signature::{Signature, SignatureError};
+use crate::protocol::accepted::Accepted;
 use crate::protocol::wire;
 use crate::types::digest::Digest;
 use crate::types::name::{NodeName, ValueKey};
@@ -53,7 +54,7 @@ impl Write {
 /// An operator's signature of a value, or of its removal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ValueSignature {
-    /// The time of signing in Unix milliseconds. Of two signed values of a key, the later one counts.
+    /// Orders the signed values of a key: the time of signing in Unix milliseconds, unless the operator chose a number.
     pub counter: u64,
     /// The signature of [`Self::payload`].
     pub signature: Signature,
@@ -95,20 +96,12 @@ impl FromStr for ValueSignature {
     }
 }
 
-/// A write whose signature this node has verified.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Accepted {
-    /// The signature's counter.
-    pub(crate) counter: u64,
-    pub(crate) write: Write,
-}
-
 /// What a node state says about its node's store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     /// A hash of the store; 0 if it is empty.
     pub digest: u64,
-    /// The highest counter in the store.
+    /// The highest counter in the store. A node may announce a later reading of the clock that gives writes their counters.
     pub counter: u64,
 }
 

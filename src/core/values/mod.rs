@@ -3,6 +3,7 @@
 //! Each node state has a digest of its node's store. A node pulls the store of any member whose digest it does not know
 //! (`pull`), so values cost no traffic while all nodes agree. The leader plays no part.
 
+mod clock;
 mod pull;
 mod results;
 mod signed;
@@ -19,7 +20,7 @@ use crate::permissions::signature::SignatureError;
 use crate::protocol::values::{MAX_COUNTER, MAX_VALUES, Store, Summary, ValueSignature, Write};
 use crate::types::name::ValueKey;
 use crate::types::tag::Text;
-use crate::types::time::Now;
+use crate::types::time::{Now, Wall};
 use crate::types::value_status::ValueStatus;
 
 /// Why a value is not written.
@@ -52,9 +53,33 @@ pub enum ValueError {
     /// The signature is not valid in the cluster with this label.
     #[error("the value is refused in the cluster {1}: {0}, or it is signed for another cluster")]
     Signature(SignatureError, String),
-    /// A later signature was accepted already.
-    #[error("{0} has a value that was signed later than this one: check the clock of the machine that signs")]
-    OldSignature(ValueKey),
+    /// The signature's counter does not exceed this one, which an earlier signature had.
+    #[error("{key} has a signature from {time}, and this one is not later: {remedy}",
+        key = .0, time = Wall(*.1).rfc3339(), remedy = old_signature_remedy(*.1))]
+    OldSignature(ValueKey, u64),
+    /// The signature is so far ahead of this node's clock that it would block the next ones.
+    #[error(
+        "the signature is from {}, but this server's time is {}: correct the wrong clock, or add --sequence {next}",
+        .signed.rfc3339(), .now.rfc3339()
+    )]
+    FutureSignature {
+        /// The signature's counter.
+        signed: Wall,
+        /// This node's time.
+        now: Wall,
+        /// A counter that this node accepts.
+        next: u64,
+    },
+}
+
+fn old_signature_remedy(threshold: u64) -> String {
+    match threshold.checked_add(1) {
+        Some(next) => format!(
+            "check the clock of the machine that signs. If the earlier signature has a wrong time, sign through this \
+             server with --sequence {next}, or replace the key that made it"
+        ),
+        None => "replace the key that made the earlier signature".to_owned(),
+    }
 }
 
 /// The values, and the transfers and questions that concern them.
@@ -62,6 +87,7 @@ pub enum ValueError {
 pub(crate) struct Values {
     store: Store,
     summary: Summary,
+    clock: clock::Clock,
     trust: signed::Trust,
     /// What handlers see, if some keys need a signature.
     visible: Option<Store>,
@@ -86,6 +112,7 @@ impl Values {
         Self {
             summary: store.summary(),
             store,
+            clock: clock::Clock::default(),
             trust: signed::Trust::default(),
             visible: None,
             is_saved: Some(true),
@@ -102,8 +129,8 @@ impl Values {
         ValueStatus { key: key.clone(), value, revision: write.revision(), node, is_ignored: self.ignores(key) }
     }
 
-    pub(crate) const fn summary(&self) -> Summary {
-        self.summary
+    pub(crate) fn summary(&self) -> Summary {
+        Summary { counter: self.summary.counter.max(self.clock.announced), ..self.summary }
     }
 
     /// The values that are set.
@@ -132,14 +159,12 @@ impl Values {
         if !known.is_member() {
             return Err(if known.is_leaving { ValueError::Leaving } else { ValueError::NotJoined });
         }
-        self.check_signature(key, text.as_ref(), signature)?;
+        self.check_signature(now.wall, key, text.as_ref(), signature)?;
         if text.is_some() && self.store.value(key).is_none() && self.store.live().count() >= MAX_VALUES {
             return Err(ValueError::TooMany(key.clone()));
         }
-        // The node states cover writes that this node has not pulled yet. The clock covers those beyond a partition.
-        let announced = known.node_states.iter().filter_map(|record| Some(record.values?.counter));
-        let highest = announced.filter(|counter| *counter <= MAX_COUNTER).fold(self.summary.counter, u64::max);
-        let write = Write { counter: now.wall.0.max(highest + 1), node: known.settings.name.clone(), text };
+        let counter = now.wall.0.max(self.advance_clock(known, now.at) + 1);
+        let write = Write { counter, node: known.settings.name.clone(), text };
         if write.counter > MAX_COUNTER {
             return Err(ValueError::CounterExhausted);
         }
@@ -151,12 +176,12 @@ impl Values {
             entries.insert(ValueSignature::key(key), Write { text: Some(text), ..write.clone() });
         }
         entries.insert(key.clone(), write.clone());
-        self.merge(&Store { entries, ..Store::default() });
+        self.merge(now.wall, &Store { entries, ..Store::default() });
         Ok(self.status_of(key, &write))
     }
 
     /// Merges `other` into the store. A change is persisted, announced and reported.
-    fn merge(&mut self, other: &Store) {
+    fn merge(&mut self, now: Wall, other: &Store) {
         let before = self.store.clone();
         self.store.merge(other);
         if self.store == before {
@@ -164,7 +189,7 @@ impl Values {
         }
         self.pull.record_merged(self.summary.digest);
         (self.summary, self.has_changed) = (self.store.summary(), true);
-        self.accept_signed();
+        self.accept_signed(now);
         self.polls.retain(|key, _| self.store.entries.get(key) == before.entries.get(key));
         self.persist();
         self.out.push(Effect::Announce);

@@ -15,7 +15,7 @@ use crate::protocol::message::Message;
 use crate::protocol::route::Route;
 use crate::protocol::values::{Page, Store};
 use crate::types::name::{NodeName, ValueKey};
-use crate::types::time::Instant;
+use crate::types::time::{Instant, Now};
 
 /// After this many requests for one page, the node tries any member again.
 const MAX_REQUESTS: u8 = 5;
@@ -87,11 +87,14 @@ impl Values {
         self.pull(known, now);
     }
 
-    /// Forgets which stores were merged, so that a difference that remains is pulled again. Ends idle polls too.
-    pub(crate) fn resync(&mut self, known: &Known, now: Instant) {
+    /// Forgets which stores were merged, so that a difference that remains is pulled again. Also does the other periodic
+    /// work: it ends idle polls, and follows changes of the wall clock.
+    pub(crate) fn resync(&mut self, known: &Known, now: Now) {
         (self.pull.merged, self.pull.pulled) = Default::default();
-        self.polls.retain(|_, poll| poll.is_in_use(now));
-        self.pull(known, now);
+        self.polls.retain(|_, poll| poll.is_in_use(now.at));
+        self.recheck_signatures(now.wall);
+        self.announce_clock(known, now);
+        self.pull(known, now.at);
     }
 
     /// The members that may have something new, each with the digest that it has announced.
@@ -107,8 +110,9 @@ impl Values {
         unknown.map(|(node, digest)| (node.clone(), digest)).collect()
     }
 
-    /// Starts a transfer if none is under way and a member may have something new.
+    /// Follows the node states: starts a transfer if none is under way and a member may have something new.
     pub(crate) fn pull(&mut self, known: &Known, now: Instant) {
+        self.advance_clock(known, now);
         if self.pull.transfer.is_some() {
             return;
         }
@@ -157,7 +161,7 @@ impl Values {
             return self.request_page(known, now, Transfer { request, requests: 0, ..transfer });
         }
         if is_valid {
-            self.merge(&transfer.received);
+            self.merge(known.seen.wall, &transfer.received);
             self.pull.record_merged(digest);
         }
         self.pull.pulled.insert(transfer.member, transfer.announced);

@@ -14,7 +14,7 @@ use crate::protocol::route::Route;
 use crate::protocol::values::Write;
 use crate::types::name::{NodeName, ValueKey};
 use crate::types::snapshot::MemberState;
-use crate::types::time::Instant;
+use crate::types::time::{Instant, Wall};
 use crate::types::value_status::{NodeResult, ResultState, ValueResult, ValueResults};
 
 /// Members are asked at most this often for one key.
@@ -45,7 +45,8 @@ impl Values {
         unseen: &BTreeSet<NodeName>,
     ) -> Option<ValueResults> {
         let write = self.status_of(key, self.store.entries.get(key)?);
-        let mut results = BTreeMap::from([(known.settings.name.clone(), self.own_result(key, handlers))]);
+        let mut results =
+            BTreeMap::from([(known.settings.name.clone(), self.own_result(known.seen.wall, key, handlers))]);
         let poll = self.polls.entry(key.clone()).or_default();
         let may_ask = poll.asked.is_none_or(|asked| now.since(asked) >= ASK_INTERVAL);
         if may_ask {
@@ -81,11 +82,9 @@ impl Values {
         Some(ValueResults { write, results: results.collect() })
     }
 
-    fn own_result(&self, key: &ValueKey, handlers: ValueResult) -> ValueResult {
+    fn own_result(&self, now: Wall, key: &ValueKey, handlers: ValueResult) -> ValueResult {
         match self.is_saved {
-            Some(true) if self.ignores(key) => {
-                ValueResult::new(ResultState::Failed, "it ignores the value, which lacks a valid signature: add --sign")
-            }
+            Some(true) if self.ignores(key) => ValueResult::new(ResultState::Failed, &self.why_ignored(now, key)),
             Some(true) => handlers,
             Some(false) => ValueResult::new(ResultState::Failed, "it cannot save the value: free or repair its disk"),
             None => ValueResult::new(ResultState::Pending, "it is saving the value"),
@@ -93,9 +92,9 @@ impl Values {
     }
 
     /// Tells a member this node's result for `key`.
-    pub(crate) fn on_result_request(&mut self, from: Route, key: ValueKey, handlers: ValueResult) {
+    pub(crate) fn on_result_request(&mut self, now: Wall, from: Route, key: ValueKey, handlers: ValueResult) {
         let revision = self.store.entries.get(&key).map(Write::revision).unwrap_or_default();
-        let result = self.own_result(&key, handlers);
+        let result = self.own_result(now, &key, handlers);
         self.out.send(from, Message::ResultResponse { key, revision, result });
     }
 

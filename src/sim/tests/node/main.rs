@@ -38,6 +38,7 @@ mod runner;
 mod seeds;
 mod shared_failure;
 mod signed_values;
+mod signed_values_recovery;
 mod single_scope;
 mod stand_in;
 mod standby;

@@ -13,23 +13,30 @@ use crate::single_scope::{settled, with_file_handler};
 use crate::values::{deployed, results, set, write};
 
 /// The node that demands signatures. The first one only knows the key, and the second one knows nothing of signatures.
-const STRICT: usize = 2;
+pub(crate) const STRICT: usize = 2;
 
-struct Operator(KeyPair);
+pub(crate) struct Operator(KeyPair);
+
+/// Applies an `[operator]` with these keys and further settings.
+pub(crate) fn configure(net: &mut Net, slot: usize, operators: &[&Operator], more: &str) {
+    let keys: Vec<_> = operators.iter().map(|operator| operator.0.pk.to_base64()).collect();
+    let text = format!(
+        "node = {{ name = \"a\", bind = \"127.0.0.1:0\" }}\ncluster = {{ name = \"shop\" }}\n\
+         [operator]\nkeys = {keys:?}\n{more}"
+    );
+    net.with_node(slot, |node, now| node.set_value_signers(now, &Config::parse(&text).unwrap()));
+}
 
 impl Operator {
-    fn configure(&self, net: &mut Net, slot: usize, signed_values: &str) {
-        let text = format!(
-            "node = {{ name = \"a\", bind = \"127.0.0.1:0\" }}\ncluster = {{ name = \"shop\" }}\n\
-             operator = {{ keys = [\"{}\"], signed_values = [{signed_values}] }}",
-            self.0.pk.to_base64()
-        );
-        let now = net.now();
-        net.node_mut(slot).set_value_signers(now, &Config::parse(&text).unwrap());
-        net.flush(slot);
+    pub(crate) fn new() -> Self {
+        Self(KeyPair::generate_unencrypted_keypair().unwrap())
     }
 
-    fn sign(&self, cluster: &str, key: &str, text: Option<&str>, counter: u64) -> ValueSignature {
+    fn configure(&self, net: &mut Net, slot: usize, signed_values: &str) {
+        configure(net, slot, &[self], &format!("signed_values = [{signed_values}]"));
+    }
+
+    pub(crate) fn sign(&self, cluster: &str, key: &str, text: Option<&str>, counter: u64) -> ValueSignature {
         let text: Option<Text> = text.map(|text| text.parse().unwrap());
         let payload = ValueSignature::payload(cluster, &key.parse().unwrap(), text.as_ref(), counter);
         let message = Purpose::Value.message(&payload);
@@ -49,7 +56,7 @@ impl Operator {
 
 /// A cluster in which `release` is `v2`, signed with the counter 20.
 fn cluster() -> (Net, Operator) {
-    let (mut net, operator) = (settled(1, 3), Operator(KeyPair::generate_unencrypted_keypair().unwrap()));
+    let (mut net, operator) = (settled(1, 3), Operator::new());
     operator.configure(&mut net, 0, "");
     operator.configure(&mut net, STRICT, "\"rel*\"");
     operator.write(&mut net, 0, "release", Some("v2"), 20).unwrap();
@@ -87,7 +94,7 @@ fn unsigned_write_changes_nothing_and_is_reported() {
 #[test]
 fn signature_counts_once_and_only_for_its_cluster_key_and_text() {
     let (mut net, operator) = cluster();
-    let stranger = Operator(KeyPair::generate_unencrypted_keypair().unwrap());
+    let stranger = Operator::new();
     let recounted = ValueSignature { counter: 30, ..operator.sign("shop", "release", Some("v1"), 10) };
     for signature in [
         operator.sign("shop", "release", Some("v1"), 10),
@@ -107,7 +114,7 @@ fn signature_counts_once_and_only_for_its_cluster_key_and_text() {
         assert_eq!(net.disk(STRICT).values.value(&key).unwrap().text.as_str(), signature.to_string(), "it has arrived");
         assert_eq!(deployed(&net, STRICT), [""; 0], "{signature}");
     }
-    assert!(matches!(operator.write(&mut net, STRICT, "release", Some("v1"), 20), Err(ValueError::OldSignature(_))));
+    assert!(matches!(operator.write(&mut net, STRICT, "release", Some("v1"), 20), Err(ValueError::OldSignature(..))));
     assert!(matches!(stranger.write(&mut net, 0, "release", Some("v1"), 40), Err(ValueError::Signature(..))));
 }
 

@@ -1,5 +1,7 @@
 //! Cluster-wide values: convergence, catching up, limits, the runs that they cause, and each node's result.
 
+use std::time::Duration;
+
 use picored_core::node::ValueError;
 use picored_core::protocol::node_state::NodeState;
 use picored_core::protocol::values::{MAX_TOMBSTONES, MAX_VALUES, Page, Summary, Write};
@@ -110,6 +112,66 @@ fn later_set_wins_on_a_node_that_lags_and_whose_clock_is_behind() {
     set(&mut net, 0, "new");
     converge(&mut net);
     assert_eq!(saved(&net, 2).unwrap(), "new");
+}
+
+const DAY: Duration = Duration::from_secs(24 * 3600);
+
+/// A cluster in which `key` was set while the writer's clock was ahead by `error`.
+fn after_wrong_clock(seed: u64, key: &str, error: Duration) -> Net {
+    let mut net = settled(seed, 3);
+    net.set_clock_forward(1, error);
+    write(&mut net, 1, key, Some("ahead")).unwrap();
+    net.set_clock_back(1, error);
+    net.run(5000);
+    net
+}
+
+/// Cuts the last node off. `earlier` writes several times, and `later` writes once after `pause_ms`.
+fn assert_later_write_wins(net: &mut Net, (earlier, later): (usize, usize), pause_ms: u64) {
+    net.isolate(2);
+    net.run(20_000);
+    (0..3).for_each(|_| set(net, earlier, "earlier"));
+    net.run(pause_ms);
+    set(net, later, "later");
+    net.mend_all();
+    converge(net);
+    assert_eq!(saved(net, 0).unwrap(), "later");
+}
+
+#[test]
+fn later_write_wins_a_partition_after_a_clock_was_ahead() {
+    for seed in seeds(2) {
+        for (key, writers) in [("other", (2, 0)), ("release", (2, 1)), ("release", (0, 2))] {
+            assert_later_write_wins(&mut after_wrong_clock(seed, key, DAY), writers, 3000);
+        }
+    }
+}
+
+#[test]
+fn later_write_wins_a_partition_on_a_node_that_restarted_after_a_clock_was_ahead() {
+    for seed in seeds(2) {
+        let mut net = after_wrong_clock(seed, "release", DAY);
+        net.kill(2);
+        net.run(300_000);
+        net.start_with(2, with_file_handler);
+        net.run(70_000);
+        assert_later_write_wins(&mut net, (0, 2), 3000);
+    }
+}
+
+#[test]
+fn counters_return_to_the_wall_clock_after_twice_its_error() {
+    for seed in seeds(1) {
+        let mut net = after_wrong_clock(seed, "release", Duration::from_secs(60));
+        assert_later_write_wins(&mut net, (2, 0), 120_000);
+        set(&mut net, 0, "v2");
+        assert_eq!(net.disk(0).values.entries["release"].counter, net.now().wall.0);
+        net.run(5000);
+        let announced = |net: &Net| [0, 1, 2].map(|slot| net.node(0).node_state(&node_name(slot)).unwrap().values);
+        let before = announced(&net);
+        net.run(90_000);
+        assert_eq!(announced(&net), before, "the clock is no longer announced");
+    }
 }
 
 #[test]
