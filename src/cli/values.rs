@@ -91,6 +91,9 @@ struct Sign {
     #[arg(long = "sign", id = "signed", value_name = "CLUSTER", require_equals = true)]
     #[expect(clippy::option_option, reason = "clap's type for a flag with an optional value")]
     cluster: Option<Option<String>>,
+    /// The signature's sequence number, to get past one that was signed with a wrong clock [default: the time]
+    #[arg(long, value_name = "NUMBER", requires = "signed")]
+    sequence: Option<u64>,
     #[command(flatten)]
     signing: SigningArgs,
 }
@@ -110,7 +113,7 @@ impl Sign {
                 "without a config, name the cluster: --sign=NAME, or --sign=NAME/ID if [operator] has a `cluster_id`",
             )?,
         };
-        let (private, counter) = (self.signing.key()?, now_ms());
+        let (private, counter) = (self.signing.key()?, self.sequence.unwrap_or_else(now_ms));
         let message = Purpose::Value.message(&ValueSignature::payload(&cluster, key, text, counter));
         let signature = Signature::from_minisig(&private.sign(&message, Purpose::Value.label())?)?;
         Ok(Some(ValueSignature { counter, signature }))

@@ -92,4 +92,17 @@ async fn server_acts_only_on_signed_values() {
     assert!(listed.lines().count() == 2 && warning.contains("handlers ignore release"), "{listed}{warning}");
     let elsewhere = laptop.through(&web1, "unset release --sign=test").output().unwrap();
     assert!(refused(&elsewhere).contains("the cluster test/prod"), "{elsewhere:?}");
+
+    // The number stands for the time, so these are signatures from a clock that is ahead and from one that is behind.
+    for (sequence, reason) in [("99999999999999", "correct the wrong clock"), ("1", "is not later")] {
+        let set = |sequence: &str| {
+            let words = format!("set release v3 --sign=test/prod --wait --sequence {sequence}");
+            laptop.through(&web2, &words).output().unwrap()
+        };
+        let error = refused(&set(sequence));
+        assert!(error.contains(reason), "{error}");
+        let advice = error.split_once("--sequence ").unwrap().1.split([',', '\n']).next().unwrap();
+        let advised = set(advice);
+        assert!(advised.status.success(), "{advised:?}");
+    }
 }
