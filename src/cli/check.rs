@@ -130,7 +130,7 @@ fn surroundings(config: &Config) -> Vec<String> {
 /// they would first fail in a rollout.
 fn unusable_delegations(config: &Config) -> anyhow::Result<Vec<String>> {
     let any = Handler::parse_section("[[handler]]\nname = \"operator.http\"\nsource = \"builtin:any\"")?;
-    let widest = [Handler { http: config.operator.http.clone(), dns: config.operator.dns.clone(), ..any }];
+    let widest = [any.with_delegations(&config.operator)];
     let secrets = Secrets::read(&config.secrets, &widest).err().into_iter().flatten().map(|error| error.to_string());
     let errors = secrets.chain(Tls::for_handlers(&widest).err().into_iter().flatten());
     let title = if config.operator.dns.is_empty() { "[[operator.http]]" } else { "the delegations of [operator]" };

@@ -110,7 +110,7 @@ pub(super) fn empty_config() -> Config {
 /// user named.
 fn describe(handler: &Handler, origin: &Source) -> anyhow::Result<Result<Description, String>> {
     // The grants are only compared. Their secrets are not read.
-    let handler = Handler { http: Vec::new(), dns: Vec::new(), ..handler.clone() };
+    let handler = handler.clone().without_grants();
     with_host(async |host| {
         let loaded = host.load_copy(&handler, origin, None).await;
         Ok(loaded.map(|loaded| loaded.description().clone()).map_err(|error| error.to_string()))

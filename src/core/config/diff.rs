@@ -289,18 +289,17 @@ fn governor_keys(old: &GovernorRules, new: &GovernorRules) -> Vec<String> {
 }
 
 fn operator_keys(old: &Operator, new: &Operator, has_other_registries: bool) -> Vec<String> {
-    let Operator { keys, cluster_id, http, dns, files, actions, unsigned_components, signed_values } = old;
-    differing([
-        ("actions", *actions != new.actions),
+    let Operator { keys, cluster_id, http: _, dns: _, files: _, actions: _, unsigned_components, signed_values } = old;
+    let mut keys = differing([
         ("cluster_id", *cluster_id != new.cluster_id),
-        ("dns", *dns != new.dns),
-        ("files", *files != new.files),
-        ("http", *http != new.http),
         ("keys", *keys != new.keys),
         ("registry", has_other_registries),
         ("signed_values", *signed_values != new.signed_values),
         ("unsigned_components", *unsigned_components != new.unsigned_components),
-    ])
+    ]);
+    keys.extend(old.differing_delegations(new).map(str::to_owned));
+    keys.sort();
+    keys
 }
 
 fn app_keys(old: &App, new: &App) -> Vec<String> {
@@ -380,32 +379,27 @@ fn handler_keys(old: &Handler, new: &Handler, has_other_bytes: bool) -> Vec<Stri
         reconcile_every,
         timeout,
         config,
-        http,
-        dns,
-        tags,
-        values,
-        files,
-        actions,
+        http: _,
+        dns: _,
+        tags: _,
+        values: _,
+        files: _,
+        actions: _,
     } = old;
     let names: BTreeSet<&String> = config.keys().chain(new.config.keys()).collect();
     let settings = names.into_iter().filter(|name| config.get(*name) != new.config.get(*name));
     let mut keys: Vec<String> = settings.map(|name| format!("config.{name}")).collect();
     keys.extend(differing([
-        ("actions", *actions != new.actions),
         ("apps", *apps != new.apps),
         ("component", *source == new.source && has_other_bytes),
-        ("dns", *dns != new.dns),
-        ("files", *files != new.files),
-        ("http", *http != new.http),
         ("on", *on != new.on),
         ("reconcile_every", *reconcile_every != new.reconcile_every),
         ("run_on", *run_on != new.run_on),
         ("source", *source != new.source),
-        ("tags", *tags != new.tags),
         ("timeout", *timeout != new.timeout),
-        ("values", *values != new.values),
         ("watch", *watch != new.watch),
     ]));
+    keys.extend(old.differing_grants(new).map(str::to_owned));
     keys.sort();
     keys
 }

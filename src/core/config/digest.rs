@@ -12,7 +12,6 @@ use ring::digest::{Context, SHA256};
 use super::{Handler, Pattern};
 use crate::types::digest::Digest;
 use crate::types::event::EventKind;
-use crate::types::name::{ActionName, FileName, ValueKey};
 
 impl Handler {
     /// The SHA-256 of the settings that decide what a run writes. The order of lists in the file does not matter.
@@ -37,13 +36,8 @@ impl Handler {
             text(&mut context, value);
         }
         // An empty list adds nothing, so that the digest equals that of a release without these keys.
-        let optional = [
-            ("tags", sorted(self.tags.iter().map(Pattern::as_str))),
-            ("values", sorted(self.values.iter().map(ValueKey::as_str))),
-            ("files", sorted(self.files.iter().map(FileName::as_str))),
-            ("actions", sorted(self.actions.iter().map(ActionName::as_str))),
-        ];
-        for (key, list) in optional.into_iter().filter(|(_, list)| !list.is_empty()) {
+        for (key, entries) in self.shared_grants().filter(|(_, entries)| !entries.is_empty()) {
+            let list = sorted(entries.into_iter());
             text(&mut context, key);
             number(&mut context, list.len());
             list.into_iter().for_each(|entry| text(&mut context, entry));

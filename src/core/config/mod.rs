@@ -2,7 +2,8 @@
 //! caller checks it again.
 //!
 //! `files` merges the main file with its drop-ins, and `raw` gives the shape of the result, with the place of each value.
-//! `validate` turns it into these types, or into errors that name line, column and remedy. All defaults are in `validate`.
+//! `validate` turns it into these types, or into errors that name line, column and remedy. All defaults are in `validate`,
+//! except those of a handler's grants, which `grants` reads.
 
 mod address_source;
 mod advice;
@@ -12,6 +13,7 @@ pub mod diff;
 mod digest;
 mod error;
 mod files;
+mod grants;
 mod managed;
 mod operator;
 mod pattern;
@@ -43,6 +45,7 @@ pub use check::{
 };
 pub use error::{ConfigError, ConfigErrors};
 pub use files::ConfigFile;
+pub use grants::{Access, Writes};
 pub use managed::{Action, Command, Content, MAX_ACTIONS, MAX_FILES, ManagedFile};
 pub use operator::{NotDelegated, Operator};
 pub use pattern::{Pattern, matches};

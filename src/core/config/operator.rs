@@ -108,58 +108,7 @@ impl Operator {
         if matches!(signed.source, Source::File(_)) {
             return Err(NotDelegated::FileSource);
         }
-        if let Some(file) = signed.files.iter().find(|file| !self.files.contains(file)) {
-            return Err(NotDelegated::File(file.clone()));
-        }
-        if let Some(action) = signed.actions.iter().find(|action| !self.actions.contains(action)) {
-            return Err(NotDelegated::Action(action.clone()));
-        }
-        let http = signed.http.into_iter().map(|grant| self.admit_grant(grant)).collect::<Result<_, _>>()?;
-        let dns = signed.dns.into_iter().map(|grant| self.admit_dns(grant)).collect::<Result<_, _>>()?;
-        Ok(Handler { http, dns, ..signed })
-    }
-
-    fn admit_dns(&self, grant: DnsGrant) -> Result<DnsGrant, NotDelegated> {
-        match self.dns.iter().find(|delegated| delegated.delegates(&grant)) {
-            Some(delegated) if grant.allow_private.is_empty() => {
-                Ok(DnsGrant { allow_private: delegated.allow_private.clone(), ..grant })
-            }
-            Some(_) => Ok(grant),
-            None => Err(NotDelegated::Dns(grant.to_want())),
-        }
-    }
-
-    fn admit_grant(&self, grant: Grant) -> Result<Grant, NotDelegated> {
-        // Destructured without `..`, so that a new key of grants cannot be forgotten here.
-        let Grant { origin, methods: _, paths: _, allow_private, auth, proxy, ca_file } = &grant;
-        for (key, is_set) in [("proxy", proxy.is_some()), ("ca_file", ca_file.is_some())] {
-            if is_set {
-                return Err(NotDelegated::LocalKey { key, origin: origin.clone() });
-            }
-        }
-        match (self.http.iter().find(|delegated| delegated.delegates(&grant)), auth) {
-            (Some(delegated), _) => Ok(Grant {
-                allow_private: if allow_private.is_empty() { &delegated.allow_private } else { allow_private }.clone(),
-                proxy: delegated.proxy.clone(),
-                ca_file: delegated.ca_file.clone(),
-                ..grant
-            }),
-            (None, Some(auth)) => Err(NotDelegated::Secret { secret: auth.secret.clone(), origin: origin.clone() }),
-            (None, None) if !allow_private.is_empty() => Err(NotDelegated::Private(origin.clone())),
-            (None, None) => Ok(grant),
-        }
-    }
-}
-
-impl Grant {
-    /// Whether this `[[operator.http]]` covers `grant`. The `auth` must be the same in every detail, because a secret
-    /// in another header or in the path could end up where the server shows it to others.
-    pub fn delegates(&self, grant: &Self) -> bool {
-        self.origin.covers(&grant.origin)
-            && (self.methods.is_empty() || grant.methods.iter().all(|method| self.methods.contains(method)))
-            && grant.paths.iter().all(|path| self.paths.iter().any(|prefix| prefix.matches(path.as_str())))
-            && grant.allow_private.iter().all(|range| self.allow_private.iter().any(|own| own.covers(range)))
-            && (grant.auth.is_none() || grant.auth == self.auth)
+        self.admit_grants(signed)
     }
 }
 

@@ -8,8 +8,8 @@ use std::fmt::{Display, Write};
 use std::time::Duration;
 
 use super::error::Findings;
+use super::grants::Syntax;
 use super::{ConfigErrors, Handler, Operator, validate};
-use crate::permissions::policy::{Auth, AuthScheme, DnsGrant, Grant, Scheme};
 use crate::permissions::wants::is_bare_key;
 use crate::types::event::EventKind;
 
@@ -26,7 +26,7 @@ impl Handler {
 
     /// The handler's section.
     pub fn to_section(&self) -> String {
-        let Self { name, source, watch: _, on, apps, run_on, reconcile_every, timeout, config, http, .. } = self;
+        let Self { name, source, watch: _, on, apps, run_on, reconcile_every, timeout, config, .. } = self;
         let mut text = format!("[[handler]]\nname = {}\nsource = {}\n", string(name), string(source));
         if on[..] != EventKind::ALL {
             text += &list("on", on);
@@ -34,8 +34,7 @@ impl Handler {
         text += &list("apps", apps);
         let _ = writeln!(text, "run_on = {}", string(run_on.as_str()));
         let _ = writeln!(text, "reconcile_every = {}\ntimeout = {}", duration(*reconcile_every), duration(*timeout));
-        text.extend([list("tags", &self.tags), list("values", &self.values)]);
-        text.extend([list("files", &self.files), list("actions", &self.actions)]);
+        text += &self.print_grants(Syntax::List);
         if !config.is_empty() {
             text += "\n[handler.config]\n";
         }
@@ -43,9 +42,7 @@ impl Handler {
             let key = if is_bare_key(key) { key.clone() } else { string(key) };
             let _ = writeln!(text, "{key} = {}", string(value));
         }
-        text.extend(http.iter().map(|it| grant("handler", it)));
-        text.extend(self.dns.iter().map(|it| dns_grant("handler", it)));
-        text
+        text + &self.print_grants(Syntax::Tables)
     }
 
     /// The sections of the handler's grants, as [`Self::to_section`] writes them.
@@ -72,40 +69,12 @@ impl Operator {
 
     /// What this node delegates: files, actions and grants.
     pub fn to_section(&self) -> String {
-        let mut text = format!("[operator]\n{}{}", list("files", &self.files), list("actions", &self.actions));
-        text.extend(self.http.iter().map(|it| grant("operator", it)));
-        text.extend(self.dns.iter().map(|it| dns_grant("operator", it)));
-        text
+        format!("[operator]\n{}{}", self.print_delegations(Syntax::List), self.print_delegations(Syntax::Tables))
     }
 }
 
-fn grant(parent: &str, grant: &Grant) -> String {
-    let Grant { origin, methods, paths, allow_private, auth, proxy: _, ca_file: _ } = grant;
-    let mut text = format!("\n[[{parent}.http]]\nallow = {}\n", string(origin));
-    text.extend([list("methods", methods), list("paths", paths), list("allow_private", allow_private)]);
-    let Some(Auth { scheme, secret }) = auth else { return text };
-    let details = match scheme {
-        AuthScheme::Bearer | AuthScheme::Token | AuthScheme::Path | AuthScheme::Ovh => Vec::new(),
-        AuthScheme::Query { parameter } => vec![("parameter", parameter)],
-        AuthScheme::Json { field } => vec![("field", field)],
-        AuthScheme::Basic { user } => vec![("user", user)],
-        AuthScheme::Header { header } | AuthScheme::HmacSha256Header { header } => vec![("header", header)],
-        AuthScheme::SigV4 { access_key_id, region, service } => {
-            vec![("access_key_id", access_key_id), ("region", region), ("service", service)]
-        }
-    };
-    let details: String = details.into_iter().map(|(key, value)| format!(", {key} = {}", string(value))).collect();
-    let is_plaintext = origin.scheme == Scheme::Http && scheme.discloses() && !origin.host.is_loopback();
-    let plaintext = if is_plaintext { ", allow_plaintext = true" } else { "" };
-    text + &format!("auth = {{ scheme = {}{details}, secret = {}{plaintext} }}\n", string(scheme), string(secret))
-}
-
-fn dns_grant(parent: &str, grant: &DnsGrant) -> String {
-    format!("\n[[{parent}.dns]]\n{}\n", grant.entries().join("\n"))
-}
-
 /// The line for a list; nothing if it is empty.
-fn list(key: &str, items: &[impl Display]) -> String {
+pub(super) fn list(key: &str, items: &[impl Display]) -> String {
     let items: Vec<String> = items.iter().map(string).collect();
     if items.is_empty() { String::new() } else { format!("{key} = [{}]\n", items.join(", ")) }
 }
@@ -118,7 +87,7 @@ fn duration(time: Duration) -> String {
 }
 
 /// A TOML string in printable ASCII.
-fn string(value: impl Display) -> String {
+pub(super) fn string(value: impl Display) -> String {
     let escaped = |c: char| match c {
         '"' | '\\' => format!("\\{c}"),
         '\n' => "\\n".to_owned(),

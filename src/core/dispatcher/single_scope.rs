@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::snapshot::with_revision;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
-use crate::config::{Handler, RunOn};
+use crate::config::{Access, Handler, RunOn};
 use crate::dispatcher::ledger::Delivery;
 use crate::types::event::{RunEnd, StopReason};
 use crate::types::name::ValueKey;
@@ -25,7 +25,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 /// Whether `handler` has one scope for all its applications.
 pub(super) fn has_single_scope(handler: &Handler) -> bool {
-    !(handler.files.is_empty() && handler.actions.is_empty() && handler.values.is_empty())
+    handler.has_access(Access::Machine) || handler.has_access(Access::ClusterState)
 }
 
 /// Whether each node runs `handler` for itself. No other node can do that work or undo it, so the nodes need not agree
@@ -63,7 +63,7 @@ impl Dispatcher {
             return false;
         }
         let runs = self.books.get(&handler.name).map(|book| &book.runs).filter(|runs| runs.started.is_some());
-        if !is_per_node(handler) || !handler.http.is_empty() || !handler.dns.is_empty() {
+        if !is_per_node(handler) || handler.has_access(Access::Network) {
             return facts.may_start && facts.is_decided;
         }
         if facts.has_quorum {

@@ -9,8 +9,7 @@ use super::Dispatcher;
 use super::records::has_receipts;
 use super::reports::handler_of;
 use crate::cluster::known::Known;
-use crate::config::Handler;
-use crate::permissions::policy::Grant;
+use crate::config::{Handler, Writes};
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::{Receipt, Scope};
 use crate::protocol::reports::MAX_UNUSABLE;
@@ -46,8 +45,7 @@ pub(super) fn bounded(members: impl Iterator<Item = ShortDigest>) -> Vec<ShortDi
 
 /// Whether `handler` may influence which server is published. A handler that can change nothing outside must not.
 fn may_steer(handler: &Handler) -> bool {
-    let can_write = |grant: &Grant| !grant.paths.is_empty() && grant.methods.iter().any(|it| !it.is_read_only());
-    has_receipts(handler) && (handler.http.iter().any(can_write) || !handler.dns.is_empty())
+    has_receipts(handler) && handler.writes() == Writes::Yes
 }
 
 impl Dispatcher {

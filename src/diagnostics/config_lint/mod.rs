@@ -16,7 +16,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use picored_core::config::{App, Check, Config, Handler};
+use picored_core::config::{Access, App, Check, Config, Handler};
 use picored_core::permissions::policy::closed_range;
 use picored_core::types::event::{Event, EventKind};
 use picored_core::types::name::AppName;
@@ -90,7 +90,7 @@ fn unreachable(config: &Config) -> Vec<String> {
 }
 
 fn acts_locally(handler: &Handler) -> bool {
-    !handler.files.is_empty() || !handler.actions.is_empty()
+    handler.has_access(Access::Machine)
 }
 
 /// Warns if the witness does not accept a connection.

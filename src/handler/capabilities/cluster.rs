@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use picored_core::config::Handler;
-use picored_core::permissions::wants::{self, Named, WantStatus};
+use picored_core::permissions::wants::{self, WantStatus};
 use picored_core::types::name::{AppName, NodeName};
 use picored_core::types::snapshot::{Endpoint, MemberInfo, Snapshot};
 use picored_core::types::tag::Tags;
@@ -27,9 +27,8 @@ impl Capability for Cluster {
         cluster::add_to_linker::<_, HasSelf<Self>>(linker, |state| &mut state.capabilities.cluster)
     }
 
-    fn permission(kind: &str, value: &str, section: &Handler) -> Option<WantStatus> {
-        let function = (kind == "cluster").then(|| wants::function(kind, value, &FUNCTIONS));
-        function.or_else(|| Named::Tag.permission(kind, value, section))
+    fn permission(kind: &str, value: &str, _: &Handler) -> Option<WantStatus> {
+        (kind == "cluster").then(|| wants::function(kind, value, &FUNCTIONS))
     }
 
     fn start(run: &Run<'_>) -> Self {

@@ -2,6 +2,7 @@
 //!
 //! To add one: declare its interface in `wit/handler.wit` and `runtime/bindings.rs`, write its module, and name it in
 //! the list below. The linker, the store, permission reports, dry runs and case files all go through that list.
+//! Its grants, if it has any, are a kind in the core's `config/grants`.
 //! A capability that reaches outside the daemon does so through the run's [`Egress`].
 
 mod cluster;
@@ -26,7 +27,7 @@ use crate::handler::egress::Egress;
 use crate::handler::recording::Trace;
 use crate::handler::runtime::store::State;
 use crate::handler::testing::case::replay::Replayed;
-use crate::handler::{Difference, Shared, Want};
+use crate::handler::{Difference, Shared};
 
 /// One host capability. A value is the capability's state during one run.
 pub(crate) trait Capability: Sized {
@@ -41,7 +42,7 @@ pub(crate) trait Capability: Sized {
         Ok(())
     }
 
-    /// Whether `section` grants a want from `describe`. `None` if `kind` belongs to another capability.
+    /// The status of a want from `describe` that no kind of grant answers. `None` if `kind` belongs to another capability.
     fn permission(_kind: &str, _value: &str, _section: &Handler) -> Option<WantStatus> {
         None
     }
@@ -116,8 +117,6 @@ pub(crate) struct Run<'a> {
 pub(crate) struct Authority<'a> {
     /// The handler's section of the config, with its grants.
     pub(crate) section: Arc<Handler>,
-    /// What the component asks for. Only a test case grants this.
-    pub(crate) wants: &'a [Want],
     pub(crate) snapshot: Arc<Snapshot>,
     /// The handler's key-value data from earlier runs.
     pub(crate) stored: &'a Arc<keyvalue::Stored>,
@@ -156,7 +155,9 @@ pub fn want_status(kind: &str, value: &str, section: &Handler) -> WantStatus {
     if kind == "event" {
         return wants::event(value, section);
     }
-    Capabilities::permission(kind, value, section)
+    section
+        .grant_status(kind, value)
+        .or_else(|| Capabilities::permission(kind, value, section))
         .unwrap_or_else(|| WantStatus::Unknown("this version of picored cannot grant anything of this kind".into()))
 }
 

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use picored_core::config::Handler;
-use picored_core::permissions::wants::{Named, WantStatus};
+use picored_core::permissions::wants::Named;
 use picored_core::types::snapshot::Snapshot;
 use wasmtime::component::{HasSelf, Linker};
 
@@ -21,10 +21,6 @@ pub(crate) struct Values {
 impl Capability for Values {
     fn link(linker: &mut Linker<State>) -> wasmtime::Result<()> {
         values::add_to_linker::<_, HasSelf<Self>>(linker, |state| &mut state.capabilities.values)
-    }
-
-    fn permission(kind: &str, value: &str, section: &Handler) -> Option<WantStatus> {
-        Named::Value.permission(kind, value, section)
     }
 
     fn start(run: &Run<'_>) -> Self {

@@ -156,19 +156,15 @@ impl Loaded {
     ) -> (RunEnd, Report) {
         let this = self.clone();
         let run = contained(async move {
-            let Self { host, handler, program, code, lookups, keyvalue, description } = &*this;
+            let Self { host, handler, program, code, lookups, keyvalue, description: _ } = &*this;
             let using = code.using(handler, &program.wasm).await;
             let using = using.map_err(|error| Stop::new(StopReason::Load, error.to_string()))?;
             let guest = Guest { pre: &using.pre, script: program.script.as_ref() };
-            let wants = match &mode {
-                Mode::Case(case) => this.wants_in(case),
-                _ => Cow::from(&description.wants),
-            };
             let (fence, timeout) = (Fence::of_run(&section, host.right.clone()), section.timeout);
             let run = Run {
                 host,
                 handler: &handler.name,
-                authority: Some(Authority { section, wants: &wants, snapshot, stored: keyvalue }),
+                authority: Some(Authority { section, snapshot, stored: keyvalue }),
                 egress: Egress::new(mode, fence, host.secrets(), lookups.clone()),
             };
             Ok(invoke(guest, run, timeout, &event, attempt).await)

@@ -8,14 +8,14 @@ use std::io::Read;
 use std::path::PathBuf;
 
 use anyhow::{Context, anyhow, bail, ensure};
-use picored_core::config::{Handler, MAX_TEXT_LEN, Operator, Pattern, RunOn, Source};
+use picored_core::config::{Access, Handler, MAX_TEXT_LEN, Operator, Pattern, RunOn, Source};
 use picored_core::permissions::policy::{DnsGrant, Grant, PLACEHOLDER, Target};
 use picored_core::permissions::wants::{self, Named, Need, WantStatus};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::{ActionName, FileName, HandlerName, SecretName, ValueKey};
 
 use super::artifact::{Artifact, RegistryArgs};
-use super::review::{gains, updates};
+use super::review::gains;
 use crate::handler::{Want, want_status};
 
 /// The flags that make a handler's section.
@@ -189,12 +189,13 @@ impl SectionArgs {
         if !self.app.is_empty() {
             handler.apps = self.app.iter().map(|app| Pattern::new(app)).collect();
         }
-        // Files and actions belong to one machine, so each machine has to run the handler.
-        if handler.files.is_empty() && handler.actions.is_empty() && !(self.file.is_empty() && self.action.is_empty()) {
-            handler.run_on = RunOn::Every;
-        }
+        let was_local = handler.has_access(Access::Machine);
         extend(&mut handler.files, self.file.iter().cloned());
         extend(&mut handler.actions, self.action.iter().cloned());
+        // Files and actions belong to one machine, so each machine has to run the handler.
+        if !was_local && handler.has_access(Access::Machine) {
+            handler.run_on = RunOn::Every;
+        }
         extend(&mut handler.values, self.value.iter().cloned());
         extend(&mut handler.tags, self.tag.iter().map(|tag| Pattern::new(tag)));
         for request in &self.allow {
@@ -301,7 +302,7 @@ fn attach_secrets(
         }
         if must_use && !grants.iter().flat_map(Grant::secrets).any(|used| used == secret) {
             let list = |grants: &mut dyn Iterator<Item = &Grant>| {
-                let lines: String = grants.flat_map(super::review::requests).map(|it| format!("\n  {it}")).collect();
+                let lines: String = grants.flat_map(Grant::summary).map(|it| format!("\n  {it}")).collect();
                 if lines.is_empty() { " nothing".to_owned() } else { lines }
             };
             bail!(
@@ -325,7 +326,7 @@ fn attach_keys(grants: &mut [DnsGrant], secrets: &[SecretName], delegated: &Oper
             (None, Some(key)) => {
                 bail!("the component needs a TSIG key, and the server delegates one: add --secret {key}")
             }
-            (None, None) => bail!("no [[operator.dns]] of the server delegates a key for {}", updates(grant)),
+            (None, None) => bail!("no [[operator.dns]] of the server delegates a key for {}", grant.summary()),
         };
     }
     Ok(())

@@ -7,8 +7,7 @@ use std::fmt::Write;
 
 use picored_core::config::Handler;
 use picored_core::permissions::lock::is_older;
-use picored_core::permissions::policy::{DnsGrant, Grant};
-use picored_core::permissions::wants::{Named, WantStatus};
+use picored_core::permissions::wants::WantStatus;
 use picored_core::types::event::EventKind;
 use picored_core::types::status::HeldStatus;
 use similar::{ChangeTag, TextDiff};
@@ -139,35 +138,9 @@ fn denied(artifact: &Artifact, section: &Handler) -> Vec<String> {
     unmet.map(|want| foreign(&format!("{} {} ({})", want.kind, want.value, want.reason))).collect()
 }
 
-/// One line for each path of a grant.
-pub(super) fn requests(grant: &Grant) -> Vec<String> {
-    let methods: Vec<_> = grant.methods.iter().map(ToString::to_string).collect();
-    let methods = if methods.is_empty() { "any method".into() } else { methods.join(", ") };
-    let secret = grant.auth.as_ref().map(|auth| format!(" with the secret {}", auth.secret)).unwrap_or_default();
-    let private: String = grant.allow_private.iter().map(|range| format!(", also at {range}")).collect();
-    grant.paths.iter().map(|path| format!("{methods} {}{path}{secret}{private}", grant.origin)).collect()
-}
-
-/// A DNS grant in one line.
-pub(super) fn updates(grant: &DnsGrant) -> String {
-    let secret = grant.secret.as_ref().map(|secret| format!(" with the secret {secret}")).unwrap_or_default();
-    let private: String = grant.allow_private.iter().map(|range| format!(", also at {range}")).collect();
-    format!("{}{secret}{private}", grant.to_want())
-}
-
 /// What `new` may do and `old` may not.
 pub(super) fn gains(old: Option<&Handler>, new: &Handler) -> Vec<String> {
-    let is_new = |grant: &&Grant| !old.iter().flat_map(|old| &old.http).any(|present| present.delegates(grant));
-    let mut gains: Vec<String> =
-        new.http.iter().filter(is_new).flat_map(requests).map(|it| format!("http {it}")).collect();
-    let present = old.map_or(&[][..], |old| &old.dns);
-    let added = new.dns.iter().filter(|grant| !present.iter().any(|present| present.delegates(grant)));
-    gains.extend(added.map(|grant| format!("dns {}", updates(grant))));
-    for named in Named::ALL {
-        let present = old.map(|old| named.granted(old)).unwrap_or_default();
-        let added = named.granted(new).into_iter().filter(|name| !present.contains(name));
-        gains.extend(added.map(|name| format!("{} {name}", named.as_str())));
-    }
+    let mut gains = new.gained_grants(old);
     match old.map(|old| &old.apps) {
         Some(present) if present.is_empty() => {}
         _ if new.apps.is_empty() => gains.push("all applications".into()),

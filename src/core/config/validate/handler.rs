@@ -1,4 +1,4 @@
-//! `[[handler]]`: the component, its events and settings, and what it may reach.
+//! `[[handler]]`: the component, its events and settings, and the readers that its grants share.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
@@ -7,17 +7,13 @@ use std::time::Duration;
 use super::super::advice::{self, all_meant, did_you_mean, literal};
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, as_scalar, wrong_type};
-use super::super::{
-    Handler, MAX_CONFIG_KEYS, MAX_CONFIG_VALUE_LEN, MAX_GRANTS, Pattern, ReferenceError, RunOn, Source,
-};
-use super::secret::{Secrets, auth, proxy_login};
-use super::value::{duration, name, parse_name, parse_path, path};
-use super::{at_most, dns_grant, record, remedy};
-use crate::permissions::policy::{
-    Cidr, Grant, GrantError, Host, HostPattern, Origin, Proxy, Scheme, closed_range, quoted,
-};
+use super::super::{Access, Handler, MAX_CONFIG_KEYS, MAX_CONFIG_VALUE_LEN, Pattern, ReferenceError, RunOn, Source};
+use super::secret::Secrets;
+use super::value::{duration, name, parse_path};
+use super::{at_most, record, remedy};
+use crate::permissions::policy::{GrantError, quoted};
 use crate::types::event::EventKind;
-use crate::types::name::{AppName, NameError};
+use crate::types::name::{AppName, HandlerName};
 
 pub(super) const KEYS: [&str; 19] = [
     "name",
@@ -40,21 +36,17 @@ pub(super) const KEYS: [&str; 19] = [
     "files",
     "actions",
 ];
-pub(super) const GRANT_KEYS: [&str; 8] =
-    ["allow", "methods", "paths", "allow_private", "auth", "ca_file", "proxy", "proxy_auth"];
 
 /// The maximum length of a key in `[handler.config]`, in bytes.
 const MAX_CONFIG_KEY_LEN: usize = 128;
 /// The maximum length of the path in a `file:` source, in bytes.
 const MAX_SOURCE_PATH: usize = 4095;
-/// The maximum number of entries in each of `tags`, `values`, `files` and `actions`.
-const MAX_GRANTED: usize = 32;
 
 /// What the rest of the config defines for handlers to refer to. A list of names is `None` if it could not be read.
-pub(super) struct Defined<'a> {
-    pub(super) secrets: &'a Secrets<'a>,
-    pub(super) files: Option<&'a [&'a str]>,
-    pub(super) actions: Option<&'a [&'a str]>,
+pub(in crate::config) struct Defined<'a> {
+    pub(in crate::config) secrets: &'a Secrets<'a>,
+    pub(in crate::config) files: Option<&'a [&'a str]>,
+    pub(in crate::config) actions: Option<&'a [&'a str]>,
 }
 
 impl<'a> Defined<'a> {
@@ -75,12 +67,9 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
     let on = on(table, findings);
     // The apps need not run on this node.
     let apps = list(table, "apps", usize::MAX, findings, |text, findings| pattern("apps", text, findings));
-    let tags = list(table, "tags", MAX_GRANTED, findings, |text, findings| pattern("tags", text, findings));
-    let values = list(table, "values", MAX_GRANTED, findings, |text, findings| parse_name("values", text, findings));
-    let files = references(table, "file", defined.files, findings);
-    let actions = references(table, "action", defined.actions, findings);
+    let granted = blank().parse_grants(table, defined, findings);
     // Files and actions belong to one machine, so each machine has to run the handler.
-    let is_local = files.as_ref().is_ok_and(|all| !all.is_empty()) || actions.as_ref().is_ok_and(|all| !all.is_empty());
+    let is_local = granted.as_ref().is_ok_and(|it| it.has_access(Access::Machine));
     let run_on = run_on(
         table,
         if is_local { RunOn::Every } else { RunOn::default() },
@@ -92,11 +81,6 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
     let default_timeout = source.as_ref().map_or(seconds(10), Source::default_timeout);
     let timeout = duration(table, "timeout", default_timeout, limits, findings);
     let config = pairs(table, "config", "[handler.config]", findings);
-    let http = table.tables("http", "[[handler.http]]", &GRANT_KEYS, findings).and_then(|tables| {
-        at_most(MAX_GRANTS, "[[handler.http]] of one handler", tables.iter().map(Table::place), findings)?;
-        all(tables.iter().map(|table| grant(table, defined.secrets, findings)))
-    });
-    let dns = dns_grant::grants(table, "[[handler.dns]]", defined.secrets, findings);
     Ok(Handler {
         name: name?,
         source: source?,
@@ -107,13 +91,29 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
         reconcile_every: reconcile_every?,
         timeout: timeout?,
         config: config?,
-        http: http?,
-        dns: dns?,
-        tags: tags?,
-        values: values?,
-        files: files?,
-        actions: actions?,
+        ..granted?
     })
+}
+
+/// A handler without grants, whose other fields are placeholders.
+fn blank() -> Handler {
+    Handler {
+        name: HandlerName::new("blank").expect("the name is valid"),
+        source: Source::Builtin(String::new()),
+        watch: false,
+        on: Vec::new(),
+        apps: Vec::new(),
+        run_on: RunOn::default(),
+        reconcile_every: Duration::ZERO,
+        timeout: Duration::ZERO,
+        config: BTreeMap::new(),
+        http: Vec::new(),
+        dns: Vec::new(),
+        tags: Vec::new(),
+        values: Vec::new(),
+        files: Vec::new(),
+        actions: Vec::new(),
+    }
 }
 
 fn source(text: &Text<'_>, findings: &mut Findings) -> Result<Source, Reported> {
@@ -170,7 +170,7 @@ fn on(table: &Table<'_>, findings: &mut Findings) -> Result<Vec<EventKind>, Repo
 }
 
 /// The list at `key`, with at most `limit` entries and none of them twice.
-pub(super) fn list<T>(
+pub(in crate::config) fn list<T>(
     table: &Table<'_>,
     key: &str,
     limit: usize,
@@ -187,33 +187,8 @@ pub(super) fn list<T>(
     Ok(entries)
 }
 
-/// The handler's files or actions, depending on `kind`. Each must be one of the sections that are `defined`.
-pub(super) fn references<N: FromStr<Err = NameError>>(
-    table: &Table<'_>,
-    kind: &str,
-    defined: Option<&[&str]>,
-    findings: &mut Findings,
-) -> Result<Vec<N>, Reported> {
-    let key = format!("{kind}s");
-    list(table, &key, MAX_GRANTED, findings, |text, findings| {
-        let written = *text.get_ref();
-        if written.contains('/') {
-            let help = format!("put the path into a section [{kind}.NAME], and write that NAME here");
-            return Err(findings.report(text.span(), format!("`{key}` takes names, not paths"), help));
-        }
-        let name = parse_name(&key, text, findings)?;
-        let Some(defined) = defined.filter(|defined| !defined.contains(&written)) else { return Ok(name) };
-        let header = format!("[{kind}.{}]", advice::key(written));
-        let help = match defined {
-            [] => format!("add a section {header}"),
-            _ => format!("add a section {header}, or {}", did_you_mean(written, defined)),
-        };
-        Err(findings.report(text.span(), format!("there is no {kind} `{written}`"), help))
-    })
-}
-
 /// A name, or the start of names with a `*`.
-pub(super) fn pattern(key: &str, text: &Text<'_>, findings: &mut Findings) -> Result<Pattern, Reported> {
+pub(in crate::config) fn pattern(key: &str, text: &Text<'_>, findings: &mut Findings) -> Result<Pattern, Reported> {
     let written = *text.get_ref();
     let wrong = match written.strip_suffix('*') {
         Some("") => None,
@@ -290,56 +265,8 @@ pub(super) fn pairs(
     .map(|pairs| pairs.into_iter().collect())
 }
 
-pub(super) fn grant(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings) -> Result<Grant, Reported> {
-    let origin: Result<Origin, Reported> = table
-        .required("allow", "\"https://api.example.org\"", findings)
-        .and_then(|text| part("allow", &text, findings));
-    let methods = parts(table, "methods", &["GET"], findings);
-    let paths = parts(table, "paths", &["/"], findings);
-    let allow_private = parts(table, "allow_private", &[], findings);
-    let proxy =
-        table.text("proxy", findings).and_then(|text| text.map(|text| part("proxy", &text, findings)).transpose());
-    let login = proxy_login(table, secrets, findings);
-    let ca_file = path(table, "ca_file", findings);
-    let (origin, paths) = (origin?, paths?);
-    if table.get("ca_file").is_some() && origin.scheme == Scheme::Http {
-        let help = "leave it out, or use https:// in `allow` if the server speaks TLS";
-        findings.report(table.place_of("ca_file"), "`ca_file` is for https, and `allow` is not", help);
-    }
-    let auth = auth(table, &origin, &paths, secrets, findings);
-    let (proxy, login) = (proxy?, login?);
-    let grant = Grant {
-        origin,
-        methods: methods?,
-        paths,
-        allow_private: allow_private?,
-        auth: auth?,
-        ca_file: ca_file?,
-        proxy: proxy.map(|proxy: Proxy| proxy.with_login(login)),
-    };
-    if grant.proxy.is_some()
-        && let Origin { scheme: Scheme::Http, host: HostPattern::Below(name), .. } = &grant.origin
-    {
-        let message = format!("`proxy` with http://*.{name}: the proxy resolves the names, so any server could answer");
-        let help = format!("name one host in `allow`, or write https://*.{name}");
-        return Err(findings.report(table.place_of("proxy"), message, help));
-    }
-    if let HostPattern::Exact(Host::Address(address)) = grant.origin.host
-        && let Some(range) = closed_range(address)
-        && !grant.opens(address)
-    {
-        let message = format!("this grant can never match: {address} ({range}) is closed to handlers");
-        let ranges: Vec<String> =
-            grant.allow_private.iter().chain([&Cidr::single(address)]).map(Cidr::to_string).collect();
-        let help =
-            format!("open it for this grant: allow_private = {}", advice::list(ranges.iter().map(String::as_str)));
-        return Err(findings.report(table.place_of("allow"), message, help));
-    }
-    Ok(grant)
-}
-
 /// A part of a grant, found at `key`.
-pub(super) fn part<T: FromStr<Err = GrantError>>(
+pub(in crate::config) fn part<T: FromStr<Err = GrantError>>(
     key: &str,
     text: &Text<'_>,
     findings: &mut Findings,
@@ -347,23 +274,4 @@ pub(super) fn part<T: FromStr<Err = GrantError>>(
     text.get_ref().parse().map_err(|error: GrantError| {
         findings.report(text.span(), error.message, remedy::grant_part(key, text.get_ref()).unwrap_or(error.help))
     })
-}
-
-/// The parts of a grant in the list at `key`, or `default` if the key is missing. An empty list is a mistake if there
-/// is a default.
-fn parts<T: FromStr<Err = GrantError>>(
-    table: &Table<'_>,
-    key: &str,
-    default: &[&str],
-    findings: &mut Findings,
-) -> Result<Vec<T>, Reported> {
-    match table.texts(key, findings)? {
-        Some(texts) if texts.is_empty() && !default.is_empty() => {
-            let message = format!("this grant can never match: `{key}` is empty");
-            let help = format!("name some, or leave `{key}` out for {default:?}");
-            Err(findings.report(table.place_of(key), message, help))
-        }
-        Some(texts) => all(texts.iter().map(|text| part(key, text, findings))),
-        None => Ok(default.iter().map(|text| text.parse().expect("a default is sound")).collect()),
-    }
 }

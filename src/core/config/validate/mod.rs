@@ -9,18 +9,17 @@ mod app_check;
 mod case;
 mod check_options;
 mod command;
-mod dns_grant;
 mod exec_check;
-mod handler;
+pub(super) mod handler;
 mod managed;
 mod operator;
 mod record;
 mod registry;
 mod remedy;
-mod secret;
+pub(super) mod secret;
 mod selection;
 mod tags;
-mod value;
+pub(super) mod value;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -39,7 +38,7 @@ use super::files::{ConfigFile, merged};
 use super::raw::{Table, Text, document};
 use super::{
     Cluster, Config, Drain, GovernorRules, Handler, MAX_APPS, MAX_EXPECT, MAX_HANDLERS, MAX_SEEDS, MAX_TEXT_LEN, Node,
-    Operator, Profile, Seed, TcpCheck, TwoNode, Web,
+    Operator, Profile, Seed, TcpCheck, TwoNode, Web, grants,
 };
 use crate::permissions::policy::{host_name_problem, port_slip, quoted};
 use crate::types::name::NodeName;
@@ -70,16 +69,16 @@ pub const SECTIONS: [(&str, &[&str]); 20] = [
     ("app.check", &app_check::KEYS),
     ("app.check.auth", &check_options::AUTH_KEYS),
     ("handler", &handler::KEYS),
-    ("handler.http", &handler::GRANT_KEYS),
+    ("handler.http", &grants::HTTP_KEYS),
     ("handler.http.auth", &secret::AUTH_KEYS),
-    ("handler.dns", &dns_grant::KEYS),
+    ("handler.dns", &grants::DNS_KEYS),
     ("file", &managed::FILE_KEYS),
     ("action", &managed::ACTION_KEYS),
     ("registry", &registry::KEYS),
     ("operator", &operator::KEYS),
-    ("operator.http", &handler::GRANT_KEYS),
+    ("operator.http", &grants::HTTP_KEYS),
     ("operator.http.auth", &secret::AUTH_KEYS),
-    ("operator.dns", &dns_grant::KEYS),
+    ("operator.dns", &grants::DNS_KEYS),
     ("metrics", &METRICS_KEYS),
     ("web", &WEB_KEYS),
     ("secrets", &secret::SOURCE_KEYS),
@@ -173,7 +172,7 @@ pub(super) fn operator_section(text: &str, findings: &mut Findings) -> Result<Op
     let document = document(text, findings)?;
     let root = Table::root("the delegations", &document, &["operator"], findings);
     let table = section(&root, "operator", "[operator]", &operator::KEYS, "files = []", findings)?;
-    operator::delegations(&table, &handler::Defined::anything(&secret::Secrets::any()), findings)
+    Operator::parse_delegations(&table, &handler::Defined::anything(&secret::Secrets::any()), findings)
 }
 
 const GOVERNOR_KEYS: [&str; 3] = ["budget_ratio", "panic_ratio", "flap_hold"];
@@ -492,7 +491,7 @@ fn reachability(
 }
 
 /// Checks the length of a list. The mistake is reported at the first entry beyond the limit.
-fn at_most(
+pub(super) fn at_most(
     limit: usize,
     what: &str,
     mut places: impl ExactSizeIterator<Item = Range<usize>>,

@@ -1,13 +1,10 @@
 //! `[operator]`: the operators' public keys, and what their signed sections may use.
 
-use super::super::MAX_GRANTS;
 use super::super::Operator;
-use super::super::error::{Findings, Reported, all};
+use super::super::error::{Findings, Reported};
 use super::super::raw::{Table, Text};
-use super::handler::{Defined, GRANT_KEYS, grant, list, pattern, references};
+use super::handler::{Defined, list, pattern};
 use super::value::parse_name;
-use super::{at_most, dns_grant};
-use crate::permissions::policy::Grant;
 use crate::permissions::signature::OperatorKey;
 
 pub(super) const KEYS: [&str; 8] =
@@ -33,7 +30,7 @@ pub(super) fn operator(root: &Table<'_>, defined: &Defined<'_>, findings: &mut F
     let signed_values = list(&table, "signed_values", MAX_PATTERNS, findings, |text, findings| {
         pattern("signed_values", text, findings)
     });
-    let delegations = delegations(&table, defined, findings);
+    let delegations = Operator::parse_delegations(&table, defined, findings);
     Ok(Operator {
         keys: keys?,
         cluster_id: cluster_id?,
@@ -41,25 +38,6 @@ pub(super) fn operator(root: &Table<'_>, defined: &Defined<'_>, findings: &mut F
         signed_values: signed_values?,
         ..delegations?
     })
-}
-
-/// Reads only the files, actions and grants.
-pub(super) fn delegations(
-    table: &Table<'_>,
-    defined: &Defined<'_>,
-    findings: &mut Findings,
-) -> Result<Operator, Reported> {
-    let files = references(table, "file", defined.files, findings);
-    let actions = references(table, "action", defined.actions, findings);
-    let http = table.tables("http", "[[operator.http]]", &GRANT_KEYS, findings).and_then(|tables| {
-        at_most(MAX_GRANTS, "[[operator.http]]", tables.iter().map(Table::place), findings)?;
-        all(tables.iter().map(|table| {
-            let grant = grant(table, defined.secrets, findings)?;
-            Ok(if table.get("methods").is_some() { grant } else { Grant { methods: Vec::new(), ..grant } })
-        }))
-    });
-    let dns = dns_grant::grants(table, "[[operator.dns]]", defined.secrets, findings);
-    Ok(Operator { files: files?, actions: actions?, http: http?, dns: dns?, ..Operator::default() })
 }
 
 fn key(text: &Text<'_>, findings: &mut Findings) -> Result<OperatorKey, Reported> {

@@ -47,7 +47,7 @@ const MAX_USER_LEN: usize = 255;
 const MAX_SOURCE_LEN: usize = 255;
 
 /// The secrets of `[secrets]`, and their names, which are known even if a source is wrong.
-pub(super) struct Secrets<'t> {
+pub(in crate::config) struct Secrets<'t> {
     pub(super) sources: Result<BTreeMap<SecretName, SecretSource>, Reported>,
     /// `None` allows every name.
     known: Option<Vec<&'t str>>,
@@ -150,7 +150,7 @@ fn plain(
 }
 
 /// The `auth` of the grant in `grant`, for requests to `origin` on `paths`.
-pub(super) fn auth(
+pub(in crate::config) fn auth(
     grant: &Table<'_>,
     origin: &Origin,
     paths: &[PathPrefix],
@@ -178,7 +178,7 @@ pub(super) fn auth(
     Ok(Some(Auth { scheme, secret: secret? }))
 }
 
-pub(super) fn secret(
+pub(in crate::config) fn secret(
     table: &Table<'_>,
     secrets: &Secrets<'_>,
     findings: &mut Findings,
@@ -273,7 +273,7 @@ pub(super) fn user(table: &Table<'_>, findings: &mut Findings) -> Result<String,
 }
 
 /// The `proxy_auth` of a grant: what its proxy asks for.
-pub(super) fn proxy_login(
+pub(in crate::config) fn proxy_login(
     grant: &Table<'_>,
     secrets: &Secrets<'_>,
     findings: &mut Findings,

@@ -36,7 +36,7 @@ pub(super) fn name<T: FromStr<Err = NameError>>(
 }
 
 /// `text`, found at `key`, as a name.
-pub(super) fn parse_name<T: FromStr<Err = NameError>>(
+pub(in crate::config) fn parse_name<T: FromStr<Err = NameError>>(
     key: &str,
     text: &Text<'_>,
     findings: &mut Findings,
@@ -173,7 +173,11 @@ pub(super) fn ratio(table: &Table<'_>, key: &str, default: f64, findings: &mut F
 }
 
 /// The path at `key`, as it is written.
-pub(super) fn path(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Option<PathBuf>, Reported> {
+pub(in crate::config) fn path(
+    table: &Table<'_>,
+    key: &str,
+    findings: &mut Findings,
+) -> Result<Option<PathBuf>, Reported> {
     table.text(key, findings)?.map(|text| parse_path(key, &text, text.get_ref(), MAX_PATH, findings)).transpose()
 }
 

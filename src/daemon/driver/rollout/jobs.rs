@@ -139,8 +139,7 @@ impl Context {
         let context = self.clone();
         let admitted = blocking(move || {
             let signed = context.admit(&order.handler, order.sequence, &target)?;
-            let Handler { http, dns, .. } = &signed.handler;
-            if dns.is_empty() && http.iter().all(|grant| grant.auth.is_none() && grant.ca_file.is_none()) {
+            if !signed.handler.needs_credentials() {
                 return Ok((signed, None));
             }
             others.push(signed.handler.clone());

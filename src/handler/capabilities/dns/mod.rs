@@ -13,10 +13,8 @@ mod transcript;
 
 use std::sync::Arc;
 
-use picored_core::config::Handler;
 use picored_core::config::case::DnsRecord;
 use picored_core::permissions::policy::{DnsGrant, check_dns};
-use picored_core::permissions::wants::{self, WantStatus};
 use tokio::task::JoinSet;
 use wasmtime::component::{HasSelf, Linker};
 
@@ -25,7 +23,7 @@ pub(crate) use self::transcript::TracedDns;
 
 use self::call::{Call, Operation};
 use super::http::limits::HttpLimits;
-use super::{Authority, Capability, Report, Run};
+use super::{Capability, Report, Run};
 use crate::handler::egress::stub::Mode;
 use crate::handler::egress::{Egress, EgressError, Kind};
 use crate::handler::runtime::bindings::picored::dns::update;
@@ -46,20 +44,8 @@ impl Capability for Dns {
         update::add_to_linker::<_, HasSelf<Self>>(linker, |state| &mut state.capabilities.dns)
     }
 
-    fn permission(kind: &str, value: &str, section: &Handler) -> Option<WantStatus> {
-        match (kind, value) {
-            ("dns", _) => Some(want_status(value, section)),
-            ("secret", "tsig") if section.dns.is_empty() => {
-                let lines = "# add to its [[handler.dns]]; NAME is a name in [secrets]\nsecret = \"NAME\"";
-                Some(WantStatus::Unset(lines.to_owned()))
-            }
-            ("secret", "tsig") => Some(WantStatus::Granted),
-            _ => None,
-        }
-    }
-
     fn start(run: &Run<'_>) -> Self {
-        let grants = run.authority.as_ref().map(|authority| grants(authority, run.egress.mode())).unwrap_or_default();
+        let grants = run.authority.as_ref().map(|authority| authority.section.dns.clone()).unwrap_or_default();
         Self { egress: run.egress.clone(), grants, limits: run.host.limits.http.clone(), calls: Vec::new() }
     }
 
@@ -73,29 +59,6 @@ impl Capability for Dns {
             report.trace.dns = self.calls;
         }
     }
-}
-
-/// The status of a `dns` want.
-fn want_status(value: &str, section: &Handler) -> WantStatus {
-    if let Some(key) = wants::unfilled(&wants::filled(value, &section.config)) {
-        return match wants::config_key(key, section) {
-            WantStatus::Unset(lines) => WantStatus::Missing(lines),
-            _ => WantStatus::Unknown(format!("`{}` needs a value", key.escape_debug())),
-        };
-    }
-    match DnsGrant::wanted(value, &section.config) {
-        Ok(wanted) if check_dns(&section.dns, &wanted).is_ok() => WantStatus::Granted,
-        Ok(wanted) => WantStatus::Missing(format!("{wanted}\n# replace NAME with the TSIG key's name in [secrets]")),
-        Err(error) => WantStatus::Unknown(error.to_string()),
-    }
-}
-
-/// The grants of a run. A test case grants what the component asks for, so that its author learns what `describe` lacks.
-fn grants(Authority { section, wants, .. }: &Authority<'_>, mode: &Mode) -> Vec<DnsGrant> {
-    let Mode::Case(case) = mode else { return section.dns.clone() };
-    let wanted = wants.iter().filter(|want| want.kind == "dns");
-    let wanted = wanted.filter_map(|want| DnsGrant::wanted(&want.value, &section.config).ok());
-    wanted.chain(case.dns_grants.iter().cloned()).collect()
 }
 
 impl Dns {

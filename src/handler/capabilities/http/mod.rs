@@ -18,9 +18,7 @@ mod write_lock;
 use std::sync::Arc;
 use std::time::Duration;
 
-use picored_core::config::Handler;
-use picored_core::permissions::policy::{Grant, Target};
-use picored_core::permissions::wants::{self, WantStatus};
+use picored_core::permissions::policy::Grant;
 use wasmtime::component::{HasSelf, Linker};
 use wasmtime_wasi_http::WasiHttpCtx;
 
@@ -29,7 +27,6 @@ use self::started::Started;
 use self::wasi_http::Hooks;
 pub(crate) use self::wasi_http::link_plain_denials;
 use super::{Authority, Capability, Report, Run};
-use crate::handler::egress::stub::Mode;
 use crate::handler::runtime::bindings::picored::handler::http;
 use crate::handler::runtime::store::State;
 
@@ -48,16 +45,8 @@ impl Capability for Http {
         http::add_to_linker::<_, HasSelf<Self>>(linker, |state| &mut state.capabilities.http)
     }
 
-    fn permission(kind: &str, value: &str, section: &Handler) -> Option<WantStatus> {
-        match kind {
-            "http" => Some(wants::http(value, section)),
-            "secret" => Some(wants::secret(value, section)),
-            _ => None,
-        }
-    }
-
     fn start(run: &Run<'_>) -> Self {
-        let grants = run.authority.as_ref().map(|authority| grants(authority, run.egress.mode()));
+        let grants = run.authority.as_ref().map(grants);
         let client = Client::new(run, grants.unwrap_or_default());
         let mut context = WasiHttpCtx::new();
         context.set_field_size_limit(client.limits().request_header_bytes);
@@ -71,15 +60,9 @@ impl Capability for Http {
     }
 }
 
-/// The grants of a run. A test case grants what the component asks for, so that its author learns what `describe` lacks.
-fn grants(Authority { section, wants, .. }: &Authority<'_>, mode: &Mode) -> Vec<Grant> {
-    let filled = |grant: &Grant| grant.for_config(&section.config);
-    let Mode::Case(case) = mode else { return section.http.iter().map(filled).collect() };
-    let requests: Vec<Target> = case.http.iter().map(|exchange| exchange.target.clone()).collect();
-    // A want that is malformed, or that needs a value which this config lacks, grants nothing.
-    let wanted = wants.iter().filter(|want| want.kind == "http");
-    let wanted = wanted.filter_map(|want| wants::granted(&want.value, section, &requests).ok());
-    wanted.map(|grant| filled(&grant)).chain(case.grants.iter().map(filled)).collect()
+/// The grants of a run, with all spellings of the config's domain names.
+fn grants(Authority { section, .. }: &Authority<'_>) -> Vec<Grant> {
+    section.http.iter().map(|grant| grant.for_config(&section.config)).collect()
 }
 
 impl http::Host for Http {

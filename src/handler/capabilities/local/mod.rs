@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use picored_core::config::{self, Action, Handler, ManagedFile};
 use picored_core::permissions::shape::Members;
-use picored_core::permissions::wants::{Named, WantStatus};
+use picored_core::permissions::wants::Named;
 use picored_core::publisher::governor::FALLBACK;
 use picored_core::types::name::{ActionName, FileName, HandlerName};
 use picored_core::types::snapshot::Snapshot;
@@ -105,10 +105,6 @@ pub(crate) struct Local {
 impl Capability for Local {
     fn link(linker: &mut Linker<State>) -> wasmtime::Result<()> {
         local::add_to_linker::<_, HasSelf<Self>>(linker, |state| &mut state.capabilities.local)
-    }
-
-    fn permission(kind: &str, value: &str, section: &Handler) -> Option<WantStatus> {
-        [Named::File, Named::Action].into_iter().find_map(|named| named.permission(kind, value, section))
     }
 
     fn start(run: &Run<'_>) -> Self {

@@ -7,13 +7,9 @@ pub(crate) mod compare;
 mod fields;
 pub(crate) mod replay;
 
-use std::collections::BTreeSet;
-use std::str::FromStr;
 use std::sync::Arc;
 
-use picored_core::config::Handler;
 use picored_core::config::case::Case;
-use picored_core::permissions::wants::Named;
 
 pub use self::compare::Difference;
 
@@ -37,14 +33,9 @@ impl Loaded {
 
     /// Runs `case`. The handler's own config, grants and data are not used.
     pub async fn judge(self: &Arc<Self>, case: &Case) -> Verdict {
-        let section = Arc::new(Handler {
-            config: case.config.clone(),
-            timeout: case.timeout.unwrap_or(self.handler().timeout),
-            values: case.values.keys().cloned().collect(),
-            files: self.granted(Named::File, case, &case.granted_files, case.files.iter().map(|file| &file.name)),
-            actions: self.granted(Named::Action, case, &case.granted_actions, case.actions.iter().map(|it| &it.name)),
-            ..self.handler().clone()
-        });
+        let wants = self.wants_in(case);
+        let wants: Vec<_> = wants.iter().map(|want| (want.kind.as_str(), want.value.as_str())).collect();
+        let section = Arc::new(self.handler().for_case(case, &wants));
         let mode = Mode::Case(Arc::new(case.clone()));
         let (end, report) = self.run_in(mode, section, case.event(), case.attempt, Arc::new(case.snapshot())).await;
         tracing::info!(target: "picored::guest", "ended as {}", compare::whole(&end));
@@ -60,25 +51,5 @@ impl Loaded {
             }
         }
         verdict
-    }
-
-    /// The files or actions that a case grants: those that it lists, and those that the component asks for. If the
-    /// component leaves the name to the operator, the `expected` ones are granted as well.
-    fn granted<'c, N: FromStr + Ord + Clone + 'c>(
-        &self,
-        named: Named,
-        case: &Case,
-        listed: &[N],
-        expected: impl Iterator<Item = &'c N> + Clone,
-    ) -> Vec<N> {
-        let mut names: BTreeSet<N> = listed.iter().cloned().collect();
-        for want in self.wants_in(case).iter().filter(|want| want.kind == named.as_str()) {
-            match named.wanted(&want.value, &case.config) {
-                Ok(Some(name)) => names.extend(name.parse().ok()),
-                Ok(None) => names.extend(expected.clone().cloned()),
-                Err(_) => {}
-            }
-        }
-        names.into_iter().collect()
     }
 }

@@ -1,0 +1,221 @@
+//! `[[handler.http]]` and `[[operator.http]]`: the requests that may be sent, and with which secret.
+
+use std::str::FromStr;
+
+use super::{Access, Field, Kind, Parent, Syntax, Writes, field};
+use crate::config::case::Case;
+use crate::config::error::{Findings, Reported, all};
+use crate::config::raw::Table;
+use crate::config::section::{list, string};
+use crate::config::validate::at_most;
+use crate::config::validate::handler::{Defined, part};
+use crate::config::validate::secret::{Secrets, auth, proxy_login};
+use crate::config::validate::value::path;
+use crate::config::{Handler, MAX_GRANTS, NotDelegated, Operator, advice};
+use crate::permissions::policy::{
+    Auth, AuthScheme, Cidr, Grant, GrantError, Host, HostPattern, Method, Origin, Proxy, Scheme, Target, closed_range,
+};
+use crate::permissions::wants::{self, WantStatus};
+
+pub(in crate::config) const KEYS: [&str; 8] =
+    ["allow", "methods", "paths", "allow_private", "auth", "ca_file", "proxy", "proxy_auth"];
+
+pub(super) struct Http;
+
+impl Kind for Http {
+    type Grant = Grant;
+
+    const KEY: &str = "http";
+    const WANT: &str = "http";
+    const ACCESS: Access = Access::Network;
+    const SYNTAX: Syntax = Syntax::Tables;
+    const GRANTED: Field<Handler, Grant> = field!(http);
+    const DELEGATED: Option<Field<Operator, Grant>> = Some(field!(http));
+
+    fn parse(
+        table: &Table<'_>,
+        parent: Parent,
+        defined: &Defined<'_>,
+        findings: &mut Findings,
+    ) -> Result<Vec<Grant>, Reported> {
+        let (title, counted) = match parent {
+            Parent::Handler => ("[[handler.http]]", "[[handler.http]] of one handler"),
+            Parent::Operator => ("[[operator.http]]", "[[operator.http]]"),
+        };
+        let tables = table.tables(Self::KEY, title, &KEYS, findings)?;
+        at_most(MAX_GRANTS, counted, tables.iter().map(Table::place), findings)?;
+        all(tables.iter().map(|table| {
+            let grant = parse_grant(table, defined.secrets, findings)?;
+            let has_all_methods = parent == Parent::Operator && table.get("methods").is_none();
+            Ok(if has_all_methods { Grant { methods: Vec::new(), ..grant } } else { grant })
+        }))
+    }
+
+    fn print(grants: &[Grant], parent: Parent) -> String {
+        grants.iter().map(|grant| print_grant(parent.as_str(), grant)).collect()
+    }
+
+    fn gains(old: &[Grant], new: &[Grant]) -> Vec<String> {
+        let added = new.iter().filter(|grant| !old.iter().any(|present| present.delegates(grant)));
+        added.flat_map(Grant::summary).collect()
+    }
+
+    fn admit(grant: &Grant, delegated: &[Grant]) -> Result<Grant, NotDelegated> {
+        // Destructured without `..`, so that a new key of grants cannot be forgotten here.
+        let Grant { origin, methods: _, paths: _, allow_private, auth, proxy, ca_file } = grant;
+        for (key, is_set) in [("proxy", proxy.is_some()), ("ca_file", ca_file.is_some())] {
+            if is_set {
+                return Err(NotDelegated::LocalKey { key, origin: origin.clone() });
+            }
+        }
+        match (delegated.iter().find(|delegated| delegated.delegates(grant)), auth) {
+            (Some(delegated), _) => Ok(Grant {
+                allow_private: if allow_private.is_empty() { &delegated.allow_private } else { allow_private }.clone(),
+                proxy: delegated.proxy.clone(),
+                ca_file: delegated.ca_file.clone(),
+                ..grant.clone()
+            }),
+            (None, Some(auth)) => Err(NotDelegated::Secret { secret: auth.secret.clone(), origin: origin.clone() }),
+            (None, None) if !allow_private.is_empty() => Err(NotDelegated::Private(origin.clone())),
+            (None, None) => Ok(grant.clone()),
+        }
+    }
+
+    fn want_status(kind: &str, value: &str, section: &Handler) -> Option<WantStatus> {
+        match kind {
+            Self::WANT => Some(wants::http(value, section)),
+            "secret" => Some(wants::secret(value, section)),
+            _ => None,
+        }
+    }
+
+    fn stub(section: &Handler, case: &Case, wanted: &[&str]) -> Vec<Grant> {
+        let requests: Vec<Target> = case.http.iter().map(|exchange| exchange.target.clone()).collect();
+        // A want that is malformed, or that needs a value which this config lacks, grants nothing.
+        let wanted = wanted.iter().filter_map(|value| wants::granted(value, section, &requests).ok());
+        wanted.chain(case.grants.iter().cloned()).collect()
+    }
+
+    fn writes(grant: &Grant) -> Writes {
+        if grant.paths.is_empty() || grant.methods.is_empty() {
+            Writes::No
+        } else if grant.methods.iter().all(Method::is_read_only) {
+            Writes::Possibly
+        } else {
+            Writes::Yes
+        }
+    }
+
+    fn needs_credentials(grant: &Grant) -> bool {
+        grant.secrets().next().is_some() || grant.ca_file.is_some()
+    }
+}
+
+impl Grant {
+    /// Whether this `[[operator.http]]` covers `grant`. The `auth` must be the same in every detail, because a secret
+    /// in another header or in the path could end up where the server shows it to others.
+    pub fn delegates(&self, grant: &Self) -> bool {
+        self.origin.covers(&grant.origin)
+            && (self.methods.is_empty() || grant.methods.iter().all(|method| self.methods.contains(method)))
+            && grant.paths.iter().all(|path| self.paths.iter().any(|prefix| prefix.matches(path.as_str())))
+            && grant.allow_private.iter().all(|range| self.allow_private.iter().any(|own| own.covers(range)))
+            && (grant.auth.is_none() || grant.auth == self.auth)
+    }
+
+    /// One line for each of its paths, for the operator.
+    pub fn summary(&self) -> Vec<String> {
+        let methods: Vec<_> = self.methods.iter().map(ToString::to_string).collect();
+        let methods = if methods.is_empty() { "any method".into() } else { methods.join(", ") };
+        let secret = self.auth.as_ref().map(|auth| format!(" with the secret {}", auth.secret)).unwrap_or_default();
+        let private: String = self.allow_private.iter().map(|range| format!(", also at {range}")).collect();
+        self.paths.iter().map(|path| format!("{methods} {}{path}{secret}{private}", self.origin)).collect()
+    }
+}
+
+fn parse_grant(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings) -> Result<Grant, Reported> {
+    let origin: Result<Origin, Reported> = table
+        .required("allow", "\"https://api.example.org\"", findings)
+        .and_then(|text| part("allow", &text, findings));
+    let methods = parts(table, "methods", &["GET"], findings);
+    let paths = parts(table, "paths", &["/"], findings);
+    let allow_private = parts(table, "allow_private", &[], findings);
+    let proxy =
+        table.text("proxy", findings).and_then(|text| text.map(|text| part("proxy", &text, findings)).transpose());
+    let login = proxy_login(table, secrets, findings);
+    let ca_file = path(table, "ca_file", findings);
+    let (origin, paths) = (origin?, paths?);
+    if table.get("ca_file").is_some() && origin.scheme == Scheme::Http {
+        let help = "leave it out, or use https:// in `allow` if the server speaks TLS";
+        findings.report(table.place_of("ca_file"), "`ca_file` is for https, and `allow` is not", help);
+    }
+    let auth = auth(table, &origin, &paths, secrets, findings);
+    let (proxy, login) = (proxy?, login?);
+    let grant = Grant {
+        origin,
+        methods: methods?,
+        paths,
+        allow_private: allow_private?,
+        auth: auth?,
+        ca_file: ca_file?,
+        proxy: proxy.map(|proxy: Proxy| proxy.with_login(login)),
+    };
+    if grant.proxy.is_some()
+        && let Origin { scheme: Scheme::Http, host: HostPattern::Below(name), .. } = &grant.origin
+    {
+        let message = format!("`proxy` with http://*.{name}: the proxy resolves the names, so any server could answer");
+        let help = format!("name one host in `allow`, or write https://*.{name}");
+        return Err(findings.report(table.place_of("proxy"), message, help));
+    }
+    if let HostPattern::Exact(Host::Address(address)) = grant.origin.host
+        && let Some(range) = closed_range(address)
+        && !grant.opens(address)
+    {
+        let message = format!("this grant can never match: {address} ({range}) is closed to handlers");
+        let ranges: Vec<String> =
+            grant.allow_private.iter().chain([&Cidr::single(address)]).map(Cidr::to_string).collect();
+        let help =
+            format!("open it for this grant: allow_private = {}", advice::list(ranges.iter().map(String::as_str)));
+        return Err(findings.report(table.place_of("allow"), message, help));
+    }
+    Ok(grant)
+}
+
+/// The parts of a grant in the list at `key`, or `default` if the key is missing. An empty list is a mistake if there
+/// is a default.
+fn parts<T: FromStr<Err = GrantError>>(
+    table: &Table<'_>,
+    key: &str,
+    default: &[&str],
+    findings: &mut Findings,
+) -> Result<Vec<T>, Reported> {
+    match table.texts(key, findings)? {
+        Some(texts) if texts.is_empty() && !default.is_empty() => {
+            let message = format!("this grant can never match: `{key}` is empty");
+            let help = format!("name some, or leave `{key}` out for {default:?}");
+            Err(findings.report(table.place_of(key), message, help))
+        }
+        Some(texts) => all(texts.iter().map(|text| part(key, text, findings))),
+        None => Ok(default.iter().map(|text| text.parse().expect("a default is sound")).collect()),
+    }
+}
+
+fn print_grant(parent: &str, grant: &Grant) -> String {
+    let Grant { origin, methods, paths, allow_private, auth, proxy: _, ca_file: _ } = grant;
+    let mut text = format!("\n[[{parent}.http]]\nallow = {}\n", string(origin));
+    text.extend([list("methods", methods), list("paths", paths), list("allow_private", allow_private)]);
+    let Some(Auth { scheme, secret }) = auth else { return text };
+    let details = match scheme {
+        AuthScheme::Bearer | AuthScheme::Token | AuthScheme::Path | AuthScheme::Ovh => Vec::new(),
+        AuthScheme::Query { parameter } => vec![("parameter", parameter)],
+        AuthScheme::Json { field } => vec![("field", field)],
+        AuthScheme::Basic { user } => vec![("user", user)],
+        AuthScheme::Header { header } | AuthScheme::HmacSha256Header { header } => vec![("header", header)],
+        AuthScheme::SigV4 { access_key_id, region, service } => {
+            vec![("access_key_id", access_key_id), ("region", region), ("service", service)]
+        }
+    };
+    let details: String = details.into_iter().map(|(key, value)| format!(", {key} = {}", string(value))).collect();
+    let is_plaintext = origin.scheme == Scheme::Http && scheme.discloses() && !origin.host.is_loopback();
+    let plaintext = if is_plaintext { ", allow_plaintext = true" } else { "" };
+    text + &format!("auth = {{ scheme = {}{details}, secret = {}{plaintext} }}\n", string(scheme), string(secret))
+}

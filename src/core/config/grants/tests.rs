@@ -1,0 +1,77 @@
+//! Every kind of grant gives its answers through the common interface.
+
+use super::{Access, Writes};
+use crate::config::{Handler, Operator};
+
+const GET: &str = r#"http = [{ allow = "https://a.example" }]"#;
+const POST: &str = r#"http = [{ allow = "https://a.example" }, { allow = "https://b.example", methods = ["POST"] }]"#;
+const DNS: &str = r#"dns = [{ server = "ns", zone = "a.org", names = ["www"], secret = "key" }]"#;
+const LISTS: &str = "tags = [\"b\", \"a*\"]\nvalues = [\"c\"]\nfiles = [\"d\"]\nactions = [\"e\"]";
+
+fn handler(lines: &str) -> Handler {
+    Handler::parse_section(&format!("[[handler]]\nname = \"h\"\nsource = \"builtin:a\"\n{lines}")).unwrap()
+}
+
+fn with_all_kinds() -> Handler {
+    handler(&format!("{LISTS}\n{GET}\n{DNS}\nconfig = {{ f = 1 }}"))
+}
+
+#[test]
+fn each_kind_states_its_access_and_whether_it_writes() {
+    for (lines, access, writes) in [
+        ("", None, Writes::No),
+        ("tags = [\"a\"]", Some(Access::Members), Writes::No),
+        ("values = [\"a\"]", Some(Access::ClusterState), Writes::No),
+        ("files = [\"a\"]", Some(Access::Machine), Writes::Yes),
+        ("actions = [\"a\"]", Some(Access::Machine), Writes::Yes),
+        (GET, Some(Access::Network), Writes::Possibly),
+        (POST, Some(Access::Network), Writes::Yes),
+        (DNS, Some(Access::Network), Writes::Yes),
+    ] {
+        let handler = handler(lines);
+        let all = [Access::Network, Access::Machine, Access::ClusterState, Access::Members];
+        let found: Vec<_> = all.into_iter().filter(|it| handler.has_access(*it)).collect();
+        assert_eq!((found, handler.writes()), (Vec::from_iter(access), writes), "{lines}");
+    }
+}
+
+#[test]
+fn gains_list_the_most_sensitive_kinds_first() {
+    let (all, dns) = (with_all_kinds(), "dns ns a.org www.a.org with the secret key");
+    let expected = ["http GET https://a.example/", dns, "file d", "action e", "value c", "tag a*", "tag b"];
+    assert_eq!(all.gained_grants(None), expected);
+    assert_eq!(all.gained_grants(Some(&all.clone().without_grants())), expected);
+    assert_eq!(all.gained_grants(Some(&handler(&format!("{LISTS}\n{POST}")))), [dns]);
+}
+
+/// Operators sign this text, and nodes of different releases compare this digest.
+#[test]
+fn section_and_digest_keep_their_released_form() {
+    let expected = format!(
+        "{LISTS}\n\n[handler.config]\nf = \"1\"\n\n[[handler.http]]\nallow = \"https://a.example\"\nmethods = [\"GET\"]\n\
+         paths = [\"/\"]\n\n[[handler.dns]]\nserver = \"ns\"\nzone = \"a.org\"\nnames = [\"www.a.org\"]\nsecret = \"key\"\n"
+    );
+    let all = with_all_kinds();
+    assert!(all.to_section().ends_with(&expected), "{}", all.to_section());
+    assert_eq!(all.digest().to_string(), "d0195676d9732b82e29265e5d53599e2555a3d1e1abf204cc896386d52091d3a");
+}
+
+#[test]
+fn every_secret_and_certificate_is_a_credential() {
+    let grant = |keys: &str| handler(&format!("http = [{{ allow = \"https://a.example\", {keys} }}]"));
+    let proxy = r#"proxy = "https://proxy.example:3128""#;
+    assert!(!grant(proxy).needs_credentials() && !handler(LISTS).needs_credentials());
+    assert!(handler(DNS).needs_credentials());
+    let login = format!(r#"{proxy}, proxy_auth = {{ user = "u", secret = "s" }}"#);
+    for keys in [r#"auth = { scheme = "bearer", secret = "s" }"#, r#"ca_file = "/ca.pem""#, &login] {
+        assert!(grant(keys).needs_credentials(), "{keys}");
+    }
+}
+
+#[test]
+fn changed_grants_are_named_by_their_keys() {
+    let keys: Vec<_> = with_all_kinds().differing_grants(&handler(GET)).collect();
+    assert_eq!(keys, ["tags", "values", "files", "actions", "dns"]);
+    let some = Operator::parse_section(&format!("[operator]\nfiles = [\"a\"]\n{GET}")).unwrap();
+    assert_eq!(Operator::default().differing_delegations(&some).collect::<Vec<_>>(), ["files", "http"]);
+}
