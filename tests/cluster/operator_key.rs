@@ -76,6 +76,31 @@ async fn handler_is_changed_on_all_servers_from_a_laptop() {
 }
 
 #[tokio::test]
+async fn new_right_to_incidents_is_shown_and_needs_consent() {
+    let site = Site::new();
+    let laptop = Laptop::new(&site, "laptop");
+    let [web1, web2] = cluster(&site, &laptop, ["", ""]).await;
+    let inspected = laptop.command(&["handler", "inspect", "builtin:notify"]).output().unwrap();
+    assert!(String::from_utf8_lossy(&inspected.stdout).contains("  cluster incidents (Gets"), "{inspected:?}");
+
+    let head = "[[handler]]\nname = \"own\"\nsource = \"builtin:notify\"\non = [\"app-down\"]\n";
+    fs::write(laptop.path("own.toml"), head).unwrap();
+    let upgrade = format!("upgrade own --section own.toml --config {}", site.path("web1.toml").display());
+    for flags in ["", " --rights current"] {
+        let error = refused(&laptop.handler(&web1, &format!("{upgrade}{flags}")));
+        assert!(error.contains("cannot run without them:\n  cluster incidents\n"), "{error}");
+    }
+    let changed = laptop.changes(&site, &web1, &format!("{upgrade} --rights asked"));
+    assert_eq!(changed["gains"], serde_json::json!(["cluster incidents"]));
+
+    web2.shows_handler("own", "that it gets incidents", |it| it.notifier).await;
+    let again = laptop.handler(&web2, "upgrade own builtin:notify --rights current --set a=1");
+    let review = String::from_utf8_lossy(&again.stderr);
+    assert!(again.status.success() && review.contains("also gets    cluster incidents\n"), "{again:?}");
+    assert!(!review.contains("new rights"), "{review}");
+}
+
+#[tokio::test]
 async fn server_acts_only_on_signed_values() {
     let site = Site::new();
     let laptop = Laptop::new(&site, "laptop");

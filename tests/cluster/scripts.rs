@@ -3,9 +3,10 @@
 use std::fs;
 
 use picored_core::types::status::HandlerStatus;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::components::version;
+use super::node::{Line, Node};
 use super::site::{Setup, Site};
 use super::upgrade::{rollback, runs, said, stop};
 use super::warm_cache;
@@ -98,5 +99,69 @@ async fn watched_script_takes_over_when_saved_unless_it_is_broken() {
     fs::write(site.path("hook.js"), script("new")).unwrap();
     let has_old_storage = |shown: &HandlerStatus| shown.last.as_ref().is_some_and(|it| it.text.starts_with("new +++"));
     node.shows_handler("told", "the new script", has_old_storage).await;
+    stop(node).await;
+}
+
+/// A script that asks for incidents, and ends each run with `text`.
+fn notifier(text: &str) -> Vec<u8> {
+    [&b"export const description = { attributes: { incidents: 'true' } };\n"[..], &saying(text)].concat()
+}
+
+async fn upgrade_to(site: &Site, node: &Node<'_>, script: &[u8]) -> (Option<i32>, String) {
+    fs::write(site.path("new.js"), script).unwrap();
+    let (code, output, error) = node.told(&["handler", "upgrade", "told", site.path("new.js").to_str().unwrap()]).await;
+    (code, output + &error)
+}
+
+/// Removes the asks and these other keys from the pin of `told`.
+fn strip_pin(site: &Site, keys: &[&str]) {
+    let path = site.path("n1.state/picored.lock");
+    let mut lock: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    let pin = lock["told"]["pinned"].as_object_mut().unwrap();
+    assert_eq!(pin.insert("asks".into(), json!([])), Some(json!(["cluster incidents"])));
+    keys.iter().for_each(|key| drop(pin.remove(*key).unwrap()));
+    fs::write(path, lock.to_string()).unwrap();
+}
+
+#[tokio::test]
+async fn version_that_newly_asks_for_incidents_waits_for_approval() {
+    let site = Site::cold();
+    let (old, new) = (saying("old"), notifier("new"));
+    let setup = setup(&site, &old, "");
+    let node = site.start(&setup);
+    runs(&node, &old).await;
+    let (code, held) = upgrade_to(&site, &node, &new).await;
+    assert!(code == Some(1) && held.contains("new: cluster incidents (granted)"), "{held}");
+    node.shows_handler("told", "what waits", |shown| shown.held.is_some() && !shown.notifier).await;
+    assert_eq!(node.told(&["handler", "approve", "told", &version(&new)]).await.0, Some(0));
+    node.shows_handler("told", "that it gets incidents", |shown| shown.notifier).await;
+    stop(node).await;
+
+    // As if the component had described itself differently when it was installed.
+    strip_pin(&site, &[]);
+    let node = site.start(&setup);
+    let is_refusal = |line: &Line| line.to_string().contains("it now asks for incidents");
+    node.logs("the refusal", 1, is_refusal).await;
+    let (code, held) = upgrade_to(&site, &node, &new).await;
+    assert!(code == Some(1) && held.contains("new: cluster incidents"), "{held}");
+    assert_eq!(node.told(&["handler", "approve", "told", &version(&new)]).await.0, Some(0));
+    node.shows_handler("told", "that it gets incidents", |shown| shown.notifier).await;
+    stop(node).await;
+}
+
+#[tokio::test]
+async fn notifier_that_an_older_release_pinned_keeps_its_incidents_through_an_upgrade() {
+    let site = Site::cold();
+    let setup = setup(&site, &notifier("old"), "");
+    let node = site.start(&setup);
+    runs(&node, &notifier("old")).await;
+    stop(node).await;
+
+    strip_pin(&site, &["records_incidents"]);
+    let node = site.start(&setup);
+    node.shows_handler("told", "that it gets incidents", |shown| shown.notifier).await;
+    let (code, output) = upgrade_to(&site, &node, &notifier("new")).await;
+    assert_eq!(code, Some(0), "{output}");
+    runs(&node, &notifier("new")).await;
     stop(node).await;
 }

@@ -184,17 +184,17 @@ impl Report {
     ) -> Self {
         let Anatomy { size, digest, imports, exports, producers, script } = anatomy;
         let said = described.as_ref().ok();
-        let ask = |want: &crate::handler::Want| {
+        let ask = |want: crate::handler::Want| {
             let standing = compare.then(|| crate::handler::want_status(&want.kind, &want.value, handler));
             Ask {
-                kind: want.kind.clone(),
-                value: want.value.clone(),
-                reason: want.reason.clone(),
+                kind: want.kind,
+                value: want.value,
+                reason: want.reason,
                 standing: standing.as_ref().map(wants::WantStatus::as_str),
                 remedy: standing.map(|standing| standing.remedy().to_owned()).unwrap_or_default(),
             }
         };
-        let is_used = |want: &&crate::handler::Want| !compare || want.need(handler) != wants::Need::Unused;
+        let is_used = |want: &crate::handler::Want| !compare || want.need(handler) != wants::Need::Unused;
         Self {
             source: component.shown().to_owned(),
             signer: component.provenance().signer.clone(),
@@ -213,7 +213,7 @@ impl Report {
                 version: said.version.clone(),
                 summary: said.summary.clone(),
             }),
-            asks: said.map_or_else(Vec::new, |said| said.wants.iter().filter(is_used).map(ask).collect()),
+            asks: said.map_or_else(Vec::new, |said| said.asks().filter(is_used).map(ask).collect()),
             grants: compare.then(|| handler.grant_sections()),
             error: described.as_ref().err().cloned(),
         }

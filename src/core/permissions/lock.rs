@@ -57,6 +57,9 @@ pub struct Pin {
     pub imports: BTreeSet<String>,
     /// Its asks: kind and value with a space between them.
     pub asks: BTreeSet<String>,
+    /// Whether `asks` says if it gets [incidents](super::incidents). Pins of 0.3.0 and before do not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub records_incidents: bool,
 }
 
 impl Pin {
@@ -204,7 +207,8 @@ impl Locked {
             return is_pinned;
         }
         let is_odd = |own: &Pin| new.gains(own).next().is_some() || self.oddity(&new, own).is_some();
-        if consent != Consent::Full && !is_pinned && self.measure(own).is_some_and(is_odd) {
+        let needs_approval = |own: &Pin| if is_pinned { own.check_incidents(&new).is_err() } else { is_odd(own) };
+        if consent != Consent::Full && self.measure(own).is_some_and(needs_approval) {
             self.held = Some(new);
             return false;
         }
@@ -304,7 +308,16 @@ mod tests {
     fn pin(number: u8, version: &str, imports: &[&str], asks: &[&str]) -> Pin {
         let set = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
         let (name, version, sha256) = ("dns".to_owned(), version.to_owned(), Digest::new([number; 32]));
-        Pin { sha256, name, version, reference: None, signer: None, imports: set(imports), asks: set(asks) }
+        Pin {
+            sha256,
+            name,
+            version,
+            reference: None,
+            signer: None,
+            imports: set(imports),
+            asks: set(asks),
+            records_incidents: true,
+        }
     }
 
     fn plain(number: u8) -> Pin {

@@ -76,7 +76,9 @@ impl Slot {
 
     /// The handler's entry in the lock, if it is about the present source.
     fn locked(&self) -> io::Result<Locked> {
-        versions::locked_now(&self.components, &self.config)
+        let mut locked = versions::locked_now(&self.components, &self.config)?;
+        self.own().iter().for_each(|own| locked.record_incidents(own));
+        Ok(locked)
     }
 
     /// The rights of what runs.
@@ -118,6 +120,7 @@ impl Slot {
             // If the config names a file later, that may have no more rights.
             locked.replaced = Some(versions::pin(&loaded, Provenance::default()));
         }
+        locked.record_incidents(&versions::pin(&loaded, Provenance::default()));
         let is_pinned = locked.pinned.is_some();
         let is_news = is_pinned && source.is_some_and(|now| locked.is_news(&now));
         let known = if is_pinned { locked.source_sha256 } else { source };

@@ -42,7 +42,7 @@ impl Found {
 
 /// The lock's entry for a component that has described itself.
 pub(super) fn pin(loaded: &Loaded, provenance: Provenance) -> Pin {
-    let Description { name, version, wants, imports, .. } = loaded.description();
+    let description @ Description { name, version, imports, .. } = loaded.description();
     let Provenance { reference, signer } = provenance;
     Pin {
         sha256: loaded.digest(),
@@ -51,8 +51,19 @@ pub(super) fn pin(loaded: &Loaded, provenance: Provenance) -> Pin {
         reference,
         signer,
         imports: imports.iter().cloned().collect(),
-        asks: wants.iter().map(|want| format!("{} {}", want.kind, want.value)).collect(),
+        asks: description.asks().map(|want| format!("{} {}", want.kind, want.value)).collect(),
+        records_incidents: true,
     }
+}
+
+/// Refuses a component that describes itself with more rights than its `stored` pin has.
+fn check_pin(stored: &Pin, loaded: &Loaded) -> Result<(), String> {
+    stored.check_incidents(&pin(loaded, Provenance::default())).map_err(|error| {
+        let (name, version) = (&loaded.handler().name, stored.sha256.short());
+        format!(
+            "{version} cannot run: {error}. To allow that, type `picored handler upgrade {name} FILE` and approve it"
+        )
+    })
 }
 
 /// The version that the config and the lock name: the pinned one, or at first use what the source holds.
@@ -83,7 +94,7 @@ async fn of_earlier_source(
     let (kept, wanted) = (components.clone(), config.clone());
     let found = apart(move || {
         let earlier = kept.locked().ok()?.filter(|locked| !locked.is_of(&wanted) && !locked.is_lost)?;
-        let (place, provenance) = match earlier.pinned {
+        let (place, provenance) = match earlier.pinned.clone() {
             Some(pin) => (intact(&kept, &pin).ok()?, Provenance { reference: pin.reference, signer: pin.signer }),
             None => {
                 let bytes = handler::builtin(earlier.source.strip_prefix("builtin:")?).ok()?;
@@ -92,10 +103,11 @@ async fn of_earlier_source(
             }
         };
         let file = matches!(wanted.source, Source::File(_)).then(|| handler::digest(&wanted.source).ok()).flatten();
-        Some((place, provenance, file))
+        Some((place, provenance, file, earlier.pinned))
     });
-    let (place, provenance, source) = found.await.ok()??;
+    let (place, provenance, source, stored) = found.await.ok()??;
     let loaded = host.load_copy(&at(config, &place), &config.source, before).await.ok()?;
+    stored.iter().try_for_each(|stored| check_pin(stored, &loaded)).ok()?;
     Some(Found { pin: Some(pin(&loaded, provenance)), loaded, source, consent: Consent::None })
 }
 
@@ -111,6 +123,7 @@ async fn of_source(
     let origin = origin(config, pinned.as_ref().and_then(|pin| pin.reference.as_deref()));
     let loaded = host.load_copy(&at(config, &place), &origin, before).await;
     let loaded = loaded.map_err(|error| told(&error, &place, &config.source.to_string()))?;
+    pinned.iter().try_for_each(|stored| check_pin(stored, &loaded))?;
     let pin = match pinned {
         None if needs_pin(config) && is_kept => {
             let new = pin(&loaded, Provenance::default());
@@ -322,6 +335,7 @@ async fn of_pin(
     let (place, pin) = looked.await.map_err(fault)?.map_err(unfit)?;
     let loaded = host.load_copy(&at(config, &place), &origin(config, pin.reference.as_deref()), before).await;
     let loaded = loaded.map_err(|error| unfit(told(&error, &place, "the component")))?;
+    check_pin(&pin, &loaded).map_err(unfit)?;
     Ok(Found { loaded, pin: Some(pin), source: None, consent: Consent::Full })
 }
 

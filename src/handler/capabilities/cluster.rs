@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use picored_core::config::Handler;
+use picored_core::permissions::incidents::INCIDENTS;
 use picored_core::permissions::wants::{self, WantStatus};
 use picored_core::types::name::{AppName, NodeName};
 use picored_core::types::snapshot::{Endpoint, MemberInfo, Snapshot};
@@ -28,6 +29,9 @@ impl Capability for Cluster {
     }
 
     fn permission(kind: &str, value: &str, _: &Handler) -> Option<WantStatus> {
+        if (kind, value) == INCIDENTS {
+            return Some(WantStatus::Granted);
+        }
         (kind == "cluster").then(|| wants::function(kind, value, &FUNCTIONS))
     }
 

@@ -176,6 +176,7 @@ mod tests {
             ("event", "app-up", "granted"),
             ("config", "zone", "granted"),
             ("cluster", "endpoints", "granted"),
+            ("cluster", "incidents", "granted"),
             ("cluster", "shutdown", "unknown"),
             ("keyvalue", "default", "granted"),
             ("http", "GET https://a.example/", "missing"),

@@ -1,5 +1,6 @@
 //! From a source to a linked component: reading, size check, compilation, code cache, scripts and description.
 
+mod asks;
 pub(crate) mod cache;
 pub(crate) mod code;
 pub mod compile;

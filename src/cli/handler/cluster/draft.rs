@@ -56,7 +56,7 @@ pub(in crate::cli::handler) struct SectionArgs {
     #[arg(long, value_name = "EVENT", value_parser = event, requires = "signed")]
     on: Vec<String>,
     /// What an upgrade grants if the new component asks for more [default: asked, unless there is --yes]
-    #[arg(long, value_name = "WHICH", requires = "signed", conflicts_with = "section")]
+    #[arg(long, value_name = "WHICH", requires = "signed")]
     rights: Option<Rights>,
     #[command(flatten)]
     pub(super) registry: RegistryArgs,
@@ -154,11 +154,13 @@ impl SectionArgs {
     }
 
     /// `handler` with what a new component needs, as far as `--rights` allows. `is_unattended` if nobody reads the result.
+    /// `implied` has the new rights that the component gets without a grant.
     pub(super) fn widen(
         &self,
         handler: Handler,
         artifact: &Artifact,
         delegated: &Operator,
+        implied: &[String],
         is_unattended: bool,
     ) -> anyhow::Result<Handler> {
         if self.rights == Some(Rights::Current) {
@@ -175,10 +177,21 @@ impl SectionArgs {
             bail!(
                 "the new component needs more rights:\n  {}\nAdd `--rights asked` to grant them, or `--rights current` \
                  to run it without them",
-                gained.join("\n  ")
+                [&gained, implied].concat().join("\n  ")
             );
         }
         checked(&wider)
+    }
+
+    /// Checks that `--rights` allows the `implied` gains, which no section can withhold from the component.
+    pub(super) fn accept_implied(&self, implied: &[String], is_unattended: bool) -> anyhow::Result<()> {
+        let is_accepted = self.rights.map_or(!is_unattended, |rights| rights == Rights::Asked);
+        ensure!(
+            is_accepted || implied.is_empty(),
+            "the new component needs more rights, and cannot run without them:\n  {}\nUse `--rights asked` to grant them",
+            implied.join("\n  ")
+        );
+        Ok(())
     }
 
     fn apply(&self, handler: &mut Handler, source: &Source) -> anyhow::Result<()> {

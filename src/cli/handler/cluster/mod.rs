@@ -7,6 +7,7 @@
 mod artifact;
 mod base;
 mod draft;
+mod implied;
 mod progress;
 mod review;
 
@@ -135,9 +136,11 @@ impl Session<'_> {
         };
         let artifact = Artifact::fetch(&source, self.config.as_ref(), &flags.registry)?;
         let mut section = flags.adjust(start, &artifact.source, &self.base.delegated)?;
+        let implied = self.implied_gains(Some(&artifact))?;
         if !is_written {
-            section = flags.widen(section, &artifact, &self.base.delegated, self.args.yes)?;
+            section = flags.widen(section, &artifact, &self.base.delegated, &implied, self.args.yes)?;
         }
+        flags.accept_implied(&implied, self.args.yes)?;
         self.carry_out(Goal::Run(artifact.target(&section)), fallback, Some(&artifact))
     }
 
@@ -226,7 +229,7 @@ impl Session<'_> {
         }
         let sequence = args.sequence.map_or_else(|| base.next_sequence(now_ms()), Ok)?;
         let order = Order { cluster: base.cluster.clone(), handler: (*name).clone(), sequence, goal, fallback };
-        let review = Review::new(&order, base, artifact)?;
+        let review = Review::new(&order, base, artifact, self.implied_gains(artifact)?)?;
         crate::cli::note(&review.text);
         if !args.yes && !confirm()? {
             bail!("nothing was signed");

@@ -33,10 +33,17 @@ pub(super) struct Review {
 }
 
 impl Review {
-    pub(super) fn new(order: &Order, base: &Base, artifact: Option<&Artifact>) -> anyhow::Result<Self> {
+    /// `implied` has the new rights that the component gets without a grant.
+    pub(super) fn new(
+        order: &Order,
+        base: &Base,
+        artifact: Option<&Artifact>,
+        implied: Vec<String>,
+    ) -> anyhow::Result<Self> {
         let target = order.goal.target();
         let section = target.map(|target| Handler::parse_section(&target.section)).transpose()?;
-        let gains = section.as_ref().map(|section| gains(base.section.as_ref(), section)).unwrap_or_default();
+        let mut gains = section.as_ref().map(|section| gains(base.section.as_ref(), section)).unwrap_or_default();
+        gains.extend(implied);
         let versions = base.version.clone().zip(target).map(|(old, new)| [old, new.version.clone()]);
         let downgrade = versions.filter(|[old, new]| is_older(new, old));
 
@@ -44,6 +51,8 @@ impl Review {
         rows.push(("change to", describe(&order.goal)));
         if let Some(Artifact { description: it, .. }) = artifact {
             rows.push(("says it is", foreign(format!("{}: {}", it.name, it.summary).trim_end_matches([':', ' ']))));
+            // These are shown even if they are not new, because only the server says what runs now.
+            rows.extend(it.implied_wants().map(|want| ("also gets", format!("{} {}", want.kind, want.value))));
         }
         if let Some(target) = target.filter(|target| target.digest.is_some()) {
             rows.push(("author", author(target, artifact)));
@@ -165,7 +174,7 @@ mod tests {
         let new =
             goal("1.9.0\x1b[2J", &format!("actions = [\"deploy\"]\n{http}paths = [\"/x\"]\n{http}methods = [\"PUT\"]"));
         let base = base(&key, Some(key.sign(&order(old.clone(), None))), &serde_json::json!({})).unwrap();
-        let review = Review::new(&order(new.clone(), Some(old.clone())), &base, None).unwrap();
+        let review = Review::new(&order(new.clone(), Some(old.clone())), &base, None, Vec::new()).unwrap();
         assert_eq!(review.gains, ["http PUT https://a.example/", "action deploy", "all applications"]);
         assert!(!review.text.contains('\x1b'));
         for (goal, other_mark) in [(&new, '-'), (&old, '+')] {
@@ -175,7 +184,7 @@ mod tests {
             let mut signed = goal.target().unwrap().section.lines().filter(|line| !line.is_empty());
             assert!(signed.all(|line| shown.any(|it| it == line)), "{}", review.text);
         }
-        let review = Review::new(&order(goal("1.9.0", ""), None), &base, None).unwrap();
+        let review = Review::new(&order(goal("1.9.0", ""), None), &base, None, Vec::new()).unwrap();
         assert!(review.text.contains("warning: this is a downgrade, from 2.0.0 to 1.9.0"), "{}", review.text);
     }
 }
