@@ -24,7 +24,7 @@ use crate::telemetry::log::printable;
 /// server.
 ///
 /// With --wait the command ends when no visitor is sent there any more. It waits at most 30 s until the addresses are out
-/// of DNS, and then until resolvers have forgotten them. That takes the TTL of the DNS record, or 60 s if no
+/// of DNS, and then until resolvers have forgotten them. That takes the TTL of the DNS record up to an hour, or 60 s if no
 /// handler has reported one. To wait for another time, write --wait=10m. It fails if the server may still be in DNS.
 #[derive(Debug, clap::Args)]
 #[command(
@@ -144,7 +144,7 @@ async fn wait_until_gone(
         status = client::status(socket).await?.status;
     }
     let ttl = status.dns.iter().filter(|dns| is_one(&dns.app)).filter_map(|dns| dns.ttl).max();
-    let wait = wait.or(ttl.map(Duration::from_secs)).unwrap_or(Drain::DEFAULT_TTL);
+    let wait = wait.unwrap_or_else(|| Drain::default_wait(ttl.map(Duration::from_secs)));
     let server = server.map_or("this server", NodeName::as_str);
     // The wait goes on if nobody reads this.
     let _ = writeln!(std::io::stderr(), "waiting {} until resolvers have forgotten {server}", Spoken(wait));

@@ -10,6 +10,7 @@ use std::time::Duration;
 use picored_core::config::{
     App, Check, Config, GovernorRules, Handler, Pattern, Profile, RunOn, Seed, Selection, Source, TcpCheck, TwoNode,
 };
+use picored_core::permissions::policy::{Grant, Target};
 use picored_core::protocol::envelope::ClusterKey;
 use picored_core::publisher::governor::FALLBACK;
 use picored_core::types::address::{InterfaceAddress, Lifetime};
@@ -102,6 +103,7 @@ impl Template {
             tags: Tags::new(),
             selection: Default::default(),
         };
+        let api = Target::canonical("https://dns.example.org/zones").expect("a URL");
         let handler = Handler {
             name: HandlerName::new("dns").expect("a name"),
             source: Source::Builtin("dns-powerdns".into()),
@@ -112,7 +114,7 @@ impl Template {
             reconcile_every: Duration::from_secs(300),
             timeout: RUN_TIMEOUT,
             config: BTreeMap::from([("record".into(), "www.example.org".into())]),
-            http: Vec::new(),
+            http: vec![Grant::for_request("PATCH".parse().expect("a method"), &api)],
             dns: Vec::new(),
             tags: Vec::new(),
             values: Vec::new(),

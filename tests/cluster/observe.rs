@@ -32,7 +32,8 @@ async fn a_server_that_observers_cannot_reach_is_removed() {
         setup.handler(
             "dns",
             &fixture("ok"),
-            "on = [\"app-*\", \"reconcile\"]\nconfig = { record = \"www.example.org\" }",
+            "on = [\"app-*\", \"reconcile\"]\nconfig = { record = \"www.example.org\" }\n\
+             http = [{ allow = \"https://dns.example.org\" }]",
         )
     };
     let n1 = site.start(&of(0));

@@ -7,7 +7,8 @@ use super::website::Website;
 use crate::wait::found;
 
 const APP: &str = "interval = \"100ms\"\nrise = 1\nfall = 1";
-const HANDLER: &str = "on = [\"app-*\", \"reconcile\"]\nconfig = { record = \"www.example.org\" }";
+const HANDLER: &str = "on = [\"app-*\", \"reconcile\"]\nconfig = { record = \"www.example.org\" }\n\
+                       http = [{ allow = \"https://dns.example.org\" }]";
 
 #[tokio::test]
 async fn every_node_explains_the_record() {

@@ -187,10 +187,17 @@ pub struct Drain {
 impl Drain {
     /// The TTL that is assumed if no DNS handler has reported one.
     pub const DEFAULT_TTL: Duration = Duration::from_secs(60);
+    /// The maximum of `drain_wait`, and of the wait that a handler can cause by reporting a TTL.
+    pub const MAX_WAIT: Duration = Duration::from_secs(3600);
 
     /// The wait for DNS records with this TTL.
     pub fn wait_for(self, ttl: Option<Duration>) -> Duration {
-        self.wait.or(ttl).unwrap_or(Self::DEFAULT_TTL)
+        self.wait.unwrap_or_else(|| Self::default_wait(ttl))
+    }
+
+    /// The wait for DNS records with this TTL, if the operator has not chosen one.
+    pub fn default_wait(ttl: Option<Duration>) -> Duration {
+        ttl.map_or(Self::DEFAULT_TTL, |ttl| ttl.min(Self::MAX_WAIT))
     }
 }
 

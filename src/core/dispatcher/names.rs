@@ -3,6 +3,7 @@
 //! A failed run lists the names that it has written at the end of its reason. `reports` calls this module after such a
 //! run, and when its report arrives.
 
+use super::records::may_report_dns;
 use super::reports::handler_of;
 use super::{Dispatcher, compat};
 use crate::cluster::known::Known;
@@ -57,7 +58,8 @@ impl Dispatcher {
         draft: Option<&Receipt>,
         end: &RunEnd,
     ) -> FailedNames {
-        let (earlier, (mut reason, mut written)) = (self.record_names(known, scope), parse(end));
+        let earlier = self.record_names(known, scope);
+        let (mut reason, mut written) = if may_report_dns(handler) { parse(end) } else { (end.text(), Vec::new()) };
         let Some(draft) = draft else {
             return FailedNames { reason: end.text().into(), names: within_limits(&earlier), states: Vec::new() };
         };

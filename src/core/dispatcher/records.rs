@@ -1,8 +1,8 @@
 //! The DNS records of the site: their names, their last confirmed content, and whether they can be written.
 //!
-//! Only a DNS handler has records. Its runs name them in their attributes, or its config does (see `compat`). The
-//! receipts of other handlers say nothing about DNS. But such a handler may be what a failover depends on, as for a
-//! floating address, so its failures count like those of DNS updates.
+//! Only a DNS handler has records. Its runs name them in their attributes, or its config does (see `compat`), and
+//! it has a grant that can write. The receipts of other handlers say nothing about DNS. But such a handler may be what a
+//! failover depends on, as for a floating address, so its failures count like those of DNS updates.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::reports::{Failure, Success, handler_of};
 use super::{Dispatcher, compat};
 use crate::cluster::known::Known;
-use crate::config::{Handler, RunOn};
+use crate::config::{Handler, RunOn, Writes};
 use crate::protocol::name_state::NameState;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::{Members, Receipt, Scope};
@@ -139,8 +139,8 @@ impl Dispatcher {
         let reported = success.map(|it| &it.dns.names).or_else(|| Some(&runs?.failure(known, scope)?.names));
         match (reported, handler_of(known, scope)) {
             (Some(names), _) => names.iter().map(|(name, _)| name.clone()).collect(),
-            (None, Some(handler)) => compat::records(&handler.config, &scope.1),
-            (None, None) => Vec::new(),
+            (None, Some(handler)) if may_report_dns(handler) => compat::records(&handler.config, &scope.1),
+            (None, _) => Vec::new(),
         }
     }
 
@@ -252,4 +252,10 @@ impl Dispatcher {
 /// and where each node runs a handler for itself, the others need no receipts.
 pub(super) fn has_receipts(handler: &Handler) -> bool {
     handler.run_on == RunOn::One && handler.on.contains(&EventKind::Reconcile)
+}
+
+/// Whether what `handler` says about DNS records counts. The node that runs it decides, because grants may differ
+/// between machines.
+pub(super) fn may_report_dns(handler: &Handler) -> bool {
+    handler.writes() != Writes::No
 }

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::names::FailedNames;
-use super::records::has_receipts;
+use super::records::{has_receipts, may_report_dns};
 use super::{Dispatcher, compat, unusable};
 use crate::cluster::known::Known;
 use crate::config::{Handler, RunOn};
@@ -130,11 +130,9 @@ impl Dispatcher {
         let (dns, failure, states) = match end {
             RunEnd::Done { text, attributes, .. } if draft.is_none_or(|it| unusable::has_published(it, end)) => {
                 let reported = DnsReport::from_attributes(attributes).map(|dns| compat::complete(dns, &handler.config));
-                (
-                    DnsReport { warning, ..reported.unwrap_or_else(|| compat::report(text, &handler.config, app)) },
-                    None,
-                    Vec::new(),
-                )
+                let dns = reported.unwrap_or_else(|| compat::report(text, &handler.config, app));
+                let dns = if may_report_dns(handler) { dns } else { DnsReport::default() };
+                (DnsReport { warning, ..dns }, None, Vec::new())
             }
             // A fenced run says nothing about the provider.
             RunEnd::Stopped(StopReason::Fenced, _) => return,

@@ -61,7 +61,10 @@ fn place(status: &Status) -> &'static str {
 
 /// Problems that DNS handlers found in runs that succeeded, such as a zone whose serial does not move.
 fn dns_warnings(status: &Status) -> Vec<Finding> {
-    let warning = |dns: &DnsStatus| Some((format!("{}: {}", all(&dns.records), dns.warning.as_ref()?), String::new()));
+    let warning = |DnsStatus { handler, records, warning, .. }: &DnsStatus| {
+        let handler = handler.as_deref().unwrap_or("a handler");
+        Some((format!("{handler} warns about {}: {}", all(records), warning.as_ref()?), String::new()))
+    };
     status.dns.iter().filter_map(warning).collect()
 }
 
@@ -71,7 +74,9 @@ pub(crate) fn update_warning(UpdateWarning { app, handler, warning, unusable }: 
     if unusable.is_empty() {
         return (format!("{handler} warns about {app}: {warning}"), String::new());
     }
-    (format!("{handler} cannot use {} for {app}", list(unusable, 5)), warning)
+    // The advice is the handler's, so it must not read like picored's own.
+    let advice = if warning.is_empty() { warning } else { format!("{handler} says: {warning}") };
+    (format!("{handler} cannot use {} for {app}", list(unusable, 5)), advice)
 }
 
 fn absent(AbsentHandler { name, nodes }: &AbsentHandler, own: &str) -> Finding {
@@ -289,7 +294,7 @@ mod tests {
         status.absent_handlers = vec![AbsentHandler { name: Some("chat".into()), nodes: vec!["web2".into()] }];
         let found: Vec<_> = of(&status, &Deliveries::default(), noon()).into_iter().map(|(text, _)| text).collect();
         let absent = "web1 lacks the handler chat, which web2 has, so web1 cannot take over its work";
-        assert_eq!(found, ["www.example.org: the serial does not move", absent]);
+        assert_eq!(found, ["dns warns about www.example.org: the serial does not move", absent]);
     }
 
     #[test]
@@ -297,8 +302,10 @@ mod tests {
         let (app, handler, warning) = ("www".into(), Some("floating".into()), Some("set `servers`".into()));
         let warning = UpdateWarning { app, handler, warning, unusable: vec!["web2".into()] };
         let update_warnings = vec![warning.clone(), UpdateWarning { unusable: Vec::new(), ..warning }];
-        let expected =
-            [("floating cannot use web2 for www", "set `servers`"), ("floating warns about www: set `servers`", "")];
+        let expected = [
+            ("floating cannot use web2 for www", "floating says: set `servers`"),
+            ("floating warns about www: set `servers`", ""),
+        ];
         let found = of(&Status { update_warnings, ..site() }, &Deliveries::default(), noon());
         assert_eq!(found, expected.map(|(text, remedy)| (text.to_owned(), remedy.to_owned())));
     }

@@ -290,10 +290,10 @@ fn node(
         Ok(None) => Ok(PathBuf::from(DEFAULT_ADMIN_SOCKET)),
         Err(reported) => Err(reported),
     };
-    let (minute, hour) = (Duration::from_secs(60), Duration::from_secs(3600));
+    let minute = Duration::from_secs(60);
     let drain_timeout =
         value::duration(table, "drain_timeout", Duration::from_secs(30), Duration::ZERO..=10 * minute, findings);
-    let drain_wait = value::duration(table, "drain_wait", minute, Duration::ZERO..=hour, findings);
+    let drain_wait = value::duration(table, "drain_wait", minute, Duration::ZERO..=Drain::MAX_WAIT, findings);
     let drain_on_term = table.truth("drain_on_term", findings);
     let leave_on_stop = table.truth("leave_on_stop", findings);
     let tags = tags.read(table, findings);

@@ -38,7 +38,7 @@ pub(crate) fn with_all_handlers(mut template: Template) -> Template {
         run_on,
         apps: Vec::new(),
         config: Default::default(),
-        ..like_dns.clone()
+        ..like_dns.clone().without_grants()
     };
     template.handlers.extend([
         stock("chat", "notify", RunOn::One),

@@ -9,6 +9,7 @@ mod addresses;
 mod basics;
 mod beat;
 mod clock;
+mod dns_reports;
 mod drain;
 mod election;
 mod families;

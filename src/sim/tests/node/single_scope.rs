@@ -20,7 +20,7 @@ pub(crate) fn with_file_handler(settings: &mut Settings) {
         tags: vec![Pattern::new("*")],
         values: vec!["release".parse().unwrap()],
         files: vec!["backends".parse().unwrap()],
-        ..settings.handlers[0].clone()
+        ..settings.handlers[0].clone().without_grants()
     };
 }
 

@@ -9,7 +9,7 @@ use crate::net::{Net, names, node_name, www};
 const TEXT: &str = "the provider does not know the server";
 const REMEDY: &str = "add it to `servers`";
 
-fn grant(method: &str) -> Vec<Grant> {
+pub(crate) fn grant(method: &str) -> Vec<Grant> {
     vec![Grant::for_request(method.parse().unwrap(), &Target::canonical("https://api.example.org/ips").unwrap())]
 }
 

@@ -1,0 +1,63 @@
+//! Only a handler that can write speaks for DNS, and the TTL that it reports delays a drain for at most an hour.
+
+use std::time::Duration;
+
+use picored_core::config::Drain;
+use picored_core::types::event::RunEnd;
+
+use crate::incidents::Change;
+use crate::net::Net;
+use crate::unusable::grant;
+
+const UNGRANTED: Change = |_, settings| settings.handlers[0].http.clear();
+/// Some providers' APIs write on a `GET`.
+const GET_ONLY: Change = |_, settings| settings.handlers[0].http = grant("GET");
+
+const DRAIN: Drain = Drain { timeout: Duration::from_secs(30), wait: None };
+
+fn site_whose_runs_end(end: &RunEnd, change: Change) -> Net {
+    let mut net = Net::new(1);
+    net.run_ends = (0..3).map(|slot| (slot, end.clone())).collect();
+    (0..3).for_each(|slot| net.start_with_chat(slot, change));
+    net.run(50_000);
+    net
+}
+
+fn report() -> RunEnd {
+    let attributes =
+        [("dns-record", "a.example.org"), ("dns-ttl", "604800"), ("dns-foreign", "::9"), ("dns-warning", "repair it")];
+    let attributes = attributes.map(|(key, value)| (key.into(), value.into())).into();
+    RunEnd::Done { changed: false, text: "(kept foreign ::8)".into(), attributes }
+}
+
+#[test]
+fn handler_that_cannot_write_has_no_records_but_may_warn() {
+    let net = site_whose_runs_end(&report(), UNGRANTED);
+    for node in (0..3).map(|slot| net.node(slot)) {
+        let status = node.status();
+        assert!(status.dns.is_empty() && status.foreign.is_empty(), "{status:?}");
+        assert!(status.receipts.iter().all(|it| it.record.is_none()), "{status:?}");
+        let [warning] = &status.update_warnings[..] else { panic!("{status:?}") };
+        assert_eq!((warning.handler.as_deref(), warning.warning.as_deref()), (Some("dns"), Some("repair it")));
+        assert_eq!(node.drain_wait(DRAIN), Drain::DEFAULT_TTL);
+    }
+}
+
+#[test]
+fn failure_of_a_handler_that_cannot_write_names_no_records() {
+    let end = RunEnd::Permanent("refused; up to date: a.example.org".into());
+    for (change, expected) in [(UNGRANTED, (0, 1)), (GET_ONLY, (1, 0))] {
+        let status = site_whose_runs_end(&end, change).node(0).status();
+        assert_eq!((status.dns.len(), status.failed_updates.len()), expected, "{status:?}");
+    }
+}
+
+#[test]
+fn reported_ttl_is_shown_but_delays_a_drain_for_an_hour_at_most() {
+    let net = site_whose_runs_end(&report(), GET_ONLY);
+    for node in (0..3).map(|slot| net.node(slot)) {
+        let [dns] = &node.status().dns[..] else { panic!("{:?}", node.status()) };
+        assert_eq!((&dns.records[..], dns.ttl), (&["a.example.org".to_owned()][..], Some(604_800)));
+        assert_eq!(node.drain_wait(DRAIN), Duration::from_secs(3600));
+    }
+}
