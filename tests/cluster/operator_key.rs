@@ -7,6 +7,7 @@ use super::handler_command::{handler, refused, runs};
 use super::laptop::Laptop;
 use super::node::{Node, has_ended};
 use super::site::{Site, fixture};
+use super::website::{Answer, Website};
 use crate::cli::terminal::Terminal;
 
 /// Two nodes with the handler `own` in their configs, and with more lines of `[operator]` on each.
@@ -79,19 +80,23 @@ async fn handler_is_changed_on_all_servers_from_a_laptop() {
 async fn new_right_to_incidents_is_shown_and_needs_consent() {
     let site = Site::new();
     let laptop = Laptop::new(&site, "laptop");
-    let [web1, web2] = cluster(&site, &laptop, ["", ""]).await;
+    let chat = Website::start(|_| Answer::Good).await;
+    let url = format!("http://{}", chat.address());
+    let grant = format!("http = [{{ allow = {url:?}, methods = [\"POST\"], allow_private = [\"127.0.0.1/32\"] }}]\n");
+    let [web1, web2] = cluster(&site, &laptop, [&grant, &grant]).await;
     let inspected = laptop.command(&["handler", "inspect", "builtin:notify"]).output().unwrap();
     assert!(String::from_utf8_lossy(&inspected.stdout).contains("  cluster incidents (Gets"), "{inspected:?}");
 
     let head = "[[handler]]\nname = \"own\"\nsource = \"builtin:notify\"\non = [\"app-down\"]\n";
-    fs::write(laptop.path("own.toml"), head).unwrap();
+    let settings = format!("config = {{ service = \"slack\", url = \"{url}/hook\" }}\n");
+    fs::write(laptop.path("own.toml"), format!("{head}{settings}{grant}")).unwrap();
     let upgrade = format!("upgrade own --section own.toml --config {}", site.path("web1.toml").display());
     for flags in ["", " --rights current"] {
         let error = refused(&laptop.handler(&web1, &format!("{upgrade}{flags}")));
         assert!(error.contains("cannot run without them:\n  cluster incidents\n"), "{error}");
     }
     let changed = laptop.changes(&site, &web1, &format!("{upgrade} --rights asked"));
-    assert_eq!(changed["gains"], serde_json::json!(["cluster incidents"]));
+    assert_eq!(changed["gains"][1], "cluster incidents", "{changed}");
 
     web2.shows_handler("own", "that it gets incidents", |it| it.notifier).await;
     let again = laptop.handler(&web2, "upgrade own builtin:notify --rights current --set a=1");
