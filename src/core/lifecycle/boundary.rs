@@ -38,7 +38,7 @@ impl Candidate {
     /// A component that says nothing of itself and needs no entry in the lock.
     pub fn unpinned(sha256: Digest) -> Self {
         let (name, version, imports, asks) = Default::default();
-        let pin = Pin { sha256, name, version, reference: None, signer: None, imports, asks };
+        let pin = Pin { sha256, name, version, reference: None, signer: None, imports, asks, records_incidents: true };
         Self { pin, is_pinned: false, file: None, is_of_earlier_source: false, is_notifier: false }
     }
 }

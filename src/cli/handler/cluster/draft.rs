@@ -8,14 +8,14 @@ use std::io::Read;
 use std::path::PathBuf;
 
 use anyhow::{Context, anyhow, bail, ensure};
-use picored_core::config::{Handler, MAX_TEXT_LEN, Operator, Pattern, RunOn, Source};
+use picored_core::config::{Access, Handler, MAX_TEXT_LEN, Operator, Pattern, RunOn, Source};
 use picored_core::permissions::policy::{DnsGrant, Grant, PLACEHOLDER, Target};
 use picored_core::permissions::wants::{self, Named, Need, WantStatus};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::{ActionName, FileName, HandlerName, SecretName, ValueKey};
 
 use super::artifact::{Artifact, RegistryArgs};
-use super::review::{gains, updates};
+use super::review::gains;
 use crate::handler::{Want, want_status};
 
 /// The flags that make a handler's section.
@@ -56,7 +56,7 @@ pub(in crate::cli::handler) struct SectionArgs {
     #[arg(long, value_name = "EVENT", value_parser = event, requires = "signed")]
     on: Vec<String>,
     /// What an upgrade grants if the new component asks for more [default: asked, unless there is --yes]
-    #[arg(long, value_name = "WHICH", requires = "signed", conflicts_with = "section")]
+    #[arg(long, value_name = "WHICH", requires = "signed")]
     rights: Option<Rights>,
     #[command(flatten)]
     pub(super) registry: RegistryArgs,
@@ -154,11 +154,13 @@ impl SectionArgs {
     }
 
     /// `handler` with what a new component needs, as far as `--rights` allows. `is_unattended` if nobody reads the result.
+    /// `implied` has the new rights that the component gets without a grant.
     pub(super) fn widen(
         &self,
         handler: Handler,
         artifact: &Artifact,
         delegated: &Operator,
+        implied: &[String],
         is_unattended: bool,
     ) -> anyhow::Result<Handler> {
         if self.rights == Some(Rights::Current) {
@@ -175,10 +177,21 @@ impl SectionArgs {
             bail!(
                 "the new component needs more rights:\n  {}\nAdd `--rights asked` to grant them, or `--rights current` \
                  to run it without them",
-                gained.join("\n  ")
+                [&gained, implied].concat().join("\n  ")
             );
         }
         checked(&wider)
+    }
+
+    /// Checks that `--rights` allows the `implied` gains, which no section can withhold from the component.
+    pub(super) fn accept_implied(&self, implied: &[String], is_unattended: bool) -> anyhow::Result<()> {
+        let is_accepted = self.rights.map_or(!is_unattended, |rights| rights == Rights::Asked);
+        ensure!(
+            is_accepted || implied.is_empty(),
+            "the new component needs more rights, and cannot run without them:\n  {}\nUse `--rights asked` to grant them",
+            implied.join("\n  ")
+        );
+        Ok(())
     }
 
     fn apply(&self, handler: &mut Handler, source: &Source) -> anyhow::Result<()> {
@@ -189,12 +202,13 @@ impl SectionArgs {
         if !self.app.is_empty() {
             handler.apps = self.app.iter().map(|app| Pattern::new(app)).collect();
         }
-        // Files and actions belong to one machine, so each machine has to run the handler.
-        if handler.files.is_empty() && handler.actions.is_empty() && !(self.file.is_empty() && self.action.is_empty()) {
-            handler.run_on = RunOn::Every;
-        }
+        let was_local = handler.has_access(Access::Machine);
         extend(&mut handler.files, self.file.iter().cloned());
         extend(&mut handler.actions, self.action.iter().cloned());
+        // Files and actions belong to one machine, so each machine has to run the handler.
+        if !was_local && handler.has_access(Access::Machine) {
+            handler.run_on = RunOn::Every;
+        }
         extend(&mut handler.values, self.value.iter().cloned());
         extend(&mut handler.tags, self.tag.iter().map(|tag| Pattern::new(tag)));
         for request in &self.allow {
@@ -301,7 +315,7 @@ fn attach_secrets(
         }
         if must_use && !grants.iter().flat_map(Grant::secrets).any(|used| used == secret) {
             let list = |grants: &mut dyn Iterator<Item = &Grant>| {
-                let lines: String = grants.flat_map(super::review::requests).map(|it| format!("\n  {it}")).collect();
+                let lines: String = grants.flat_map(Grant::summary).map(|it| format!("\n  {it}")).collect();
                 if lines.is_empty() { " nothing".to_owned() } else { lines }
             };
             bail!(
@@ -325,7 +339,7 @@ fn attach_keys(grants: &mut [DnsGrant], secrets: &[SecretName], delegated: &Oper
             (None, Some(key)) => {
                 bail!("the component needs a TSIG key, and the server delegates one: add --secret {key}")
             }
-            (None, None) => bail!("no [[operator.dns]] of the server delegates a key for {}", updates(grant)),
+            (None, None) => bail!("no [[operator.dns]] of the server delegates a key for {}", grant.summary()),
         };
     }
     Ok(())

@@ -7,8 +7,7 @@ use std::fmt::Write;
 
 use picored_core::config::Handler;
 use picored_core::permissions::lock::is_older;
-use picored_core::permissions::policy::{DnsGrant, Grant};
-use picored_core::permissions::wants::{Named, WantStatus};
+use picored_core::permissions::wants::WantStatus;
 use picored_core::types::event::EventKind;
 use picored_core::types::status::HeldStatus;
 use similar::{ChangeTag, TextDiff};
@@ -34,10 +33,17 @@ pub(super) struct Review {
 }
 
 impl Review {
-    pub(super) fn new(order: &Order, base: &Base, artifact: Option<&Artifact>) -> anyhow::Result<Self> {
+    /// `implied` has the new rights that the component gets without a grant.
+    pub(super) fn new(
+        order: &Order,
+        base: &Base,
+        artifact: Option<&Artifact>,
+        implied: Vec<String>,
+    ) -> anyhow::Result<Self> {
         let target = order.goal.target();
         let section = target.map(|target| Handler::parse_section(&target.section)).transpose()?;
-        let gains = section.as_ref().map(|section| gains(base.section.as_ref(), section)).unwrap_or_default();
+        let mut gains = section.as_ref().map(|section| gains(base.section.as_ref(), section)).unwrap_or_default();
+        gains.extend(implied);
         let versions = base.version.clone().zip(target).map(|(old, new)| [old, new.version.clone()]);
         let downgrade = versions.filter(|[old, new]| is_older(new, old));
 
@@ -45,6 +51,8 @@ impl Review {
         rows.push(("change to", describe(&order.goal)));
         if let Some(Artifact { description: it, .. }) = artifact {
             rows.push(("says it is", foreign(format!("{}: {}", it.name, it.summary).trim_end_matches([':', ' ']))));
+            // These are shown even if they are not new, because only the server says what runs now.
+            rows.extend(it.implied_wants().map(|want| ("also gets", format!("{} {}", want.kind, want.value))));
         }
         if let Some(target) = target.filter(|target| target.digest.is_some()) {
             rows.push(("author", author(target, artifact)));
@@ -143,35 +151,9 @@ fn denied(artifact: &Artifact, section: &Handler) -> Vec<String> {
     unmet.map(|want| foreign(&format!("{} {} ({})", want.kind, want.value, want.reason))).collect()
 }
 
-/// One line for each path of a grant.
-pub(super) fn requests(grant: &Grant) -> Vec<String> {
-    let methods: Vec<_> = grant.methods.iter().map(ToString::to_string).collect();
-    let methods = if methods.is_empty() { "any method".into() } else { methods.join(", ") };
-    let secret = grant.auth.as_ref().map(|auth| format!(" with the secret {}", auth.secret)).unwrap_or_default();
-    let private: String = grant.allow_private.iter().map(|range| format!(", also at {range}")).collect();
-    grant.paths.iter().map(|path| format!("{methods} {}{path}{secret}{private}", grant.origin)).collect()
-}
-
-/// A DNS grant in one line.
-pub(super) fn updates(grant: &DnsGrant) -> String {
-    let secret = grant.secret.as_ref().map(|secret| format!(" with the secret {secret}")).unwrap_or_default();
-    let private: String = grant.allow_private.iter().map(|range| format!(", also at {range}")).collect();
-    format!("{}{secret}{private}", grant.to_want())
-}
-
 /// What `new` may do and `old` may not.
 pub(super) fn gains(old: Option<&Handler>, new: &Handler) -> Vec<String> {
-    let is_new = |grant: &&Grant| !old.iter().flat_map(|old| &old.http).any(|present| present.delegates(grant));
-    let mut gains: Vec<String> =
-        new.http.iter().filter(is_new).flat_map(requests).map(|it| format!("http {it}")).collect();
-    let present = old.map_or(&[][..], |old| &old.dns);
-    let added = new.dns.iter().filter(|grant| !present.iter().any(|present| present.delegates(grant)));
-    gains.extend(added.map(|grant| format!("dns {}", updates(grant))));
-    for named in Named::ALL {
-        let present = old.map(|old| named.granted(old)).unwrap_or_default();
-        let added = named.granted(new).into_iter().filter(|name| !present.contains(name));
-        gains.extend(added.map(|name| format!("{} {name}", named.as_str())));
-    }
+    let mut gains = new.gained_grants(old);
     match old.map(|old| &old.apps) {
         Some(present) if present.is_empty() => {}
         _ if new.apps.is_empty() => gains.push("all applications".into()),
@@ -196,7 +178,7 @@ mod tests {
         let new =
             goal("1.9.0\x1b[2J", &format!("actions = [\"deploy\"]\n{http}paths = [\"/x\"]\n{http}methods = [\"PUT\"]"));
         let base = base(&key, Some(key.sign(&order(old.clone(), None))), &serde_json::json!({})).unwrap();
-        let review = Review::new(&order(new.clone(), Some(old.clone())), &base, None).unwrap();
+        let review = Review::new(&order(new.clone(), Some(old.clone())), &base, None, Vec::new()).unwrap();
         assert_eq!(review.gains, ["http PUT https://a.example/", "action deploy", "all applications"]);
         assert!(!review.text.contains('\x1b'));
         for (goal, other_mark) in [(&new, '-'), (&old, '+')] {
@@ -206,7 +188,7 @@ mod tests {
             let mut signed = goal.target().unwrap().section.lines().filter(|line| !line.is_empty());
             assert!(signed.all(|line| shown.any(|it| it == line)), "{}", review.text);
         }
-        let review = Review::new(&order(goal("1.9.0", ""), None), &base, None).unwrap();
+        let review = Review::new(&order(goal("1.9.0", ""), None), &base, None, Vec::new()).unwrap();
         assert!(review.text.contains("warning: this is a downgrade, from 2.0.0 to 1.9.0"), "{}", review.text);
     }
 }
