@@ -58,7 +58,10 @@ impl Handler for Cloudflare {
             ("config", "api", "Optional: another address of the API than https://api.cloudflare.com/client/v4"),
         ];
         // With 1, Cloudflare chooses the TTL.
-        picored_handler::describe!(record::ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &[1..=1, TTLS])
+        picored_handler::describe!(record::ASKS.into_iter().chain(WANTS).chain(wants))
+            .with_usual("ttl", &[1..=1, TTLS])
+            .with_optional("config", &["app", "zone_id", "ttl", "proxied", "api"])
+            .with_dns()
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {

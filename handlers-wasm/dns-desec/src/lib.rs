@@ -50,7 +50,10 @@ impl Handler for Desec {
             ),
             ("config", "api", "Optional: another address of the API than https://desec.io/api/v1"),
         ];
-        picored_handler::describe!(record::ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &[TTLS])
+        picored_handler::describe!(record::ASKS.into_iter().chain(WANTS).chain(wants))
+            .with_usual("ttl", &[TTLS])
+            .with_optional("config", &["app", "ttl", "api"])
+            .with_dns()
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {

@@ -38,7 +38,12 @@ impl Handler for Gandi {
             ("config", "ttl", "Optional: seconds that resolvers may keep the records, 300 to 2592000; default 300"),
             ("config", "api", "Optional: another address of the API than https://api.gandi.net/v5/livedns"),
         ];
-        picored_handler::describe!(ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &[TTLS])
+        picored_handler::describe!(ASKS.into_iter().chain(WANTS).chain(wants))
+            .with_usual("ttl", &[TTLS])
+            .with_optional("config", &["app", "ttl", "api"])
+            .with_dns()
+            // Each record type of each name takes a request.
+            .with_default_timeout(30)
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {

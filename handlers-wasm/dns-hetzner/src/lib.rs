@@ -35,7 +35,12 @@ impl Handler for Hetzner {
             ("config", "ttl", "Optional: seconds that resolvers may keep the records, 60 to 2147483647; default 60"),
             ("config", "api", "Optional: another address of the API than https://api.hetzner.cloud/v1"),
         ];
-        picored_handler::describe!(record::ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &[TTLS])
+        picored_handler::describe!(record::ASKS.into_iter().chain(WANTS).chain(wants))
+            .with_usual("ttl", &[TTLS])
+            .with_optional("config", &["app", "ttl", "api"])
+            .with_dns()
+            // Hetzner takes up to 20 s to apply a change, and a run may have to wait for two in a row.
+            .with_default_timeout(60)
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {

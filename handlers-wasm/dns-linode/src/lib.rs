@@ -48,6 +48,10 @@ impl Handler for Linode {
         ];
         picored_handler::describe!(ASKS.into_iter().chain(WANTS).chain(wants))
             .with_usual("ttl", &TTLS.map(|ttl| ttl..=ttl))
+            .with_optional("config", &["app", "ttl", "api"])
+            .with_dns()
+            // Each address of each name takes a request.
+            .with_default_timeout(30)
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {

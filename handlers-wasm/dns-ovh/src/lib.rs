@@ -50,7 +50,12 @@ impl Handler for Ovh {
             ("config", "ttl", "Optional: seconds that resolvers may keep the records, 60 or more; default 60"),
             ("config", "api", "Optional: the API of the account's region; default https://eu.api.ovh.com/1.0"),
         ];
-        picored_handler::describe!(ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &[TTLS])
+        picored_handler::describe!(ASKS.into_iter().chain(WANTS).chain(wants))
+            .with_usual("ttl", &[TTLS])
+            .with_optional("config", &["app", "ttl", "api"])
+            .with_dns()
+            // Each address of each name takes a request.
+            .with_default_timeout(30)
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {

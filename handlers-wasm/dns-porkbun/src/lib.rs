@@ -56,7 +56,12 @@ impl Handler for Porkbun {
             ("config", "request_interval_ms", "Optional: milliseconds between two requests, up to 5000; default 1000"),
             ("config", "api", "Optional: another address of the API than https://api.porkbun.com/api/json/v3"),
         ];
-        picored_handler::describe!(ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &[TTLS])
+        picored_handler::describe!(ASKS.into_iter().chain(WANTS).chain(wants))
+            .with_usual("ttl", &[TTLS])
+            .with_optional("config", &["app", "ttl", "request_interval_ms", "api"])
+            .with_dns()
+            // Each address of each name takes a request.
+            .with_default_timeout(30)
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {

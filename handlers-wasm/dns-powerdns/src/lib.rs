@@ -39,25 +39,23 @@ picored_handler::export!(Powerdns);
 
 impl Handler for Powerdns {
     fn describe() -> Description {
+        const NOTIFY: &str = "PUT {api}/api/v1/servers/{server=localhost}/zones/{zone}/notify";
+        const SEARCH: &str = "GET {api}/api/v1/servers/{server=localhost}/search-data";
         let wants = [
             ("http", "GET {api}/api/v1/servers/{server=localhost}/zones/{zone}", "Reads the records"),
             ("http", "PATCH {api}/api/v1/servers/{server=localhost}/zones/{zone}", "Replaces those that differ"),
-            (
-                "http",
-                "PUT {api}/api/v1/servers/{server=localhost}/zones/{zone}/notify",
-                "Optional: notifies secondaries at once; without it they see a change within a minute",
-            ),
-            (
-                "http",
-                "GET {api}/api/v1/servers/{server=localhost}/search-data",
-                "Optional: finds the records in a zone of more than 1 MiB on PowerDNS before 4.6",
-            ),
+            ("http", NOTIFY, "Optional: notifies secondaries at once; without it they see a change within a minute"),
+            ("http", SEARCH, "Optional: finds the records in a zone of more than 1 MiB on PowerDNS before 4.6"),
             ("secret", "header:X-API-Key", "PowerDNS's API key"),
             ("config", "api", "PowerDNS's address, such as http://127.0.0.1:8081"),
             ("config", "ttl", "Optional: seconds that resolvers may keep the record, 1 to 86400; default 60"),
             ("config", "server", "Optional: PowerDNS's name for its server; default localhost"),
         ];
-        picored_handler::describe!(record::ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &[TTLS])
+        picored_handler::describe!(record::ASKS.into_iter().chain(WANTS).chain(wants))
+            .with_usual("ttl", &[TTLS])
+            .with_optional("config", &["app", "ttl", "server"])
+            .with_optional("http", &[NOTIFY, SEARCH])
+            .with_dns()
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {

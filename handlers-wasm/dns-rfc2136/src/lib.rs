@@ -36,7 +36,10 @@ impl Handler for Primary {
             ("config", "server", "The zone's primary server, such as ns1.example.org or 192.0.2.53:5353"),
             ("config", "ttl", "Optional: seconds that resolvers may keep the records; default 60"),
         ];
-        picored_handler::describe!(record::ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &[TTLS])
+        picored_handler::describe!(record::ASKS.into_iter().chain(WANTS).chain(wants))
+            .with_usual("ttl", &[TTLS])
+            .with_optional("config", &["app", "ttl"])
+            .with_dns()
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {

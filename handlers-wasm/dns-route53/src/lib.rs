@@ -53,7 +53,10 @@ impl Handler for Route53 {
             ("config", "ttl", "Optional: seconds that resolvers may keep the records, 0 to 2147483647; default 60"),
             ("config", "api", "Optional: another address of the API than https://route53.amazonaws.com"),
         ];
-        picored_handler::describe!(record::ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &[TTLS])
+        picored_handler::describe!(record::ASKS.into_iter().chain(WANTS).chain(wants))
+            .with_usual("ttl", &[TTLS])
+            .with_optional("config", &["app", "ttl", "api"])
+            .with_dns()
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {

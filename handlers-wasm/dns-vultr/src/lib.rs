@@ -32,7 +32,12 @@ impl Handler for Vultr {
             ("config", "ttl", "Optional: seconds that resolvers may keep the records, 60 or more; default 60"),
             ("config", "api", "Optional: another address of the API than https://api.vultr.com/v2"),
         ];
-        picored_handler::describe!(ASKS.into_iter().chain(WANTS).chain(wants)).with_usual("ttl", &[TTLS])
+        picored_handler::describe!(ASKS.into_iter().chain(WANTS).chain(wants))
+            .with_usual("ttl", &[TTLS])
+            .with_optional("config", &["app", "ttl", "api"])
+            .with_dns()
+            // Each address of each name takes a request.
+            .with_default_timeout(30)
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {

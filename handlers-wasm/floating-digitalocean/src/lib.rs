@@ -35,6 +35,10 @@ impl Handler for DigitalOcean {
             ("config", "api", "Optional: another address of the API than https://api.digitalocean.com/v2"),
         ];
         picored_handler::describe!(WANTS.into_iter().chain(wants))
+            .with_optional("config", &["app", "servers", "api"])
+            .with_floating_address()
+            // A run waits up to 45 s for the provider to move the address.
+            .with_default_timeout(60)
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {

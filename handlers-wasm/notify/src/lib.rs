@@ -13,48 +13,127 @@ use picored_handler::{Description, Event, Failure, Handler, Outcome, cluster, co
 const MAX_ADDRESSES: usize = 20;
 const SERVICES: &str = "slack, discord, ntfy, telegram, matrix, teams or pagerduty";
 
-/// The host reads the conditions in the reasons, and derives the grant of a section with `provider` from them.
-const WANTS: [(&str, &str, &str); 24] = [
-    ("event", "app-*", "The events to report"),
-    ("cluster", "endpoints", "What is published now"),
-    ("config", "service", SERVICES),
-    ("http", "POST {url}", "Needed if `service` is slack, discord, ntfy or teams: sends the message"),
-    ("secret", "path", "Needed if `service` is slack or discord: the last part of the webhook's URL"),
-    ("config", "url", "Needed if `service` is slack or discord: the webhook, with {secret} in place of its last part"),
-    ("secret", "bearer", "Optional if `service` is ntfy: an access token that may write to a protected topic"),
-    ("config", "url", "Needed if `service` is ntfy: the topic, such as https://ntfy.sh/example-org-servers"),
-    ("secret", "query:sig", "Needed if `service` is teams: the value of `sig` in the workflow's URL"),
-    ("config", "url", "Needed if `service` is teams: the workflow's URL, without `sig`"),
+/// The kind, value, need and reason of each want. The reasons repeat the needs, because picored 0.4 reads them there.
+const WANTS: [(&str, &str, &str, &str); 24] = [
+    ("event", "app-*", "required", "The events to report"),
+    ("cluster", "endpoints", "required", "What is published now"),
+    ("config", "service", "required", SERVICES),
+    (
+        "http",
+        "POST {url}",
+        "required if service=slack,discord,ntfy,teams",
+        "Needed if `service` is slack, discord, ntfy or teams: sends the message",
+    ),
+    (
+        "secret",
+        "path",
+        "required if service=slack,discord",
+        "Needed if `service` is slack or discord: the last part of the webhook's URL",
+    ),
+    (
+        "config",
+        "url",
+        "required if service=slack,discord",
+        "Needed if `service` is slack or discord: the webhook, with {secret} in place of its last part",
+    ),
+    (
+        "secret",
+        "bearer",
+        "optional if service=ntfy",
+        "Optional if `service` is ntfy: an access token that may write to a protected topic",
+    ),
+    (
+        "config",
+        "url",
+        "required if service=ntfy",
+        "Needed if `service` is ntfy: the topic, such as https://ntfy.sh/example-org-servers",
+    ),
+    (
+        "secret",
+        "query:sig",
+        "required if service=teams",
+        "Needed if `service` is teams: the value of `sig` in the workflow's URL",
+    ),
+    ("config", "url", "required if service=teams", "Needed if `service` is teams: the workflow's URL, without `sig`"),
     (
         "http",
         "POST {api=https://api.telegram.org}/bot{secret}/sendMessage",
+        "required if service=telegram",
         "Needed if `service` is telegram: sends the message",
     ),
-    ("secret", "path", "Needed if `service` is telegram: the bot's token"),
-    ("config", "chat_id", "Needed if `service` is telegram: the chat's number, such as -1001234567890, or @channel"),
-    ("config", "topic_id", "Optional if `service` is telegram: the number of a topic in a forum"),
+    ("secret", "path", "required if service=telegram", "Needed if `service` is telegram: the bot's token"),
+    (
+        "config",
+        "chat_id",
+        "required if service=telegram",
+        "Needed if `service` is telegram: the chat's number, such as -1001234567890, or @channel",
+    ),
+    (
+        "config",
+        "topic_id",
+        "optional if service=telegram",
+        "Optional if `service` is telegram: the number of a topic in a forum",
+    ),
     (
         "http",
         "PUT {url}/_matrix/client/v3/rooms/{room}/send/m.room.message",
+        "required if service=matrix",
         "Needed if `service` is matrix: sends the message",
     ),
-    ("secret", "bearer", "Needed if `service` is matrix: the access token of a user who has joined the room"),
-    ("config", "url", "Needed if `service` is matrix: the homeserver, such as https://matrix.example.org"),
-    ("config", "room", "Needed if `service` is matrix: the room's id, such as !abcdef:example.org, not an alias"),
+    (
+        "secret",
+        "bearer",
+        "required if service=matrix",
+        "Needed if `service` is matrix: the access token of a user who has joined the room",
+    ),
+    (
+        "config",
+        "url",
+        "required if service=matrix",
+        "Needed if `service` is matrix: the homeserver, such as https://matrix.example.org",
+    ),
+    (
+        "config",
+        "room",
+        "required if service=matrix",
+        "Needed if `service` is matrix: the room's id, such as !abcdef:example.org, not an alias",
+    ),
     (
         "http",
         "POST {api=https://events.pagerduty.com}/v2/enqueue",
+        "required if service=pagerduty",
         "Needed if `service` is pagerduty: triggers and resolves alerts",
     ),
     (
         "http",
         "POST {api=https://events.pagerduty.com}/v2/change/enqueue",
+        "required if service=pagerduty",
         "Needed if `service` is pagerduty: reports planned work",
     ),
-    ("secret", "json:routing_key", "Needed if `service` is pagerduty: the key of an Events API v2 integration"),
-    ("config", "group", "Optional if `service` is pagerduty: tells clusters apart that share a key; default picored"),
-    ("config", "api", "Optional if `service` is pagerduty: https://events.eu.pagerduty.com for an account in the EU"),
-    ("config", "api", "Optional if `service` is telegram: the address of your own Bot API server"),
+    (
+        "secret",
+        "json:routing_key",
+        "required if service=pagerduty",
+        "Needed if `service` is pagerduty: the key of an Events API v2 integration",
+    ),
+    (
+        "config",
+        "group",
+        "optional if service=pagerduty",
+        "Optional if `service` is pagerduty: tells clusters apart that share a key; default picored",
+    ),
+    (
+        "config",
+        "api",
+        "optional if service=pagerduty",
+        "Optional if `service` is pagerduty: https://events.eu.pagerduty.com for an account in the EU",
+    ),
+    (
+        "config",
+        "api",
+        "optional if service=telegram",
+        "Optional if `service` is telegram: the address of your own Bot API server",
+    ),
 ];
 
 struct Notify;
@@ -63,7 +142,10 @@ picored_handler::export!(Notify);
 
 impl Handler for Notify {
     fn describe() -> Description {
-        picored_handler::describe!(WANTS).with_incidents()
+        let description = picored_handler::describe!(WANTS.map(|(kind, value, _, reason)| (kind, value, reason)));
+        WANTS
+            .into_iter()
+            .fold(description.with_incidents(), |it, (kind, value, need, _)| it.with_need(kind, value, need))
     }
 
     fn handle(event: Event) -> Result<Outcome, Failure> {

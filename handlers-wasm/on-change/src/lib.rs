@@ -34,6 +34,8 @@ impl Handler for OnChange {
             ("config", "action", "Needed if the handler has several actions: the one to run"),
             ("config", "arguments", "Optional: the action's arguments, such as `{value}` or `{change} {member}`"),
         ])
+        .with_optional("value", &["{value}"])
+        .with_optional("config", &["app", "value", "action", "arguments"])
     }
 
     fn handle(_event: Event) -> Result<Outcome, Failure> {

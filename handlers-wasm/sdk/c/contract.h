@@ -447,7 +447,7 @@ typedef struct exports_picored_handler_guest_want_t {
   // only bucket. `cluster`: the function. `file`, `action`: the name. `value`: the key. `tag`: the key or a pattern.
   // In these four, `{key}` stands for a config value too; if it is not set, the operator may grant any name.
   contract_string_t   value;
-  // Shown to the operator. For an optional key it starts with `Optional` or `Needed if`.
+  // Shown to the operator. Without any `need:` attribute, `Optional` or `Needed if` at its start makes it optional.
   contract_string_t   reason;
 } exports_picored_handler_guest_want_t;
 
@@ -469,6 +469,10 @@ typedef struct exports_picored_handler_guest_description_t {
   // `usual:KEY` lists the usual numbers for a config key, such as `1,60-86400`; `picored check` warns about others.
   // `incidents` = `true` asks for incidents instead of events: one delivery for each failure and one for its end, with
   // the attributes as of each try. Those about DNS updates, rollouts and tests have the kind `reconcile`.
+  // `default-timeout` is the time limit of a run if the section sets none, from `1s` to `2m`.
+  // `writes` = `dns` or `address` says that the handler maintains DNS records or a floating address.
+  // `need:KIND VALUE` says when that want applies: `required` (the default) or `optional`, followed by ` if KEY=a,b`
+  // if it is only for these values of a config key. Equal wants take their attributes in order.
   // The rest is free for the handler; the host ignores unknown keys.
   contract_list_tuple2_string_string_t   attributes;
 } exports_picored_handler_guest_description_t;

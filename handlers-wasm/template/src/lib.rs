@@ -36,6 +36,9 @@ impl Handler for Template {
             ("config", "template", "The template, in Jinja syntax"),
             ("config", "file", "Needed if the handler has several files: the one to write"),
         ])
+        .with_optional("value", &["*"])
+        .with_optional("tag", &["*"])
+        .with_optional("config", &["file"])
     }
 
     fn handle(_event: Event) -> Result<Outcome, Failure> {

@@ -93,8 +93,38 @@ impl Description {
     }
 
     /// Asks for incidents instead of events: one delivery for each failure and one for its end, each with a `message`.
-    pub fn with_incidents(mut self) -> Self {
-        self.attributes.push(("incidents".to_string(), "true".to_string()));
+    pub fn with_incidents(self) -> Self {
+        self.with_attribute("incidents", "true")
+    }
+
+    /// Declares that the handler maintains DNS records. The daemon compiles such handlers first.
+    pub fn with_dns(self) -> Self {
+        self.with_attribute("writes", "dns")
+    }
+
+    /// Declares that the handler moves a floating address. The daemon compiles such handlers first.
+    pub fn with_floating_address(self) -> Self {
+        self.with_attribute("writes", "address")
+    }
+
+    /// Sets the time limit of a run for sections without a `timeout`: 1 to 120 seconds.
+    pub fn with_default_timeout(self, seconds: u32) -> Self {
+        self.with_attribute("default-timeout", &format!("{seconds}s"))
+    }
+
+    /// Declares that the handler works without the wants of this `kind` that have one of these `values`.
+    pub fn with_optional(self, kind: &str, values: &[&str]) -> Self {
+        values.iter().fold(self, |description, value| description.with_need(kind, value, "optional"))
+    }
+
+    /// Declares when a want applies: `required` or `optional`, and for some settings only `required if KEY=a,b`.
+    /// Call it once for each want with this `kind` and `value`, in their order.
+    pub fn with_need(self, kind: &str, value: &str, need: &str) -> Self {
+        self.with_attribute(&format!("need:{kind} {value}"), need)
+    }
+
+    fn with_attribute(mut self, key: &str, value: &str) -> Self {
+        self.attributes.push((key.to_string(), value.to_string()));
         self
     }
 
