@@ -1,5 +1,5 @@
-//! Names the target and the commit of a build for `picored --version`, and embeds the guest languages for
-//! `picored handler new` and `build`.
+//! Names the target and the commit of a build for `picored --version`, lists the built-in handlers, and embeds the guest
+//! languages for `picored handler new` and `build`.
 //!
 //! The commit comes from the file that `cargo package` adds to a crate, otherwise from git. Debug builds do not ask git:
 //! a commit that changes no code then rebuilds nothing.
@@ -13,6 +13,8 @@ use std::{env, fs};
 
 /// The file in which `cargo package` records the commit.
 const PACKED: &str = ".cargo_vcs_info.json";
+/// A symlink to the handlers' build directory, because Cargo does not package files from another workspace.
+const BUILTIN: &str = "src/handler/builtin";
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
@@ -22,6 +24,20 @@ fn main() {
     let build = commit.map_or_else(|| target.clone(), |commit| format!("{commit:.7}, {target}"));
     println!("cargo::rustc-env=PICORED_BUILD={build}");
     embed::generate();
+    list_builtin_handlers();
+}
+
+/// Writes `builtin.rs` to `OUT_DIR`, with each handler in [`BUILTIN`].
+fn list_builtin_handlers() {
+    println!("cargo::rerun-if-changed={BUILTIN}/SHA256SUMS");
+    let sums = fs::read_to_string(format!("{BUILTIN}/SHA256SUMS")).expect("handlers-wasm/build has listed its output");
+    let names = sums.lines().filter_map(|line| line.split_whitespace().nth(1)?.strip_suffix(".wasm"));
+    let entry = |name| {
+        format!("({name:?}, include_bytes!(concat!(env!(\"CARGO_MANIFEST_DIR\"), \"/{BUILTIN}/{name}.wasm\"))),\n")
+    };
+    let entries: String = names.filter(|name| !name.contains('/')).map(entry).collect();
+    let path = Path::new(&env::var_os("OUT_DIR").expect("cargo sets OUT_DIR")).join("builtin.rs");
+    fs::write(path, format!("const BUILTIN: &[(&str, &[u8])] = &[\n{entries}];\n")).expect("OUT_DIR is writable");
 }
 
 fn packed() -> Option<String> {

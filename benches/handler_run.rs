@@ -222,6 +222,7 @@ fn fixture() -> Handler {
         values: Vec::new(),
         files: Vec::new(),
         actions: Vec::new(),
+        derived: Default::default(),
     }
 }
 

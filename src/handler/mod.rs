@@ -35,7 +35,7 @@ pub use self::capabilities::local::Managed;
 pub use self::capabilities::{Recorded, want_status};
 pub use self::egress::secrets::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError, Secrets};
 pub use self::load::compile::CompileError;
-pub use self::load::description::{Description, Usual, Want};
+pub use self::load::description::{Description, Usual};
 pub use self::load::inspect::{Anatomy, ScriptAnatomy, anatomy};
 pub use self::load::script::{NotAScript, is_script, pack as pack_script};
 pub(crate) use self::load::source::builtin;
@@ -43,6 +43,7 @@ pub use self::recording::Recording;
 pub use self::runtime::limits::{Limits, MAX_COMPONENT_BYTES};
 pub use self::runtime::loaded::Loaded;
 pub use self::testing::case::{Difference, Verdict};
+pub use picored_core::permissions::wants::Want;
 
 use self::capabilities::keyvalue::{Stored, Stores};
 use self::egress::fence::Right;
@@ -177,6 +178,14 @@ pub enum LoadError {
         source_text: String,
         /// The mismatch.
         why: String,
+    },
+    /// A short section does not fit its description.
+    #[error("{source_text} does not fit its section in the config\n{errors}")]
+    Section {
+        /// The source, as the config writes it.
+        source_text: String,
+        /// The section's mistakes.
+        errors: picored_core::config::ConfigErrors,
     },
     /// Its `describe` fails.
     #[error("{source_text} cannot describe itself ({reason}): {why}")]

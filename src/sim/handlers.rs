@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use picored_core::config::{Handler, Source};
+use picored_core::config::{Defaults, Handler, Source};
 use picored_core::node::Invocation;
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{EventKind, RunEnd};
@@ -35,7 +35,7 @@ impl Role {
             _ if !handler.files.is_empty() => Self::File,
             _ if !handler.actions.is_empty() => Self::Action,
             Source::Builtin(name) if name == "notify" => Self::Notifier,
-            Source::Builtin(name) if name == "webhook" => Self::Webhook,
+            source if Defaults::of_stock(source).is_some_and(|defaults| !defaults.is_failover) => Self::Webhook,
             _ => Self::Dns,
         }
     }

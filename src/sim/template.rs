@@ -118,6 +118,7 @@ impl Template {
             values: Vec::new(),
             files: Vec::new(),
             actions: Vec::new(),
+            derived: Default::default(),
         };
         Self {
             cluster: ClusterName::new("simulated").expect("a name"),

@@ -27,6 +27,7 @@ use crate::components::{marked, version};
 use crate::handler_command::{handler, refused, runs};
 use crate::node::die_with_test;
 use crate::site::{Site, fixture};
+use crate::trio::Trio;
 
 const PROGRAM: &str = "/usr/bin/docker-registry";
 const MINISIGN: &str = "/usr/bin/minisign";
@@ -184,6 +185,42 @@ async fn a_component_is_added_from_a_registry_and_upgraded() {
         refused(&handler(&config, &["upgrade", "told", &registry.reference("2.0")]).await).contains("there is no 2.0")
     );
     runs(&node, &new).await;
+}
+
+/// `bytes` with another text of the same length.
+fn patched(mut bytes: Vec<u8>, from: &str, to: &str) -> Vec<u8> {
+    let at = bytes.windows(from.len()).position(|window| window == from.as_bytes()).unwrap();
+    bytes[at..at + from.len()].copy_from_slice(to.as_bytes());
+    bytes
+}
+
+#[tokio::test]
+async fn copy_of_a_dns_handler_works_with_a_short_section_once_it_is_approved() {
+    let (registry, trio) = (Registry::start(), Trio::new(91).await);
+    let copy = patched(fs::read(crate::support::guest("dns-powerdns")).unwrap(), "dns-powerdns", "dns-acmecorp");
+    registry.push("1.0", &copy).await;
+    let (provider, api, key) = (registry.reference("1.0"), trio.dns.origin(), trio.site.path("token"));
+    let section = format!(
+        "provider = {provider:?}\napi = {api:?}\nzone = \"example.org\"\nrecord = \"www\"\ntoken_file = {key:?}"
+    );
+    let setup = trio.with_app(trio.site.setup("web1", trio.addresses[0]), 0, "");
+    let setup = setup.short_handler(&format!("{section}\n{}", registry.section("")));
+    let (node, config) = (trio.site.start(&setup), trio.site.write(&setup));
+    node.shows_handler("told", "that it waits", |shown| shown.state.starts_with("not here yet")).await;
+
+    let added = handler(&config, &["add", "told"]).await;
+    let said = String::from_utf8_lossy(&added.stdout);
+    assert!(added.status.code() == Some(1) && said.contains("new: grant http PATCH {api}/"), "{added:?}");
+    assert!(said.contains("dns-acmecorp") && said.contains("/servers/localhost/zones/example.org\"]"), "{said}");
+    assert!(trio.record().await.is_empty());
+    assert_eq!(handler(&config, &["approve", "told", &version(&copy)]).await.status.code(), Some(0));
+    trio.until_record(&["192.0.2.1"]).await;
+
+    // The approval outlasts a restart.
+    node.signal(Signal::KILL);
+    node.end().await;
+    let node = trio.site.start(&setup);
+    runs(&node, &copy).await;
 }
 
 #[tokio::test]

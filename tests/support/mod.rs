@@ -99,6 +99,7 @@ pub(crate) fn handler(source: PathBuf) -> Handler {
         values: Vec::new(),
         files: Vec::new(),
         actions: Vec::new(),
+        derived: Default::default(),
     }
 }
 

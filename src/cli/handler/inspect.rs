@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
-use picored_core::config::{Config, Handler, Source};
+use picored_core::config::{Config, Derived, Handler, Source};
 use picored_core::permissions::wants;
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
@@ -15,7 +15,7 @@ use serde::Serialize;
 
 use super::component::{Component, parse, rules};
 use super::with_host;
-use crate::handler::{Anatomy, Description, anatomy};
+use crate::handler::{Anatomy, Description, LoadError, anatomy};
 use crate::telemetry::log::printable;
 
 const MINIMAL_CONFIG: &str = "node = { name = \"a\", bind = \"127.0.0.1:0\" }\ncluster = { name = \"a\" }\n";
@@ -82,6 +82,14 @@ pub(super) fn look(
     let named = |error: String| error.replace(&component.source().to_string(), component.shown());
     let anatomy = anatomy(&handler.source).map_err(|error| anyhow::anyhow!(named(error.to_string())))?;
     let described = describe(&handler, &parse(component.shown())?)?.map_err(named);
+    let (handler, described) = match described.as_ref().map(|said| handler.described(&said.wants, said.defaults)) {
+        Ok(Ok(complete)) => (complete, described),
+        Ok(Err(errors)) => {
+            let source_text = component.shown().to_owned();
+            (handler, Err(LoadError::Section { source_text, errors }.to_string()))
+        }
+        Err(_) => (handler, described),
+    };
     Ok((Report::new(&handler, component, anatomy, &described, compare), described))
 }
 
@@ -110,7 +118,7 @@ pub(super) fn empty_config() -> Config {
 /// user named.
 fn describe(handler: &Handler, origin: &Source) -> anyhow::Result<Result<Description, String>> {
     // The grants are only compared. Their secrets are not read.
-    let handler = Handler { http: Vec::new(), dns: Vec::new(), ..handler.clone() };
+    let handler = Handler { http: Vec::new(), dns: Vec::new(), derived: Derived::default(), ..handler.clone() };
     with_host(async |host| {
         let loaded = host.load_copy(&handler, origin, None).await;
         Ok(loaded.map(|loaded| loaded.description().clone()).map_err(|error| error.to_string()))

@@ -94,7 +94,8 @@ fn show(change: &HandlerChange, json: bool) -> anyhow::Result<ExitCode> {
 fn changed(change: &HandlerChange) -> String {
     let HandlerChange { handler, version, before, downgrade, held } = change;
     if let Some(status) = held {
-        return format!("{handler} still runs {version}\n{}", self::held(handler, status));
+        let runs = if before.is_none() { "does not run yet".to_owned() } else { format!("still runs {version}") };
+        return format!("{handler} {runs}\n{}", self::held(handler, status));
     }
     let mut text = match before {
         Some(before) if before == version => format!("{handler} already runs {version}\n"),

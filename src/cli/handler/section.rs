@@ -139,14 +139,19 @@ mod tests {
     use crate::handler::Want;
 
     fn description(wants: &[(&str, &str, &str)]) -> Description {
-        let want = |&(kind, value, reason): &(&str, &str, &str)| Want {
-            kind: kind.into(),
-            value: value.into(),
-            reason: reason.into(),
-        };
+        let want = |&(kind, value, reason): &(&str, &str, &str)| Want::new(kind, value, reason);
         let [name, version, summary] = ["a", "1", "b"].map(String::from);
         let wants = wants.iter().map(want).collect();
-        Description { name, version, summary, wants, usual: Vec::new(), is_notifier: false, imports: Vec::new() }
+        Description {
+            name,
+            version,
+            summary,
+            wants,
+            defaults: Default::default(),
+            usual: Vec::new(),
+            is_notifier: false,
+            imports: Vec::new(),
+        }
     }
 
     const REBOOT: &str = "\n[action.reboot]\ncommand = [\"/sbin/reboot\"]\n";

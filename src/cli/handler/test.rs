@@ -105,7 +105,7 @@ fn read(files: &[PathBuf]) -> anyhow::Result<Vec<(&PathBuf, Cases)>> {
 }
 
 fn try_cases(source: &Source, files: &[(&PathBuf, Cases)], with_fields: bool) -> anyhow::Result<Report> {
-    let handler = Handler { source: source.clone(), timeout: source.default_timeout(), ..nothing_granted() };
+    let handler = Handler { source: source.clone(), ..nothing_granted() };
     let cases = with_host(async |host| {
         let loaded = host.load(&handler).await?;
         let mut tried = Vec::new();

@@ -97,8 +97,7 @@ pub(super) struct Args {
     /// terminal, else no]
     #[arg(long, value_name = "WHETHER", num_args = 0..=1, default_missing_value = "yes")]
     web: Option<Choice>,
-    /// The DNS provider: powerdns, cloudflare, route53, hetzner, desec, digitalocean, gandi, linode, porkbun, vultr, ovh,
-    /// rfc2136 (for BIND, Knot and others), or none yet
+    #[arg(help = format!("The DNS provider: {}, or none yet. rfc2136 is for BIND, Knot and others", providers::Provider::names()))]
     #[arg(long, value_name = "PROVIDER", help_heading = "DNS record")]
     dns: Option<String>,
     /// A name that visitors use; may be repeated. `www`, `*` and `@` are relative to the zone

@@ -60,7 +60,7 @@ const USUAL: Provider = Provider {
 };
 
 /// All of them.
-pub(super) static PROVIDERS: [Provider; 12] = [
+pub(super) static PROVIDERS: &[Provider] = &[
     Provider {
         name: "powerdns",
         title: "PowerDNS",
@@ -203,7 +203,7 @@ impl Provider {
 
     /// The names of all providers, with commas between them.
     pub(super) fn names() -> String {
-        PROVIDERS.each_ref().map(|provider| provider.name).join(", ")
+        PROVIDERS.iter().map(|provider| provider.name).collect::<Vec<_>>().join(", ")
     }
 
     /// Where its token is kept, beside the cluster's key.

@@ -47,7 +47,7 @@ pub(super) fn named_by(config: &Config, warnings: &mut Vec<String>) -> BTreeSet<
         paths.extend(client_cert.into_iter().flat_map(|files| [&files.certificate, &files.key]));
     }
     for handler in handlers {
-        paths.extend(handler.http.iter().filter_map(|grant| grant.ca_file.as_ref()));
+        paths.extend(handler.routes().filter_map(|grant| grant.ca_file.as_ref()));
         match &handler.source {
             Source::File(path) => paths.push(path),
             Source::Oci(_) => warnings.push(format!(

@@ -386,6 +386,7 @@ fn handler_keys(old: &Handler, new: &Handler, has_other_bytes: bool) -> Vec<Stri
         values,
         files,
         actions,
+        derived,
     } = old;
     let names: BTreeSet<&String> = config.keys().chain(new.config.keys()).collect();
     let settings = names.into_iter().filter(|name| config.get(*name) != new.config.get(*name));
@@ -396,13 +397,13 @@ fn handler_keys(old: &Handler, new: &Handler, has_other_bytes: bool) -> Vec<Stri
         ("component", *source == new.source && has_other_bytes),
         ("dns", *dns != new.dns),
         ("files", *files != new.files),
-        ("http", *http != new.http),
+        ("http", *http != new.http || derived.deferred != new.derived.deferred),
         ("on", *on != new.on),
         ("reconcile_every", *reconcile_every != new.reconcile_every),
         ("run_on", *run_on != new.run_on),
         ("source", *source != new.source),
         ("tags", *tags != new.tags),
-        ("timeout", *timeout != new.timeout),
+        ("timeout", *timeout != new.timeout || derived.has_default_timeout != new.derived.has_default_timeout),
         ("values", *values != new.values),
         ("watch", *watch != new.watch),
     ]));

@@ -16,7 +16,7 @@ use toml::de::{DeArray, DeTable, DeValue};
 
 use super::error::{Findings, Reported, all};
 use super::raw::document_at;
-use super::stock::Provider;
+use super::stock::default_name;
 use crate::permissions::policy::quoted;
 
 /// One file of a config.
@@ -132,9 +132,9 @@ impl Merger<'_> {
     }
 }
 
-fn name_of<'v>(section: &'v Spanned<DeValue<'_>>) -> Option<&'v str> {
+pub(super) fn name_of<'v>(section: &'v Spanned<DeValue<'_>>) -> Option<&'v str> {
     let text = |key: &str| section.get_ref().as_table()?.get(key)?.get_ref().as_str();
-    text("name").or_else(|| Provider::find(text("provider")?).map(Provider::default_name))
+    text("name").or_else(|| text("provider").map(default_name))
 }
 
 /// Moves all places in `table` by `offset`.

@@ -8,6 +8,7 @@ mod address_source;
 mod advice;
 pub mod case;
 mod check;
+mod described;
 pub mod diff;
 mod digest;
 mod error;
@@ -41,6 +42,7 @@ pub use check::{
     AuthFormat, Check, CheckAuth, CheckMethod, CheckProtocol, CheckTls, ClientCert, ExecCheck, HttpCheck, HttpOptions,
     ProxyProtocol, TcpCheck, Trust,
 };
+pub use described::{Defaults, Deferred, Derived};
 pub use error::{ConfigError, ConfigErrors};
 pub use files::ConfigFile;
 pub use managed::{Action, Command, Content, MAX_ACTIONS, MAX_FILES, ManagedFile};
@@ -373,6 +375,8 @@ pub struct Handler {
     pub files: Vec<FileName>,
     /// The actions that it may run. Each is in [`Config::actions`].
     pub actions: Vec<ActionName>,
+    /// What the section leaves to the description of its component.
+    pub derived: Derived,
 }
 
 impl Handler {
@@ -445,28 +449,6 @@ pub enum Source {
     File(PathBuf),
     /// An artifact in a registry. The command line fetches it and sends it to the daemon.
     Oci(Reference),
-}
-
-impl Source {
-    /// The `timeout` of a handler whose section sets none.
-    pub fn default_timeout(&self) -> Duration {
-        match self {
-            // Hetzner takes up to 20 s to apply a change, and a run may have to wait for two in a row.
-            Self::Builtin(name) if name == "dns-hetzner" => Duration::from_secs(60),
-            // These take one request for each address or record type of each name.
-            Self::Builtin(name)
-                if matches!(
-                    name.strip_prefix("dns-"),
-                    Some("digitalocean" | "gandi" | "linode" | "ovh" | "porkbun" | "vultr")
-                ) =>
-            {
-                Duration::from_secs(30)
-            }
-            // They wait up to 45 s for the provider to move the address.
-            Self::Builtin(name) if name.starts_with("floating-") => Duration::from_secs(60),
-            _ => Duration::from_secs(10),
-        }
-    }
 }
 
 impl std::fmt::Display for Source {

@@ -8,7 +8,7 @@ use std::fmt::{Display, Write};
 use std::time::Duration;
 
 use super::error::Findings;
-use super::{ConfigErrors, Handler, Operator, validate};
+use super::{ConfigErrors, Handler, Operator, Source, validate};
 use crate::permissions::policy::{Auth, AuthScheme, DnsGrant, Grant, Scheme};
 use crate::permissions::wants::is_bare_key;
 use crate::types::event::EventKind;
@@ -33,7 +33,11 @@ impl Handler {
         }
         text += &list("apps", apps);
         let _ = writeln!(text, "run_on = {}", string(run_on.as_str()));
-        let _ = writeln!(text, "reconcile_every = {}\ntimeout = {}", duration(*reconcile_every), duration(*timeout));
+        let _ = writeln!(text, "reconcile_every = {}", duration(*reconcile_every));
+        // The default of any other source is only known with its component.
+        if !self.derived.has_default_timeout || matches!(source, Source::Builtin(_)) {
+            let _ = writeln!(text, "timeout = {}", duration(*timeout));
+        }
         text.extend([list("tags", &self.tags), list("values", &self.values)]);
         text.extend([list("files", &self.files), list("actions", &self.actions)]);
         if !config.is_empty() {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use crate::config::Handler;
+use crate::config::{Defaults, Handler};
 use crate::permissions::policy::domain;
 use crate::types::dns_report::{DnsReport, MAX_FOREIGN};
 use crate::types::name::AppName;
@@ -19,9 +19,14 @@ type Settings = BTreeMap<String, String>;
 /// The addresses follow these words, with a space between them, up to the next `;` or `)`.
 const WORDS: &str = "kept foreign ";
 
-/// Whether `handler` maintains DNS records or a floating address, as far as its config shows.
+/// Whether `handler` maintains DNS records or a floating address. Its description says so. The config's keys are the only
+/// hint for a component that was never loaded, or is older than that attribute.
 pub fn is_failover_handler(handler: &Handler) -> bool {
-    !handler.dns.is_empty()
+    if let Some(defaults) = Defaults::of_stock(&handler.source) {
+        return defaults.is_failover;
+    }
+    handler.derived.is_failover
+        || !handler.dns.is_empty()
         || ["record", "floating_ip_id", "reserved_ip"].iter().any(|key| handler.config.contains_key(*key))
 }
 

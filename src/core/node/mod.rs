@@ -20,6 +20,7 @@
 //! `on_run_done` when the run has ended.
 
 pub(crate) mod boundary;
+mod described;
 pub(crate) mod effect;
 mod keys;
 mod orders;
@@ -37,6 +38,7 @@ use std::collections::VecDeque;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
+use self::described::Originals;
 use self::effect::{Effect, Tick};
 use crate::cluster::dirty::Dirty;
 use crate::cluster::known::{Known, PERIOD};
@@ -72,6 +74,7 @@ pub struct Node {
     rollouts: Rollouts,
     timers: TimerQueue<Tick>,
     outputs: VecDeque<Output>,
+    originals: Originals,
 }
 
 impl Node {
@@ -93,6 +96,7 @@ impl Node {
             rollouts: Rollouts::new(rng()),
             timers: TimerQueue::default(),
             outputs: VecDeque::new(),
+            originals: Originals::default(),
             known,
         };
         node.local.resume_checks(&node.known, now.at);

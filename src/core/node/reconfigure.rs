@@ -52,6 +52,7 @@ impl Node {
         state_fits(&state)?;
         self.known.settings.tags = state.tags;
         self.local(now, |it, known| it.replace_apps(known, now.at, apps));
+        let handlers = self.originals.carry_over(&self.known.settings.handlers, handlers);
         let old = std::mem::replace(&mut self.known.settings.handlers, handlers);
         Local::forget_removed_notifiers(&mut self.known);
         self.dispatcher(now, |it, known, facts| it.replace_handlers(known, facts, now, &old));

@@ -10,6 +10,7 @@ use semver::Version;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{Handler, Reference, Source};
+use crate::permissions::approval;
 use crate::permissions::wants::WantStatus;
 use crate::types::digest::Digest;
 use crate::types::status::{GainStatus, HeldStatus};
@@ -57,6 +58,12 @@ pub struct Pin {
     pub imports: BTreeSet<String>,
     /// Its asks: kind and value with a space between them.
     pub asks: BTreeSet<String>,
+    /// The asks from which a short section derives its grants, by [`approval::granted_wants`].
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub grants: BTreeSet<String>,
+    /// Whether it says that it maintains DNS records or a floating address.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_failover: bool,
 }
 
 impl Pin {
@@ -261,16 +268,21 @@ impl Locked {
         let imports = held.imports.iter().filter(|import| own.is_none_or(|own| !own.imports.contains(*import)));
         let imports = imports.map(|import| GainStatus { right: format!("import {import}"), ..GainStatus::default() });
         let asks = held.asks.iter().filter(|ask| own.is_none_or(|own| !own.asks.contains(*ask)));
-        let asks = asks.map(|right| {
+        // In a short section, the approval itself grants these.
+        let is_derived =
+            |ask: &str| !held.grants.is_empty() && approval::KINDS.iter().any(|kind| ask.starts_with(kind));
+        let asks = asks.filter(|ask| !is_derived(ask)).map(|right| {
             let (kind, value) = right.split_once(' ').unwrap_or((right, ""));
             let standing = status(kind, value);
             let (standing, remedy) = (Some(standing.as_str().to_owned()), standing.remedy().to_owned());
             GainStatus { right: right.clone(), standing, remedy }
         });
-        let gains: Vec<_> = imports.chain(asks).collect();
+        let grant = |grant| GainStatus { right: format!("grant {grant}"), ..GainStatus::default() };
+        let gains: Vec<_> = imports.chain(asks).chain(self.new_grants(held).map(grant)).collect();
         let oddity = own.and_then(|own| self.oddity(held, own));
         let reason = match (Some(held.sha256) == self.source_sha256, gains.is_empty()) {
             _ if self.is_lost => "picored.lock was damaged, so it is not known what may run",
+            _ if self.new_grants(held).next().is_some() => "its section would grant what it asks for",
             (true, true) => "its file has a new component",
             (true, false) => "its file has a new component, which asks for more",
             (false, true) => oddity.unwrap_or("another component was running when it was installed"),
@@ -304,7 +316,17 @@ mod tests {
     fn pin(number: u8, version: &str, imports: &[&str], asks: &[&str]) -> Pin {
         let set = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
         let (name, version, sha256) = ("dns".to_owned(), version.to_owned(), Digest::new([number; 32]));
-        Pin { sha256, name, version, reference: None, signer: None, imports: set(imports), asks: set(asks) }
+        Pin {
+            sha256,
+            name,
+            version,
+            reference: None,
+            signer: None,
+            imports: set(imports),
+            asks: set(asks),
+            grants: set(&[]),
+            is_failover: false,
+        }
     }
 
     fn plain(number: u8) -> Pin {

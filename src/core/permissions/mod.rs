@@ -1,5 +1,6 @@
 //! What a handler may do: the rights that it asks for, the grants of the config, and the approved component.
 
+pub mod approval;
 pub mod lock;
 pub mod policy;
 pub mod shape;

@@ -107,6 +107,7 @@ fn settings(text: &str, port: u16) -> Settings {
         values: Vec::new(),
         files: Vec::new(),
         actions: Vec::new(),
+        derived: Default::default(),
     };
     Settings {
         name: name(text),

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 use picored_core::config::{Handler, Source};
+use picored_core::dispatcher::is_failover_handler;
 use picored_core::dispatcher::versions::Takeover;
 use picored_core::node::{Input, Invocation};
 use picored_core::permissions::lock::{Consent, Locked, Pin};
@@ -19,7 +20,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::versions::{self, Found};
-use super::{Report, watch};
+use super::{Report, approval, watch};
 use crate::admin::{HandlerChange, Provenance, Refusal};
 use crate::handler::Loaded;
 use crate::handler::want_status;
@@ -79,6 +80,11 @@ impl Slot {
         versions::locked_now(&self.components, &self.config)
     }
 
+    /// Whether the handler maintains DNS records or a floating address, as far as that is known before it is loaded.
+    pub(super) fn is_failover(&self) -> bool {
+        is_failover_handler(&self.config) || self.locked().is_ok_and(|it| it.pinned.is_some_and(|pin| pin.is_failover))
+    }
+
     /// The rights of what runs.
     fn own(&self) -> Option<Pin> {
         self.current.as_ref().map(|loaded| versions::pin(loaded, Provenance::default()))
@@ -86,7 +92,7 @@ impl Slot {
 
     /// Runs the version that the config names. Returns whether its file holds another one now.
     pub(super) fn begin(&mut self, found: Found) -> io::Result<bool> {
-        let Found { loaded, pin, source, consent } = found;
+        let Found { loaded, mut pin, source, consent } = found;
         let mut locked = self.locked()?;
         if let Some(new) = pin.clone().filter(|_| locked.is_lost) {
             let (name, version) = (&self.config.name, new.sha256);
@@ -97,6 +103,14 @@ impl Slot {
             locked.held = Some(new);
             self.components.lock(locked)?;
             return Err(io::Error::other(reason));
+        }
+        if !approval::admit(&mut locked, &loaded, &mut pin, false) {
+            let (name, version) = (&self.config.name, loaded.digest());
+            self.components.lock(locked)?;
+            return Err(io::Error::other(format!(
+                "its grants need approval: read them in `picored handler list`, then run `picored handler approve {name} \
+                 {version}`"
+            )));
         }
         let digest = |pin: &Option<Pin>| pin.as_ref().map(|pin| pin.sha256);
         let is_known = digest(&locked.pinned) == digest(&pin);
@@ -134,7 +148,7 @@ impl Slot {
 
     /// Runs `found` from now on, or lets it wait for approval.
     pub(super) fn take_over(&mut self, found: Found, takeover: Takeover) -> Result<HandlerChange, Refusal> {
-        let Found { loaded, pin, source, consent } = found;
+        let Found { loaded, mut pin, source, consent } = found;
         let failed = |error: io::Error| {
             let reason = format!("the lock cannot be written, so the old version stays: {error}");
             Refusal::new(StatusCode::INSUFFICIENT_STORAGE, reason)
@@ -144,7 +158,13 @@ impl Slot {
         let both = pin.as_ref().zip(ran.as_ref()).filter(|_| takeover != Takeover::Rollback);
         let older = both.filter(|(new, old)| new.is_older_than(old));
         let downgrade = older.map(|(new, old)| [old.version.clone(), new.version.clone()]);
+        let is_approval = consent == Consent::Full && takeover != Takeover::Rollback;
+        let is_admitted = approval::admit(&mut locked, &loaded, &mut pin, is_approval);
         let takes_over = match pin {
+            _ if !is_admitted => {
+                locked.source_sha256 = source.or(locked.source_sha256);
+                false
+            }
             _ if takeover == Takeover::Rollback => {
                 locked.go_back(false);
                 true

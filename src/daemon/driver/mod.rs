@@ -3,6 +3,7 @@
 //! Datagrams, results of tasks, commands, signals and the time go into the node. Its outputs are sent, started as
 //! tasks, or logged. Readers get a snapshot through a watch channel. Made and run by the daemon.
 
+mod approval;
 mod checks;
 mod commands;
 mod deliveries;
@@ -467,8 +468,11 @@ impl Driver {
         }
     }
 
-    /// Whether the running version asks for incidents.
+    /// Whether the running version asks for incidents, and what else its description decides.
     fn report_notifier(&mut self, handler: &HandlerName) {
+        if let Some(loaded) = self.handlers.current(handler) {
+            self.node.apply_description(loaded.handler());
+        }
         let is_notifier = self.handlers.current(handler).is_some_and(|loaded| loaded.description().is_notifier);
         self.node.handle(self.clock.now(), Input::HandlerNotifies { handler: handler.clone(), is_notifier });
     }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 use picored_core::config::{Handler, Source};
+use picored_core::permissions::approval;
 use picored_core::permissions::lock::{Consent, Locked, Pin, needs_pin};
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
@@ -42,7 +43,7 @@ impl Found {
 
 /// The lock's entry for a component that has described itself.
 pub(super) fn pin(loaded: &Loaded, provenance: Provenance) -> Pin {
-    let Description { name, version, wants, imports, .. } = loaded.description();
+    let Description { name, version, wants, imports, defaults, .. } = loaded.description();
     let Provenance { reference, signer } = provenance;
     Pin {
         sha256: loaded.digest(),
@@ -52,6 +53,8 @@ pub(super) fn pin(loaded: &Loaded, provenance: Provenance) -> Pin {
         signer,
         imports: imports.iter().cloned().collect(),
         asks: wants.iter().map(|want| format!("{} {}", want.kind, want.value)).collect(),
+        grants: approval::granted_wants(loaded.handler(), wants),
+        is_failover: defaults.is_failover,
     }
 }
 
@@ -109,7 +112,9 @@ async fn of_source(
     let Choice { place, pin: pinned, locked, source, is_kept } = apart(move || choose(&kept, &wanted)).await??;
     let own = before.as_ref().map(|before| pin(before, Provenance::default()));
     let origin = origin(config, pinned.as_ref().and_then(|pin| pin.reference.as_deref()));
-    let loaded = host.load_copy(&at(config, &place), &origin, before).await;
+    let mut section = at(config, &place);
+    section.derived.is_failover = pinned.as_ref().is_some_and(|pin| pin.is_failover);
+    let loaded = host.load_copy(&section, &origin, before).await;
     let loaded = loaded.map_err(|error| told(&error, &place, &config.source.to_string()))?;
     let pin = match pinned {
         None if needs_pin(config) && is_kept => {

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use picored_core::config::{App, Check, Config, Handler};
+use picored_core::permissions::approval::granted_wants;
 use picored_core::permissions::policy::closed_range;
 use picored_core::types::event::{Event, EventKind};
 use picored_core::types::name::AppName;
@@ -27,6 +28,7 @@ use picored_core::types::time::Wall;
 
 use crate::checks::Prober;
 use crate::handler::Loaded;
+use crate::storage::state_dir::Components;
 
 /// How long a witness may take to accept a connection.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -144,6 +146,11 @@ pub(crate) async fn of_handler(
             ),
         });
     }
+    if needs_approval(loaded, config) {
+        doubts.push(format!(
+            "handler {name} does not run until its grants are approved: with this config in force, see `picored handler list`"
+        ));
+    }
     for missing in loaded.missing() {
         let lines = missing.remedy.replace('\n', "\n  ");
         doubts.push(format!(
@@ -178,6 +185,14 @@ pub(crate) async fn of_handler(
         doubts.push(format!("handler {name} would fail each time: {reason}"));
     }
     doubts.iter().map(|doubt| without_passwords(doubt)).collect()
+}
+
+/// Whether a short section would grant the component more than is approved. False if the lock cannot be read.
+fn needs_approval(loaded: &Loaded, config: &Config) -> bool {
+    let handler = loaded.handler();
+    let locked = || Components::new(config.node.state_dir.clone(), handler.name.clone()).locked();
+    let wants = granted_wants(handler, &loaded.description().wants);
+    handler.derived.deferred.is_some() && locked().is_ok_and(|it| !it.unwrap_or_default().approves(handler, &wants))
 }
 
 /// Whether `value` is an HTTP URL with a user or a password.

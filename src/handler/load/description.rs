@@ -3,11 +3,10 @@
 //! `describe` is called once, at load time, with nothing granted. Its result is untrusted: it grants nothing, and only
 //! a bounded part is stored. Called by `loaded`.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use picored_core::config::Handler;
-use picored_core::permissions::wants::{self, Need};
+use picored_core::config::{Defaults, Handler};
+use picored_core::permissions::wants::{self, Want};
 use picored_core::types::event::StopReason;
 use tokio::sync::Semaphore;
 
@@ -25,6 +24,8 @@ use crate::handler::{LoadError, Shared};
 const MAX_DESCRIPTION_BYTES: usize = 32 << 10;
 /// At most this many asks are kept.
 const MAX_WANTS: usize = 256;
+/// At most this many attributes are read for needs and defaults.
+const MAX_ATTRIBUTES: usize = 2 * MAX_WANTS;
 /// At most this many keys are kept with their usual numbers, and as many ranges of each.
 const MAX_USUAL: usize = 16;
 /// A longer key is not kept, in bytes.
@@ -43,6 +44,8 @@ pub struct Description {
     pub summary: String,
     /// What it asks to be granted.
     pub wants: Vec<Want>,
+    /// What it says about every section of it.
+    pub defaults: Defaults,
     /// The numbers that keys of its config usually have.
     pub usual: Vec<Usual>,
     /// Whether it asks for incidents instead of events, to notify people.
@@ -50,29 +53,6 @@ pub struct Description {
     /// The imported interfaces that confer rights, without versions. These are read from the component, not from
     /// `describe`.
     pub imports: Vec<String>,
-}
-
-/// Something that a component asks to be granted.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Want {
-    /// `event`, `http`, `config`, ...
-    pub kind: String,
-    /// In the notation of that kind.
-    pub value: String,
-    /// The explanation for the operator.
-    pub reason: String,
-}
-
-impl Want {
-    /// Whether the component works without it, at least with some config.
-    pub fn is_optional(&self) -> bool {
-        Need::of(&self.reason, &BTreeMap::new()) != Need::Required
-    }
-
-    /// How much the component needs it with the config of `handler`.
-    pub fn need(&self, handler: &Handler) -> Need {
-        Need::of(&self.reason, &handler.config)
-    }
 }
 
 /// The numbers that a key of the config usually has.
@@ -136,7 +116,8 @@ pub(crate) async fn describe(
     })?;
     // Each pin stores it, in one lock file for all handlers.
     let wants = said.wants.iter().flat_map(|want| [&want.kind, &want.value, &want.reason]);
-    let texts = [&said.name, &said.version, &said.summary].into_iter().chain(wants).chain(&imports);
+    let needs = said.attributes.iter().filter(|(key, _)| key.starts_with("need:")).map(|(_, need)| need);
+    let texts = [&said.name, &said.version, &said.summary].into_iter().chain(wants).chain(needs).chain(&imports);
     let size: usize = texts.map(String::len).sum();
     if size > MAX_DESCRIPTION_BYTES {
         let why =
@@ -144,14 +125,20 @@ pub(crate) async fn describe(
         return Err(LoadError::Describe { source_text: handler.source.to_string(), reason: StopReason::Limit, why });
     }
     let line = |text: &str| clean(&secrets.scrub(text), SHORT);
-    let want =
-        |want: &guest::Want| Want { kind: line(&want.kind), value: line(&want.value), reason: line(&want.reason) };
+    let want = |want: &guest::Want| Want::new(&line(&want.kind), &line(&want.value), &line(&want.reason));
+    let mut wants: Vec<Want> = said.wants.iter().take(MAX_WANTS).map(want).collect();
+    let attributes: Vec<_> =
+        said.attributes.iter().take(MAX_ATTRIBUTES).map(|(key, it)| (line(key), line(it))).collect();
+    let invalid = |why| LoadError::Describe { source_text: handler.source.to_string(), reason: StopReason::Load, why };
+    Want::declare_needs(&mut wants, &attributes).map_err(invalid)?;
+    let defaults = Defaults::read(&attributes).map_err(invalid)?;
     let usual = said.attributes.iter().filter_map(|(name, value)| Usual::read(name, value));
     Ok(Description {
         name: line(&said.name),
         version: line(&said.version),
         summary: line(&said.summary),
-        wants: said.wants.iter().take(MAX_WANTS).map(want).collect(),
+        wants,
+        defaults,
         usual: usual.take(MAX_USUAL).collect(),
         is_notifier: said.attributes.iter().any(|(name, value)| name == "incidents" && value == "true"),
         imports,

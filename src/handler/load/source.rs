@@ -16,28 +16,8 @@ use crate::handler::load::engine::as_array;
 use crate::handler::load::script::{self, MAX_PAYLOAD_BYTES, MAX_SCRIPT_BYTES};
 use crate::handler::runtime::limits::MAX_COMPONENT_BYTES;
 
-/// The built-in handlers. `builtin` is a symlink to their build directory, because Cargo does not package files from
-/// another workspace.
-const BUILTIN: &[(&str, &[u8])] = &[
-    ("dns-cloudflare", include_bytes!("../builtin/dns-cloudflare.wasm")),
-    ("dns-desec", include_bytes!("../builtin/dns-desec.wasm")),
-    ("dns-digitalocean", include_bytes!("../builtin/dns-digitalocean.wasm")),
-    ("dns-gandi", include_bytes!("../builtin/dns-gandi.wasm")),
-    ("dns-hetzner", include_bytes!("../builtin/dns-hetzner.wasm")),
-    ("dns-linode", include_bytes!("../builtin/dns-linode.wasm")),
-    ("dns-ovh", include_bytes!("../builtin/dns-ovh.wasm")),
-    ("dns-porkbun", include_bytes!("../builtin/dns-porkbun.wasm")),
-    ("dns-powerdns", include_bytes!("../builtin/dns-powerdns.wasm")),
-    ("dns-rfc2136", include_bytes!("../builtin/dns-rfc2136.wasm")),
-    ("dns-route53", include_bytes!("../builtin/dns-route53.wasm")),
-    ("dns-vultr", include_bytes!("../builtin/dns-vultr.wasm")),
-    ("floating-digitalocean", include_bytes!("../builtin/floating-digitalocean.wasm")),
-    ("floating-hetzner", include_bytes!("../builtin/floating-hetzner.wasm")),
-    ("notify", include_bytes!("../builtin/notify.wasm")),
-    ("on-change", include_bytes!("../builtin/on-change.wasm")),
-    ("template", include_bytes!("../builtin/template.wasm")),
-    ("webhook", include_bytes!("../builtin/webhook.wasm")),
-];
+// `BUILTIN`: the name and the bytes of each built-in handler. The build script lists them.
+include!(concat!(env!("OUT_DIR"), "/builtin.rs"));
 
 /// The eight-byte WebAssembly header: the magic number, then version and layer.
 const MAGIC: &[u8] = b"\0asm";

@@ -16,13 +16,14 @@ use picored_core::types::status::MissingAsk;
 use tokio::sync::Semaphore;
 use wasmtime::component::Component;
 
+use crate::handler::Want;
 use crate::handler::capabilities::keyvalue::Stored;
 use crate::handler::capabilities::{Authority, Recorded, Report, Run, want_status};
 use crate::handler::egress::fence::Fence;
 use crate::handler::egress::stub::Mode;
 use crate::handler::egress::{Egress, MAX_LOOKUPS};
 use crate::handler::load::code::{self, Code, blocking};
-use crate::handler::load::description::{Description, Want, describe};
+use crate::handler::load::description::{Description, describe};
 use crate::handler::load::link;
 use crate::handler::load::queue::Priority;
 use crate::handler::load::script::{self, Script};
@@ -95,6 +96,10 @@ impl Loaded {
         let description = describe(&host, &handler, guest, imports(&host, &component)).await?;
         drop((pre, component));
         code::trim(&host);
+        let described = handler.described(&description.wants, description.defaults);
+        let handler =
+            described.map_err(|errors| LoadError::Section { source_text: handler.source.to_string(), errors })?;
+        let handler = Arc::new(handler);
         // Both belong to the handler, not to its version: runs of the previous version may still use them.
         let (keyvalue, lookups) = match before {
             Some(before) => (before.keyvalue.clone(), before.lookups.clone()),
@@ -108,7 +113,7 @@ impl Loaded {
         &self.description
     }
 
-    /// The handler's config.
+    /// The handler's config, with the defaults and grants that follow from the description.
     pub fn handler(&self) -> &Handler {
         &self.handler
     }
@@ -194,7 +199,7 @@ impl Loaded {
         if self.program.script.is_none() || !self.description.wants.is_empty() {
             return Cow::from(&self.description.wants);
         }
-        let want = |kind: &str, value: String| Want { kind: kind.to_owned(), value, reason: String::new() };
+        let want = |kind: &str, value: String| Want::new(kind, &value, "");
         let origin = |Exchange { method, target, .. }: &Exchange| {
             want("http", format!("{} {}://{}/", method.as_str(), target.scheme(), target.authority()))
         };

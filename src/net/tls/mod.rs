@@ -57,7 +57,7 @@ impl Tls {
     pub fn for_handlers(handlers: &[Handler]) -> Result<Self, Vec<String>> {
         let (mut files, mut errors) = (BTreeMap::new(), Vec::new());
         for handler in handlers {
-            for path in handler.http.iter().filter_map(|grant| grant.ca_file.as_ref()) {
+            for path in handler.routes().filter_map(|grant| grant.ca_file.as_ref()) {
                 if files.contains_key(path) {
                     continue;
                 }

@@ -250,7 +250,17 @@ mod tests {
         fs::write(&from, text).unwrap();
         let (name, version, imports, asks) = (text.to_owned(), "1.0.0".to_owned(), BTreeSet::new(), BTreeSet::new());
         let sha256 = components.keep(&from, 1 << 20).unwrap();
-        Pin { sha256, name, version, reference: Some("oci://a/b:1".into()), signer: None, imports, asks }
+        Pin {
+            sha256,
+            name,
+            version,
+            reference: Some("oci://a/b:1".into()),
+            signer: None,
+            imports,
+            asks,
+            grants: Default::default(),
+            is_failover: false,
+        }
     }
 
     fn kept(dir: &Path) -> usize {

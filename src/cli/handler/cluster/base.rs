@@ -70,6 +70,9 @@ impl Base {
                 failed = Some(std::mem::replace(&mut current, fallback));
             }
         }
+        // Only a server knows the grants that a short section has derived from a file or an artifact.
+        let config =
+            config.filter(|it| !it.handlers.iter().any(|own| own.name == *name && own.derived.deferred.is_some()));
         let section = match (&current, config) {
             (Goal::Run(target), _) => Some(parse(&target.section)?),
             (Goal::Removed, _) => None,

@@ -8,7 +8,7 @@ use std::io::Read;
 use std::path::PathBuf;
 
 use anyhow::{Context, anyhow, bail, ensure};
-use picored_core::config::{Handler, MAX_TEXT_LEN, Operator, Pattern, RunOn, Source};
+use picored_core::config::{Defaults, Handler, MAX_TEXT_LEN, Operator, Pattern, RunOn, Source};
 use picored_core::permissions::policy::{DnsGrant, Grant, PLACEHOLDER, Target};
 use picored_core::permissions::wants::{self, Named, Need, WantStatus};
 use picored_core::types::event::EventKind;
@@ -107,18 +107,23 @@ impl SectionArgs {
         artifact: &Artifact,
         delegated: &Operator,
     ) -> anyhow::Result<Handler> {
-        self.derive_from(name, &artifact.source, &artifact.description.wants, delegated)
+        self.derive_from(
+            name,
+            &artifact.source,
+            (&artifact.description.wants, artifact.description.defaults),
+            delegated,
+        )
     }
 
     fn derive_from(
         &self,
         name: &HandlerName,
         source: &Source,
-        wants: &[Want],
+        (wants, defaults): (&[Want], Defaults),
         delegated: &Operator,
     ) -> anyhow::Result<Handler> {
         let mut handler = Handler::parse_section(&format!("[[handler]]\nname = \"{name}\"\nsource = \"builtin:any\""))?;
-        handler.timeout = source.default_timeout();
+        handler.timeout = handler.timeout_with(defaults);
         set_events(&mut handler, wants.iter().filter(|want| want.kind == "event").map(|want| &want.value));
         self.apply(&mut handler, source)?;
         grant_wants(&mut handler, wants)?;
@@ -232,7 +237,7 @@ fn grant_wants(handler: &mut Handler, wants: &[Want]) -> anyhow::Result<()> {
     let lacks_settings =
         |handler: &Handler| wants.iter().any(|it| it.kind == "config" && !handler.config.contains_key(&it.value));
     for want in &wants {
-        let Want { kind, value, reason } = want;
+        let Want { kind, value, reason, .. } = want;
         if matches!(want_status(kind, value, handler), WantStatus::Granted | WantStatus::Unknown(_)) {
             continue;
         }
@@ -360,19 +365,19 @@ mod tests {
     ];
 
     fn derive(wants: &[(&str, &str, &str)], set: &[&str], secret: &[&str]) -> Result<String, String> {
-        let want = |&(kind, value, reason): &(&str, &str, &str)| Want {
-            kind: kind.into(),
-            value: value.into(),
-            reason: reason.into(),
-        };
+        let want = |&(kind, value, reason): &(&str, &str, &str)| Want::new(kind, value, reason);
         let flags = SectionArgs {
             set: set.iter().map(|text| pair(text).unwrap()).collect(),
             secret: secret.iter().map(|name| name.parse().unwrap()).collect(),
             ..SectionArgs::default()
         };
         let (wants, delegated): (Vec<_>, _) = (wants.iter().map(want).collect(), Operator::parse_section(DELEGATED));
-        let handler =
-            flags.derive_from(&"h".parse().unwrap(), &Source::Builtin("a".into()), &wants, &delegated.unwrap());
+        let handler = flags.derive_from(
+            &"h".parse().unwrap(),
+            &Source::Builtin("a".into()),
+            (&wants, Defaults::default()),
+            &delegated.unwrap(),
+        );
         handler.map(|handler| handler.to_section()).map_err(|error| error.to_string())
     }
 

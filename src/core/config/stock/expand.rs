@@ -3,16 +3,21 @@
 //!
 //! Only a node's own config is expanded. A signed section is not, because a token's source is a file of this machine.
 
+use std::collections::BTreeMap;
+
 use toml::Spanned;
 use toml::de::{DeArray, DeTable, DeValue};
 
 use super::super::advice::did_you_mean;
 use super::super::error::{Findings, Reported, all};
-use super::super::raw::{Table, as_text, wrong_type};
+use super::super::files::name_of;
+use super::super::raw::{Table, as_scalar, as_text, wrong_type};
 use super::Provider;
+use super::form::{Form, default_name};
 use super::grants::{self, Token};
-use super::section::{Section, Value, insert, lower};
+use super::section::{Section, Value, insert, lower, missing};
 use crate::permissions::policy::quoted;
+use crate::permissions::wants::Want;
 use crate::types::name::HandlerName;
 
 /// The keys that name the token's source, each with the key of a secret that it stands for.
@@ -21,32 +26,74 @@ const TOKEN_KEYS: [(&str, &str); 3] =
 /// The keys that mean the same in both forms.
 const COMMON_KEYS: [&str; 9] = ["name", "on", "apps", "run_on", "reconcile_every", "timeout", "tags", "http", "dns"];
 /// The keys under which people paste a token.
-const PASTED_KEYS: [&str; 5] = ["token", "secret", "api_token", "key", "password"];
+pub(super) const PASTED_KEYS: [&str; 5] = ["token", "secret", "api_token", "key", "password"];
 
 /// A `token_file` of this length without a slash is taken for the token itself.
 const MIN_PASTED_LEN: usize = 24;
 
-/// Expands the short sections of `document`. A section with a mistake is reported and removed.
-pub(in crate::config) fn expand(document: &mut DeTable<'_>, findings: &mut Findings) {
-    let Some(DeValue::Array(sections)) = document.get_mut("handler").map(Spanned::get_mut) else { return };
-    let mut secrets = Vec::new();
+/// A short section whose grants cannot be derived yet. The last `[[handler.http]]` of its long form is its route.
+pub(in crate::config) struct DeferredSection {
+    /// The values of its keys that go into `auth`.
+    pub(in crate::config) auth: Vec<Option<String>>,
+}
+
+/// Expands the short sections of `document`, and returns their handlers' names. A section with a mistake is reported
+/// and removed.
+pub(in crate::config) fn expand(
+    document: &mut DeTable<'_>,
+    findings: &mut Findings,
+) -> BTreeMap<String, Option<DeferredSection>> {
+    let (mut secrets, mut short) = (Vec::new(), BTreeMap::new());
+    let Some(DeValue::Array(sections)) = document.get_mut("handler").map(Spanned::get_mut) else { return short };
     for written in std::mem::replace(sections, DeArray::new()) {
         let Some(entries) = written.get_ref().as_table().filter(|entries| entries.contains_key("provider")) else {
             sections.push(written);
             continue;
         };
-        let long = provider(&entries["provider"], findings).and_then(|provider| {
-            let entries = flattened(provider, entries, findings)?;
-            let section = open(provider, &entries, &written, findings)?;
-            long_form(&section, &mut secrets, findings)
-        });
-        if let Ok(long) = long {
-            sections.push(Spanned::new(written.span(), DeValue::Table(long)));
-        }
+        let Ok(form) = Form::of(entries, None, findings) else { continue };
+        let Ok(long) = expand_section(&form, entries, &written, &mut secrets, findings) else { continue };
+        let auth = grants::AUTH_KEYS.iter().map(|key| as_scalar(entries.get(*key)?.get_ref())).collect();
+        let name = name_of(&written).unwrap_or_default().to_owned();
+        short.insert(name, form.is_deferred.then_some(DeferredSection { auth }));
+        sections.push(Spanned::new(written.span(), DeValue::Table(long)));
     }
     for (name, source) in secrets {
         add_secret(document, &name, source, findings);
     }
+    short
+}
+
+/// The long form of the deferred section `name` in `document`, for a component with these `wants`.
+pub(in crate::config) fn expand_deferred<'t>(
+    document: &DeTable<'t>,
+    name: &str,
+    wants: &[Want],
+    findings: &mut Findings,
+) -> Result<Spanned<DeTable<'t>>, Reported> {
+    let sections = document.get("handler").and_then(|sections| sections.get_ref().as_array());
+    let written = sections.and_then(|sections| sections.iter().find(|section| name_of(section) == Some(name)));
+    let Some((written, entries)) = written.and_then(|written| Some((written, written.get_ref().as_table()?))) else {
+        return Err(findings.report(0..0, format!("the config has no handler {name}"), "add its section"));
+    };
+    let form = Form::of(entries, Some(wants), findings)?;
+    Ok(Spanned::new(written.span(), expand_section(&form, entries, written, &mut Vec::new(), findings)?))
+}
+
+fn expand_section<'t>(
+    form: &Form,
+    entries: &DeTable<'t>,
+    written: &Value<'t>,
+    secrets: &mut Vec<(String, Value<'t>)>,
+    findings: &mut Findings,
+) -> Result<DeTable<'t>, Reported> {
+    let nested = entries.get("config").and_then(|config| config.get_ref().as_table());
+    let has = |key: &str| entries.contains_key(key) || nested.is_some_and(|nested| nested.contains_key(key));
+    // Without such a setting, most other ones would be reported as unknown.
+    if let Some(want) = form.selecting_settings().find(|want| !has(&want.value)) {
+        return Err(missing(form, entries["provider"].span(), &want.value, want.explanation(), findings));
+    }
+    let entries = flattened(form, entries, findings)?;
+    long_form(&open(form, &entries, written, findings)?, secrets, findings)
 }
 
 /// Reports the keys of the short form in a section that was not expanded.
@@ -56,7 +103,8 @@ pub(in crate::config) fn refuse_short_keys(table: &Table<'_>, findings: &mut Fin
         return Err(findings.report(table.place_of("provider"), "a signed section cannot have `provider`", help));
     }
     let Some((key, _)) = TOKEN_KEYS.iter().find(|(key, _)| table.get(key).is_some()) else { return Ok(()) };
-    let source = table.get("source").and_then(|source| source.get_ref().as_str()?.strip_prefix("builtin:"));
+    let written = table.get("source").and_then(|source| source.get_ref().as_str());
+    let source = written.and_then(|source| source.strip_prefix("builtin:"));
     let service =
         table.get("config").and_then(|config| config.get_ref().as_table()?.get("service")?.get_ref().as_str());
     let is_meant = |it: &&Provider| Some(it.builtin) == source && service.is_none_or(|service| service == it.name);
@@ -64,14 +112,18 @@ pub(in crate::config) fn refuse_short_keys(table: &Table<'_>, findings: &mut Fin
         Some(Provider { name, .. }) => {
             format!("write provider = \"{name}\" instead of `source`{}", service.map_or("", |_| " and `service`"))
         }
-        None => "name the token in [secrets], and send it with `auth` in a [[handler.http]]".to_owned(),
+        None => format!(
+            "write provider = \"{}\" instead of `source`, or name the token in [secrets] and send it with `auth` in a \
+             [[handler.http]]",
+            quoted(written.unwrap_or("..."))
+        ),
     };
     Err(findings.report(table.place_of(key), format!("`{key}` is only for a section with `provider`"), help))
 }
 
 /// The section with the settings of its `[handler.config]` beside the others. Remedies suggest that table, because they
 /// do not know a section's form.
-fn flattened<'t>(provider: Provider, entries: &DeTable<'t>, findings: &mut Findings) -> Result<DeTable<'t>, Reported> {
+fn flattened<'t>(provider: &Form, entries: &DeTable<'t>, findings: &mut Findings) -> Result<DeTable<'t>, Reported> {
     let mut flat = entries.clone();
     let Some(config) = flat.remove("config") else { return Ok(flat) };
     let Some(nested) = config.get_ref().as_table() else {
@@ -83,12 +135,12 @@ fn flattened<'t>(provider: Provider, entries: &DeTable<'t>, findings: &mut Findi
             findings,
         ));
     };
-    let known: Vec<&str> = provider.settings().map(|(want, _)| want.value).collect();
+    let known: Vec<&str> = provider.settings().map(|(want, _)| want.value.as_str()).collect();
     let mut outcome = Ok(());
     for (key, value) in nested.iter() {
         let name: &str = key.get_ref();
         if !known.contains(&name) {
-            let message = format!("`{}` is not a setting of the provider {}", quoted(name), provider.name);
+            let message = format!("`{}` is not a setting of the provider {}", quoted(name), quoted(&provider.name));
             outcome = Err(findings.report(key.span(), message, did_you_mean(name, &known)));
         } else if flat.insert(key.clone(), value.clone()).is_some() {
             let message = format!("`{name}` is both in [[handler]] and in [handler.config]");
@@ -100,20 +152,26 @@ fn flattened<'t>(provider: Provider, entries: &DeTable<'t>, findings: &mut Findi
 
 /// Checks that the section has only the keys of its provider.
 fn open<'s, 't>(
-    provider: Provider,
+    provider: &'s Form,
     entries: &'s DeTable<'t>,
     written: &Value<'t>,
     findings: &mut Findings,
 ) -> Result<Section<'s, 't>, Reported> {
-    let mut keys: Vec<&str> = provider.settings().map(|(want, _)| want.value).collect();
+    let mut keys: Vec<&str> = provider.settings().map(|(want, _)| want.value.as_str()).collect();
     keys.extend(TOKEN_KEYS.map(|(key, _)| key).into_iter().chain(["provider"]).chain(COMMON_KEYS));
     keys.extend(grants::keys(provider));
     let mut outcome = Ok(());
     for (key, value) in entries.iter().filter(|(key, _)| !keys.contains(&key.get_ref().as_ref())) {
         let name: &str = key.get_ref();
-        let message = format!("`{}` is not a key of a [[handler]] with provider = \"{}\"", quoted(name), provider.name);
+        let message =
+            format!("`{}` is not a key of a [[handler]] with provider = \"{}\"", quoted(name), quoted(&provider.name));
         outcome = Err(match name {
             "source" => findings.report(key.span(), message, "leave it out: `provider` selects the handler"),
+            "watch" => {
+                let help =
+                    "a watched file runs without approval, so write `source` and its grants instead of `provider`";
+                findings.report(key.span(), message, help)
+            }
             _ if PASTED_KEYS.contains(&name) => {
                 let help =
                     "a config must not contain secrets: put the token into a file, and name that in `token_file`";
@@ -129,15 +187,6 @@ fn open<'s, 't>(
     })
 }
 
-fn provider(value: &Value<'_>, findings: &mut Findings) -> Result<Provider, Reported> {
-    let name = *as_text("provider", value, findings)?.get_ref();
-    Provider::find(name).ok_or_else(|| {
-        let names: Vec<&str> = Provider::all().iter().map(|provider| provider.name).collect();
-        let help = did_you_mean(name.trim_start_matches("builtin:").trim_start_matches("dns-"), &names);
-        findings.report(value.span(), format!("there is no `provider` \"{}\"", quoted(name)), help)
-    })
-}
-
 /// The long form of `section`. Its token is added to `secrets`.
 fn long_form<'t>(
     section: &Section<'_, 't>,
@@ -145,9 +194,13 @@ fn long_form<'t>(
     findings: &mut Findings,
 ) -> Result<DeTable<'t>, Reported> {
     let provider = section.provider;
-    let name = section.table.text("name", findings)?.map_or(provider.default_name(), |name| *name.get_ref());
+    let default = default_name(&provider.name);
+    let name = section.table.text("name", findings)?.map_or(default, |name| *name.get_ref());
     if let Err(error) = HandlerName::new(name) {
-        let help = format!("write a name such as \"{}\", or leave `name` out", provider.default_name());
+        let help = match HandlerName::new(default) {
+            Ok(_) => format!("write a name such as \"{default}\", or leave `name` out"),
+            Err(_) => "add a name, such as name = \"dns\"".to_owned(),
+        };
         return Err(findings.report(section.place_of("name"), format!("`name` is not a valid name: {error}"), help));
     }
     let secret = super::token_name(name);
@@ -159,27 +212,32 @@ fn long_form<'t>(
         secrets.push((secret.clone(), source.clone()));
     }
     let absent = provider.settings().filter(|(want, is_required)| {
-        !section.entries.contains_key(want.value) && (*is_required || grants::needs_setting(provider, want.value))
+        !section.entries.contains_key(want.value.as_str())
+            && (*is_required || grants::needs_setting(provider, &want.value))
     });
     // What follows a semicolon in a reason is about the long form, in which the setting may be left out.
-    let report = |(want, _): (super::Want, _)| {
-        Err::<(), _>(section.missing(want.value, want.explanation().split(';').next().unwrap_or_default(), findings))
+    let report = |(want, _): (&Want, _)| {
+        Err::<(), _>(section.missing(&want.value, want.explanation().split(';').next().unwrap_or_default(), findings))
     };
     all(absent.map(report))?;
     let token =
-        token?.and(provider.wants("secret").next()).map(|(want, _)| Token { secret: &secret, scheme: want.value });
+        token?.and(provider.wants("secret").next()).map(|(want, _)| Token { secret: &secret, scheme: &want.value });
 
     let mut config = DeTable::new();
-    section.copy(provider.settings().map(|(want, _)| want.value), &mut config);
+    section.copy(provider.settings().map(|(want, _)| want.value.as_str()), &mut config);
     if let Some(key) = provider.selector {
-        insert(&mut config, key, section.text("provider", provider.name));
+        insert(&mut config, key, section.text("provider", &provider.name));
     }
     let mut long = DeTable::new();
     insert(&mut long, "name", section.text("provider", name));
     section.copy(COMMON_KEYS, &mut long);
-    insert(&mut long, "source", section.text("provider", format!("builtin:{}", provider.builtin)));
+    insert(&mut long, "source", section.text("provider", &provider.source));
     insert(&mut long, "config", section.nested("provider", config));
-    for (key, derived) in [("http", grants::http(section, token, findings)?), ("dns", grants::dns(section, token))] {
+    let http = match provider.is_deferred {
+        true => vec![grants::route(section, token)],
+        false => grants::http(section, token, findings)?,
+    };
+    for (key, derived) in [("http", http), ("dns", grants::dns(section, token))] {
         // The first grant that fits a request is used, so the operator's own ones come first.
         match long.get_mut(key).map(Spanned::get_mut) {
             Some(DeValue::Array(explicit)) => derived.into_iter().for_each(|grant| explicit.push(grant)),

@@ -9,13 +9,15 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use toml::de::DeTable;
 
 use super::super::error::{Findings, Reported, all};
-use super::Provider;
+use super::form::Form;
 use super::section::{Section, Value, insert};
 use crate::permissions::policy::{Cidr, Grant, Host, Origin, PLACEHOLDER, Scheme, Target, domain, quoted};
 use crate::permissions::wants::{filled, keys_of, scheme_keys};
 
 /// The keys of a grant that a short section can set for all of its grants.
-const ROUTE_KEYS: [&str; 4] = ["allow_private", "ca_file", "proxy", "proxy_auth"];
+pub(super) const ROUTE_KEYS: [&str; 4] = ["allow_private", "ca_file", "proxy", "proxy_auth"];
+/// The keys of `auth` that a short section can set.
+pub(super) const AUTH_KEYS: [&str; 2] = ["allow_plaintext", "access_key_id"];
 
 /// The token of a section.
 #[derive(Clone, Copy)]
@@ -23,18 +25,20 @@ pub(super) struct Token<'a> {
     /// Its name in `[secrets]`.
     pub(super) secret: &'a str,
     /// The value of the handler's `secret` want.
-    pub(super) scheme: &'static str,
+    pub(super) scheme: &'a str,
 }
 
 /// A wanted request, with the section's settings in its URL.
-struct Request {
-    method: &'static str,
+struct Request<'w> {
+    method: &'w str,
     target: Target,
     /// The setting that has the server's address, or else `provider`.
-    origin_key: &'static str,
+    origin_key: &'w str,
+    /// Whether the operator wrote the server's address. Otherwise it comes from the want.
+    is_written: bool,
 }
 
-impl Request {
+impl Request<'_> {
     fn path(&self) -> String {
         let path = self.target.path().trim_end_matches('/').replace("%7Bsecret%7D", PLACEHOLDER);
         if path.is_empty() { "/".to_owned() } else { path }
@@ -47,12 +51,12 @@ impl Request {
 }
 
 /// The keys of a short section that go into its grants.
-pub(super) fn keys(provider: Provider) -> impl Iterator<Item = &'static str> {
-    let of_scheme = provider.wants("secret").flat_map(|(want, _)| operator_keys(want.value));
-    let has_http = provider.wants("http").next().is_some();
+pub(super) fn keys(provider: &Form) -> impl Iterator<Item = &str> {
+    let of_scheme = provider.wants("secret").flat_map(|(want, _)| operator_keys(&want.value));
+    let has_http = provider.is_deferred || provider.wants("http").next().is_some();
     let route =
         ROUTE_KEYS.into_iter().chain(["allow_plaintext"]).filter(move |key| has_http || *key == "allow_private");
-    route.chain(of_scheme.map(|(key, _)| *key))
+    route.chain(of_scheme.map(|(key, _)| *key)).chain(AUTH_KEYS.into_iter().filter(|_| provider.is_deferred))
 }
 
 /// The keys of `auth` that only the operator knows, each with an explanation.
@@ -64,9 +68,9 @@ fn operator_keys(scheme: &str) -> &'static [(&'static str, &'static str)] {
 }
 
 /// Whether a required request cannot be granted without the setting `key`.
-pub(super) fn needs_setting(provider: Provider, key: &str) -> bool {
+pub(super) fn needs_setting(provider: &Form, key: &str) -> bool {
     let mut required = provider.wants("http").filter(|(_, is_required)| *is_required);
-    required.any(|(want, _)| keys_of(want.value).any(|(own, default)| own == key && default.is_none()))
+    required.any(|(want, _)| keys_of(&want.value).any(|(own, default)| own == key && default.is_none()))
 }
 
 /// The section's `[[handler.http]]`: one for each path.
@@ -79,13 +83,13 @@ pub(super) fn http<'t>(
     let (mut required, mut optional) = (Vec::new(), Vec::new());
     for (want, is_required) in section.provider.wants("http") {
         if is_required {
-            required.push(request(want.value, section, &settings, findings)?);
+            required.push(request(&want.value, section, &settings, findings)?);
         } else {
-            optional.extend(request(want.value, section, &settings, &mut Findings::default()));
+            optional.extend(request(&want.value, section, &settings, &mut Findings::default()));
         }
     }
     optional.retain(|request| required.iter().any(|other| request.is_below(other)));
-    let mut places: Vec<(&Request, Vec<&str>)> = Vec::new();
+    let mut places: Vec<(&Request<'_>, Vec<&str>)> = Vec::new();
     for request in required.iter().chain(&optional) {
         match places.iter_mut().find(|(first, _)| request.is_below(first) && first.is_below(request)) {
             Some((_, methods)) if methods.contains(&request.method) => {}
@@ -94,6 +98,21 @@ pub(super) fn http<'t>(
         }
     }
     places.into_iter().map(|(request, methods)| grant(section, request, &methods, token, findings)).collect()
+}
+
+/// A grant for no real server, with the section's token and the keys that all of its grants get. It stands in for them until
+/// the handler's wants are known, so that these keys are validated and their files are read with the config.
+pub(super) fn route<'t>(section: &Section<'_, 't>, token: Option<Token<'_>>) -> Value<'t> {
+    let mut grant = DeTable::new();
+    insert(&mut grant, "allow", section.text("provider", "https://deferred.invalid"));
+    section.copy(ROUTE_KEYS, &mut grant);
+    if let Some(Token { secret, scheme }) = token {
+        let mut auth = DeTable::new();
+        insert(&mut auth, "scheme", section.text("name", scheme));
+        insert(&mut auth, "secret", section.text("name", secret));
+        insert(&mut grant, "auth", section.nested("provider", auth));
+    }
+    section.nested("provider", grant)
 }
 
 /// The section's `[[handler.dns]]`: its names, in its zone, at its server.
@@ -121,16 +140,18 @@ pub(super) fn dns<'t>(section: &Section<'_, 't>, token: Option<Token<'_>>) -> Ve
 }
 
 /// Reads the value of an `http` want.
-fn request(
-    want: &'static str,
+fn request<'w>(
+    want: &'w str,
     section: &Section<'_, '_>,
     settings: &BTreeMap<String, String>,
     findings: &mut Findings,
-) -> Result<Request, Reported> {
+) -> Result<Request<'w>, Reported> {
     let (method, template) = want.split_once(' ').unwrap_or_default();
     let mut keys = keys_of(template).filter(|(key, _)| *key != "secret");
     let origin_key = if template.starts_with('{') { keys.next().map(|(key, _)| key) } else { None };
-    if let Some(key) = origin_key.filter(|key| section.entries.contains_key(*key)) {
+    if let Some(key) = origin_key.filter(|key| section.provider.settings().any(|(want, _)| want.value == *key))
+        && section.entries.contains_key(key)
+    {
         base_url(key, template.matches('{').count() == 1 && template.ends_with('}'), section, findings)?;
     }
     for (key, default) in keys {
@@ -142,14 +163,21 @@ fn request(
         if !is_fit {
             let (want, _) = section.provider.settings().find(|(want, _)| want.value == key).unzip();
             let help = format!("write one value: {}", super::section::lower(want.map_or(key, |it| it.explanation())));
-            return Err(findings.report(section.place_of(key), format!("`{key}` cannot be part of a URL"), help));
+            return Err(findings.report(
+                section.place_of(key),
+                format!("`{}` cannot be part of a URL", quoted(key)),
+                help,
+            ));
         }
     }
+    let written = origin_key.and_then(|key| Target::canonical(settings.get(key)?).ok());
     let origin_key = origin_key.unwrap_or("provider");
     let target = Target::canonical(&filled(template, settings)).map_err(|refusal| {
         findings.report(section.place_of("provider"), refusal.reason, "correct the settings that are part of it")
     })?;
-    Ok(Request { method, target, origin_key })
+    // A want can put more after the setting, as in `{api}:22/`.
+    let is_written = written.is_some_and(|written| Origin::of(&written) == Origin::of(&target));
+    Ok(Request { method, target, origin_key, is_written })
 }
 
 /// Checks the setting that has the start of a URL, or all of it. It may contain a token, so errors hide it.
@@ -174,17 +202,18 @@ fn is_path_part(value: &str) -> bool {
 
 fn grant<'t>(
     section: &Section<'_, 't>,
-    request: &Request,
+    request: &Request<'_>,
     methods: &[&str],
     token: Option<Token<'_>>,
     findings: &mut Findings,
 ) -> Result<Value<'t>, Reported> {
-    let Request { target, origin_key, .. } = request;
+    let Request { target, origin_key, is_written, .. } = request;
     let mut grant = DeTable::new();
     insert(&mut grant, "allow", section.text(origin_key, Origin::of(target).to_string()));
     insert(&mut grant, "methods", section.list("provider", methods));
     insert(&mut grant, "paths", section.list(origin_key, [request.path()]));
-    insert(&mut grant, "allow_private", section.list(origin_key, spelled_out(target.host())));
+    let opened = if *is_written { spelled_out(target.host()) } else { Vec::new() };
+    insert(&mut grant, "allow_private", section.list(origin_key, opened));
     section.copy(ROUTE_KEYS, &mut grant);
     if let Some(token) = token {
         insert(&mut grant, "auth", auth(section, request, token, findings)?);
@@ -204,7 +233,7 @@ fn spelled_out(host: &Host) -> Vec<Cidr> {
 
 fn auth<'t>(
     section: &Section<'_, 't>,
-    Request { target, origin_key, .. }: &Request,
+    Request { target, origin_key, .. }: &Request<'_>,
     token: Token<'_>,
     findings: &mut Findings,
 ) -> Result<Value<'t>, Reported> {

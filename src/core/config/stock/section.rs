@@ -10,13 +10,14 @@ use toml::de::{DeTable, DeValue};
 
 use super::super::error::{Findings, Reported};
 use super::super::raw::{Table, as_scalar};
-use super::Provider;
+use super::form::Form;
+use crate::permissions::policy::quoted;
 
 pub(super) type Value<'t> = Spanned<DeValue<'t>>;
 
 /// A `[[handler]]` that has `provider`.
 pub(super) struct Section<'s, 't> {
-    pub(super) provider: Provider,
+    pub(super) provider: &'s Form,
     /// Its keys, for copying.
     pub(super) entries: &'s DeTable<'t>,
     /// The same, for reading.
@@ -27,7 +28,7 @@ impl<'t> Section<'_, 't> {
     /// The settings that have a single value.
     pub(super) fn settings(&self) -> BTreeMap<String, String> {
         let text = |key: &str| Some((key.to_owned(), as_scalar(self.entries.get(key)?.get_ref())?));
-        self.provider.settings().filter_map(|(want, _)| text(want.value)).collect()
+        self.provider.settings().filter_map(|(want, _)| text(&want.value)).collect()
     }
 
     /// Copies those of `keys` that the section has into `table`.
@@ -64,9 +65,20 @@ impl<'t> Section<'_, 't> {
 
     /// Reports that the section lacks `key`.
     pub(super) fn missing(&self, key: &str, explanation: &str, findings: &mut Findings) -> Reported {
-        let message = format!("the provider {} needs `{key}`", self.provider.name);
-        findings.report(self.place_of("provider"), message, format!("add {key} = \"...\": {}", lower(explanation)))
+        missing(self.provider, self.place_of("provider"), key, explanation, findings)
     }
+}
+
+/// Reports that the section whose `provider` is at `place` lacks `key`.
+pub(super) fn missing(
+    provider: &Form,
+    place: Range<usize>,
+    key: &str,
+    explanation: &str,
+    findings: &mut Findings,
+) -> Reported {
+    let message = format!("the provider {} needs `{key}`", quoted(&provider.name));
+    findings.report(place, message, format!("add {key} = \"...\": {}", lower(explanation)))
 }
 
 /// Inserts `value` under a key that has its place.

@@ -5,10 +5,12 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use super::super::advice::{self, all_meant, did_you_mean, literal};
+use super::super::described::DEFAULT_TIMEOUT;
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, as_scalar, wrong_type};
 use super::super::{
-    Handler, MAX_CONFIG_KEYS, MAX_CONFIG_VALUE_LEN, MAX_GRANTS, Pattern, ReferenceError, RunOn, Source,
+    Defaults, Derived, Handler, MAX_CONFIG_KEYS, MAX_CONFIG_VALUE_LEN, MAX_GRANTS, Pattern, ReferenceError, RunOn,
+    Source,
 };
 use super::secret::{Secrets, auth, proxy_login};
 use super::value::{duration, name, parse_name, parse_path, path};
@@ -19,7 +21,7 @@ use crate::permissions::policy::{
 use crate::types::event::EventKind;
 use crate::types::name::{AppName, NameError};
 
-pub(super) const KEYS: [&str; 19] = [
+pub(in crate::config) const KEYS: [&str; 19] = [
     "name",
     "source",
     "provider",
@@ -89,8 +91,8 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
     );
     let reconcile_every = duration(table, "reconcile_every", seconds(300), seconds(10)..=seconds(86_400), findings);
     let limits = Duration::from_millis(100)..=seconds(600);
-    let default_timeout = source.as_ref().map_or(seconds(10), Source::default_timeout);
-    let timeout = duration(table, "timeout", default_timeout, limits, findings);
+    let stock_timeout = source.as_ref().ok().and_then(Defaults::of_stock).and_then(|defaults| defaults.timeout);
+    let timeout = duration(table, "timeout", stock_timeout.unwrap_or(DEFAULT_TIMEOUT), limits, findings);
     let config = pairs(table, "config", "[handler.config]", findings);
     let http = table.tables("http", "[[handler.http]]", &GRANT_KEYS, findings).and_then(|tables| {
         at_most(MAX_GRANTS, "[[handler.http]] of one handler", tables.iter().map(Table::place), findings)?;
@@ -113,6 +115,7 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
         values: values?,
         files: files?,
         actions: actions?,
+        derived: Derived { has_default_timeout: table.get("timeout").is_none(), ..Derived::default() },
     })
 }
 

@@ -19,6 +19,7 @@ mod registry;
 mod remedy;
 mod secret;
 mod selection;
+mod short;
 mod tags;
 mod value;
 
@@ -30,6 +31,8 @@ use std::time::Duration;
 
 pub use self::case::CASE_SECTIONS;
 pub(super) use self::case::cases;
+pub(super) use self::handler::KEYS as HANDLER_KEYS;
+pub(super) use self::short::deferred_section;
 use self::tags::TagReader;
 pub use self::value::{Spoken, parse_duration};
 use self::value::{is_resolvable, not_dialable, parse_path, socket_address};
@@ -97,7 +100,7 @@ pub(super) fn config(
         return Err(findings.report(0..0, message, "is this the right file?"));
     }
     let mut document = merged(files, findings)?;
-    super::stock::expand(document.get_mut(), findings);
+    let short = super::stock::expand(document.get_mut(), findings);
     let sections: Vec<&str> = SECTIONS.iter().map(|(name, _)| *name).filter(|name| !name.contains('.')).collect();
     let root = Table::root("the config", &document, &sections, findings);
 
@@ -126,6 +129,7 @@ pub(super) fn config(
         unique("apps", &tables, findings);
         app::apps(&tables, &mut tags, &secrets, findings)
     });
+    let texts = files;
     let (files, actions) = (managed::files(&root, findings), managed::actions(&root, findings));
     let defined =
         handler::Defined { secrets: &secrets, files: files.names.as_deref(), actions: actions.names.as_deref() };
@@ -143,7 +147,7 @@ pub(super) fn config(
         node: node?,
         cluster: cluster?,
         apps: apps?,
-        handlers: handlers?,
+        handlers: short::mark(handlers?, short, texts),
         files: files.read?,
         actions: actions.read?,
         governor: governor?,

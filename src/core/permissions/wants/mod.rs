@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 pub use self::named::Named;
 pub(crate) use self::need::Condition;
-pub use self::need::Need;
+pub use self::need::{Need, Want};
 
 use crate::config::Handler;
 use crate::permissions::policy::{Grant, GrantError, HostPattern, Method, Origin, PathPrefix, Target, domain, quoted};

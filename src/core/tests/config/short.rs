@@ -1,6 +1,7 @@
 //! The short form of `[[handler]]`: what it stands for, and its mistakes.
 
-use picored_core::config::{Config, Handler};
+use picored_core::config::{Config, Defaults, Handler};
+use picored_core::permissions::wants::Want;
 
 const HEAD: &str = "node = { name = \"a\", bind = \"127.0.0.1:0\" }\ncluster = { name = \"a\" }\n[[handler]]\n";
 const CLOUDFLARE: &str =
@@ -100,6 +101,21 @@ fn section_with_source_gains_nothing() {
 }
 
 #[test]
+fn description_opens_no_private_address() {
+    let handler = config("provider = \"file:/dns.wasm\"\napi = \"http://10.0.0.1:81\"").handlers.remove(0);
+    assert!(handler.http.is_empty());
+    let described = |request: &str| {
+        handler.described(&[Want::new("config", "api", ""), Want::new("http", request, "")], Defaults::default())
+    };
+    assert_eq!(described("GET {api}/a").unwrap().http[0].allow_private.len(), 1);
+    for request in ["GET http://10.0.0.2/", "GET {other=http://10.0.0.2}/", "GET {api}0/"] {
+        let errors = described(request).unwrap_err().to_string();
+        assert!(errors.contains("is closed to handlers"), "{request}: {errors}");
+    }
+    assert!(described("GET http://localhost/").unwrap().http[0].allow_private.is_empty());
+}
+
+#[test]
 fn signed_section_cannot_name_a_token() {
     let long = "name = \"dns\"\nsource = \"builtin:dns-hetzner\"\n";
     let sources = ["file", "env", "credential"].map(|kind| format!("{long}token_{kind} = \"x\""));
@@ -115,7 +131,9 @@ fn each_mistake_is_reported_once_at_its_line_with_a_remedy() {
     let chat = |service: &str, url: &str| format!("provider = \"{service}\"\nurl = \"{url}\"\ntoken_file = \"/t\"");
     for (section, line, part) in [
         (changed("cloudflare", "cloudfare"), 1, "did you mean `cloudflare`?"),
-        (changed("cloudflare", "builtin:dns-cloudflare"), 1, "did you mean `cloudflare`?"),
+        (changed("cloudflare", "dns-cloudflare"), 1, "did you mean `cloudflare`?"),
+        (changed("cloudflare", "builtin:dns-cloudfare"), 1, "did you mean `dns-cloudflare`?"),
+        (changed("cloudflare", "file:/dns.wasm") + "watch = true", 6, "runs without approval"),
         (changed("record", "records"), 4, "did you mean `record`?"),
         (changed("zone_id = \"Z1\"\n", ""), 1, "the provider cloudflare needs `zone_id`"),
         (changed("token_file = \"/t\"\n", ""), 1, "add token_file = \"...\": a file with an API token"),

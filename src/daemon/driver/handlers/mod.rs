@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use picored_core::config::{Handler, Source};
-use picored_core::dispatcher::is_failover_handler;
 use picored_core::dispatcher::versions::Takeover;
 use picored_core::node::{Input, Invocation};
 use picored_core::permissions::lock::Consent;
@@ -87,9 +86,9 @@ impl Handlers {
         let slot = |config: Handler| (config.name.clone(), Slot::new(&state_dir, config));
         let slots: BTreeMap<_, _> = sections.apply_to(own).into_iter().map(slot).collect();
         // Compiling a large component takes many seconds, and must not delay a failover or its notice.
-        let mut to_load: Vec<_> = slots.values().map(|slot| &slot.config).collect();
-        to_load.sort_by_key(|it| (!is_failover_handler(it), !matches!(it.source, Source::Builtin(_))));
-        let to_load = to_load.into_iter().map(|handler| handler.name.clone()).collect();
+        let mut to_load: Vec<_> = slots.values().collect();
+        to_load.sort_by_cached_key(|it| (!it.is_failover(), !matches!(it.config.source, Source::Builtin(_))));
+        let to_load = to_load.into_iter().map(|slot| slot.config.name.clone()).collect();
         let runs = Runs::new(state, metrics.clone(), reports.clone());
         Self {
             host,

@@ -130,13 +130,18 @@ impl Driver {
         let records = || orders.iter().filter(|(terms, _)| terms.handler == handler).map(|(_, record)| record);
         let in_force = records().find(|record| record.phase.is_committed());
         let config = &context.config;
+        let section = |own: &Handler| {
+            let loaded = self.handlers.current(&handler).filter(|_| own.derived.deferred.is_some());
+            let described = loaded.map(|it| Handler { source: own.source.clone(), ..it.handler().clone() });
+            described.as_ref().unwrap_or(own).to_section()
+        };
         let base = RolloutBase {
             cluster: config.cluster_label(),
             is_enabled: config.operator.is_enabled(),
             delegated: config.operator.to_section(),
             sequence: records().map(|record| record.sequence).max().unwrap_or_default(),
             is_rolled_back: in_force.is_some_and(|record| record.phase == Phase::RolledBack),
-            section: config.handlers.iter().find(|own| own.name == handler).map(Handler::to_section),
+            section: config.handlers.iter().find(|own| own.name == handler).map(section),
             version: self.handlers.current(&handler).map(|loaded| loaded.description().version.clone()),
             ..RolloutBase::default()
         };

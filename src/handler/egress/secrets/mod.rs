@@ -227,11 +227,13 @@ impl Known {
 
 /// The secrets that `handlers` use, each with the structure that it must have.
 fn formats(handlers: &[Handler]) -> BTreeMap<&SecretName, Format> {
-    let grants = || handlers.iter().flat_map(|handler| &handler.http);
+    let grants = || handlers.iter().flat_map(Handler::routes);
     let plain = grants().flat_map(Grant::secrets).map(|name| (name, Format::Plain));
     let ovh = grants().filter_map(|grant| grant.auth.as_ref()).filter(|auth| auth.scheme == AuthScheme::Ovh);
     let tsig = handlers.iter().flat_map(|handler| &handler.dns).filter_map(|grant| grant.secret.as_ref());
+    let deferred = handlers.iter().filter_map(|handler| handler.derived.deferred.as_ref()?.route.auth.as_ref());
     // A later entry replaces an earlier one.
+    let plain = plain.chain(deferred.map(|auth| (&auth.secret, Format::Any)));
     plain.chain(ovh.map(|auth| (&auth.secret, Format::Ovh))).chain(tsig.map(|name| (name, Format::Tsig))).collect()
 }
 

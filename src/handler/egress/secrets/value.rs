@@ -99,6 +99,8 @@ pub(super) enum Format {
     Ovh,
     /// A TSIG key with its name and algorithm.
     Tsig,
+    /// Whichever of these the content has. For a token whose handler is not loaded yet.
+    Any,
 }
 
 fn remedy(error: &io::Error) -> &'static str {
@@ -115,6 +117,11 @@ pub(super) struct Value(Zeroizing<Vec<u8>>, Format);
 impl Value {
     fn new(name: &SecretName, place: String, bytes: &[u8], format: Format) -> Result<Self, SecretError> {
         let unusable = |advice: String| SecretError::Format { name: name.clone(), place: place.clone(), advice };
+        let format = match format {
+            Format::Any if tsig::normalize(bytes).is_ok() => Format::Tsig,
+            Format::Any if ovh::Keys::parse(bytes.trim_ascii()).is_some() => Format::Ovh,
+            format => format,
+        };
         let key = (format == Format::Tsig).then(|| tsig::normalize(bytes)).transpose();
         let key = key.map_err(|advice| unusable(advice.to_owned()))?;
         let value = key.as_ref().map_or(bytes.trim_ascii(), |line| line.as_bytes());
@@ -140,7 +147,7 @@ impl Value {
     pub(super) fn needles(&self) -> Needles {
         let parts = self.0.rsplit(|byte| *byte == b':').map(<[u8]>::trim_ascii);
         let confidential = match self.1 {
-            Format::Plain => 0,
+            Format::Plain | Format::Any => 0,
             Format::Tsig => 1,
             Format::Ovh => 2,
         };

@@ -1,0 +1,120 @@
+//! The parts of a handler's section that its component's description decides: the default `timeout`, and the grants of a
+//! short section.
+//!
+//! Reading a config compiles nothing. For a stock handler, `stock` has a copy of the description. Any other section stays
+//! incomplete until the host has loaded a component and calls [`Handler::described`]. The result grants nothing by itself:
+//! `permissions::approval` decides whether that component may run.
+
+use std::fmt;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::error::Findings;
+use super::{ConfigErrors, ConfigFile, Handler, Source, parse_duration, stock, validate};
+use crate::permissions::policy::{Grant, quoted};
+use crate::permissions::wants::Want;
+
+/// The `timeout` of a handler if neither its section nor its description has one.
+pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeouts that a description may name. A hanging run delays the next one, so only an operator may allow more.
+const DESCRIBED_TIMEOUTS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(120);
+
+/// What the attributes of a description say about every section of that handler.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Defaults {
+    /// The `timeout` of a section that sets none.
+    pub timeout: Option<Duration>,
+    /// Whether the handler maintains DNS records or a floating address.
+    pub is_failover: bool,
+}
+
+impl Defaults {
+    /// Reads the attributes `default-timeout` and `writes`.
+    ///
+    /// # Errors
+    /// If the timeout is invalid, with a remedy.
+    pub fn read(attributes: &[(String, String)]) -> Result<Self, String> {
+        let get = |key: &str| attributes.iter().find(|(own, _)| own == key).map(|(_, value)| value.as_str());
+        let timeout = get("default-timeout").map(|text| {
+            parse_duration(text).filter(|timeout| DESCRIBED_TIMEOUTS.contains(timeout)).ok_or_else(|| {
+                format!("the attribute `default-timeout` is \"{}\": write a duration from 1s to 2m", quoted(text))
+            })
+        });
+        Ok(Self { timeout: timeout.transpose()?, is_failover: matches!(get("writes"), Some("dns" | "address")) })
+    }
+
+    /// The defaults of the stock handler at `source`, if it names one.
+    pub fn of_stock(source: &Source) -> Option<Self> {
+        let Source::Builtin(name) = source else { return None };
+        stock::defaults(name)
+    }
+}
+
+/// What a section leaves to the description of its component.
+#[derive(Clone, Debug, Default)]
+pub struct Derived {
+    /// Whether the section sets no `timeout`.
+    pub has_default_timeout: bool,
+    /// Whether an earlier load has shown that the component is a failover handler.
+    pub is_failover: bool,
+    /// Whether the section has `provider`.
+    pub is_short: bool,
+    /// The section, if its grants are derived from each component that is loaded for it.
+    pub deferred: Option<Arc<Deferred>>,
+}
+
+/// Compares what can change a run. So a short section of a stock handler equals its long form.
+impl PartialEq for Derived {
+    fn eq(&self, other: &Self) -> bool {
+        (self.has_default_timeout, &self.deferred) == (other.has_default_timeout, &other.deferred)
+    }
+}
+
+/// A short section whose `provider` is a file or an artifact.
+pub struct Deferred {
+    /// The section's token, certificates, proxy and private ranges, which each derived grant gets. It allows no request.
+    pub route: Grant,
+    /// The values of the other keys that go into `auth`.
+    pub(super) auth: Vec<Option<String>>,
+    /// The whole config, so that a later error has the place that the operator sees.
+    pub(super) files: Arc<[ConfigFile]>,
+}
+
+impl PartialEq for Deferred {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.route, &self.auth) == (&other.route, &other.auth)
+    }
+}
+
+impl fmt::Debug for Deferred {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Deferred").field("route", &self.route).finish_non_exhaustive()
+    }
+}
+
+impl Handler {
+    /// The section as it applies to a component with this description.
+    ///
+    /// # Errors
+    /// Every mistake of a short section that only the description shows, such as a missing setting.
+    pub fn described(&self, wants: &[Want], defaults: Defaults) -> Result<Self, ConfigErrors> {
+        let mut handler = Self { timeout: self.timeout_with(defaults), ..self.clone() };
+        if let Some(deferred) = &self.derived.deferred {
+            let mut findings = Findings::default();
+            let long = validate::deferred_section(&deferred.files, &self.name, wants, &mut findings);
+            Self { http: handler.http, dns: handler.dns, .. } = findings.finish_files(&deferred.files, long)?;
+        }
+        Ok(handler)
+    }
+
+    /// The section's own `timeout`, or else the one in `defaults`.
+    pub fn timeout_with(&self, defaults: Defaults) -> Duration {
+        defaults.timeout.filter(|_| self.derived.has_default_timeout).unwrap_or(self.timeout)
+    }
+
+    /// The HTTP grants, and the route of those that are yet to be derived: all that name secrets and certificates.
+    pub fn routes(&self) -> impl Iterator<Item = &Grant> {
+        self.http.iter().chain(self.derived.deferred.iter().map(|deferred| &deferred.route))
+    }
+}

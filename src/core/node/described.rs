@@ -1,0 +1,76 @@
+//! The timeouts and grants that a handler's running version has from its description.
+//!
+//! The owners read them in the handler's section like any other. A reload that leaves the section unchanged keeps them.
+
+use super::Node;
+use crate::config::Handler;
+
+impl Node {
+    /// Completes a handler's section with the result of [`Handler::described`] for the version that runs next. Nothing that
+    /// nodes compare depends on it.
+    pub fn apply_description(&mut self, described: &Handler) {
+        self.originals.apply(&mut self.known.settings.handlers, described);
+    }
+}
+
+/// The sections as the config has them, of the handlers whose description has changed theirs.
+#[derive(Debug, Default)]
+pub(super) struct Originals(Vec<Handler>);
+
+impl Originals {
+    fn apply(&mut self, handlers: &mut [Handler], described: &Handler) {
+        let Some(own) = handlers.iter_mut().find(|own| own.name == described.name) else { return };
+        let mut new = own.clone();
+        if own.derived.has_default_timeout {
+            new.timeout = described.timeout;
+        }
+        if own.derived.deferred.is_some() {
+            (new.http, new.dns) = (described.http.clone(), described.dns.clone());
+        }
+        let old = std::mem::replace(own, new);
+        if old != *own && self.0.iter().all(|original| original.name != old.name) {
+            self.0.push(old);
+        }
+    }
+
+    /// The `new` handlers of a reload, with the `current` section for each one whose original is unchanged.
+    pub(super) fn carry_over(&mut self, current: &[Handler], mut new: Vec<Handler>) -> Vec<Handler> {
+        self.0.retain(|original| new.contains(original));
+        for handler in new.iter_mut().filter(|handler| self.0.contains(handler)) {
+            if let Some(own) = current.iter().find(|own| own.name == handler.name) {
+                handler.clone_from(own);
+            }
+        }
+        new
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::config::{Config, Defaults};
+    use crate::permissions::wants::Want;
+
+    fn handlers(more: &str) -> Vec<Handler> {
+        let head = "node = { name = \"a\", bind = \"127.0.0.1:0\" }\ncluster = { name = \"a\" }\n";
+        Config::parse(&format!("{head}[[handler]]\nprovider = \"file:/dns.wasm\"\n{more}")).unwrap().handlers
+    }
+
+    #[test]
+    fn description_lasts_until_the_section_changes() {
+        let (mut current, mut originals) = (handlers(""), Originals::default());
+        for (host, seconds) in [("a", 30), ("b", 60)] {
+            let wants = [Want::new("http", &format!("PUT https://{host}.example/"), "")];
+            let defaults = Defaults { timeout: Some(Duration::from_secs(seconds)), is_failover: true };
+            let described = handlers("")[0].described(&wants, defaults).unwrap();
+            originals.apply(&mut current, &described);
+            assert_eq!((current[0].timeout.as_secs(), current[0].http.len()), (seconds, 1));
+            assert_eq!(originals.carry_over(&current, handlers("")), [described]);
+        }
+        let changed = handlers("apps = [\"www\"]");
+        assert_eq!(originals.carry_over(&current, changed.clone()), changed);
+        assert_eq!(originals.carry_over(&changed, handlers("")), handlers(""));
+    }
+}
