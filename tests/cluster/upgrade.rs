@@ -49,6 +49,15 @@ pub(crate) async fn said(node: &Node<'_>, text: &str) {
     node.shows_handler("told", text, |shown| shown.last.as_ref().is_some_and(|last| last.text == text)).await;
 }
 
+/// Ends the probation of a handler's version with ten events.
+pub(crate) async fn prove(node: &Node<'_>, handler: &str) {
+    node.shows("a quorum", |status| status.quorum.then_some(())).await;
+    for _ in 0..10 {
+        let (code, _, error) = node.told(&["handler", "run", handler, "--event", "member-up"]).await;
+        assert_eq!(code, Some(0), "{error}");
+    }
+}
+
 pub(crate) async fn stop(node: Node<'_>) {
     node.signal(Signal::TERM);
     assert_eq!(node.end().await.status.code(), Some(0));
@@ -71,9 +80,9 @@ async fn an_upgrade_runs_at_once_and_a_rollback_ends_it() {
     let again = upgrade(&node, "told", newest.clone()).await.unwrap();
     assert_eq!(again.before, Some(again.version), "nothing had to be done");
 
-    // A rollback only goes back one version.
-    assert_eq!(rollback(&node, "told").await.unwrap().version, version(&new));
-    said(&node, "new.").await;
+    // The version in between was still on probation.
+    assert_eq!(rollback(&node, "told").await.unwrap().version, version(&old));
+    said(&node, "old.").await;
     assert!(rollback(&node, "told").await.unwrap_err().starts_with("409 there is nothing to go back to"));
     assert!(upgrade(&node, "other", new).await.unwrap_err().starts_with("404 this server has no handler other"));
     stop(node).await;
@@ -115,6 +124,7 @@ async fn an_installed_component_survives_restarts_without_its_file() {
     let node = site.start(&setup);
     runs(&node, &old).await;
     upgrade(&node, "told", new.clone()).await.unwrap();
+    prove(&node, "told").await;
     upgrade(&node, "told", newest.clone()).await.unwrap();
     stop(node).await;
 
@@ -160,17 +170,17 @@ async fn a_failing_version_is_rolled_back() {
     said(&node, "old.").await;
     upgrade(&node, "told", bad.clone()).await.unwrap();
     node.shows_handler("told", "that it failed", |shown| {
-        shown.upgrade.as_ref().is_some_and(|last| last.outcome == "rolled-back" && last.reason.starts_with("trap: "))
+        shown.upgrade.as_ref().is_some_and(|last| last.outcome == "rolled-back" && last.reason.contains(": trap: "))
     })
     .await;
     runs(&node, &old).await;
     said(&node, "old.").await;
     let ended = |line: &Line, how: &str| is(line, "picored::delivery", "ended") && line["ended_as"] == how;
-    let failed = node.logs("what the new one tried", 3, |line| ended(line, "trap")).await;
+    let failed = node.logs("what the new one tried", 1, |line| ended(line, "trap")).await;
     // The old version finishes the delivery of the new one.
     let is_same = |line: &Line| ended(line, "done") && line["delivery"] == failed[0]["delivery"];
     node.logs("the last try", 1, is_same).await;
-    assert_eq!(node.logged(|line| ended(line, "trap")).len(), 3);
+    assert_eq!(node.logged(|line| ended(line, "trap")).len(), 1);
     stop(node).await;
 
     let node = site.start(&setup);
@@ -231,6 +241,6 @@ async fn a_watched_file_takes_over_when_it_is_complete() {
     runs(&node, &newest).await;
     node.shows_handler("told", "that nothing is pinned", |shown| shown.pin == "unpinned").await;
     assert_eq!(fs::read_to_string(site.path("n1.state/picored.lock")).unwrap().trim(), "{}");
-    assert_eq!(rollback(&node, "told").await.unwrap().version, version(&new));
+    assert_eq!(rollback(&node, "told").await.unwrap().version, version(&old));
     stop(node).await;
 }

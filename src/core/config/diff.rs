@@ -385,6 +385,7 @@ fn handler_keys(old: &Handler, new: &Handler, has_other_bytes: bool) -> Vec<Stri
         values: _,
         files: _,
         actions: _,
+        derived,
     } = old;
     let names: BTreeSet<&String> = config.keys().chain(new.config.keys()).collect();
     let settings = names.into_iter().filter(|name| config.get(*name) != new.config.get(*name));
@@ -392,11 +393,12 @@ fn handler_keys(old: &Handler, new: &Handler, has_other_bytes: bool) -> Vec<Stri
     keys.extend(differing([
         ("apps", *apps != new.apps),
         ("component", *source == new.source && has_other_bytes),
+        ("http", derived.deferred != new.derived.deferred && old.http == new.http),
         ("on", *on != new.on),
         ("reconcile_every", *reconcile_every != new.reconcile_every),
         ("run_on", *run_on != new.run_on),
         ("source", *source != new.source),
-        ("timeout", *timeout != new.timeout),
+        ("timeout", *timeout != new.timeout || derived.has_default_timeout != new.derived.has_default_timeout),
         ("watch", *watch != new.watch),
     ]));
     keys.extend(old.differing_grants(new).map(str::to_owned));

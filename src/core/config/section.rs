@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::error::Findings;
 use super::grants::Syntax;
-use super::{ConfigErrors, Handler, Operator, validate};
+use super::{ConfigErrors, Handler, Operator, Source, validate};
 use crate::permissions::wants::is_bare_key;
 use crate::types::event::EventKind;
 
@@ -33,7 +33,11 @@ impl Handler {
         }
         text += &list("apps", apps);
         let _ = writeln!(text, "run_on = {}", string(run_on.as_str()));
-        let _ = writeln!(text, "reconcile_every = {}\ntimeout = {}", duration(*reconcile_every), duration(*timeout));
+        let _ = writeln!(text, "reconcile_every = {}", duration(*reconcile_every));
+        // The default of any other source is only known with its component.
+        if !self.derived.has_default_timeout || matches!(source, Source::Builtin(_)) {
+            let _ = writeln!(text, "timeout = {}", duration(*timeout));
+        }
         text += &self.print_grants(Syntax::List);
         if !config.is_empty() {
             text += "\n[handler.config]\n";

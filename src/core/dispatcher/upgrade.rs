@@ -101,7 +101,9 @@ impl Dispatcher {
     /// Rolls back the versions on probation that have failed on another node.
     pub(super) fn follow_rollbacks(&mut self, known: &Known, now: Now) {
         for Handler { name, .. } in &known.settings.handlers {
-            if let Some(version) = self.lifecycle(name).filter(|it| it.follows_rejections(now)).and_then(Lifecycle::version) {
+            if let Some(version) =
+                self.lifecycle(name).filter(|it| it.follows_rejections(now)).and_then(Lifecycle::version)
+            {
                 let rejecter = Self::rejecter(known, name, ShortDigest::new(version.bytes()));
                 self.step(known, now, name, |it, cx| it.record_rejecter(cx, rejecter));
             }
@@ -179,12 +181,15 @@ impl Dispatcher {
         }
         book.judgement.clone_from(&judgement);
         if let Some(Judgement { verdict: Verdict::Stays(reason), .. }) = &judgement {
-            let text = format!("the new version of handler {name} fails, and there is no working one to go back to: {reason}");
+            let text =
+                format!("the new version of handler {name} fails, and there is no working one to go back to: {reason}");
             if let Some(problem) = &mut book.problem {
                 problem.text = text;
             } else {
-                let remedy = format!("Repair the cause, or install a version that works with `picored handler upgrade {name}`.");
-                let problem = Box::new(ProblemStatus { kind: "version".into(), since: now.wall.rfc3339(), text, remedy });
+                let remedy =
+                    format!("Repair the cause, or install a version that works with `picored handler upgrade {name}`.");
+                let problem =
+                    Box::new(ProblemStatus { kind: "version".into(), since: now.wall.rfc3339(), text, remedy });
                 book.problem = Some(problem.clone());
                 self.out.notice(Notice::Problem { problem, is_over: false });
             }

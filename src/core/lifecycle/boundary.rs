@@ -1,5 +1,7 @@
 //! What a handler's life cycle and the shell say to each other. The shell compiles, loads and stores.
 
+use std::collections::BTreeSet;
+
 use crate::permissions::lock::{Consent, Locked, Pin};
 use crate::types::digest::Digest;
 
@@ -24,6 +26,8 @@ pub enum Takeover {
 pub struct Candidate {
     /// Its component and rights.
     pub pin: Pin,
+    /// The wants from which its section derives grants now. A stored pin may list others.
+    pub grants: BTreeSet<String>,
     /// Whether the lock has to name it. A built-in, watched or signed one needs no entry.
     pub is_pinned: bool,
     /// What the handler's file held, if it was read.
@@ -37,9 +41,8 @@ pub struct Candidate {
 impl Candidate {
     /// A component that says nothing of itself and needs no entry in the lock.
     pub fn unpinned(sha256: Digest) -> Self {
-        let (name, version, imports, asks) = Default::default();
-        let pin = Pin { sha256, name, version, reference: None, signer: None, imports, asks, records_incidents: true };
-        Self { pin, is_pinned: false, file: None, is_of_earlier_source: false, is_notifier: false }
+        let (pin, grants) = (Pin::new(sha256), BTreeSet::new());
+        Self { pin, grants, is_pinned: false, file: None, is_of_earlier_source: false, is_notifier: false }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::config::Handler;
+use crate::config::{Access, Handler};
 use crate::types::event::{EventKind, RunEnd, StopReason};
 use crate::types::time::Instant;
 
@@ -120,8 +120,7 @@ impl Runs {
 }
 
 pub(super) fn judge(handler: &Handler, probation: &Probation, runs: &Runs) -> Verdict {
-    let has_provider = !handler.http.is_empty() || !handler.dns.is_empty();
-    let is_local = !(has_provider || handler.files.is_empty() && handler.actions.is_empty());
+    let is_local = handler.has_access(Access::Machine) && !handler.has_access(Access::Network);
     let outage = if is_local { LOCAL_OUTAGE } else { PROVIDER_OUTAGE };
     let counts = |it: &Failure| it.is_final || it.last.since(it.first) >= outage && !probation.works_elsewhere;
     let proves = |at: Instant| {

@@ -267,7 +267,8 @@ impl Lifecycle {
     fn enqueue(&mut self, cx: &mut Context<'_>, request: Request) {
         match request.ticket() {
             Some(_) if self.requests().any(|other| other.ticket().is_some()) => {
-                let reason = format!("another upgrade or rollback of {} is under way: wait for its end", cx.handler.name);
+                let reason =
+                    format!("another upgrade or rollback of {} is under way: wait for its end", cx.handler.name);
                 answer(cx, &request, Err(Refusal::Conflict(reason)));
             }
             None if self.queue.contains(&request) || request == Request::Load && self.is_loading() => {}
@@ -328,7 +329,11 @@ impl Lifecycle {
             Request::Upgrade(ticket, _) => Origin::Upload(*ticket),
             Request::Approve(_, version) => Origin::Held(*version),
             Request::Rollback(_) | Request::Revert(_) => {
-                if self.running().is_some_and(|it| it.kept.is_some()) { Origin::Kept } else { Origin::Before }
+                if self.running().is_some_and(|it| it.kept.is_some()) {
+                    Origin::Kept
+                } else {
+                    Origin::Before
+                }
             }
         }))
     }
@@ -402,7 +407,7 @@ impl Lifecycle {
         self.revision += u64::from(before.is_some() || !matches!(next, Next::Stop(_)));
         match next {
             Next::Run(running, takeover) => self.switch(cx, running, takeover, &request),
-            Next::Stay => {}
+            Next::Stay => self.record_failed(&request),
             Next::Stop(reason) => {
                 self.queue.retain(|request| !matches!(request, Request::Revert(_)));
                 self.state = State::Unavailable(reason.clone());
@@ -438,13 +443,19 @@ impl Lifecycle {
         cx.out.push(Output::TookOver { takeover, version, before, is_notifier, failure });
     }
 
+    /// A fallback that cannot take over is no way back.
+    fn record_failed(&mut self, request: &Request) {
+        if let Request::Revert(_) = request
+            && let Some(probation) = self.running_mut().and_then(|running| running.probation.as_mut())
+        {
+            probation.has_way_back = false;
+        }
+    }
+
     /// Ends a request, and leaves the running version in place.
     fn refuse(&mut self, cx: &mut Context<'_>, request: &Request, refusal: Refusal) {
         self.revision += 1;
-        if let Request::Revert(_) = request {
-            let probation = self.running_mut().and_then(|running| running.probation.as_mut());
-            probation.into_iter().for_each(|probation| probation.has_way_back = false);
-        }
+        self.record_failed(request);
         if !matches!(request, Request::Rollback(_)) {
             cx.out.push(Output::Refused(refusal.to_string()));
         }

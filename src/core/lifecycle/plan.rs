@@ -6,6 +6,8 @@ use super::judge::{PROVEN_AFTER, Probation, Runs};
 use super::{Context, Lifecycle, State};
 use crate::config::{Handler, Source};
 use crate::permissions::lock::{Consent, Locked, LockedProbation, Pin};
+use crate::protocol::node_state::HandlerTag;
+use crate::protocol::wire;
 use crate::types::digest::Digest;
 use crate::types::time::Instant;
 
@@ -76,21 +78,42 @@ fn digest(pin: Option<&Pin>) -> Option<Digest> {
 }
 
 fn section(handler: &Handler) -> Digest {
-    Digest::of(handler.to_section().as_bytes())
+    Digest::of(&wire::bytes(&HandlerTag::new(handler, None).config))
+}
+
+/// Checks the grants that a short section derives from `candidate`, and records them in its pin. If they need an
+/// approval, it waits for that and the result is false. An approval counts only for the grants that it has shown.
+fn admit_grants(handler: &Handler, candidate: &mut Candidate, is_approval: bool, locked: &mut Locked) -> bool {
+    if handler.derived.deferred.is_none() {
+        return true;
+    }
+    let shown = std::mem::replace(&mut candidate.pin.grants, candidate.grants.clone());
+    let is_admitted = is_approval && shown == candidate.grants || locked.approves(handler, &candidate.grants);
+    if !is_admitted {
+        locked.held = Some(candidate.pin.clone());
+    }
+    is_admitted
 }
 
 /// The plan for the version that a handler's section names.
-pub(super) fn load(cx: &Context<'_>, candidate: Candidate, takeover: Takeover, locked: &mut Locked) -> Plan {
-    let (pin, file) = (candidate.is_pinned.then(|| candidate.pin.clone()), candidate.file);
-    if locked.is_lost && pin.is_some() {
-        let (name, version) = (&cx.handler.name, candidate.pin.sha256);
-        locked.held = pin;
+pub(super) fn load(cx: &Context<'_>, mut candidate: Candidate, takeover: Takeover, locked: &mut Locked) -> Plan {
+    let (name, version) = (&cx.handler.name, candidate.pin.sha256);
+    if locked.is_lost && candidate.is_pinned {
+        locked.held = Some(candidate.pin);
         let reason = format!(
             "is not pinned: picored.lock is damaged, which said what may run: look at `picored handler list`, then say \
              `picored handler approve {name} {version}`"
         );
         return Plan::new(Request::Load, Next::Stop(reason));
     }
+    if !admit_grants(cx.handler, &mut candidate, false, locked) {
+        let reason = format!(
+            "is not pinned: its grants need approval: read them in `picored handler list`, then run `picored handler \
+             approve {name} {version}`"
+        );
+        return Plan::new(Request::Load, Next::Stop(reason));
+    }
+    let (pin, file) = (candidate.is_pinned.then(|| candidate.pin.clone()), candidate.file);
     let (is_known, mut pinning) = (digest(locked.pinned.as_ref()) == digest(pin.as_ref()), None);
     if !is_known {
         if candidate.is_of_earlier_source {
@@ -135,7 +158,13 @@ impl Lifecycle {
     }
 
     /// The plan for the candidate of any request but [`Request::Load`].
-    pub(super) fn plan(&self, cx: &Context<'_>, request: Request, candidate: Candidate, locked: &mut Locked) -> Plan {
+    pub(super) fn plan(
+        &self,
+        cx: &Context<'_>,
+        request: Request,
+        mut candidate: Candidate,
+        locked: &mut Locked,
+    ) -> Plan {
         let (running, version) = (self.version(), candidate.pin.sha256);
         if running.is_some() && locked.pinned.is_some() && digest(locked.pinned.as_ref()) != running {
             // The disk has refused the last rollback.
@@ -145,6 +174,10 @@ impl Lifecycle {
         }
         let (file, pinned) = (candidate.file.or(self.file), digest(locked.pinned.as_ref()));
         let mut plan = Plan { file, pinned, ..Plan::new(request, Next::Stay) };
+        if !admit_grants(cx.handler, &mut candidate, matches!(plan.request, Request::Approve(..)), locked) {
+            locked.source_sha256 = candidate.file.or(locked.source_sha256);
+            return Plan { is_held: true, ..plan };
+        }
         let (next, takeover) = if plan.request.goes_back() {
             locked.go_back(matches!(plan.request, Request::Revert(_)));
             plan.needs_lock = false;

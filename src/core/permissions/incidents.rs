@@ -48,9 +48,7 @@ mod tests {
 
     /// A pin as 0.3.0 wrote it, whatever its component asks for.
     fn released(number: u8) -> Pin {
-        let (sha256, name, version) = (Digest::new([number; 32]), "a".into(), "1".into());
-        let (imports, asks) = Default::default();
-        Pin { sha256, name, version, reference: None, signer: None, imports, asks, records_incidents: false }
+        Pin { records_incidents: false, ..Pin::new(Digest::new([number; 32])) }
     }
 
     fn described(number: u8, is_notifier: bool) -> Pin {

@@ -146,7 +146,8 @@ impl Rollouts {
     /// Nodes that refuse the order are passed over, and so are those that are no longer waited for.
     fn tester<'a>(&self, known: &'a Known, facts: &Facts<'_>, now: Instant, rollout: &Rollout) -> Option<&'a NodeName> {
         let leader = facts.leader.filter(|_| facts.has_quorum)?;
-        let has_waited = rollout.terms.probation == Probation::None && now.since(rollout.since) >= MAX_WAIT_FOR_MINORITY;
+        let has_waited =
+            rollout.terms.probation == Probation::None && now.since(rollout.since) >= MAX_WAIT_FOR_MINORITY;
         let others = participants(known).map(|(name, _)| name);
         let others = others.filter(|name| match self.reported_step(known, name, rollout).0 {
             Step::Refused => false,

@@ -57,10 +57,18 @@ impl Rollouts {
     /// that this node knows only by name.
     pub(crate) fn status(&self, known: &Known, facts: &Facts<'_>, unseen: &BTreeSet<&NodeName>) -> Vec<RolloutStatus> {
         let keys = self.handlers().into_iter().flat_map(|handler| [(handler.clone(), true), (handler.clone(), false)]);
-        keys.filter_map(|key| self.rollouts.get(&key)).map(|rollout| self.status_of(known, facts, unseen, rollout)).collect()
+        keys.filter_map(|key| self.rollouts.get(&key))
+            .map(|rollout| self.status_of(known, facts, unseen, rollout))
+            .collect()
     }
 
-    fn status_of(&self, known: &Known, facts: &Facts<'_>, unseen: &BTreeSet<&NodeName>, rollout: &Rollout) -> RolloutStatus {
+    fn status_of(
+        &self,
+        known: &Known,
+        facts: &Facts<'_>,
+        unseen: &BTreeSet<&NodeName>,
+        rollout: &Rollout,
+    ) -> RolloutStatus {
         let record = &rollout.record;
         let mut nodes: BTreeMap<_, _> = unseen.iter().map(|name| (*name, (Step::Offline, ""))).collect();
         nodes.extend(self.progress(known, rollout).map(|(name, step, reason)| match step {

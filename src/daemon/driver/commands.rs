@@ -57,7 +57,12 @@ impl Driver {
                 self.command_version(args.handler, request, Some((body, args.provenance)), reply);
             }
             HandlerCall::Approve(Call { args, reply, .. }) => match args.digest() {
-                Ok(digest) => self.command_version(args.handler, |ticket| lifecycle::Request::Approve(ticket, digest), None, reply),
+                Ok(digest) => self.command_version(
+                    args.handler,
+                    |ticket| lifecycle::Request::Approve(ticket, digest),
+                    None,
+                    reply,
+                ),
                 Err(refusal) => drop(reply.send(Err(refusal))),
             },
             HandlerCall::Rollback(Call { args, reply, .. }) => {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::StatusCode;
-use picored_core::config::Handler;
+use picored_core::config::{Derived, Handler};
 use picored_core::lifecycle::{self, Authority, Event, Origin, Request, Takeover, Task, Ticket};
 use picored_core::node::{Input, Invocation};
 use picored_core::types::event::{RunEnd, StopReason};
@@ -142,7 +142,14 @@ impl Handlers {
 impl Driver {
     /// Watches the handlers' files, and has the handlers loaded.
     pub(super) fn start_handlers(&mut self) {
-        self.handlers.slots.values_mut().for_each(|slot| slot.watch(&self.reports.0));
+        for slot in self.handlers.slots.values_mut() {
+            slot.watch(&self.reports.0);
+            // Such handlers are loaded first, and only their last description says so.
+            if slot.locked().is_ok_and(|locked| locked.pinned.is_some_and(|pin| pin.is_failover)) {
+                let derived = Derived { is_failover: true, ..slot.config.derived.clone() };
+                self.node.apply_description(&Handler { derived, ..slot.config.clone() });
+            }
+        }
         self.tell(Input::LoadHandlers);
         self.release_memory_if_idle();
     }
@@ -183,7 +190,12 @@ impl Driver {
         self.request_version(name, request);
     }
 
-    pub(super) fn on_prepared(&mut self, name: HandlerName, job: u64, found: Result<Option<Found>, lifecycle::Refusal>) {
+    pub(super) fn on_prepared(
+        &mut self,
+        name: HandlerName,
+        job: u64,
+        found: Result<Option<Found>, lifecycle::Refusal>,
+    ) {
         let Some(slot) = self.handlers.slots.get_mut(&name) else { return };
         let found = found.map(|found| found.map(|found| slot.offer(found)));
         let authority = self.handlers.authority(&self.handlers.slots[&name]);
@@ -280,6 +292,7 @@ impl Driver {
             Task::EndProbation => slot.end_probation(),
             Task::Switch { kept } => {
                 slot.switch(kept);
+                slot.current.iter().for_each(|loaded| self.node.apply_description(loaded.handler()));
                 let missing = slot.current.as_ref().map(|loaded| loaded.missing()).unwrap_or_default();
                 for ask in &missing {
                     tracing::warn!(target: "picored::handler", handler = %name, ask = ask.ask, remedy = ask.remedy, "is not granted");

@@ -140,9 +140,11 @@ impl Driver {
                 let (name, source) = (&config.name, self.node.lifecycle(&config.name).and_then(Lifecycle::file));
                 (name.clone(), Standing { config: config.clone(), current: self.handlers.current(name), source })
             });
-            let preparing = prepare(host, state_dir, path, old, standing.collect(), (apps.collect(), status.known_size));
+            let preparing =
+                prepare(host, state_dir, path, old, standing.collect(), (apps.collect(), status.known_size));
             let (task, requests) = (tokio::spawn(preparing), std::mem::take(&mut self.reload.waiting));
-            self.reload.current = Some(Attempt { task, requests, rollouts: self.rollouts.generation(), revisions: self.revisions() });
+            self.reload.current =
+                Some(Attempt { task, requests, rollouts: self.rollouts.generation(), revisions: self.revisions() });
         }
     }
 

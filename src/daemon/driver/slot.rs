@@ -76,7 +76,11 @@ impl Slot {
 
     /// The handler's entry in the lock, if it is about the present source.
     pub(super) fn locked(&self) -> io::Result<Locked> {
-        versions::locked_now(&self.components, &self.config)
+        let mut locked = versions::locked_now(&self.components, &self.config)?;
+        for loaded in self.current.iter().chain(&self.offered) {
+            locked.record_incidents(&versions::pin(loaded, Provenance::default()));
+        }
+        Ok(locked)
     }
 
     pub(super) fn upload(&self, origin: Origin) -> Option<Arc<(Upload, Provenance)>> {
@@ -86,9 +90,10 @@ impl Slot {
     /// Holds a version ready, and describes it for the node.
     pub(super) fn offer(&mut self, Found { loaded, pin, source, is_of_earlier_source }: Found) -> Candidate {
         let (is_pinned, is_notifier) = (pin.is_some(), loaded.description().is_notifier);
-        let pin = pin.unwrap_or_else(|| versions::pin(&loaded, Provenance::default()));
+        let described = versions::pin(&loaded, Provenance::default());
+        let (grants, pin) = (described.grants.clone(), pin.unwrap_or(described));
         self.offered = Some(loaded);
-        Candidate { pin, is_pinned, file: source, is_of_earlier_source, is_notifier }
+        Candidate { pin, grants, is_pinned, file: source, is_of_earlier_source, is_notifier }
     }
 
     /// Lets the offered version take over.
@@ -155,8 +160,9 @@ impl Slot {
                 Locked::new(&self.config)
             });
             lock.differs_from_config = locked.differs_from(&self.config.source);
-            lock.rolled_back =
-                locked.rolled_back.map(|it| RolledBackStatus { version: it.sha256.to_string(), has_failed: it.has_failed });
+            lock.rolled_back = locked
+                .rolled_back
+                .map(|it| RolledBackStatus { version: it.sha256.to_string(), has_failed: it.has_failed });
             let held = self.held(&locked);
             (locked.pinned.map(|Pin { reference, signer, .. }| PinStatus { reference, signer }), held)
         };

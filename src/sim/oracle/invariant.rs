@@ -7,7 +7,7 @@ use std::fmt;
 pub enum Invariant {
     /// After healing, all nodes run one version of each handler.
     OneVersion,
-    /// No phase of a rollout is first reached on a node that is cut off from the majority.
+    /// No phase after staging is first reached on a node that is cut off from the majority.
     RolloutMajority,
     /// After healing, all nodes have one text for each value.
     OneValue,

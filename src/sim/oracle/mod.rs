@@ -186,7 +186,8 @@ impl Oracle {
         reached: (HandlerName, u64, Phase),
     ) -> Option<Violation> {
         let text = format!("order {} of {} is {}", reached.1, reached.0, reached.2);
-        (self.phases.insert(reached) && !self.may_act(truth, machine)).then(|| Invariant::RolloutMajority.broken(text))
+        (reached.2 != Phase::Staging && self.phases.insert(reached) && !self.may_act(truth, machine))
+            .then(|| Invariant::RolloutMajority.broken(text))
     }
 
     /// Whether `machine` had a majority at most a lease ago.

@@ -57,7 +57,8 @@ impl Simulation {
     }
 
     pub(super) fn do_version_task(&mut self, machine: usize, handler: HandlerName, task: Task) {
-        let (slot, disk) = (self.handlers.slots.entry((machine, handler.clone())).or_default(), &mut self.machines[machine].disk);
+        let (slot, disk) =
+            (self.handlers.slots.entry((machine, handler.clone())).or_default(), &mut self.machines[machine].disk);
         match task {
             Task::Prepare { job, origin } => self.prepare(machine, &handler, job, origin),
             Task::Store(locked, _) => {

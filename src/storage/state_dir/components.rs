@@ -259,6 +259,8 @@ mod tests {
             imports,
             asks,
             records_incidents: true,
+            grants: Default::default(),
+            is_failover: false,
         }
     }
 

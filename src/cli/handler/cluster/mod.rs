@@ -178,7 +178,10 @@ impl Session<'_> {
         let code = self.carry_out(goal.clone(), None, None)?;
         ensure!(!(stays && base.is_failing), "{name} still fails, and the cluster keeps no earlier version: {remedy}");
         // All that the command has done is to revoke an order that never ran.
-        ensure!(to_config || !stays || base.failed.is_some(), "the cluster keeps no earlier version of {name}: {remedy}");
+        ensure!(
+            to_config || !stays || base.failed.is_some(),
+            "the cluster keeps no earlier version of {name}: {remedy}"
+        );
         Ok(code)
     }
 

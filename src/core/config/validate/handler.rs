@@ -5,9 +5,12 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use super::super::advice::{self, all_meant, did_you_mean, literal};
+use super::super::described::DEFAULT_TIMEOUT;
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, as_scalar, wrong_type};
-use super::super::{Access, Handler, MAX_CONFIG_KEYS, MAX_CONFIG_VALUE_LEN, Pattern, ReferenceError, RunOn, Source};
+use super::super::{
+    Access, Defaults, Derived, Handler, MAX_CONFIG_KEYS, MAX_CONFIG_VALUE_LEN, Pattern, ReferenceError, RunOn, Source,
+};
 use super::secret::Secrets;
 use super::value::{duration, name, parse_path};
 use super::{at_most, record, remedy};
@@ -15,7 +18,7 @@ use crate::permissions::policy::{GrantError, quoted};
 use crate::types::event::EventKind;
 use crate::types::name::{AppName, HandlerName};
 
-pub(super) const KEYS: [&str; 19] = [
+pub(in crate::config) const KEYS: [&str; 19] = [
     "name",
     "source",
     "provider",
@@ -78,8 +81,8 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
     );
     let reconcile_every = duration(table, "reconcile_every", seconds(300), seconds(10)..=seconds(86_400), findings);
     let limits = Duration::from_millis(100)..=seconds(600);
-    let default_timeout = source.as_ref().map_or(seconds(10), Source::default_timeout);
-    let timeout = duration(table, "timeout", default_timeout, limits, findings);
+    let stock_timeout = source.as_ref().ok().and_then(Defaults::of_stock).and_then(|defaults| defaults.timeout);
+    let timeout = duration(table, "timeout", stock_timeout.unwrap_or(DEFAULT_TIMEOUT), limits, findings);
     let config = pairs(table, "config", "[handler.config]", findings);
     Ok(Handler {
         name: name?,
@@ -91,6 +94,7 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
         reconcile_every: reconcile_every?,
         timeout: timeout?,
         config: config?,
+        derived: Derived { has_default_timeout: table.get("timeout").is_none(), ..Derived::default() },
         ..granted?
     })
 }
@@ -113,6 +117,7 @@ fn blank() -> Handler {
         values: Vec::new(),
         files: Vec::new(),
         actions: Vec::new(),
+        derived: Derived::default(),
     }
 }
 

@@ -137,7 +137,9 @@ impl Context {
         let target = match sections::goal(&order, version) {
             Goal::Run(target) => target.clone(),
             Goal::Removed => return Ok((Staged::Removed, None)),
-            Goal::Config => return Ok((self.prepare_own(&order.handler, !version.is_fallback || before.is_some()).await?, None)),
+            Goal::Config => {
+                return Ok((self.prepare_own(&order.handler, !version.is_fallback || before.is_some()).await?, None));
+            }
         };
         let context = self.clone();
         let admitted = blocking(move || {

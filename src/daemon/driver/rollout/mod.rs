@@ -131,7 +131,13 @@ impl Driver {
         let records = || orders.iter().filter(|(terms, _)| terms.handler == handler).map(|(_, record)| record);
         let in_force = records().find(|record| record.phase.is_committed());
         let (config, lifecycle, status) = (&context.config, self.node.lifecycle(&handler), self.node.status());
-        let mut rollouts = status.rollouts.iter().filter(|it| it.handler == handler.as_str() && it.phase.is_committed());
+        let mut rollouts =
+            status.rollouts.iter().filter(|it| it.handler == handler.as_str() && it.phase.is_committed());
+        let section = |own: &Handler| {
+            let loaded = self.handlers.current(&handler).filter(|_| own.derived.deferred.is_some());
+            let described = loaded.map(|it| Handler { source: own.source.clone(), ..it.handler().clone() });
+            described.as_ref().unwrap_or(own).to_section()
+        };
         let base = RolloutBase {
             cluster: config.cluster_label(),
             is_enabled: config.operator.is_enabled(),
@@ -142,7 +148,7 @@ impl Driver {
             passes_fallback_on: in_force.is_some() && lifecycle.is_some_and(Lifecycle::passes_fallback_on),
             is_failing: lifecycle.is_some_and(Lifecycle::is_failing),
             lacks_majority: !status.quorum || rollouts.any(|it| it.lacks_majority),
-            section: config.handlers.iter().find(|own| own.name == handler).map(Handler::to_section),
+            section: config.handlers.iter().find(|own| own.name == handler).map(section),
             version: self.handlers.current(&handler).map(|loaded| loaded.description().version.clone()),
             ..RolloutBase::default()
         };

@@ -7,7 +7,7 @@ use picored_core::protocol::keys::{ClusterKey, Keyring};
 use picored_core::protocol::message::MaintenanceOrder;
 use picored_core::types::event::{RunEnd, StopReason};
 use picored_core::types::name::{HandlerName, ValueKey};
-use picored_core::types::rollout::Probation;
+use picored_core::types::rollout::{Probation, Version};
 use picored_sim::{DiskState, Mood, Order, Simulation, System, Template, published, version};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -127,7 +127,7 @@ impl Features {
         }
     }
 
-    /// Orders a new version, which falls back to the one that runs on `machine`. Every third one fails.
+    /// Orders a new version, which falls back to the last one that worked on `machine`, or to none. Every third one fails.
     fn roll_out(&mut self, simulation: &mut Simulation, machine: usize, number: u64) {
         self.changes += 1;
         let (mark, running) = (self.changes + 1, simulation.handlers.running(machine, &dns()).unwrap());
@@ -137,8 +137,13 @@ impl Features {
             _ => None,
         };
         simulation.handlers.bad_versions.extend(failure.map(|end| (version(mark), end)));
-        let (sequence, marks) = (self.changes.into(), [mark, running.bytes()[0]]);
-        let order = Order { handler: dns(), sequence, marks, probation: Probation::Full };
+        let node = simulation.node(machine).unwrap();
+        let applied =
+            node.orders().applied.remove(&dns()).filter(|_| node.lifecycle(&dns()).unwrap().passes_fallback_on());
+        let inherited = applied.map(|applied| simulation.rollouts.mark(Version { is_fallback: true, ..applied }));
+        let (sequence, marks) = (self.changes.into(), [mark, inherited.unwrap_or(running.bytes()[0])]);
+        let probation = if number % 6 == 2 { Probation::None } else { Probation::Full };
+        let order = Order { handler: dns(), sequence, marks, probation };
         simulation.rollouts.sign(&order);
         self.accepted += u64::from(simulation.submit(machine, &order).is_ok());
     }

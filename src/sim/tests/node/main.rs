@@ -24,6 +24,7 @@ mod net;
 mod observe;
 mod own_seed;
 mod persist;
+mod probation;
 mod reachability;
 mod reboots;
 mod rebuilt;

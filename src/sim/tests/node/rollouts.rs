@@ -1,29 +1,25 @@
-//! Signed orders reach every node, take over together or not at all, and are rolled back together.
+//! Signed orders reach every node, and take over together or not at all.
 
 use picored_core::config::RunOn;
 use picored_core::node::{Notice, Settings, SubmitError};
 use picored_core::types::digest::Digest;
-use picored_core::types::event::{EventKind, RunEnd, StopReason};
+use picored_core::types::event::EventKind;
 use picored_core::types::rollout::{Job, Probation, Trust};
 use picored_core::types::status::{Phase, RolloutStatus, Step};
-use picored_sim::{Order, Tcp, What, component};
+use picored_sim::{DiskState, Order, Tcp, What, component};
 use rand::RngExt;
 
-use crate::net::{Net, chat, names, node_name, seeds};
+use crate::net::{Net, node_name, seeds};
 
-const ALL: [usize; 5] = [0, 1, 2, 3, 4];
-
-fn with_chat(settings: &mut Settings) {
-    settings.handlers.push(chat());
-}
+pub(crate) const ALL: [usize; 5] = [0, 1, 2, 3, 4];
 
 /// An order for the DNS handler, with the marks of its target and its fallback.
-fn order(sequence: u64, marks: [u8; 2]) -> Order {
+pub(crate) fn order(sequence: u64, marks: [u8; 2]) -> Order {
     Order { handler: "dns".parse().unwrap(), sequence, marks, probation: Probation::Full }
 }
 
 impl Net {
-    fn settle_with_orders(&mut self, change: fn(&mut Settings)) {
+    pub(crate) fn settle_with_orders(&mut self, change: fn(&mut Settings)) {
         self.configure(|template| template.has_operator_key = true);
         ALL.into_iter().for_each(|slot| self.start_with(slot, change));
         self.run_until("all are joined and up", 30_000, |net| net.all_see_up(5));
@@ -31,23 +27,23 @@ impl Net {
         self.trace.lines.clear();
     }
 
-    fn with_orders(seed: u64) -> Self {
+    pub(crate) fn with_orders(seed: u64) -> Self {
         let mut net = Self::new(seed);
         net.settle_with_orders(|_| {});
         net
     }
 
-    fn roll_out(&mut self, slot: usize, sequence: u64, marks: [u8; 2]) {
+    pub(crate) fn roll_out(&mut self, slot: usize, sequence: u64, marks: [u8; 2]) {
         self.rollouts.sign(&order(sequence, marks));
         self.submit(slot, &order(sequence, marks)).unwrap();
     }
 
-    fn rollout(&self, slot: usize) -> Option<RolloutStatus> {
+    pub(crate) fn rollout(&self, slot: usize) -> Option<RolloutStatus> {
         self.node(slot).status().rollouts.pop()
     }
 
     /// Waits until `slot` shows that the rollout has settled in `phase`, and returns each node's step.
-    fn settles(&mut self, slot: usize, phase: Phase, ms: u64) -> Vec<Step> {
+    pub(crate) fn settles(&mut self, slot: usize, phase: Phase, ms: u64) -> Vec<Step> {
         self.run_until(&format!("the rollout is {phase}"), ms, |net| {
             net.rollout(slot).is_some_and(|it| it.phase == phase && it.is_settled())
         });
@@ -55,7 +51,7 @@ impl Net {
     }
 
     /// The mark of the version that each running node has.
-    fn marks(&self) -> Vec<u8> {
+    pub(crate) fn marks(&self) -> Vec<u8> {
         let running = (0..self.len()).filter(|slot| self.is_running(*slot));
         let version = |slot| self.node(slot).status().handlers[0].version.clone().unwrap();
         running.map(|slot| version(slot).parse::<Digest>().unwrap().bytes()[0]).collect()
@@ -242,98 +238,6 @@ fn minority_commits_nothing() {
 }
 
 #[test]
-fn failing_version_is_rolled_back_everywhere_with_one_message() {
-    let (retry, trap) = (RunEnd::Retry("status 500".into()), RunEnd::Stopped(StopReason::Trap, "unreachable".into()));
-    for (end, kind) in [(retry, Some(EventKind::AppDown)), (trap, None)] {
-        let mut net = Net::new(1);
-        net.handlers.fails_only_on = kind;
-        net.settle_with_orders(with_chat);
-        net.roll_out(0, 10, [2, 1]);
-        net.settles(0, Phase::Probation, 5000);
-        net.roll_out(0, 11, [3, 2]);
-        net.settles(0, Phase::Probation, 5000);
-        // Its reconciles succeed, and it fails at the first real event.
-        net.run(5000);
-        net.handlers.bad_versions = [(Digest::new([3; 32]), end.clone())].into();
-        net.set_apps(2, false);
-        net.run_until("all have gone back", 30_000, |net| net.marks() == [2; 5]);
-        net.run(60_000);
-        assert_eq!(net.record(), names([0, 1, 3, 4]));
-        let messages: Vec<_> =
-            net.handlers.chat.iter().filter(|message| message.text.contains("rolled back")).collect();
-        assert!(messages.len() == 1 && messages[0].text.contains(end.text()), "{:?}", net.handlers.chat);
-    }
-}
-
-#[test]
-fn retries_count_across_nodes_and_one_is_not_enough() {
-    let mut net = Net::with_orders(1);
-    net.roll_out(0, 10, [2, 1]);
-    net.settles(0, Phase::Probation, 5000);
-    net.run(5000);
-    net.set_apps(2, false);
-    net.run(30_000);
-    // The version has handled an `app-down`, so one node's failure with the next may be the provider's.
-    let retry = RunEnd::Retry("status 500".into());
-    net.run_ends = [(net.writer().unwrap(), retry.clone())].into();
-    net.set_apps(3, false);
-    net.run_until("another node has written the record", 60_000, |net| net.record() == names([0, 1, 4]));
-    net.run(2000);
-    assert_eq!(net.rollout(0).unwrap().phase, Phase::Probation);
-
-    net.handlers.bad_versions = [(Digest::new([2; 32]), retry)].into();
-    net.handlers.fails_only_on = Some(EventKind::Reconcile);
-    net.settles(0, Phase::RolledBack, 60_000);
-}
-
-#[test]
-fn event_that_the_failed_version_gave_up_is_delivered_to_the_old_one() {
-    for seed in seeds(1) {
-        let mut net = Net::new(seed);
-        net.settle_with_orders(|settings| settings.handlers[0].on = vec![EventKind::AppDown]);
-        net.handlers.bad_versions = [(Digest::new([2; 32]), RunEnd::Permanent("no such field".into()))].into();
-        net.roll_out(0, 10, [2, 1]);
-        net.settles(0, Phase::Probation, 5000);
-        net.set_apps(2, false);
-        net.settles(0, Phase::RolledBack, 30_000);
-        net.run(5000);
-        assert_eq!(net.record(), names([0, 1, 3, 4]));
-        // A stand-in that has tried it too keeps its own dead letter.
-        assert_eq!(net.node(net.writer().unwrap()).status().dead, []);
-    }
-}
-
-#[test]
-fn failures_do_not_count_if_the_old_version_failed_too() {
-    let mut net = Net::with_orders(1);
-    net.run_ends = ALL.map(|slot| (slot, RunEnd::Retry("status 503".into()))).into();
-    net.set_apps(2, false);
-    net.run(30_000);
-    net.roll_out(0, 10, [2, 1]);
-    net.run(120_000);
-    assert_eq!((net.marks(), net.rollout(0).unwrap().phase), (vec![2; 5], Phase::Probation));
-}
-
-#[test]
-fn handler_that_runs_on_every_node_has_to_succeed_on_each() {
-    for fails_on_one in [false, true] {
-        let mut net = Net::new(1);
-        net.settle_with_orders(|settings| settings.handlers[0].run_on = RunOn::Every);
-        if fails_on_one {
-            net.run_ends = [(4, RunEnd::Retry("status 500".into()))].into();
-        }
-        let order = Order { probation: Probation::FirstRun, ..order(10, [2, 1]) };
-        net.rollouts.sign(&order);
-        net.submit(0, &order).unwrap();
-        net.run_until("there is a verdict", 60_000, |net| {
-            net.rollout(0).is_some_and(|it| it.has_succeeded || it.phase == Phase::RolledBack)
-        });
-        assert_eq!(net.rollout(0).unwrap().has_succeeded, !fails_on_one);
-        net.settles(0, if fails_on_one { Phase::RolledBack } else { Phase::Confirmed }, 5000);
-    }
-}
-
-#[test]
 fn new_node_waits_for_the_order_in_force_before_it_runs_its_own_section() {
     let change: fn(&mut Settings) = |settings| settings.handlers[0].run_on = RunOn::Every;
     let mut net = Net::new(1);
@@ -349,20 +253,33 @@ fn new_node_waits_for_the_order_in_force_before_it_runs_its_own_section() {
 }
 
 #[test]
-fn proven_version_is_confirmed_and_stays() {
-    let mut net = Net::new(1);
-    net.settle_with_orders(|settings| settings.governor.flap_hold = std::time::Duration::ZERO);
-    net.roll_out(0, 10, [2, 1]);
-    net.settles(0, Phase::Probation, 5000);
-    for round in 0..10 {
-        net.set_apps(2, round % 2 == 1);
-        net.run(30_000);
+fn minority_cannot_veto_an_order_without_a_fallback() {
+    let causes: [fn(&mut Net, usize); 3] = [
+        |net, slot| net.set_disk(slot, DiskState::Full),
+        |net, slot| _ = net.rollouts.refusing.insert(slot),
+        |net, slot| _ = net.rollouts.hanging.insert(slot),
+    ];
+    for cause in causes {
+        let mut net = Net::with_orders(1);
+        net.roll_out(0, 10, [2, 1]);
+        net.settles(0, Phase::Probation, 5000);
+        // The leader would be the one to try it.
+        let broken = net.writer().unwrap();
+        cause(&mut net, broken);
+        let (origin, rollback) = ((broken + 1) % 5, Order { probation: Probation::None, ..order(11, [1, 1]) });
+        net.rollouts.sign(&rollback);
+        net.submit(origin, &rollback).unwrap();
+        let expected = ALL.map(|slot| if slot == broken { 2 } else { 1 });
+        net.run_until("the others have gone back", 10_000, |net| net.marks() == expected);
     }
-    net.settles(0, Phase::Confirmed, 5000);
-    net.handlers.bad_versions = [(Digest::new([2; 32]), RunEnd::Permanent("status 401".into()))].into();
-    net.set_apps(3, false);
-    net.run(60_000);
-    assert_eq!(net.marks(), [2; 5]);
+}
+
+#[test]
+fn order_is_fetched_again_when_the_disk_has_room() {
+    let mut net = with_outsider(4, |net, slot| net.set_disk(slot, DiskState::Full));
+    assert_eq!((net.marks()[4], net.rollout(0).unwrap().nodes[4].step), (1, Step::Refused));
+    net.set_disk(4, DiskState::Working);
+    net.run_until("it has caught up", 30_000, |net| net.marks() == [2; 5]);
 }
 
 #[test]

@@ -1,14 +1,13 @@
 //! Another version of a handler takes over while its node runs. If it fails, the previous one comes back.
 
-use picored_core::dispatcher::versions::Takeover;
 use picored_core::node::{Input, Notice};
 use picored_core::types::digest::Digest;
 use picored_core::types::event::{EventKind, Outcome, RunEnd, StopReason};
 use picored_core::types::name::HandlerName;
 use picored_core::types::status::HeldStatus;
-use picored_sim::{Component, Line, What};
+use picored_sim::{DiskState, Line, What};
 
-use crate::net::{Net, seeds};
+use crate::net::{Net, chat, names, seeds};
 
 const OLD: Digest = Digest::new([1; 32]);
 const NEW: Digest = Digest::new([2; 32]);
@@ -30,14 +29,18 @@ fn handler(net: &Net) -> HandlerName {
     HandlerName::new(&net.node(0).status().handlers[0].name).unwrap()
 }
 
-/// The version that runs on a machine, then those before it.
-fn versions(net: &Net, slot: usize) -> &[Digest] {
-    &net.handlers.versions[&(slot, handler(net))]
+fn upgrade(net: &mut Net, slot: usize, mark: u8) {
+    let handler = handler(net);
+    net.upgrade(slot, &handler, mark);
 }
 
-fn take_over(net: &mut Net, version: Digest, takeover: Takeover) {
-    let handler = handler(net);
-    net.take_over(0, handler, version, takeover);
+/// The version that runs on each machine.
+fn running(net: &Net) -> Vec<Digest> {
+    (0..net.len()).map(|slot| net.handlers.running(slot, &handler(net)).unwrap()).collect()
+}
+
+fn trap() -> RunEnd {
+    RunEnd::Stopped(StopReason::Trap, "unreachable".into())
 }
 
 /// The version, the outcome of the last upgrade and its reason, as the status shows them.
@@ -50,7 +53,7 @@ fn shown(net: &Net) -> (String, String, String) {
 #[test]
 fn a_new_version_reconciles_at_once_and_is_shown() {
     let mut net = settled();
-    take_over(&mut net, NEW, Takeover::Upgrade);
+    upgrade(&mut net, 0, 2);
     net.run(1000);
     assert_eq!(net.outcomes(), [Outcome::Done]);
     assert_eq!(shown(&net), (NEW.to_string(), "upgraded".into(), String::new()));
@@ -60,22 +63,18 @@ fn a_new_version_reconciles_at_once_and_is_shown() {
 }
 
 #[test]
-fn a_new_version_that_fails_three_times_is_rolled_back() {
+fn a_new_version_that_traps_is_rolled_back() {
     let mut net = settled();
-    net.handlers.bad_versions = [(NEW, RunEnd::Stopped(StopReason::Trap, "unreachable".into()))].into();
-    take_over(&mut net, NEW, Takeover::Upgrade);
-    net.run_until("the old one is back", 60_000, |net| versions(net, 0) == [OLD]);
+    net.handlers.bad_versions = [(NEW, trap())].into();
+    upgrade(&mut net, 0, 2);
     net.run(20_000);
-    assert_eq!(net.outcomes()[..4], [Outcome::Retry, Outcome::Retry, Outcome::Retry, Outcome::Done]);
+    assert_eq!((running(&net), &net.outcomes()[..2]), (vec![OLD], &[Outcome::Retry, Outcome::Done][..]));
     let runs = net.runs();
-    assert!(runs[..4].iter().all(|(_, _, run)| run.delivery.id == runs[0].2.delivery.id), "one delivery in four tries");
+    assert_eq!(runs[0].2.delivery.id, runs[1].2.delivery.id, "one delivery in two tries");
     // A request of a failed run may take effect late, so one more reconcile follows.
-    assert_eq!((runs.len(), runs[4].2.delivery.event.kind), (5, EventKind::Reconcile));
-    assert_eq!(shown(&net), (OLD.to_string(), "rolled-back".into(), "trap: unreachable".into()));
-    let told = |line: &&Line| {
-        matches!(&line.what, What::Notice(Notice::RolledBack { version: OLD, failed: NEW, reason, .. })
-            if reason == "trap: unreachable")
-    };
+    assert_eq!((runs.len(), runs[2].2.delivery.event.kind), (3, EventKind::Reconcile));
+    assert_eq!(shown(&net), (OLD.to_string(), "rolled-back".into(), "reconcile: trap: unreachable".into()));
+    let told = |line: &&Line| matches!(&line.what, What::Notice(Notice::RolledBack { version: OLD, failed: NEW, .. }));
     assert_eq!(net.lines().filter(told).count(), 1);
 }
 
@@ -83,27 +82,79 @@ fn a_new_version_that_fails_three_times_is_rolled_back() {
 fn a_rollback_reconciles_what_the_failed_version_gave_up() {
     let mut net = settled();
     net.handlers.bad_versions = [(NEW, RunEnd::Permanent("no such zone".into()))].into();
-    take_over(&mut net, NEW, Takeover::Upgrade);
-    for good in [false, true] {
-        net.run(20_000);
-        assert_eq!(versions(&net, 0), [NEW, OLD]);
-        net.set_apps(0, good);
-    }
-    net.run_until("the old one is back", 20_000, |net| versions(net, 0) == [OLD]);
-    net.run(1000);
-    assert_eq!(net.outcomes(), [Outcome::Permanent, Outcome::Permanent, Outcome::Permanent, Outcome::Done]);
-    assert_eq!(net.runs()[3].2.delivery.event.kind, EventKind::Reconcile);
+    upgrade(&mut net, 0, 2);
+    net.run(2000);
+    assert_eq!((running(&net), net.outcomes()), (vec![OLD], vec![Outcome::Permanent, Outcome::Done]));
+    assert_eq!(net.runs()[1].2.delivery.event.kind, EventKind::Reconcile);
 }
 
 #[test]
 fn a_refused_upgrade_is_shown_and_changes_nothing() {
     let mut net = settled();
-    let handler = handler(&net);
-    net.tell(0, Input::UpgradeRefused { handler, reason: "it is empty".into() });
+    net.set_disk(0, DiskState::Full);
+    upgrade(&mut net, 0, 2);
     net.run(1000);
-    assert_eq!(shown(&net), (OLD.to_string(), "refused".into(), "it is empty".into()));
+    let (version, outcome, reason) = shown(&net);
+    assert_eq!((version, outcome.as_str()), (OLD.to_string(), "refused"));
+    assert!(reason.starts_with("the lock cannot be written"), "{reason}");
     assert_eq!(net.node(0).status().handlers[0].state, "ready");
     assert_eq!(net.outcomes(), []);
+}
+
+#[test]
+fn a_version_that_traps_only_on_app_down_is_rolled_back_after_a_second_upgrade_and_a_reboot() {
+    for seed in seeds(2) {
+        let mut net = Net::settled(seed, 3);
+        net.handlers.bad_versions = [(NEW, trap()), (Digest::new([3; 32]), trap())].into();
+        net.handlers.fails_only_on = Some(EventKind::AppDown);
+        for mark in [2, 3] {
+            (0..3).for_each(|slot| upgrade(&mut net, slot, mark));
+            net.run(30_000);
+        }
+        (0..3).for_each(|slot| net.start(slot));
+        net.run(60_000);
+        assert_eq!(running(&net), [Digest::new([3; 32]); 3]);
+        net.set_apps(2, false);
+        net.run_until("all are back", 30_000, |net| running(net) == [OLD; 3] && net.record() == names(0..2));
+    }
+}
+
+#[test]
+fn retries_count_only_if_they_outlast_an_outage() {
+    for (seconds, version) in [(60, NEW), (240, OLD)] {
+        let mut net = Net::settled(1, 3);
+        (0..3).for_each(|slot| upgrade(&mut net, slot, 2));
+        net.run(5000);
+        net.set_apps(2, false);
+        net.run_ends = (0..3).map(|slot| (slot, RunEnd::Retry("status 503".into()))).collect();
+        net.run_until("a run has failed", 30_000, |net| net.outcomes().contains(&Outcome::Retry));
+        net.run(seconds * 1000);
+        net.run_ends.clear();
+        net.run(90_000);
+        assert_eq!((running(&net), net.record()), (vec![version; 3], names(0..2)));
+    }
+}
+
+#[test]
+fn a_failing_version_stays_with_an_incident_if_the_one_before_was_failing() {
+    let mut net = Net::new(1);
+    (0..3).for_each(|slot| net.start_with(slot, |settings| settings.handlers.push(chat())));
+    net.run(50_000);
+    net.handlers.bad_versions = [(OLD, RunEnd::Permanent("status 410".into()))].into();
+    net.set_apps(2, false);
+    net.run(30_000);
+    (0..3).for_each(|slot| net.upgrade(slot, &"dns".parse().unwrap(), 2));
+    net.run(60_000);
+    net.handlers.chat.clear();
+    net.handlers.bad_versions.insert(NEW, trap());
+    net.set_apps(2, true);
+    net.run(120_000);
+    assert!((0..3).all(|slot| net.handlers.running(slot, &"dns".parse().unwrap()) == Some(NEW)));
+    assert!(net.handlers.chat.iter().any(|message| message.text.contains("unreachable")), "{:?}", net.handlers.chat);
+    let has_problem = |net: &Net, slot| net.node(slot).status().problems.iter().any(|it| it.kind == "version");
+    assert!((0..3).all(|slot| has_problem(&net, slot)));
+    net.handlers.bad_versions.remove(&NEW);
+    net.run_until("it is over", 120_000, |net| (0..3).all(|slot| !has_problem(net, slot)));
 }
 
 #[test]
@@ -133,28 +184,19 @@ fn a_pending_approval_is_reported_once_and_shown() {
 #[test]
 fn a_version_that_the_operator_restores_stays() {
     let mut net = settled();
-    take_over(&mut net, NEW, Takeover::Upgrade);
+    upgrade(&mut net, 0, 2);
     net.run(1000);
-    take_over(&mut net, OLD, Takeover::Rollback);
+    let handler = handler(&net);
+    net.roll_back(0, &handler);
     net.run(1000);
     assert_eq!(net.outcomes(), [Outcome::Done, Outcome::Done]);
     assert_eq!(shown(&net), (OLD.to_string(), "rolled-back".into(), String::new()));
 }
 
-fn upgrade(net: &mut Net, slot: usize) {
-    net.handlers.components.insert(slot, Component::Marked(2));
-    let handler = handler(net);
-    net.load(slot, handler);
-}
-
-fn running(net: &Net) -> Vec<Digest> {
-    (0..net.len()).map(|slot| versions(net, slot)[0]).collect()
-}
-
 /// Five nodes, and a new version that always traps.
 fn with_broken_version(seed: u64) -> Net {
     let mut net = Net::settled(seed, 5);
-    net.handlers.bad_versions = [(NEW, RunEnd::Stopped(StopReason::Trap, "unreachable".into()))].into();
+    net.handlers.bad_versions = [(NEW, trap())].into();
     net
 }
 
@@ -164,7 +206,7 @@ fn all_nodes_follow_a_rollback_after_upgrades_one_by_one() {
         for pause_ms in [0, 3000, 60_000] {
             let mut net = with_broken_version(seed);
             for slot in 0..5 {
-                upgrade(&mut net, slot);
+                upgrade(&mut net, slot, 2);
                 net.run(pause_ms);
             }
             net.run_until("all are back", 120_000, |net| running(net) == [OLD; 5]);
@@ -180,13 +222,12 @@ fn a_rejected_version_is_not_in_charge_although_most_nodes_cannot_go_back() {
         let mut net = with_broken_version(seed);
         let on_trial = net.writer().unwrap();
         for slot in (0..5).filter(|slot| *slot != on_trial) {
-            // As after a restart, these have no version to go back to.
+            // These have no version to go back to.
             let handler = handler(&net);
-            net.handlers.versions.remove(&(slot, handler.clone()));
-            net.take_over(slot, handler, NEW, Takeover::Load);
+            net.reload_version(slot, &handler, 2);
         }
-        upgrade(&mut net, on_trial);
-        net.run_until("it is back", 600_000, |net| versions(net, on_trial) == [OLD]);
+        upgrade(&mut net, on_trial, 2);
+        net.run_until("it is back", 600_000, |net| running(net)[on_trial] == OLD);
         net.set_apps((on_trial + 1) % 5, false);
         net.run_until("the old version removes it", 15_000, |net| net.record().len() == 4);
         let status = net.node(on_trial).status().handlers.remove(0);
@@ -198,12 +239,12 @@ fn a_rejected_version_is_not_in_charge_although_most_nodes_cannot_go_back() {
 #[test]
 fn a_rejected_version_can_be_installed_again() {
     let mut net = with_broken_version(1);
-    (0..5).for_each(|slot| upgrade(&mut net, slot));
+    (0..5).for_each(|slot| upgrade(&mut net, slot, 2));
     net.run_until("all are back", 120_000, |net| running(net) == [OLD; 5]);
     net.run(10_000);
     net.handlers.bad_versions.clear();
     for slot in 0..5 {
-        upgrade(&mut net, slot);
+        upgrade(&mut net, slot, 2);
         net.run(5000);
     }
     assert_eq!(running(&net), [NEW; 5]);
@@ -216,12 +257,11 @@ fn a_node_on_which_both_versions_fail_does_not_keep_others_from_running() {
     let unlucky = net.writer().unwrap();
     for slot in (0..3).filter(|slot| *slot != unlucky) {
         let handler = handler(&net);
-        net.handlers.versions.remove(&(slot, handler.clone()));
-        net.take_over(slot, handler, NEW, Takeover::Load);
+        net.reload_version(slot, &handler, 2);
     }
-    net.run_ends.insert(unlucky, RunEnd::Retry("no route to the provider".into()));
-    upgrade(&mut net, unlucky);
-    net.run_until("it is back", 1_200_000, |net| versions(net, unlucky) == [OLD]);
+    net.run_ends.insert(unlucky, RunEnd::Permanent("this address is not allowed".into()));
+    upgrade(&mut net, unlucky, 2);
+    net.run_until("it is back", 1_200_000, |net| running(net)[unlucky] == OLD);
     net.set_apps((unlucky + 1) % 3, false);
     net.run_until("the new version removes it", 15_000, |net| net.record().len() == 2);
 }
