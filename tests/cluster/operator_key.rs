@@ -77,6 +77,31 @@ async fn handler_is_changed_on_all_servers_from_a_laptop() {
 }
 
 #[tokio::test]
+async fn rollback_skips_an_unproven_version_and_a_fix_has_no_fallback() {
+    let site = Site::new();
+    let laptop = Laptop::new(&site, "laptop");
+    let [web1, web2] = cluster(&site, &laptop, ["actions = [\"deploy\"]", ""]).await;
+    for (file, mark) in [("old.wasm", "old."), ("new.wasm", "new."), ("next.wasm", "next")] {
+        fs::write(laptop.path(file), marked(mark)).unwrap();
+    }
+    laptop.changes(&site, &web1, "add told old.wasm --no-fallback");
+    laptop.changes(&site, &web1, "upgrade told new.wasm");
+    laptop.changes(&site, &web1, "upgrade told next.wasm");
+    laptop.changes(&site, &web1, "rollback told");
+    runs(&web2, &marked("old.")).await;
+
+    assert_eq!(laptop.changes(&site, &web1, "upgrade told new.wasm --no-fallback")["rollout"]["phase"], "confirmed");
+    assert!(refused(&laptop.handler(&web1, "rollback told")).contains("--to-config"));
+
+    // A refused order is revoked once.
+    assert!(refused(&laptop.handler(&web1, "upgrade told --action deploy")).contains("nothing has changed"));
+    for is_signed in [true, false] {
+        assert_eq!(laptop.changes(&site, &web1, "upgrade told --no-fallback")["changed"], is_signed);
+    }
+    runs(&web2, &marked("new.")).await;
+}
+
+#[tokio::test]
 async fn new_right_to_incidents_is_shown_and_needs_consent() {
     let site = Site::new();
     let laptop = Laptop::new(&site, "laptop");

@@ -86,7 +86,8 @@ async fn the_old_component_runs_until_the_new_source_is_fetched() {
 #[tokio::test]
 async fn a_builtin_handler_runs_until_its_file_arrives_and_is_restored() {
     let site = Site::new();
-    let builtin = with_source(&site, "builtin:webhook", "");
+    // Without its settings the webhook would fail, so it gets no `reconcile`.
+    let builtin = with_source(&site, "builtin:webhook", "on = [\"app-down\"]");
     let stock = fs::read(fixture("../webhook")).unwrap();
     let node = site.start(&builtin);
     runs(&node, &stock).await;
@@ -116,7 +117,8 @@ async fn more_rights_need_approval_and_a_downgrade_is_announced() {
     let site = Site::new();
     let (current, path) = (marked("old."), site.path("told.wasm"));
     fs::write(&path, &current).unwrap();
-    let setup = with_source(&site, &format!("file:{}", path.display()), "");
+    // Without its settings the last component would fail, so it gets no `reconcile`.
+    let setup = with_source(&site, &format!("file:{}", path.display()), "on = [\"app-down\"]");
     let (node, config) = (site.start(&setup), site.write(&setup));
     runs(&node, &current).await;
 

@@ -230,7 +230,8 @@ async fn a_fetched_component_with_more_rights_needs_approval() {
     let node = site.start(&site.setup("n1", "127.0.0.1:0"));
     node.joined().await;
     let setup = |tag: &str| {
-        let section = registry.section("");
+        // Without its settings the last component would fail, so it gets no `reconcile`.
+        let section = format!("on = [\"app-down\"]\n{}", registry.section(""));
         site.setup("n1", "127.0.0.1:0").handler_from("told", &registry.reference(tag), &section)
     };
     let (first, second) = (setup("1.0"), setup("1.1"));

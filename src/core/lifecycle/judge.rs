@@ -73,6 +73,8 @@ struct Failure {
     last: Instant,
     /// Whether another try cannot help, so that the version is to blame.
     is_final: bool,
+    /// Whether it is a trap on a real event, about which an idle `reconcile` says nothing.
+    needs_useful_run: bool,
     reason: String,
 }
 
@@ -80,7 +82,9 @@ impl Runs {
     pub(super) fn record(&mut self, now: Instant, Run { kind, end, started }: Run<'_>) {
         let is_final = match end {
             RunEnd::Done { changed, .. } => {
-                self.useful = self.useful.saturating_add(u8::from(*changed || kind != EventKind::Reconcile));
+                if *changed || kind != EventKind::Reconcile {
+                    (self.useful, self.failure) = (self.useful.saturating_add(1), None);
+                }
                 return self.record_success(now);
             }
             // Neither a provider's pause nor a run that this node has stopped says anything about the version.
@@ -91,12 +95,14 @@ impl Runs {
         if self.failure.as_ref().is_none_or(|failure| is_final || !failure.is_final) {
             let first = self.failure.as_ref().map_or(now, |failure| failure.first);
             let reason = format!("{kind}: {}: {}", end.word(), end.text());
-            self.failure = Some(Failure { first, last: started, is_final, reason });
+            let needs_useful_run = is_final && matches!(end, RunEnd::Stopped(..)) && kind != EventKind::Reconcile;
+            self.failure = Some(Failure { first, last: started, is_final, needs_useful_run, reason });
         }
     }
 
     pub(super) fn record_success(&mut self, now: Instant) {
-        (self.succeeded, self.failure, self.fails_elsewhere) = (Some(now), None, false);
+        (self.succeeded, self.fails_elsewhere) = (Some(now), false);
+        self.failure.take_if(|failure| !failure.needs_useful_run);
     }
 
     pub(super) const fn record_failures_elsewhere(&mut self) {
@@ -105,7 +111,7 @@ impl Runs {
 
     /// Another node has found that the version fails.
     pub(super) fn record_rejection(&mut self, now: Instant, reason: String) {
-        self.failure = Some(Failure { first: now, last: now, is_final: true, reason });
+        self.failure = Some(Failure { first: now, last: now, is_final: true, needs_useful_run: false, reason });
     }
 
     /// Whether a run has succeeded, and none has failed since.

@@ -111,7 +111,8 @@ pub(super) fn load(cx: &Context<'_>, mut candidate: Candidate, takeover: Takeove
             "is not pinned: its grants need approval: read them in `picored handler list`, then run `picored handler \
              approve {name} {version}`"
         );
-        return Plan::new(Request::Load, Next::Stop(reason));
+        locked.source_sha256 = candidate.file.or(locked.source_sha256);
+        return Plan { file: candidate.file, ..Plan::new(Request::Load, Next::Stop(reason)) };
     }
     let (pin, file) = (candidate.is_pinned.then(|| candidate.pin.clone()), candidate.file);
     let (is_known, mut pinning) = (digest(locked.pinned.as_ref()) == digest(pin.as_ref()), None);
@@ -128,7 +129,7 @@ pub(super) fn load(cx: &Context<'_>, mut candidate: Candidate, takeover: Takeove
         locked.replaced = Some(candidate.pin.clone());
     }
     // With other settings, a failure need not be the component's, and the fallback was never seen to work.
-    locked.probation.take_if(|it| !is_known || takeover != Takeover::Load || it.section != section(cx.handler));
+    locked.probation.take_if(|it| !is_known || it.section != section(cx.handler));
     let probation = locked.probation.map(|LockedProbation { since, has_way_back, .. }| {
         local_probation(cx.now.at.before(cx.now.wall.since(since).min(PROVEN_AFTER)), has_way_back)
     });

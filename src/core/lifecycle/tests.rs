@@ -101,7 +101,9 @@ impl World {
                 Output::Task(Task::Store(locked, _)) => {
                     self.has_lost_a_write |= self.is_full;
                     stored = Some(if self.is_full { Err("full".into()) } else { Ok(()) });
-                    self.lock = if self.is_full { self.lock.clone() } else { *locked };
+                    if !self.is_full {
+                        self.lock = Some(*locked).filter(|locked| !locked.is_empty()).unwrap_or_default();
+                    }
                 }
                 Output::Task(Task::EndProbation) => self.lock.probation = None,
                 Output::Task(Task::Switch { kept }) => {
@@ -129,8 +131,9 @@ impl World {
             let working = self.trusted.filter(|trusted| !self.trapped.contains(trusted));
             assert!(working.is_none_or(|it| it == version), "went back to an unproven version: {:?}", self.history);
         }
-        // A start goes on with a stored probation.
-        let resumes = takeover == Takeover::Load && self.lifecycle.probation().is_some();
+        // A stored probation goes on after a start, and after an order. Its fallback is not followed through the order.
+        let resumes = takeover != Takeover::Upgrade && self.lifecycle.probation().is_some();
+        self.trusted.take_if(|trusted| resumes && *trusted == self::version(ORDERED));
         if takeover != Takeover::Upgrade && !resumes || before.is_none() && !resumes {
             self.trusted = Some(version);
         }

@@ -1,7 +1,7 @@
 //! All that passes between the owners: the facts that each one gets, and where its effects go.
 
 use super::effect::Effect;
-use super::{Node, Output};
+use super::{Node, Notice, Output};
 use crate::cluster::dirty::Dirty;
 use crate::cluster::known::Known;
 use crate::config::TwoNode;
@@ -125,9 +125,11 @@ impl Node {
 
     pub(super) fn carry_out(&mut self, now: Now, effect: Effect) {
         match effect {
-            Effect::Output(task @ Output::Version(..)) => {
-                let earlier = self.outputs.iter().take_while(|output| matches!(output, Output::Version(..))).count();
-                self.outputs.insert(earlier, task);
+            Effect::Output(
+                output @ (Output::Version(..) | Output::Notice(Notice::Takeover { .. } | Notice::RolledBack { .. })),
+            ) => {
+                let first_run = self.outputs.iter().position(|output| matches!(output, Output::Invoke(_)));
+                self.outputs.insert(first_run.unwrap_or(self.outputs.len()), output);
             }
             Effect::Output(output) => self.outputs.push_back(output),
             Effect::Wake(at, tick) => self.timers.push(at, tick),

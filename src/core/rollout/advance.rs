@@ -89,7 +89,10 @@ impl Rollouts {
         let voters = self.voters(known, facts, rollout);
         let is_majority = |is_meant: fn(Step) -> bool| 2 * answers.iter().filter(|it| is_meant(it.1)).count() > voters;
         let is_ready = |step| matches!(step, Step::Ready | Step::Tried);
-        if !is_majority(|step| !matches!(step, Step::Waiting | Step::Offline | Step::Unable)) {
+        let waited = now.since(rollout.since);
+        if waited < MAX_STAGING_TIME
+            && !is_majority(|step| !matches!(step, Step::Waiting | Step::Offline | Step::Unable))
+        {
             return None;
         }
         if let Some((node, _, reason)) = answers.iter().find(|(_, step, _)| *step == Step::Refused) {
@@ -99,7 +102,6 @@ impl Rollouts {
                 return Some((Phase::Refused, format!("{node}: {reason}")));
             }
         }
-        let waited = now.since(rollout.since);
         if rollout.missing.is_some_and(|(file, _)| self.is_unavailable(file))
             && (rollout.terms.probation != Probation::None || !is_majority(is_ready))
         {

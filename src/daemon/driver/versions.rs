@@ -92,6 +92,20 @@ pub(super) async fn of_config(
     }
 }
 
+/// Refuses a version of the config's section that would wait for an operator's approval instead of running.
+pub(super) fn check_approved(components: &Components, config: &Handler, found: &Found) -> Result<(), String> {
+    let locked = locked_now(components, config).map_err(|error| error.to_string())?;
+    let grants = pin(&found.loaded, Provenance::default()).grants;
+    if locked.is_lost && found.pin.is_some() || !locked.approves(config, &grants) {
+        let name = &config.name;
+        return Err(format!(
+            "its component is not approved. Roll it out with `picored handler upgrade {name} --cluster`, or write the \
+             section's grants out"
+        ));
+    }
+    Ok(())
+}
+
 /// The version that ran before the config named another source.
 async fn of_earlier_source(
     host: &Host,
@@ -279,7 +293,8 @@ pub(super) async fn of_held(
             format!("no component {version} of {} waits to be approved: see `picored handler list`", config.name);
         return Err(Refusal::Conflict(reason));
     };
-    of_pin(&host, components, &config, before, held).await
+    // An older release has not shown whether it asks for incidents, so the approval does not cover that.
+    of_pin(&host, components, &config, before, Pin { records_incidents: true, ..held }).await
 }
 
 /// The version for a rollback: the one that was pinned before, or else picored's own.

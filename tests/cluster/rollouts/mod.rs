@@ -5,16 +5,18 @@
 mod fleet;
 
 use std::fs;
+use std::process::Command;
 use std::time::Duration;
 
 use picored::operator::Goal;
 use picored_core::types::status::{Phase, Status, Step};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use rustix::process::Signal;
 
 use self::fleet::{Fleet, Operator, goal, has_quorum, runs};
 use crate::cluster::components::{marked, version};
-use crate::cluster::node::{Line, has_ended, is, is_event};
+use crate::cluster::node::{Line, has_ended, is, is_event, program};
 use crate::cluster::site::{Site, fixture};
 use crate::cluster::upgrade::{said, setup, upgrade};
 use crate::support::guest;
@@ -66,6 +68,37 @@ async fn order_reaches_five_nodes_and_failing_versions_end_on_the_old_one() {
     let is_notice = |line: &Line| line["event_id"].as_str().is_some_and(|id| id.starts_with("incident/rollout/dns/"));
     fleet.logs("the notice", |line| has_ended(line, "chat") && is_notice(line) && line["outcome"] == "done").await;
     fleet.assert_stayed(&[0, 1, 3]);
+}
+
+/// `.ci/long upgrade` names the program of the last release in `PICORED_OLD`. Otherwise this build is restarted.
+#[tokio::test]
+async fn probation_outlasts_an_upgrade_of_picored() {
+    let (fleet, old) = (Fleet::new().await, std::env::var_os("PICORED_OLD").unwrap_or_else(program));
+    let start_old = |number| fleet.site.start_by(Command::new(&old), &fleet.setup(number, &fleet.delegation()));
+    let mut nodes = Vec::from([0, 1, 2].map(start_old));
+    fleet.publishes(&[0, 1, 2]).await;
+    // This version may not write, which shows only when the record has to change.
+    let dns = fs::read(guest("dns-powerdns")).unwrap();
+    let order = fleet.operator.sign("dns", (&dns, &fleet.dns_keys("\"GET\"")), Goal::Config);
+    for node in &nodes {
+        node.shows_handler("dns", "that it is ready", |it| it.state == "ready").await;
+    }
+    assert_eq!(order.roll_out(&nodes[0]).await, [Step::Done; 3]);
+    for number in 0..3 {
+        nodes[number].signal(Signal::USR1);
+        assert_eq!(nodes.remove(number).end().await.status.code(), Some(0));
+        nodes.insert(number, fleet.start(number));
+        for node in &nodes {
+            has_quorum(node).await;
+            node.shows_handler("dns", "the signed version", |it| it.signed.is_some() && it.state == "ready").await;
+            order.settles(node, &[Phase::Probation]).await;
+        }
+    }
+    fleet.set_healthy(2, false);
+    fleet.publishes(&[0, 1]).await;
+    for node in &nodes {
+        order.settles(node, &[Phase::RolledBack]).await;
+    }
 }
 
 #[tokio::test]

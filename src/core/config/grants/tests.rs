@@ -59,7 +59,7 @@ fn section_and_digest_keep_their_released_form() {
 #[test]
 fn every_secret_and_certificate_is_a_credential() {
     let grant = |keys: &str| handler(&format!("http = [{{ allow = \"https://a.example\", {keys} }}]"));
-    let proxy = r#"proxy = "https://proxy.example:3128""#;
+    let proxy = r#"proxy = "http://proxy.example:3128""#;
     assert!(!grant(proxy).needs_credentials() && !handler(LISTS).needs_credentials());
     assert!(handler(DNS).needs_credentials());
     let login = format!(r#"{proxy}, proxy_auth = {{ user = "u", secret = "s" }}"#);

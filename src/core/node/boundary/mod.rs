@@ -225,8 +225,8 @@ pub enum Output {
         /// The check's number.
         number: u64,
     },
-    /// Do a task for the version of this handler. These come before all other outputs, so that no run starts with a
-    /// version that has been replaced.
+    /// Do a task for the version of this handler. These overtake runs that have not started yet, so that none starts
+    /// with a version that has been replaced.
     Version(HandlerName, Box<lifecycle::Task>),
     /// Run a handler, and answer with [`Input::RunDone`].
     Invoke(Box<Invocation>),

@@ -164,7 +164,10 @@ impl Context {
         let Some(handler) = self.config.handlers.iter().find(|handler| handler.name == *name) else {
             return Ok(Staged::Config(None));
         };
-        match versions::of_config(&self.host, &self.components(name), handler, None).await {
+        let components = self.components(name);
+        let found = versions::of_config(&self.host, &components, handler, None).await;
+        // The trial runs it before its life cycle has seen it.
+        match found.and_then(|found| versions::check_approved(&components, handler, &found).map(|()| found)) {
             Err(reason) if must_run => Err(refused(format!("the config's section cannot run: {reason}"))),
             found => Ok(Staged::Config(Some((handler.clone(), found)))),
         }

@@ -120,6 +120,20 @@ fn a_version_that_traps_only_on_app_down_is_rolled_back_after_a_second_upgrade_a
 }
 
 #[test]
+fn an_idle_reconcile_does_not_make_a_version_that_traps_a_way_back() {
+    let mut net = settled();
+    net.handlers.bad_versions = [(OLD, trap()), (NEW, trap())].into();
+    net.handlers.fails_only_on = Some(EventKind::AppDown);
+    net.set_apps(0, false);
+    net.run(700_000);
+    assert_eq!(net.outcomes().last(), Some(&Outcome::Done));
+    net.handlers.fails_only_on = None;
+    upgrade(&mut net, 0, 2);
+    net.run(5000);
+    assert_eq!(running(&net), [NEW]);
+}
+
+#[test]
 fn retries_count_only_if_they_outlast_an_outage() {
     for (seconds, version) in [(60, NEW), (240, OLD)] {
         let mut net = Net::settled(1, 3);
