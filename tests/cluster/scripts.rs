@@ -102,6 +102,20 @@ async fn watched_script_takes_over_when_saved_unless_it_is_broken() {
     stop(node).await;
 }
 
+#[tokio::test]
+async fn script_that_crashes_is_rolled_back_like_a_trap() {
+    let site = Site::cold();
+    let node = site.start(&setup(&site, &saying("old"), ""));
+    runs(&node, &saying("old")).await;
+    assert_eq!(upgrade_to(&site, &node, b"export default () => undefinedName();").await.0, Some(0));
+    let is_back = |it: &HandlerStatus| it.upgrade.as_ref().is_some_and(|it| it.reason.contains("ReferenceError"));
+    node.shows_handler("told", "the rollback", is_back).await;
+    runs(&node, &saying("old")).await;
+    let is_crash = |line: &Line| line["ended_as"] == "retry";
+    assert_eq!(node.logs("the crash", 1, is_crash).await.len(), 1);
+    stop(node).await;
+}
+
 /// A script that asks for incidents, and ends each run with `text`.
 fn notifier(text: &str) -> Vec<u8> {
     [&b"export const description = { attributes: { incidents: 'true' } };\n"[..], &saying(text)].concat()

@@ -81,6 +81,7 @@ impl Dispatcher {
         id: &DeliveryId,
         (end, took): (RunEnd, Duration),
         version: Option<Digest>,
+        is_crash: bool,
     ) {
         if let Some((delivery, outcome)) = self.ledger.finish(now.at, id, &end, &mut self.rng) {
             self.end_single(now.at, &delivery, &end);
@@ -114,7 +115,7 @@ impl Dispatcher {
                     run_ms: took.as_secs_f64() * 1000.0,
                 });
             }
-            let run = Run { kind: delivery.event.kind, end: &end, started: now.at.before(took) };
+            let run = Run { kind: delivery.event.kind, end: &end, started: now.at.before(took), is_crash };
             self.end(delivery, outcome, Some(end.clone()), took);
             if let Some(version) = version {
                 self.judge_run(known, now, (id, outcome), version, run);

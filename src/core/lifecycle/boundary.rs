@@ -48,6 +48,7 @@ impl Candidate {
 
 /// What says which component a handler may run.
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "it travels in a boxed event")]
 pub enum Authority {
     /// Its entry in the lock, as the disk has it now, or why that cannot be read.
     Lock(Result<Locked, String>),

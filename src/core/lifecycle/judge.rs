@@ -51,6 +51,8 @@ pub struct Run<'a> {
     pub end: &'a RunEnd,
     /// When it started.
     pub started: Instant,
+    /// Whether its retry stands for an uncaught exception, which is a script's trap.
+    pub is_crash: bool,
 }
 
 /// What is known about the runs of one version.
@@ -73,36 +75,38 @@ struct Failure {
     last: Instant,
     /// Whether another try cannot help, so that the version is to blame.
     is_final: bool,
-    /// Whether it is a trap on a real event, about which an idle `reconcile` says nothing.
+    /// Whether it is a trap on a real event, about which an idle `reconcile` on this node says nothing.
     needs_useful_run: bool,
     reason: String,
 }
 
 impl Runs {
-    pub(super) fn record(&mut self, now: Instant, Run { kind, end, started }: Run<'_>) {
+    pub(super) fn record(&mut self, now: Instant, Run { kind, end, started, is_crash }: Run<'_>) {
         let is_final = match end {
             RunEnd::Done { changed, .. } => {
-                if *changed || kind != EventKind::Reconcile {
-                    (self.useful, self.failure) = (self.useful.saturating_add(1), None);
-                }
-                return self.record_success(now);
+                let is_useful = *changed || kind != EventKind::Reconcile;
+                let trap = self.failure.take().filter(|failure| failure.needs_useful_run && !is_useful);
+                self.record_success(now);
+                (self.useful, self.failure) = (self.useful.saturating_add(u8::from(is_useful)), trap);
+                return;
             }
             // Neither a provider's pause nor a run that this node has stopped says anything about the version.
             RunEnd::RetryAfter(..) | RunEnd::Stopped(StopReason::Fenced, _) => return,
-            RunEnd::Retry(_) | RunEnd::Stopped(StopReason::Timeout | StopReason::Load | StopReason::Host, _) => false,
+            RunEnd::Retry(_) | RunEnd::Stopped(StopReason::Timeout | StopReason::Load | StopReason::Host, _) => {
+                is_crash
+            }
             RunEnd::Permanent(_) | RunEnd::Stopped(..) => true,
         };
         if self.failure.as_ref().is_none_or(|failure| is_final || !failure.is_final) {
             let first = self.failure.as_ref().map_or(now, |failure| failure.first);
             let reason = format!("{kind}: {}: {}", end.word(), end.text());
-            let needs_useful_run = is_final && matches!(end, RunEnd::Stopped(..)) && kind != EventKind::Reconcile;
+            let needs_useful_run = is_final && !matches!(end, RunEnd::Permanent(_)) && kind != EventKind::Reconcile;
             self.failure = Some(Failure { first, last: started, is_final, needs_useful_run, reason });
         }
     }
 
     pub(super) fn record_success(&mut self, now: Instant) {
-        (self.succeeded, self.fails_elsewhere) = (Some(now), false);
-        self.failure.take_if(|failure| !failure.needs_useful_run);
+        (self.succeeded, self.failure, self.fails_elsewhere) = (Some(now), None, false);
     }
 
     pub(super) const fn record_failures_elsewhere(&mut self) {

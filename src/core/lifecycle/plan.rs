@@ -33,6 +33,7 @@ impl Running {
 }
 
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "it is kept in a boxed plan")]
 pub(super) enum Next {
     Run(Running, Takeover),
     Stay,

@@ -134,7 +134,7 @@ impl World {
         // A stored probation goes on after a start, and after an order. Its fallback is not followed through the order.
         let resumes = takeover != Takeover::Upgrade && self.lifecycle.probation().is_some();
         self.trusted.take_if(|trusted| resumes && *trusted == self::version(ORDERED));
-        if takeover != Takeover::Upgrade && !resumes || before.is_none() && !resumes {
+        if !resumes && (takeover != Takeover::Upgrade || before.is_none()) {
             self.trusted = Some(version);
         }
         if takeover == Takeover::Upgrade && self.trusted.is_some_and(|it| self.trapped.contains(&it)) {
@@ -186,7 +186,9 @@ impl World {
 
     fn run(&mut self, sections: &[Handler], end: &RunEnd) {
         let (Some(version), started) = (self.current, self.now().at) else { return };
-        self.call(sections, |it, cx| it.record_run(cx, version, Run { kind: EventKind::AppDown, end, started }));
+        self.call(sections, |it, cx| {
+            it.record_run(cx, version, Run { kind: EventKind::AppDown, end, started, is_crash: false })
+        });
     }
 
     fn take(&mut self, sections: &[Handler], step: Step) {

@@ -186,8 +186,8 @@ impl Node {
             Input::CheckDone { number, result } => {
                 self.local(now, |it, known| it.on_check_done(known, now.at, number, result));
             }
-            Input::RunDone { id, end, took, version } => {
-                self.dispatcher(now, |it, known, _| it.on_run_done(known, now, &id, (end, took), version));
+            Input::RunDone { id, end, took, version, is_crash } => {
+                self.dispatcher(now, |it, known, _| it.on_run_done(known, now, &id, (end, took), version, is_crash));
             }
             Input::LoadHandlers => self.dispatcher(now, |it, known, _| it.load_next(known, now)),
             Input::Version(handler, event) => {

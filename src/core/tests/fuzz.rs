@@ -217,7 +217,10 @@ impl Fuzz {
                 Output::Invoke(run) => {
                     let end = RunEnd::Done { changed: true, text: String::new(), attributes: Vec::new() };
                     let (id, version) = (run.delivery.id, Some(digest::Digest::new([1; 32])));
-                    self.nodes[node].handle(now, Input::RunDone { id, end, took: Duration::from_millis(1), version });
+                    self.nodes[node].handle(
+                        now,
+                        Input::RunDone { id, end, took: Duration::from_millis(1), version, is_crash: false },
+                    );
                 }
                 _ => {}
             }

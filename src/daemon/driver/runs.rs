@@ -10,7 +10,7 @@ use super::Report;
 use super::deliveries::Word;
 use super::failures::Failures;
 use super::handlers::report;
-use crate::handler::Loaded;
+use crate::handler::{Loaded, Recording};
 use crate::storage::state_dir::StateDir;
 use crate::telemetry::metrics::Metrics;
 
@@ -38,10 +38,11 @@ impl Runs {
             let (end, failure) = loaded.run_and_record_failure(delivery.event, delivery.attempt, snapshot).await;
             let took = begun.elapsed();
             metrics.run_ended(delivery.key.handler.as_str(), took);
+            let is_crash = failure.as_ref().is_some_and(Recording::is_crash);
             if let Some(recording) = failure {
                 failures.save(delivery.key.handler, recording);
             }
-            Report::Node(Input::RunDone { id: delivery.id, end, took, version: Some(version) })
+            Report::Node(Input::RunDone { id: delivery.id, end, took, version: Some(version), is_crash })
         });
         word
     }

@@ -94,6 +94,17 @@ pub struct Recording {
 }
 
 impl Recording {
+    /// Whether a script has crashed, although all that it asked for has succeeded. The engine has every uncaught exception
+    /// retried, with a reason such as `handler.js:12: TypeError: ...`.
+    pub fn is_crash(&self) -> bool {
+        let RunEnd::Retry(reason) = &self.end else { return false };
+        let Trace { requests, calls, is_truncated, .. } = &self.trace;
+        matches!(reason.split(": ").nth(1), Some("ReferenceError" | "TypeError" | "RangeError"))
+            && requests.iter().all(|it| matches!(it.answer, TracedAnswer::Response { status: 200..300, .. }))
+            && calls.iter().all(|call| call.result.is_ok())
+            && !is_truncated
+    }
+
     /// The text of a case file that replays the run, with secrets redacted. Reads every body several times, so call
     /// it on a blocking thread.
     pub fn to_case(&self) -> String {

@@ -92,7 +92,13 @@ impl Simulation {
         self.runs.insert((machine, self.machines[machine].life, delivery.key.clone()), (delivery.id.clone(), false));
         self.tell(
             machine,
-            Input::RunDone { id: delivery.id.clone(), end, took: run.answer.takes, version: run.version },
+            Input::RunDone {
+                id: delivery.id.clone(),
+                end,
+                took: run.answer.takes,
+                version: run.version,
+                is_crash: false,
+            },
         );
     }
 

@@ -109,6 +109,8 @@ pub enum Input {
         took: Duration,
         /// The version that ran, or `None` if none could be loaded.
         version: Option<Digest>,
+        /// Whether a retry stands for a script's own mistake, which counts against its version like a trap.
+        is_crash: bool,
     },
     /// Load the handlers that have no version yet. The shell says this at its start, and after another config.
     LoadHandlers,
