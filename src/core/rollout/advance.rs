@@ -109,7 +109,13 @@ impl Rollouts {
             return Some((Phase::Refused, format!("{}: {reason}", known.settings.name)));
         }
         let late: Vec<_> = answers.iter().filter(|(_, step, _)| !is_ready(*step) && !step.is_final()).collect();
-        let has_waited = rollout.terms.probation == Probation::None && waited >= MAX_WAIT_FOR_MINORITY;
+        // By then the answers are old. Only a leader's lease shows that they are still those of a majority.
+        let follows = |leader: &NodeName| {
+            *leader != known.settings.name && answers.iter().any(|it| it.0 == leader && !it.1.is_final())
+        };
+        let has_waited = rollout.terms.probation == Probation::None
+            && waited >= MAX_WAIT_FOR_MINORITY
+            && !facts.leader.is_some_and(follows);
         let is_tried = answers.iter().any(|(_, step, _)| *step == Step::Tried);
         if is_majority(is_ready) && (late.is_empty() || has_waited) && is_tried && known.is_ready() {
             return Some((Phase::Probation, String::new()));
