@@ -187,7 +187,7 @@ impl World {
     fn run(&mut self, sections: &[Handler], end: &RunEnd) {
         let (Some(version), started) = (self.current, self.now().at) else { return };
         self.call(sections, |it, cx| {
-            it.record_run(cx, version, Run { kind: EventKind::AppDown, end, started, is_crash: false })
+            it.record_run(cx, version, Run { kind: EventKind::AppDown, end, started, is_crash: false });
         });
     }
 
