@@ -407,7 +407,7 @@ impl Lifecycle {
         self.revision += u64::from(before.is_some() || !matches!(next, Next::Stop(_)));
         match next {
             Next::Run(running, takeover) => self.switch(cx, running, takeover, &request),
-            Next::Stay => self.record_failed(&request),
+            Next::Stay => self.record_failed_revert(&request),
             Next::Stop(reason) => {
                 self.queue.retain(|request| !matches!(request, Request::Revert(_)));
                 self.state = State::Unavailable(reason.clone());
@@ -444,7 +444,7 @@ impl Lifecycle {
     }
 
     /// A fallback that cannot take over is no way back.
-    fn record_failed(&mut self, request: &Request) {
+    fn record_failed_revert(&mut self, request: &Request) {
         if let Request::Revert(_) = request
             && let Some(probation) = self.running_mut().and_then(|running| running.probation.as_mut())
         {
@@ -455,7 +455,7 @@ impl Lifecycle {
     /// Ends a request, and leaves the running version in place.
     fn refuse(&mut self, cx: &mut Context<'_>, request: &Request, refusal: Refusal) {
         self.revision += 1;
-        self.record_failed(request);
+        self.record_failed_revert(request);
         if !matches!(request, Request::Rollback(_)) {
             cx.out.push(Output::Refused(refusal.to_string()));
         }

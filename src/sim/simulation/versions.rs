@@ -14,13 +14,13 @@ impl Simulation {
     /// `picored handler upgrade` with the version that has this mark.
     pub fn upgrade(&mut self, machine: usize, handler: &HandlerName, mark: u8) {
         self.fault(Some(machine), format!("is told to upgrade {handler} to {mark}"));
-        self.tell_lifecycle(machine, handler, Event::Request(Request::Upgrade(mark.into(), Consent::SameRights)));
+        self.send_version_event(machine, handler, Event::Request(Request::Upgrade(mark.into(), Consent::SameRights)));
     }
 
     /// `picored handler rollback`.
     pub fn roll_back(&mut self, machine: usize, handler: &HandlerName) {
         self.fault(Some(machine), format!("is told to roll {handler} back"));
-        self.tell_lifecycle(machine, handler, Event::Request(Request::Rollback(0)));
+        self.send_version_event(machine, handler, Event::Request(Request::Rollback(0)));
     }
 
     /// A reload that gives a handler the version with this mark, which has no fallback.
@@ -32,7 +32,7 @@ impl Simulation {
     pub fn finish_loading(&mut self, machine: usize, handler: &HandlerName) {
         match self.slot(machine, handler).hanging.take() {
             Some(job) => self.prepare(machine, handler, job, Origin::Section),
-            None => self.tell_lifecycle(machine, handler, Event::Request(Request::Load)),
+            None => self.send_version_event(machine, handler, Event::Request(Request::Load)),
         }
     }
 
@@ -53,7 +53,7 @@ impl Simulation {
         (takeover, authority): (Takeover, Authority),
     ) {
         let found = Ok(self.offer(machine, handler, version(mark), false));
-        self.tell_lifecycle(machine, handler, Event::Replaced { takeover, found, authority });
+        self.send_version_event(machine, handler, Event::Replaced { takeover, found, authority });
     }
 
     pub(super) fn do_version_task(&mut self, machine: usize, handler: HandlerName, task: Task) {
@@ -66,7 +66,11 @@ impl Simulation {
                 if is_written {
                     disk.locks.insert(handler.clone(), *locked);
                 }
-                self.tell_lifecycle(machine, &handler, Event::Stored(is_written.then_some(()).ok_or(NO_SPACE.into())));
+                self.send_version_event(
+                    machine,
+                    &handler,
+                    Event::Stored(is_written.then_some(()).ok_or(NO_SPACE.into())),
+                );
             }
             Task::EndProbation => disk.locks.get_mut(&handler).into_iter().for_each(|locked| locked.probation = None),
             Task::Switch { kept } => (slot.current, slot.kept) = (slot.offered.take(), kept),
@@ -94,7 +98,7 @@ impl Simulation {
             (.., Component::Hanging) => return self.slot(machine, handler).hanging = Some(job),
         };
         let found = found.map(|(version, is_pinned)| Some(self.offer(machine, handler, version, is_pinned)));
-        self.tell_lifecycle(machine, handler, Event::Prepared { job, found, authority });
+        self.send_version_event(machine, handler, Event::Prepared { job, found, authority });
     }
 
     fn offer(&mut self, machine: usize, handler: &HandlerName, version: Digest, is_pinned: bool) -> Candidate {
@@ -111,7 +115,7 @@ impl Simulation {
         Authority::Lock(Ok(self.machines[machine].disk.locks.get(handler).cloned().unwrap_or_default()))
     }
 
-    fn tell_lifecycle(&mut self, machine: usize, handler: &HandlerName, event: Event) {
+    fn send_version_event(&mut self, machine: usize, handler: &HandlerName, event: Event) {
         self.tell(machine, Input::Version(handler.clone(), Box::new(event)));
     }
 }
