@@ -1,4 +1,4 @@
-//! `picored handler rollback`: goes back to the component from before the last upgrade.
+//! `picored handler rollback`: goes back to the last component that was seen to work.
 
 use std::process::ExitCode;
 
@@ -8,7 +8,7 @@ use super::cluster::ClusterArgs;
 use crate::admin::Rollback;
 use crate::cli::client::Daemon;
 
-/// Go back to the component that a handler ran before its last upgrade
+/// Go back to the last component of a handler that was seen to work
 ///
 /// One earlier component is kept. Without one, a `builtin:` handler goes back to the component that is part of picored.
 /// With --json: an object with `handler`, `version` and `before`.

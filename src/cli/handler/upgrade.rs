@@ -21,8 +21,8 @@ const POLL: Duration = Duration::from_millis(200);
 /// Replace the component of a handler while the daemon runs
 ///
 /// The daemon checks, compiles and tries the new component first. If that fails, the old one keeps running, and you see the
-/// reason. Otherwise the new one takes over between two runs. If its first three runs fail, the old one comes back, unless
-/// that one had failed as well.
+/// reason. Otherwise the new one takes over between two runs. If it fails its probation, the last version that
+/// worked comes back.
 ///
 /// If the new component imports or asks for more than the old one, it waits for `picored handler approve`.
 ///
