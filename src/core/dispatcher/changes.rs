@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::single_scope::has_single_scope;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::Handler;
@@ -84,7 +83,7 @@ impl Dispatcher {
     /// Queues the runs for everything that has changed since the last call.
     pub(crate) fn offer_changes(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
         for handler in &known.settings.handlers {
-            if has_single_scope(handler) {
+            if known.mode(handler).has_single_scope() {
                 self.offer_to_single(known, facts, now, handler);
             } else if !handler.tags.is_empty() {
                 self.offer_tags(known, facts, now, handler);
@@ -110,7 +109,7 @@ impl Dispatcher {
 
     fn offer_to_single(&mut self, known: &Known, facts: &Facts<'_>, now: Now, handler: &Handler) {
         let key = ScopeKey { handler: handler.name.clone(), app: None };
-        let snapshot = self.own_scopes.contains(&key).then(|| Arc::new(self.current_snapshot(known, facts, handler)));
+        let snapshot = self.scopes.is_own(&key).then(|| Arc::new(self.current_snapshot(known, facts, handler)));
         let Some(watch) = self.books.get_mut(&handler.name).map(|book| &mut book.watch) else { return };
         if !known.sees_majority() {
             watch.lose_majority();
@@ -127,7 +126,7 @@ impl Dispatcher {
         // A grant of values subscribes to their changes, whatever `on` says.
         let may_be_values =
             !handler.values.is_empty() && matches!(cause, Cause::Start | Cause::Majority | Cause::Values);
-        if handler.on.contains(&EventKind::Reconcile) || may_be_values {
+        if known.mode(handler).reconciles || may_be_values {
             self.offer_cause(known, facts, now, key, cause);
         } else if cause == Cause::Majority {
             // What this node saw of the others in the meantime may never have happened.

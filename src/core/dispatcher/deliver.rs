@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::single_scope::has_single_scope;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
-use crate::config::{Handler, RunOn};
+use crate::config::Handler;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::node::boundary::Notice;
 use crate::types::event::{Event, EventKind};
@@ -43,14 +42,14 @@ impl Dispatcher {
 
     fn offer(&mut self, known: &Known, facts: &Facts<'_>, now: Now, event: &Event) {
         for handler in &known.settings.handlers {
-            if !handler.on.contains(&event.kind) || known.handlers.notifiers.contains(&handler.name) {
+            let mode = known.mode(handler);
+            if !handler.on.contains(&event.kind) || mode.is_notifier {
                 continue;
             }
-            // Without `reconcile`, no later run makes up for a lost event.
-            let is_one_shot = !handler.on.contains(&EventKind::Reconcile);
             for (key, event) in Self::scopes_of(known, facts, handler, event) {
                 let is_own = self.runs(known, facts, &key, event.member.as_ref());
-                if is_one_shot && (handler.run_on == RunOn::One || is_own && has_single_scope(handler)) {
+                // Without `reconcile`, no later run makes up for a lost event.
+                if mode.shares_single_events() || is_own && mode.is_per_node() && !mode.reconciles {
                     self.keep_undelivered(known, now.at, key, event);
                 } else if is_own {
                     self.enqueue(now, key, event);
@@ -76,7 +75,7 @@ impl Dispatcher {
             }
             (None, None) => Vec::new(),
         };
-        if has_single_scope(handler) {
+        if known.mode(handler).has_single_scope() {
             let is_told = handler.apps.is_empty() || apps.iter().any(|app| handler.sees(app));
             return is_told.then(|| (scope(handler, None), event.clone())).into_iter().collect();
         }
@@ -89,7 +88,7 @@ impl Dispatcher {
         }
         // A handler that keeps DNS records may write one at any event. So the event goes to the queue of one of its
         // applications, if there is any.
-        let keeps_record = handler.on.contains(&EventKind::Reconcile) && known.view.apps().next().is_some();
+        let keeps_record = known.mode(handler).reconciles && known.view.apps().next().is_some();
         let line = if keeps_record { known.view.apps().find(|app| was_up(app)).map(Some) } else { Some(None) };
         line.map(|app| (scope(handler, app), Event { app: app.cloned(), ..event.clone() })).into_iter().collect()
     }
@@ -99,13 +98,16 @@ impl Dispatcher {
         let handlers = known.settings.handlers.iter();
         let keys: BTreeSet<_> = handlers
             .flat_map(|handler| {
-                let apps = known.view.apps().filter(|app| handler.sees(app) && !has_single_scope(handler));
+                let is_per_app = !known.mode(handler).has_single_scope();
+                let apps = known.view.apps().filter(move |app| is_per_app && handler.sees(app));
                 apps.map(|app| scope(handler, Some(app))).chain([scope(handler, None)])
             })
             .filter(|key| known.is_ready() && self.runs(known, facts, key, None))
             .collect();
-        let new: Vec<_> = keys.difference(&self.own_scopes).cloned().collect();
-        self.own_scopes = keys;
+        let new: Vec<_> = keys.iter().filter(|key| !self.scopes.is_own(key)).cloned().collect();
+        self.scopes.iter_mut().for_each(|(key, scope)| scope.is_own &= keys.contains(key));
+        new.iter().for_each(|key| self.scopes.entry(key).is_own = true);
+        self.scopes.prune();
         new
     }
 }

@@ -4,15 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::single_scope::has_single_scope;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
-use crate::config::{Handler, RunOn};
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
 use crate::lifecycle::Run;
 use crate::node::boundary::{Invocation, Notice, Output};
 use crate::types::digest::Digest;
-use crate::types::event::{DeliveryId, EventKind, Outcome, RunEnd};
+use crate::types::event::{DeliveryId, Outcome, RunEnd};
 use crate::types::status::LastRun;
 use crate::types::time::{Instant, Now};
 
@@ -21,12 +19,12 @@ impl Dispatcher {
     /// handler waits for its component: the snapshot would be old when that is compiled. After a start, it also
     /// waits for the cluster's signed orders.
     fn may_start(&self, known: &Known, facts: &Facts<'_>) -> impl Fn(&ScopeKey) -> bool + use<> {
-        let waiting = known.settings.handlers.iter().filter(|it| match has_single_scope(it) {
-            true => !self.may_start_single(known, facts, it),
-            false if !facts.may_start || self.is_loading(&it.name) => true,
-            false if known.follows_state(it) => !facts.is_decided,
+        let waiting = known.settings.handlers.iter().filter(|it| match known.mode(it) {
+            mode if mode.has_single_scope() => !self.may_start_single(known, facts, it),
+            _ if !facts.may_start || self.is_loading(&it.name) => true,
+            mode if mode.follows_state() => !facts.is_decided,
             // No later run would show it the set without the server that its `app-down` is about.
-            false => facts.is_comparing && it.run_on == RunOn::One,
+            mode => facts.is_comparing && mode.has_one_runner(),
         });
         let waiting: BTreeSet<_> = waiting.map(|it| &it.name).chain(&self.rollouts.paused).cloned().collect();
         move |key| !waiting.contains(&key.handler)
@@ -42,13 +40,9 @@ impl Dispatcher {
         while self.next_delivery(known, facts).is_some_and(|at| at <= now.at) {
             let may_start = self.may_start(known, facts);
             let Some(mut delivery) = self.ledger.start(now.at, may_start) else { return };
-            // The members may have changed since the delivery was queued. Then the new runner has taken the scope over
-            // and reconciles it. But a handler that hears of single events only would miss this one, so it runs here.
-            // Where each node runs the handler, this node may have turned out to differ from the majority.
-            let is_own = |handler: &Handler| handler.run_on != RunOn::One && delivery.attempt == 1;
-            let looks = |handler: &Handler| handler.on.contains(&EventKind::Reconcile) || is_own(handler);
-            let is_looked_at = known.handler(&delivery.key).is_none_or(looks);
-            if is_looked_at && !self.runs(known, facts, &delivery.key, delivery.event.member.as_ref()) {
+            // The members may have changed since the delivery was queued.
+            let must_be_own = known.scope_mode(&delivery.key).is_none_or(|mode| mode.rechecks_runner(delivery.attempt));
+            if must_be_own && !self.runs(known, facts, &delivery.key, delivery.event.member.as_ref()) {
                 self.ledger.hand_over(&delivery);
                 self.end(delivery, Outcome::HandedOver, None, Duration::ZERO);
                 continue;
@@ -65,7 +59,7 @@ impl Dispatcher {
             self.ledger.update_event(&delivery);
             self.draft_receipt(known, facts, now, &delivery);
             let Some(handler) = known.handler(&delivery.key) else { continue };
-            let snapshot = match has_single_scope(handler) {
+            let snapshot = match known.mode(handler).has_single_scope() {
                 true => self.start_single(known, facts, handler),
                 false => Arc::new(Self::snapshot(known, facts, handler, delivery.key.app.as_ref())),
             };
@@ -93,13 +87,13 @@ impl Dispatcher {
             self.end_notice(known, now, &delivery.key, outcome);
             self.record_change(known, now.at, &delivery, &end);
             if !matches!(end, RunEnd::Done { .. }) {
-                self.failed_at.insert(delivery.key.clone(), now.at);
-            } else if let Some(failed_at) = self.failed_at.remove(&delivery.key) {
-                self.look_again_after(known, failed_at, delivery.key.clone());
+                self.scopes.entry(&delivery.key).failed_at = Some(now.at);
+            } else if let Some(failed_at) = self.scopes.entry(&delivery.key).failed_at.take() {
+                self.await_late_writes(known, failed_at, &delivery.key);
             }
             if outcome == Outcome::Dead {
                 // The DNS record is as wrong as before.
-                self.look_again_after(known, now.at, delivery.key.clone());
+                self.await_late_writes(known, now.at, &delivery.key);
             }
             if let Some(book) = self.books.get_mut(&delivery.key.handler) {
                 if outcome == Outcome::Done {

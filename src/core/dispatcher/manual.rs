@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use super::single_scope::has_single_scope;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::Handler;
@@ -160,7 +159,7 @@ impl Dispatcher {
         };
         let app = match (app, &seen[..]) {
             (Some(app), seen) if !seen.contains(&app) => return Err(ManualError::NoApp(app.clone(), listed())),
-            _ if has_single_scope(config) => None,
+            _ if known.mode(config).has_single_scope() => None,
             (Some(app), _) => Some(app),
             (None, []) => None,
             (None, [only]) => Some(*only),

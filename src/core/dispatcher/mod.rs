@@ -3,7 +3,7 @@
 //! A scope is the queue of one handler for one application. An event about a member belongs to each application that
 //! the member has. A `reconcile` belongs to each application that the handler sees. So everything that writes one DNS
 //! record waits in one queue. An event that belongs to no application waits in the handler's own queue.
-//! A handler with files, actions or values has only that queue (`single_scope`).
+//! A handler with files, actions or values has only that queue. `mode` says how each handler is scheduled.
 
 pub mod agreement;
 mod changes;
@@ -14,6 +14,7 @@ mod incidents;
 pub mod ledger;
 mod listing;
 mod manual;
+pub(crate) mod mode;
 mod names;
 mod one_shot;
 mod persist;
@@ -26,6 +27,7 @@ mod replace;
 mod reports;
 mod rollouts;
 mod runner;
+mod scope;
 mod single_scope;
 mod snapshot;
 mod stand_in;
@@ -43,6 +45,7 @@ use rand::rngs::StdRng;
 use crate::cluster::known::Known;
 use crate::dispatcher::agreement::Difference;
 use crate::dispatcher::ledger::{Ledger, Pending, ScopeKey};
+use crate::dispatcher::mode::Mode;
 use crate::lifecycle::Lifecycle;
 use crate::node::effect::{Judgement, Outbox, RolloutNews};
 use crate::protocol::identity::Place;
@@ -120,20 +123,9 @@ pub(crate) struct Dispatcher {
     /// The receipt of each run in progress, to be gossiped when the run succeeds.
     drafts: BTreeMap<DeliveryId, Receipt>,
     books: BTreeMap<HandlerName, HandlerBook>,
-    /// The scopes that this node runs.
-    own_scopes: BTreeSet<ScopeKey>,
+    scopes: scope::Scopes,
     /// Events for handlers that subscribe to single events only, until this node or another one has delivered them.
     undelivered: VecDeque<one_shot::Undelivered>,
-    /// Scopes of this node that may have had another runner until now, and when that runner's last run is over.
-    look_again: BTreeMap<ScopeKey, Instant>,
-    /// The scopes whose DNS record was changed lately.
-    rechecks: BTreeMap<ScopeKey, recheck::Recheck>,
-    /// When the last failed run of a scope ended. An entry goes when a run succeeds.
-    failed_at: BTreeMap<ScopeKey, Instant>,
-    /// The scopes in which this node fails, and until when other nodes run them.
-    failing: BTreeMap<ScopeKey, Instant>,
-    /// How often all nodes had failed in a scope since a run last succeeded.
-    retries_after_all_failed: BTreeMap<ScopeKey, u32>,
     next_local_event: u64,
     /// How many versions the shell was asked to prepare.
     jobs: u64,
@@ -152,13 +144,8 @@ impl Dispatcher {
             ledger: Ledger::default(),
             drafts: BTreeMap::new(),
             books: BTreeMap::new(),
-            own_scopes: BTreeSet::new(),
+            scopes: scope::Scopes::default(),
             undelivered: VecDeque::new(),
-            look_again: BTreeMap::new(),
-            rechecks: BTreeMap::new(),
-            failed_at: BTreeMap::new(),
-            failing: BTreeMap::new(),
-            retries_after_all_failed: BTreeMap::new(),
             next_local_event: 0,
             jobs: 0,
             reports: reports::Reports::new(),
@@ -173,12 +160,12 @@ impl Dispatcher {
     /// Whether this node runs a handler for any application.
     #[cfg(feature = "controls")]
     pub(crate) fn runs_an_app(&self) -> bool {
-        self.own_scopes.iter().any(|key| key.app.is_some())
+        self.scopes.own().any(|key| key.app.is_some())
     }
 
-    /// Takes its scopes over again at the next look: other nodes have run them in the meantime.
+    /// Clears the ownership of all scopes, because other nodes may have run them. The next update reclaims them.
     pub(crate) fn release_scopes(&mut self) {
-        self.own_scopes.clear();
+        self.scopes.iter_mut().for_each(|(_, scope)| scope.is_own = false);
         self.books.values_mut().for_each(|book| book.watch.lose_majority());
     }
 
@@ -194,7 +181,7 @@ impl Dispatcher {
 
     /// Whether a run is in progress that acts for the cluster, and not for this node alone.
     pub(crate) fn is_running(&self, known: &Known) -> bool {
-        let is_shared = |key: &ScopeKey| !known.handler(key).is_some_and(single_scope::is_per_node);
+        let is_shared = |key: &ScopeKey| !known.scope_mode(key).is_some_and(Mode::is_per_node);
         self.ledger.all_pending().any(|pending| matches!(pending, Pending::Running(run) if is_shared(&run.key)))
     }
 
@@ -204,10 +191,5 @@ impl Dispatcher {
             Pending::Running(_) => true,
             Pending::Waiting(_, due) => due <= now,
         })
-    }
-
-    /// When the next handler reconciles.
-    pub(crate) fn reconcile_at(&self) -> Option<Instant> {
-        self.books.values().map(|book| book.reconcile_at).min()
     }
 }

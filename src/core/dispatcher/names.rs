@@ -90,7 +90,7 @@ impl Dispatcher {
     /// The state of each of `names` after the failed run of `report`. Empty for a handler without receipts.
     pub(super) fn merged_states(&self, known: &Known, report: &RunReport, names: &[(String, u8)]) -> Vec<NameState> {
         let scope = (report.handler, report.app.clone());
-        if report.failure.is_none() || !handler_of(known, &scope).is_none_or(super::records::has_receipts) {
+        if report.failure.is_none() || !handler_of(known, &scope).is_none_or(|it| known.mode(it).has_receipts()) {
             return Vec::new();
         }
         names.iter().map(|(name, _)| self.name_state(known, &scope, name).merge(report.state_of(name))).collect()

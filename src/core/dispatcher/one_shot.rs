@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
-use crate::config::RunOn;
 use crate::dispatcher::ledger::{Pending, ScopeKey};
+use crate::dispatcher::mode::Mode;
 use crate::protocol::node_state::RENEWALS;
 use crate::types::event::{Event, EventKind};
 use crate::types::name::NodeName;
@@ -83,15 +83,13 @@ impl Dispatcher {
     /// How long the oldest event has waited that this node has not delivered yet, to handlers that hear of single events
     /// only. Runs that fail for longer do not count.
     pub(crate) fn owed_for(&self, known: &Known, facts: &Facts<'_>, now: Instant) -> Duration {
-        let hears_single = |key: &ScopeKey| {
-            known.handler(key).is_some_and(|it| it.run_on == RunOn::One && !it.on.contains(&EventKind::Reconcile))
-        };
+        let is_shared = |key: &ScopeKey| known.scope_mode(key).is_some_and(Mode::shares_single_events);
         let in_line = self.ledger.all_pending().map(|pending| match pending {
             Pending::Running(delivery) | Pending::Waiting(delivery, _) => delivery,
         });
-        let in_line = in_line.filter(|it| hears_single(&it.key)).map(|it| now.since(it.since));
+        let in_line = in_line.filter(|it| is_shared(&it.key)).map(|it| now.since(it.since));
         let in_line = in_line.filter(|age| *age < Self::remembered_for(known)).max();
-        let mut shared = self.undelivered.iter().rev().filter(|it| hears_single(&it.key));
+        let mut shared = self.undelivered.iter().rev().filter(|it| is_shared(&it.key));
         let oldest = shared.find(|it| self.deliverer(known, facts, it) == Some(&known.settings.name));
         oldest.map(|it| now.since(it.since)).max(in_line).unwrap_or_default()
     }

@@ -23,7 +23,7 @@ impl Dispatcher {
         for letter in letters {
             let key = ScopeKey { handler: letter.handler.clone(), app: letter.app.clone() };
             let is_over = || now.wall.since(letter.happened) >= DEAD_LETTER_AGE;
-            let is_idle = || is_over() || !has_place(&known.settings.handlers, &key);
+            let is_idle = || is_over() || !has_place(known, &key);
             let ended = if letter.outcome == Outcome::Retry && is_idle() {
                 Some((ledger::delivery(now.at, &letter), Outcome::Cancelled))
             } else {

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use super::records::has_receipts;
 use super::{Dispatcher, Facts, unusable};
 use crate::cluster::known::Known;
 use crate::dispatcher::ledger::Delivery;
@@ -20,7 +19,9 @@ impl Dispatcher {
     /// Prepares the receipt that is gossiped if a run that starts now succeeds.
     pub(super) fn draft_receipt(&mut self, known: &Known, facts: &Facts<'_>, now: Now, delivery: &Delivery) {
         let Some(app) = &delivery.key.app else { return };
-        let Some(handler) = known.handler(&delivery.key).filter(|handler| has_receipts(handler)) else { return };
+        let Some(handler) = known.handler(&delivery.key).filter(|handler| known.mode(handler).has_receipts()) else {
+            return;
+        };
         let handler = ShortDigest::of_name(&handler.name);
         let published: BTreeSet<_> = facts.governor.published(app).cloned().collect();
         let claims = known.view.claims(app);

@@ -8,11 +8,10 @@
 
 use std::time::Duration;
 
-use super::single_scope::is_per_node;
+use super::scope::Timer;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
-use crate::node::effect::Tick;
 use crate::types::event::{EventKind, RunEnd};
 use crate::types::time::{Instant, Now};
 
@@ -21,7 +20,7 @@ const AFTER: Duration = Duration::from_secs(65);
 
 /// The next reconcile of a changed DNS record.
 #[derive(Debug)]
-pub(crate) struct Recheck {
+pub(super) struct Recheck {
     due: Instant,
     /// The time between the change and `due`.
     pause: Duration,
@@ -36,12 +35,13 @@ impl Dispatcher {
         Delivery { key, event, .. }: &Delivery,
         end: &RunEnd,
     ) {
-        let handler = known.handler(key).filter(|handler| !is_per_node(handler));
+        let handler = known.handler(key).filter(|handler| !known.mode(handler).is_per_node());
         let (RunEnd::Done { changed, .. }, Some(handler)) = (end, handler) else { return };
-        let last = self.rechecks.get(key).map(|last| (last.due <= now, last.pause));
+        let scope = self.scopes.entry(key);
+        let last = scope.recheck.as_ref().map(|last| (last.due <= now, last.pause));
         if !changed {
             if let Some((true, _)) = last {
-                self.rechecks.remove(key);
+                scope.recheck = None;
             }
             return;
         }
@@ -56,7 +56,9 @@ impl Dispatcher {
 
     /// Plans the recheck that the previous runner of a DNS record may have owed.
     pub(super) fn inherit_recheck(&mut self, known: &Known, now: Instant, key: &ScopeKey) {
-        if let Some(handler) = known.handler(key).filter(|handler| key.app.is_some() && !is_per_node(handler)) {
+        if let Some(handler) =
+            known.handler(key).filter(|handler| key.app.is_some() && !known.mode(handler).is_per_node())
+        {
             self.plan_recheck(now, key, AFTER, handler.reconcile_every);
         }
     }
@@ -65,19 +67,18 @@ impl Dispatcher {
         let pause = pause.min(every);
         // The regular reconcile comes as soon.
         let due = if pause < every { now + pause } else { now };
-        self.rechecks.insert(key.clone(), Recheck { due, pause });
-        if due > now {
-            self.out.wake(due, Tick::Recheck(key.clone()));
-        }
+        let scope = self.scopes.entry(key);
+        scope.recheck = Some(Recheck { due, pause });
+        scope.set(Timer::Recheck, (due > now).then_some(due));
     }
 
-    /// If several times were set for this scope, the last one counts. Two nodes that are cut off from each other may
-    /// both write, and would undo each other's changes for ever, so they skip this.
-    pub(crate) fn on_recheck(&mut self, known: &Known, facts: &Facts<'_>, now: Now, key: &ScopeKey) {
-        if !self.own_scopes.contains(key) || facts.is_one_of_two {
-            self.rechecks.remove(key);
-        } else if self.rechecks.get(key).is_some_and(|recheck| recheck.due <= now.at) {
+    /// Two nodes that are cut off from each other may both write, and would undo each other's changes for ever, so they
+    /// skip the recheck.
+    pub(super) fn on_recheck(&mut self, known: &Known, facts: &Facts<'_>, now: Now, key: &ScopeKey) {
+        if self.scopes.is_own(key) && !facts.is_one_of_two {
             self.reconcile_scope(known, facts, now, key);
+        } else {
+            self.scopes.entry(key).recheck = None;
         }
     }
 }

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::single_scope::{has_single_scope, is_per_node};
+use super::scope::Timer;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
-use crate::config::{Handler, RunOn};
+use crate::config::Handler;
 use crate::dispatcher::ledger::ScopeKey;
+use crate::dispatcher::mode::Mode;
 use crate::dispatcher::rendezvous;
 use crate::lifecycle::{self, Request};
-use crate::node::effect::Tick;
 use crate::types::event::{Event, EventKind};
 use crate::types::name::{AppName, HandlerName};
 use crate::types::snapshot::MemberState;
@@ -27,7 +27,7 @@ impl Dispatcher {
     /// Whether this node runs a scope in place of the missing one of two nodes. If that one is alive after all, what it
     /// writes last must stay.
     fn is_substitute(known: &Known, facts: &Facts<'_>, key: &ScopeKey) -> bool {
-        let is_for_one = known.handler(key).is_some_and(|handler| handler.run_on == RunOn::One);
+        let is_for_one = known.scope_mode(key).is_some_and(Mode::has_one_runner);
         // A node that was not seen since this node started may still be alive.
         let unseen = facts.unseen.iter().map(|(name, _)| name);
         let own = &known.settings.name;
@@ -41,7 +41,7 @@ impl Dispatcher {
     /// Has the handlers reconcile these applications, in the scopes that this node runs.
     pub(crate) fn reconcile_apps(&mut self, known: &Known, facts: &Facts<'_>, now: Now, apps: &[AppName]) {
         let is_one = |key: &&ScopeKey| key.app.as_ref().is_some_and(|app| apps.contains(app));
-        let keys: Vec<_> = self.own_scopes.iter().filter(is_one).cloned().collect();
+        let keys: Vec<_> = self.scopes.own().filter(is_one).cloned().collect();
         for key in keys {
             self.reconcile_scope(known, facts, now, &key);
         }
@@ -55,48 +55,38 @@ impl Dispatcher {
     pub(super) fn take_over(&mut self, known: &Known, facts: &Facts<'_>, now: Now, new: &[ScopeKey]) {
         for key in new {
             // `changes` queues the first run of a single scope.
-            if !known.handler(key).is_some_and(has_single_scope) {
+            if !known.scope_mode(key).is_some_and(Mode::has_single_scope) {
                 self.reconcile_scope(known, facts, now, key);
             }
             // The previous runner may start a last run before it hears of this.
-            self.look_again_after(known, now.at + HEAR_OF_EACH_OTHER, key.clone());
+            self.await_late_writes(known, now.at + HEAR_OF_EACH_OTHER, key);
             self.inherit_recheck(known, now.at, key);
         }
     }
 
     /// Has a scope reconciled when everything that was requested before `at` must have been carried out: after the
     /// longest run and a little more.
-    pub(super) fn look_again_after(&mut self, known: &Known, at: Instant, key: ScopeKey) {
-        if let Some(handler) = known.handler(&key).filter(|handler| !is_per_node(handler)) {
+    pub(super) fn await_late_writes(&mut self, known: &Known, at: Instant, key: &ScopeKey) {
+        if let Some(handler) = known.handler(key).filter(|handler| !known.mode(handler).is_per_node()) {
             let over = at + handler.timeout + LATE_WRITE_MARGIN;
-            if over <= known.seen.at {
-                return;
-            }
-            self.out.wake(over, Tick::LookAgain(key.clone()));
-            let last = self.look_again.entry(key).or_insert(over);
-            *last = over.max(*last);
-        }
-    }
-
-    /// If several times were set for this scope, the last one counts.
-    pub(crate) fn on_look_again(&mut self, known: &Known, facts: &Facts<'_>, now: Now, key: &ScopeKey) {
-        if self.look_again.get(key).is_some_and(|over| *over <= now.at) {
-            self.look_again.remove(key);
-            if self.own_scopes.contains(key) {
-                self.reconcile_scope(known, facts, now, key);
+            if over > known.seen.at {
+                let scope = self.scopes.entry(key);
+                scope.set(Timer::LateWrites, scope.deadline(Timer::LateWrites).max(Some(over)));
             }
         }
     }
 
     pub(super) fn reconcile_scope(&mut self, known: &Known, facts: &Facts<'_>, now: Now, key: &ScopeKey) {
-        let reconciles =
-            |it: &&Handler| it.on.contains(&EventKind::Reconcile) && !known.handlers.notifiers.contains(&it.name);
-        let Some(handler) = known.handler(key).filter(reconciles) else { return };
+        let Some(handler) = known.handler(key) else { return };
+        let mode = known.mode(handler);
+        if !mode.reconciles || mode.is_notifier {
+            return;
+        }
         // An application that was never up has nothing to reconcile. The handler's own queue is reconciled only if the
         // handler sees no application.
         let wanted = match &key.app {
             Some(app) => facts.governor.wanted(app).is_some(),
-            None => has_single_scope(handler) || !known.view.apps().any(|app| handler.sees(app)),
+            None => mode.has_single_scope() || !known.view.apps().any(|app| handler.sees(app)),
         };
         if wanted {
             let event = self.reconcile_event(known, now, key);
@@ -116,7 +106,7 @@ impl Dispatcher {
     }
 
     /// Has the handlers reconcile whose interval is over.
-    pub(crate) fn reconcile_due(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
+    pub(super) fn reconcile_due(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
         let is_due = |handler: &Handler| self.books.get(&handler.name).is_some_and(|book| book.reconcile_at <= now.at);
         let due: Vec<_> = known.settings.handlers.iter().filter(|handler| is_due(handler)).cloned().collect();
         for handler in due {
@@ -124,8 +114,10 @@ impl Dispatcher {
             // If it cannot be loaded, other nodes run it, so no delivery on this node would try again.
             self.on_version(known, now, &handler.name, lifecycle::Event::Request(Request::Load));
             // A run that failed in place of the missing one of two nodes still has to be repeated.
-            let is_due =
-                |it: &Self, key: &ScopeKey| !Self::is_substitute(known, facts, key) || it.failed_at.contains_key(key);
+            let is_due = |it: &Self, key: &ScopeKey| {
+                !Self::is_substitute(known, facts, key)
+                    || it.scopes.get(key).is_some_and(|scope| scope.failed_at.is_some())
+            };
             self.reconcile_where(known, facts, now, |it, key| key.handler == handler.name && is_due(it, key));
         }
     }
@@ -143,7 +135,7 @@ impl Dispatcher {
         is_one: impl Fn(&Self, &ScopeKey) -> bool,
     ) {
         if known.is_member() {
-            let keys: Vec<_> = self.own_scopes.iter().filter(|key| is_one(self, key)).cloned().collect();
+            let keys: Vec<_> = self.scopes.own().filter(|key| is_one(self, key)).cloned().collect();
             for key in keys {
                 self.reconcile_scope(known, facts, now, &key);
             }

@@ -11,11 +11,10 @@ use std::time::Duration;
 use super::reports::{Failure, Success, handler_of};
 use super::{Dispatcher, compat};
 use crate::cluster::known::Known;
-use crate::config::{Handler, RunOn, Writes};
+use crate::config::{Handler, Writes};
 use crate::protocol::name_state::NameState;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::{Members, Receipt, Scope};
-use crate::types::event::EventKind;
 use crate::types::name::{AppName, HandlerName, NodeName};
 use crate::types::status::{DnsFailure, DnsStatus, FailedUpdate, ForeignStatus, NameStatus, UpdateWarning};
 use crate::types::time::Wall;
@@ -165,7 +164,7 @@ impl Dispatcher {
         let (now, own, runs) = (known.seen.at, handler_of(known, &scope), self.reports.get(&scope));
         let success = runs.and_then(|runs| runs.success.as_ref());
         let failure = runs.and_then(|runs| runs.failure(known, &scope));
-        let has_receipts = own.is_none_or(has_receipts);
+        let has_receipts = own.is_none_or(|handler| known.mode(handler).has_receipts());
         let names = Some(self.record_names(known, &scope)).filter(|names| has_receipts || !names.is_empty())?;
         let reported_ttl = success.and_then(|it| Some(it.dns.ttl?.max(it.cached_until.since(now))));
         Some(Records {
@@ -246,12 +245,6 @@ impl Dispatcher {
         all.retain(|status| !status.addresses.is_empty());
         all
     }
-}
-
-/// Whether the runs of `handler` have receipts. A handler that only gets single events cannot keep a record complete,
-/// and where each node runs a handler for itself, the others need no receipts.
-pub(super) fn has_receipts(handler: &Handler) -> bool {
-    handler.run_on == RunOn::One && handler.on.contains(&EventKind::Reconcile)
 }
 
 /// Whether what `handler` says about DNS records counts. The node that runs it decides, because grants may differ

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::single_scope::has_single_scope;
+use super::scope::Timer;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::Handler;
@@ -14,9 +14,8 @@ impl Dispatcher {
     /// Follows a change of the handlers from `old`. What stays is found by its name.
     pub(crate) fn replace_handlers(&mut self, known: &Known, facts: &Facts<'_>, now: Now, old: &[Handler]) {
         let handlers = &known.settings.handlers;
-        self.own_scopes.retain(|key| has_place(handlers, key));
-        self.failed_at.retain(|key, _| has_place(handlers, key));
-        for delivery in self.ledger.cancel(|key| !has_place(handlers, key)) {
+        self.scopes.retain(|key| has_place(known, key));
+        for delivery in self.ledger.cancel(|key| !has_place(known, key)) {
             self.end(delivery, Outcome::Cancelled, None, Duration::ZERO);
         }
         self.books.retain(|name, _| handlers.iter().any(|handler| handler.name == *name));
@@ -32,20 +31,23 @@ impl Dispatcher {
                     (book.watch, book.runs) = Default::default();
                 }
                 // `changes` queues the run of a single scope.
-                if !has_single_scope(handler) {
+                if !known.mode(handler).has_single_scope() {
                     self.reconcile(known, facts, now, &handler.name);
                 }
             }
         }
         // The cause of failed runs may be fixed.
-        self.failing.clear();
-        self.retries_after_all_failed.clear();
+        for (_, scope) in self.scopes.iter_mut() {
+            scope.set(Timer::Cooldown, None);
+            scope.retries_after_all_failed = 0;
+        }
         self.incidents.resume();
     }
 }
 
 /// Whether the config has a handler for deliveries of this scope.
-pub(super) fn has_place(handlers: &[Handler], key: &ScopeKey) -> bool {
-    let handler = handlers.iter().find(|handler| handler.name == key.handler);
-    handler.is_some_and(|handler| key.app.as_ref().is_none_or(|app| handler.sees(app) && !has_single_scope(handler)))
+pub(super) fn has_place(known: &Known, key: &ScopeKey) -> bool {
+    known.handler(key).is_some_and(|handler| {
+        key.app.as_ref().is_none_or(|app| handler.sees(app) && !known.mode(handler).has_single_scope())
+    })
 }

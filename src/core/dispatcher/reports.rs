@@ -8,10 +8,10 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::names::FailedNames;
-use super::records::{has_receipts, may_report_dns};
+use super::records::may_report_dns;
 use super::{Dispatcher, compat, unusable};
 use crate::cluster::known::Known;
-use crate::config::{Handler, RunOn};
+use crate::config::Handler;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::node::effect::Effect;
 use crate::protocol::message::Message;
@@ -125,7 +125,7 @@ impl Dispatcher {
         let (Some(app), Some(handler)) = (&key.app, known.handler(key)) else { return };
         let scope = (ShortDigest::of_name(&key.handler), app.clone());
         let before = self.reports.get(&scope);
-        let is_watched = !self.record_names(known, &scope).is_empty() || has_receipts(handler);
+        let is_watched = !self.record_names(known, &scope).is_empty() || known.mode(handler).has_receipts();
         let warning = if let RunEnd::Done { attributes, .. } = end { DnsReport::warning(attributes) } else { None };
         let (dns, failure, states) = match end {
             RunEnd::Done { text, attributes, .. } if draft.is_none_or(|it| unusable::has_published(it, end)) => {
@@ -151,10 +151,10 @@ impl Dispatcher {
         let had_foreign = before.and_then(|runs| runs.success.as_ref()).is_some_and(|it| !it.dns.foreign.is_empty());
         let clears_foreign = had_foreign && failure.is_none() && dns.foreign.is_empty();
         let epoch = self.next_epoch(known, now, &scope);
-        let unusable = draft.map(|draft| unusable::of_run(handler, draft, end)).unwrap_or_default();
+        let unusable = draft.map(|draft| unusable::of_run(known, handler, draft, end)).unwrap_or_default();
         let report = RunReport { handler: scope.0, app: app.clone(), epoch, dns, failure, unusable, states };
         self.store_report(known, now, known.settings.name.clone(), report);
-        if let Some(runs) = self.reports.get(&scope).filter(|_| handler.run_on == RunOn::One) {
+        if let Some(runs) = self.reports.get(&scope).filter(|_| known.mode(handler).has_one_runner()) {
             let cleared = Message::Foreign { handler: scope.0, app: app.clone(), addresses: Vec::new() };
             for message in clears_foreign.then_some(cleared).into_iter().chain(runs.messages(known, &scope)) {
                 self.send_to_all(known, &message);
@@ -241,7 +241,8 @@ impl Dispatcher {
 
     /// This node's reports that are still the newest, if other nodes use them.
     fn own_reports<'a>(&'a self, known: &'a Known) -> impl Iterator<Item = (&'a Scope, &'a Runs)> {
-        let is_shared = |scope: &Scope| handler_of(known, scope).is_some_and(|handler| handler.run_on == RunOn::One);
+        let is_shared =
+            |scope: &Scope| handler_of(known, scope).is_some_and(|handler| known.mode(handler).has_one_runner());
         self.reports.iter().filter(move |(scope, runs)| runs.is_own && is_shared(scope))
     }
 

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use super::single_scope::has_single_scope;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::Handler;
@@ -39,10 +38,10 @@ impl Dispatcher {
         handler: &Handler,
         is_notifier: bool,
     ) -> (Event, Arc<Snapshot>) {
-        let kind = handler.on.first().filter(|_| !handler.on.contains(&EventKind::Reconcile));
+        let kind = handler.on.first().filter(|_| !known.mode(handler).reconciles);
         let member = kind.map(|_| known.settings.name.clone());
         let mut apps = known.view.apps().filter(|app| handler.sees(app) && facts.governor.wanted(app).is_some());
-        let app = apps.next().filter(|_| member.is_some() || !has_single_scope(handler));
+        let app = apps.next().filter(|_| member.is_some() || !known.mode(handler).has_single_scope());
         let event = if is_notifier {
             Self::test_notice(known, now)
         } else {

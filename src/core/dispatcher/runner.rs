@@ -6,13 +6,13 @@
 
 use std::collections::BTreeMap;
 
-use super::single_scope::is_per_node;
 use super::stand_in::{MAX_FAILING_NODES, include};
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
-use crate::config::{Handler, RunOn};
+use crate::config::Handler;
 use crate::dispatcher::agreement::{Agreed, Difference, agreed};
 use crate::dispatcher::ledger::ScopeKey;
+use crate::dispatcher::mode::Runners;
 use crate::dispatcher::rendezvous;
 use crate::node::boundary::Notice;
 use crate::node::effect::Effect;
@@ -76,7 +76,7 @@ impl Dispatcher {
 
     /// The node that runs a scope. If several do, this node is named if it is one of them.
     ///
-    /// A node that differs from the majority runs nothing, whatever `run_on` says. Even where each node runs the
+    /// A node that differs from the majority runs nothing, whatever its mode. Even where each node runs the
     /// handler, a node that writes something else does as much harm as a second runner of one scope. The exception is
     /// a handler that works for its own node alone.
     pub(super) fn runner<'a>(&self, known: &'a Known, facts: &Facts<'_>, key: &ScopeKey) -> Option<&'a NodeName> {
@@ -92,14 +92,15 @@ impl Dispatcher {
         is_eligible: impl Fn(&NodeName) -> bool + Copy,
     ) -> Option<&'a NodeName> {
         let handler = known.handler(key)?;
-        if is_per_node(handler) {
+        let mode = known.mode(handler);
+        if mode.is_per_node() {
             return Some(&known.settings.name);
         }
         // Collected once: this takes all members, and it is needed for each scope at every change.
         let claims: Vec<_> = Self::claims(known, &key.handler).collect();
         let agreed = agreed_among(claims.iter().copied())?;
-        match handler.run_on {
-            RunOn::One => {
+        match mode.runners {
+            Runners::One => {
                 let leader = facts.leader?;
                 // Word that the leader is ready may come later than word that it leads.
                 let is_ready = |claim: &&Candidate<'_>| claim.ready || claim.node == leader;
@@ -116,7 +117,7 @@ impl Dispatcher {
                 let first = || rendezvous::runner(&key.handler, key.scope(), nodes.iter().copied());
                 nodes.iter().copied().find(|node| *node == leader).or_else(first)
             }
-            RunOn::Every | RunOn::Subject => {
+            Runners::Agreeing | Runners::PerNode => {
                 let own = claims.iter().find(|claim| *claim.node == known.settings.name);
                 // This node's runs wait while it has only just started, or while the component is being loaded. No
                 // other node would do them. For the same reason it runs either version while the nodes switch.
@@ -147,7 +148,7 @@ impl Dispatcher {
             (None, Some(app)) => known.view.members().get(own).is_some_and(|own| own.apps.contains_key(app)),
             (None, None) => true,
         };
-        let concerns = known.handler(key).is_some_and(|handler| handler.run_on != RunOn::Subject || is_subject());
+        let concerns = known.scope_mode(key).is_some_and(|mode| !mode.is_for_subject || is_subject());
         concerns && self.runner(known, facts, key) == Some(own)
     }
 
@@ -163,7 +164,7 @@ impl Dispatcher {
 
     /// What this node says of its handlers. Those that work for this node alone concern no other.
     pub(crate) fn handler_tags(&self, known: &Known) -> Vec<HandlerTag> {
-        let tags = known.settings.handlers.iter().filter(|handler| !is_per_node(handler)).map(|handler| {
+        let tags = known.settings.handlers.iter().filter(|handler| !known.mode(handler).is_per_node()).map(|handler| {
             let book = self.books.get(&handler.name);
             let tag = HandlerTag::new(handler, book.and_then(|book| book.lifecycle.version()));
             let is_builtin = book.is_some_and(|book| book.pin(handler) == "builtin");
@@ -181,7 +182,8 @@ impl Dispatcher {
             if self.is_switching(handler) {
                 continue;
             }
-            let now = if is_per_node(config) { BTreeMap::new() } else { Self::find_mismatches(known, handler) };
+            let now =
+                if known.mode(config).is_per_node() { BTreeMap::new() } else { Self::find_mismatches(known, handler) };
             let Some(book) = self.books.get_mut(handler) else { continue };
             let before = std::mem::replace(&mut book.mismatches, now.clone());
             let over = before.keys().filter(|node| !now.contains_key(*node)).map(|node| (node.clone(), None));

@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::snapshot::with_revision;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
-use crate::config::{Access, Handler, RunOn};
+use crate::config::{Access, Handler};
 use crate::dispatcher::ledger::Delivery;
 use crate::types::event::{RunEnd, StopReason};
 use crate::types::name::ValueKey;
@@ -22,17 +22,6 @@ use crate::types::time::Instant;
 /// The pause after the first run of a burst. It doubles while the burst lasts.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
-
-/// Whether `handler` has one scope for all its applications.
-pub(super) fn has_single_scope(handler: &Handler) -> bool {
-    handler.has_access(Access::Machine) || handler.has_access(Access::ClusterState)
-}
-
-/// Whether each node runs `handler` for itself. No other node can do that work or undo it, so the nodes need not agree
-/// on the handler's config or component.
-pub(super) fn is_per_node(handler: &Handler) -> bool {
-    has_single_scope(handler) && handler.run_on != RunOn::One
-}
 
 /// A run that has ended.
 #[derive(Debug)]
@@ -63,7 +52,7 @@ impl Dispatcher {
             return false;
         }
         let runs = self.books.get(&handler.name).map(|book| &book.runs).filter(|runs| runs.started.is_some());
-        if !is_per_node(handler) || handler.has_access(Access::Network) {
+        if !known.mode(handler).is_per_node() || handler.has_access(Access::Network) {
             return facts.may_start && facts.is_decided;
         }
         if facts.has_quorum {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use super::single_scope::has_single_scope;
 use super::{Dispatcher, Facts, rendezvous};
 use crate::cluster::app_health::AppCondition;
 use crate::cluster::known::Known;
@@ -27,7 +26,7 @@ impl Dispatcher {
         let info = |(name, member): (&NodeName, &Member)| MemberInfo {
             name: name.clone(),
             // A mere suspicion must not rewrite a file and reload a service.
-            state: if has_single_scope(handler) && member.state.is_active() {
+            state: if known.mode(handler).has_single_scope() && member.state.is_active() {
                 MemberState::Alive
             } else {
                 member.state

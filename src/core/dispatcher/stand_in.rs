@@ -11,10 +11,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Dispatcher;
+use super::scope::Timer;
 use crate::cluster::known::Known;
-use crate::config::{Handler, RunOn};
+use crate::config::Handler;
 use crate::dispatcher::ledger::ScopeKey;
-use crate::node::effect::{Effect, Tick};
+use crate::dispatcher::mode::Mode;
+use crate::node::effect::Effect;
 use crate::protocol::node_state::{MAX_FAILING, ShortDigest};
 use crate::protocol::receipt::Scope;
 use crate::types::event::{RunEnd, StopReason};
@@ -41,54 +43,26 @@ impl Dispatcher {
             RunEnd::Stopped(StopReason::Fenced, _) | RunEnd::RetryAfter(..) => return,
             RunEnd::Retry(_) | RunEnd::Permanent(_) | RunEnd::Stopped(..) => true,
         };
-        if has_failed {
-            self.start_cooldown(known, now, [key.clone()]);
-        } else {
-            self.retries_after_all_failed.remove(key);
-            if self.failing.remove(key).is_some() {
-                self.out.push(Effect::Announce);
-            }
+        let scope = self.scopes.entry(key);
+        let cooldown = has_failed && known.scope_mode(key).is_some_and(Mode::has_stand_in);
+        if !has_failed {
+            scope.retries_after_all_failed = 0;
         }
-    }
-
-    /// Leaves these scopes to other nodes for a while.
-    fn start_cooldown(&mut self, known: &Known, now: Instant, keys: impl IntoIterator<Item = ScopeKey>) {
-        // A stand-in starts by reconciling everything. A handler that hears of single events only must hear of this one
-        // here.
-        let has_stand_in = |it: &Handler| it.run_on == RunOn::One && known.follows_state(it);
-        let (until, mut changed) = (now + FAILURE_COOLDOWN, false);
-        for key in keys {
-            if known.handler(&key).is_some_and(has_stand_in) {
-                self.out.wake(until, Tick::EndFailing(key.clone()));
-                changed |= self.failing.insert(key, until).is_none();
-            }
-        }
-        if changed {
+        if scope.set(Timer::Cooldown, cooldown.then_some(now + FAILURE_COOLDOWN)) != cooldown {
             self.out.push(Effect::Announce);
         }
     }
 
     /// Lets this node try again soon in scopes where all nodes have failed.
     pub(crate) fn retry_after_all_failed(&mut self, known: &Known, now: Instant) {
-        let soon = |key: &ScopeKey| {
-            let times = self.retries_after_all_failed.get(key).copied().unwrap_or_default().min(16);
-            now + MAX_RETRY_DELAY.min(RETRY_AFTER_ALL_FAILED * (1 << times))
-        };
-        let all = self.failing.iter().map(|(key, until)| (key, *until, soon(key)));
-        let late = all.filter(|(key, until, soon)| until > soon && Self::has_failed_everywhere(known, key));
-        let late: Vec<_> = late.map(|(key, _, soon)| (key.clone(), soon)).collect();
-        for (key, soon) in late {
-            *self.retries_after_all_failed.entry(key.clone()).or_default() += 1;
-            self.out.wake(soon, Tick::EndFailing(key.clone()));
-            self.failing.insert(key, soon);
-        }
-    }
-
-    /// Lets this node run a scope again when its wait is over. After several failures the last one counts.
-    pub(crate) fn end_failing(&mut self, now: Instant, key: &ScopeKey) {
-        if self.failing.get(key).is_some_and(|until| *until <= now) {
-            self.failing.remove(key);
-            self.out.push(Effect::Announce);
+        for (key, scope) in self.scopes.iter_mut() {
+            let Some(until) = scope.deadline(Timer::Cooldown) else { continue };
+            let soon =
+                now + MAX_RETRY_DELAY.min(RETRY_AFTER_ALL_FAILED * (1 << scope.retries_after_all_failed.min(16)));
+            if until > soon && Self::has_failed_everywhere(known, key) {
+                scope.retries_after_all_failed += 1;
+                scope.set(Timer::Cooldown, Some(soon));
+            }
         }
     }
 
@@ -111,7 +85,7 @@ impl Dispatcher {
     /// handler is taken to fail in all.
     pub(crate) fn failing_tags(&self) -> Vec<ShortDigest> {
         let mut scopes: BTreeMap<&HandlerName, Vec<&ScopeKey>> = BTreeMap::new();
-        for key in self.failing.keys() {
+        for key in self.scopes.with_timer(Timer::Cooldown) {
             scopes.entry(&key.handler).or_default().push(key);
         }
         let tags = scopes.into_iter().map(|(handler, keys)| match keys[..] {
@@ -124,7 +98,7 @@ impl Dispatcher {
     /// Another node's run has succeeded, so the provider works again.
     pub(crate) fn record_written(&mut self, (handler, app): &Scope) {
         let is_it = |key: &ScopeKey| key.app.as_ref() == Some(app) && ShortDigest::of_name(&key.handler) == *handler;
-        self.retries_after_all_failed.retain(|key, _| !is_it(key));
+        self.scopes.iter_mut().filter(|(key, _)| is_it(key)).for_each(|(_, scope)| scope.retries_after_all_failed = 0);
         self.incidents.mark_changed();
     }
 }

@@ -26,7 +26,7 @@ impl Dispatcher {
                     if is_odd { CONFIG_MISMATCH.into() } else { book.lifecycle.state().into() }
                 }),
                 run_on: handler.run_on.as_str().into(),
-                notifier: known.handlers.notifiers.contains(&handler.name),
+                notifier: known.mode(handler).is_notifier,
                 mismatches: book
                     .into_iter()
                     .flat_map(|book| &book.mismatches)

@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Dispatcher;
-use super::records::has_receipts;
 use super::reports::handler_of;
 use crate::cluster::known::Known;
 use crate::config::{Handler, Writes};
@@ -30,9 +29,9 @@ pub(super) fn has_published(draft: &Receipt, end: &RunEnd) -> bool {
 }
 
 /// The unusable members for the report of a run. Those that it was asked to publish come first, so no limit drops them.
-pub(super) fn of_run(handler: &Handler, draft: &Receipt, end: &RunEnd) -> Vec<ShortDigest> {
+pub(super) fn of_run(known: &Known, handler: &Handler, draft: &Receipt, end: &RunEnd) -> Vec<ShortDigest> {
     // The leader may lack the handler, and then cannot check its grants.
-    let mut members: Vec<_> = named(end).filter(|_| may_steer(handler)).collect();
+    let mut members: Vec<_> = named(end).filter(|_| may_steer(known, handler)).collect();
     members.sort_by_key(|member| !draft.has_published(member));
     bounded(members.iter().map(ShortDigest::of_node))
 }
@@ -44,8 +43,8 @@ pub(super) fn bounded(members: impl Iterator<Item = ShortDigest>) -> Vec<ShortDi
 }
 
 /// Whether `handler` may influence which server is published. A handler that can change nothing outside must not.
-fn may_steer(handler: &Handler) -> bool {
-    has_receipts(handler) && handler.writes() == Writes::Yes
+fn may_steer(known: &Known, handler: &Handler) -> bool {
+    known.mode(handler).has_receipts() && handler.writes() == Writes::Yes
 }
 
 impl Dispatcher {
@@ -67,7 +66,7 @@ impl Dispatcher {
         let mut all: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for (scope @ (tag, app), _) in self.reports.iter().filter(|(_, runs)| !runs.unusable.is_empty()) {
             let counts = match handler_of(known, scope) {
-                Some(handler) => may_steer(handler) && handler.sees(app),
+                Some(handler) => may_steer(known, handler) && handler.sees(app),
                 None => known.remote_handlers().contains_key(tag),
             };
             let is_listed = |member: &NodeName| known.receipts.get(scope).is_some_and(|it| it.has_published(member));

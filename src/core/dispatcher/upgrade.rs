@@ -8,6 +8,7 @@
 //! many nodes have it, and nodes that still have it on probation roll it back too.
 
 use super::reports::handler_of;
+use super::scope::Timer;
 use super::{Dispatcher, Facts, HandlerBook, is_failover_handler};
 use crate::cluster::known::Known;
 use crate::config::{Handler, Source};
@@ -160,9 +161,8 @@ impl Dispatcher {
                     });
                 }
                 self.incidents.resume();
-                let count = self.failing.len();
-                self.failing.retain(|key, _| key.handler != *name);
-                if self.failing.len() < count {
+                let scopes = self.scopes.iter_mut().filter(|(key, _)| key.handler == *name);
+                if scopes.fold(false, |was_failing, (_, scope)| scope.set(Timer::Cooldown, None) || was_failing) {
                     self.out.push(Effect::Announce);
                 }
                 self.out.push(Effect::TookOver { handler: name.clone(), is_notifier, reconciles: is_news });
@@ -214,7 +214,7 @@ impl Dispatcher {
             let is_switching = self.is_switching(&handler.name);
             let book = self.books.get_mut(&handler.name).filter(|book| !is_switching && book.judgement.is_none());
             let given_up = book.map(|book| std::mem::take(&mut book.given_up)).unwrap_or_default();
-            for id in given_up.iter().filter(|_| !known.follows_state(handler)) {
+            for id in given_up.iter().filter(|_| !known.mode(handler).follows_state()) {
                 // If this node no longer runs the scope, the letter stays for the operator.
                 let _ = self.redeliver(known, facts, now, id);
             }

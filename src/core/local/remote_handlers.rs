@@ -59,10 +59,9 @@ impl Local {
     pub(crate) fn describe_handlers(&mut self, known: &Known, to: Route, tags: &[ShortDigest]) {
         let asked =
             known.settings.handlers.iter().filter(|handler| tags.contains(&ShortDigest::of_name(&handler.name)));
-        let infos = asked.take(MAX_HANDLER_INFOS).map(|handler| HandlerInfo {
-            name: handler.name.clone(),
-            is_notifier: known.handlers.notifiers.contains(&handler.name),
-        });
+        let infos = asked
+            .take(MAX_HANDLER_INFOS)
+            .map(|handler| HandlerInfo { name: handler.name.clone(), is_notifier: known.mode(handler).is_notifier });
         self.out.send(to, Message::Handlers(infos.collect()));
     }
 

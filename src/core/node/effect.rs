@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::{Notice, Output};
-use crate::dispatcher::ledger::ScopeKey;
 use crate::lifecycle::{Probation, Verdict};
 use crate::protocol::identity::Identity;
 use crate::protocol::message::Message;
@@ -73,11 +72,6 @@ pub(crate) enum Tick {
     /// The regular look at everything that nobody reports, about once a second.
     Look,
     Exchange,
-    LookAgain(ScopeKey),
-    /// Has a DNS record read again after a change.
-    Recheck(ScopeKey),
-    /// Forgets the failures of this node's runs in a scope.
-    EndFailing(ScopeKey),
     SpreadLeave,
     /// The time for a connection that this node opened is over.
     HangUp(u64),

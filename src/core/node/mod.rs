@@ -223,8 +223,8 @@ impl Node {
         self.known.membership.handle_timeout(now.at, &self.known.node_states);
         self.local(now, |it, known| it.handle_timeout(known, now));
         self.peers(now, |it, known| it.handle_timeout(known, now.at));
-        if self.dispatcher.reconcile_at().is_some_and(|at| at <= now.at) {
-            self.dispatcher(now, |it, known, facts| it.reconcile_due(known, facts, now));
+        if self.dispatcher.poll_timeout().is_some_and(|at| at <= now.at) {
+            self.dispatcher(now, |it, known, facts| it.handle_timeout(known, facts, now));
         }
         self.election(now, |it, known, facts| it.handle_timeout(known, facts, now));
         self.values(now, |it, known| it.handle_timeout(known, now.at));
@@ -242,11 +242,6 @@ impl Node {
                     self.values(now, |it, known| it.resync(known, now));
                     self.advance_rollouts(now);
                 }
-                Tick::LookAgain(key) => {
-                    self.dispatcher(now, |it, known, facts| it.on_look_again(known, facts, now, &key));
-                }
-                Tick::Recheck(key) => self.dispatcher(now, |it, known, facts| it.on_recheck(known, facts, now, &key)),
-                Tick::EndFailing(key) => self.dispatcher(now, |it, _, _| it.end_failing(now.at, &key)),
                 Tick::SpreadLeave => self.local(now, |it, _| it.spread_leave(now.at)),
                 Tick::HangUp(number) => self.peers(now, |it, known| it.close_expired(known, now.at, number)),
             }
@@ -302,7 +297,7 @@ impl Node {
             local.poll_timeout(known),
             election.poll_timeout(known, &wiring::election_facts(now, known, peers, local, publisher, dispatcher)),
             publisher.poll_timeout(known),
-            dispatcher.reconcile_at(),
+            dispatcher.poll_timeout(),
             values.poll_timeout(),
             self.rollouts.poll_timeout(),
             if dispatcher.is_idle() { None } else { next_delivery() },

@@ -12,7 +12,6 @@ use super::Peers;
 use super::reachability::Seed;
 use super::stream::Unanswered;
 use crate::cluster::known::Known;
-use crate::config::RunOn;
 use crate::node::boundary::Notice;
 use crate::protocol::envelope::Refusal;
 use crate::protocol::node_state::ShortDigest;
@@ -215,7 +214,7 @@ impl Peers {
                 _ => Vec::new(),
             };
         }
-        let for_one = known.settings.handlers.iter().filter(|handler| handler.run_on == RunOn::One);
+        let for_one = known.settings.handlers.iter().filter(|handler| known.mode(handler).has_one_runner());
         let is_lone = |name: &HandlerName| {
             let name = ShortDigest::of_name(name);
             let has_it = |member: &NodeName| known.node_states.get(member).is_some_and(|it| it.handler(name).is_some());

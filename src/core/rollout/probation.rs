@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 
 use super::{Facts, Rollout, Rollouts};
 use crate::cluster::known::Known;
-use crate::config::RunOn;
 use crate::lifecycle::{PROVEN_AFTER, Probation, Verdict};
 use crate::node::effect::Judgement;
 use crate::protocol::rollout::{FAILED, Line, MAX_REASON, Vote};
@@ -41,7 +40,7 @@ impl Ballot {
 }
 
 fn runs_on_each(known: &Known, rollout: &Rollout) -> bool {
-    known.settings.handlers.iter().any(|it| it.name == rollout.terms.handler && it.run_on == RunOn::Every)
+    known.settings.handlers.iter().any(|it| it.name == rollout.terms.handler && known.mode(it).runs_everywhere())
 }
 
 impl Rollouts {

@@ -30,7 +30,7 @@ const CORE: &[Layer] = &[
     separate(
         "state machines",
         "config::diff protocol::replay membership cluster::view local::health election::lease publisher::governor \
-         dispatcher::agreement dispatcher::ledger dispatcher::rendezvous lifecycle",
+         dispatcher::agreement dispatcher::ledger dispatcher::mode dispatcher::rendezvous lifecycle",
     ),
     together("shared by the owners", "cluster::known node::boundary node::effect"),
     separate("owners", "peers local election publisher dispatcher values rollout"),

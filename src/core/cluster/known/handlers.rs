@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Known;
 use crate::config::Handler;
+use crate::dispatcher::ledger::ScopeKey;
+use crate::dispatcher::mode::Mode;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::reports::HandlerInfo;
-use crate::types::event::EventKind;
 use crate::types::name::{HandlerName, NodeName};
 use crate::types::status::AbsentHandler;
 
@@ -26,9 +27,14 @@ impl Known {
             || remote.get(&handler).is_some_and(|info| info.is_notifier)
     }
 
-    /// Whether each run of `handler` acts on the current state, so that any node can make up for a missed event.
-    pub(crate) fn follows_state(&self, handler: &Handler) -> bool {
-        handler.on.contains(&EventKind::Reconcile) || self.handlers.notifiers.contains(&handler.name)
+    /// How `handler` is scheduled.
+    pub(crate) fn mode(&self, handler: &Handler) -> Mode {
+        Mode::new(handler, self.handlers.notifiers.contains(&handler.name))
+    }
+
+    /// How the handler of a scope is scheduled, if the config has it.
+    pub(crate) fn scope_mode(&self, key: &ScopeKey) -> Option<Mode> {
+        self.handler(key).map(|handler| self.mode(handler))
     }
 
     /// The handlers that only other nodes have, each with the active nodes that have it.

@@ -7,10 +7,9 @@ use std::time::Duration;
 use super::Known;
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::view::Member;
-use crate::config::{Handler, RunOn};
+use crate::config::Handler;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Receipt;
-use crate::types::event::EventKind;
 use crate::types::name::{AppName, NodeName};
 use crate::types::status::ReceiptStatus;
 use crate::types::time::{Instant, Now, Wall};
@@ -79,10 +78,7 @@ impl Known {
     fn keeper(&self, runners: &BTreeSet<(NodeName, ShortDigest)>, receipt: &Receipt) -> Option<Option<&Handler>> {
         let handler = self.settings.handlers.iter().find(|it| ShortDigest::of_name(&it.name) == receipt.handler);
         let is_run = match handler {
-            Some(handler) => {
-                let keeps_record = handler.on.contains(&EventKind::Reconcile);
-                keeps_record && handler.sees(&receipt.app) && handler.run_on == RunOn::One
-            }
+            Some(handler) => self.mode(handler).has_receipts() && handler.sees(&receipt.app),
             None => runners.iter().any(|(_, tag)| *tag == receipt.handler),
         };
         // Notifiers of 0.2.0 have left receipts that nothing replaces.

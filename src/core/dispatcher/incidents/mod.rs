@@ -17,7 +17,7 @@ use self::condition::{Condition, Health};
 use super::records::Records;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
-use crate::config::{Handler, RunOn};
+use crate::config::Handler;
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
 use crate::node::boundary::Output;
 use crate::node::effect::Effect;
@@ -95,7 +95,7 @@ impl Incidents {
 impl Dispatcher {
     /// Whether `delivery` is for a notifier, and stands for its next notice. Only a manual run keeps its event.
     pub(super) fn is_notice(known: &Known, delivery: &Delivery) -> bool {
-        known.handlers.notifiers.contains(&delivery.key.handler)
+        known.scope_mode(&delivery.key).is_some_and(|mode| mode.is_notifier)
             && !delivery.event.id.starts_with(super::manual::ID_PREFIX)
     }
 
@@ -107,7 +107,7 @@ impl Dispatcher {
     /// Queues a delivery for each idle notifier that has something to report.
     pub(crate) fn queue_notices(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
         (self.incidents.is_changed, self.incidents.is_timed) = (false, false);
-        for handler in known.settings.handlers.iter().filter(|it| known.handlers.notifiers.contains(&it.name)) {
+        for handler in known.settings.handlers.iter().filter(|it| known.mode(it).is_notifier) {
             let is_paused = self.incidents.notifiers.get(&handler.name).is_some_and(|it| now.at < it.paused_until);
             self.incidents.is_timed |= is_paused;
             if !is_paused
@@ -179,7 +179,7 @@ impl Dispatcher {
             waited,
             waiting: BTreeMap::new(),
         };
-        let is_subject = handler.run_on == RunOn::Subject;
+        let is_subject = known.mode(handler).is_for_subject;
         let mut first = if is_subject { None } else { assessment.updates(&others).or_else(|| assessment.fallback()) };
         // Every server is assessed, so that each wait continues.
         for (server, member) in known.view.members().iter().filter(|(it, _)| !is_subject || **it == known.settings.name)
@@ -224,7 +224,7 @@ impl Dispatcher {
             notified.open.retain(|(subject, _)| subjects.contains(subject));
         }
         self.persist_notified();
-        if let Some(message) = self.notified_message(handler) {
+        if let Some(message) = self.notified_message(known, handler) {
             self.send_to_all(known, &message);
             self.incidents.notifiers.entry(handler.name.clone()).or_default().repeats = REPEATS;
         }
@@ -235,16 +235,17 @@ impl Dispatcher {
     }
 
     /// The list of `handler` for other nodes, unless each node runs the handler for itself.
-    fn notified_message(&self, handler: &Handler) -> Option<Message> {
+    fn notified_message(&self, known: &Known, handler: &Handler) -> Option<Message> {
         let notified = self.incidents.notified.get(&ShortDigest::of_name(&handler.name));
-        let mut notified = notified.filter(|_| handler.run_on == RunOn::One)?.clone();
+        let mut notified = notified.filter(|_| known.mode(handler).has_one_runner())?.clone();
         notified.open.truncate(MAX_OPEN_INCIDENTS);
         Some(Message::Notified(notified))
     }
 
     /// Stores another node's list, if it is newer and this node has the handler.
     pub(crate) fn on_notified(&mut self, known: &Known, notified: Notified) {
-        let is_shared = |it: &Handler| it.run_on == RunOn::One && ShortDigest::of_name(&it.name) == notified.handler;
+        let is_shared =
+            |it: &Handler| known.mode(it).has_one_runner() && ShortDigest::of_name(&it.name) == notified.handler;
         let epoch = self.incidents.notified.get(&notified.handler).map_or(0, |it| it.epoch);
         if known.settings.handlers.iter().any(is_shared) && (epoch + 1..LAST_EPOCH).contains(&notified.epoch) {
             self.incidents.notified.insert(notified.handler, notified);
@@ -256,7 +257,7 @@ impl Dispatcher {
     /// Sends the lists to a member that has just come up. While a third node leads, that one does it.
     pub(crate) fn send_notified(&mut self, known: &Known, facts: &Facts<'_>, member: &NodeName) {
         for handler in &known.settings.handlers {
-            let Some(message) = self.notified_message(handler) else { continue };
+            let Some(message) = self.notified_message(known, handler) else { continue };
             let runner = self.runner(known, facts, &ScopeKey { handler: handler.name.clone(), app: None });
             if runner.is_none_or(|runner| runner == member || *runner == known.settings.name) {
                 self.out.push(Effect::Tell(member.clone(), message));
@@ -267,7 +268,7 @@ impl Dispatcher {
     /// Sends the lists to a new leader, which may have missed their last change.
     pub(crate) fn hand_over_notified(&mut self, known: &Known, leader: &NodeName) {
         for handler in &known.settings.handlers {
-            if let Some(message) = self.notified_message(handler) {
+            if let Some(message) = self.notified_message(known, handler) {
                 self.out.push(Effect::Tell(leader.clone(), message));
             }
         }
@@ -279,7 +280,7 @@ impl Dispatcher {
         for handler in &known.settings.handlers {
             if let Some(notifier) = self.incidents.notifiers.get_mut(&handler.name).filter(|it| it.repeats > 0) {
                 notifier.repeats -= 1;
-                self.notified_message(handler).iter().for_each(|message| self.send_to_all(known, message));
+                self.notified_message(known, handler).iter().for_each(|message| self.send_to_all(known, message));
             }
         }
     }

@@ -1,0 +1,100 @@
+//! How a handler is scheduled. This is the only place that reads `run_on`, and that derives the kind of scope from the
+//! grants. The rest of the core asks the handler's [`Mode`].
+
+use crate::config::{Access, Handler, RunOn};
+use crate::types::event::EventKind;
+
+/// The nodes that run a handler.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Runners {
+    /// One node for all, usually the leader.
+    One,
+    /// Each node that shares the majority's config and component.
+    Agreeing,
+    /// Each node, for itself. No other node can do that work or undo it, so the nodes need not agree.
+    PerNode,
+}
+
+/// The queues of a handler.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Scopes {
+    /// One for each application, and one for the events without an application.
+    PerApp,
+    /// One for everything, so that runs never overlap: the handler has files, actions or values.
+    Single,
+}
+
+/// The scheduling of one handler.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Mode {
+    pub(crate) runners: Runners,
+    scopes: Scopes,
+    /// Whether a node runs it only for events about that node.
+    pub(crate) is_for_subject: bool,
+    /// Whether it subscribes to `reconcile`.
+    pub(crate) reconciles: bool,
+    /// Whether it gets incidents instead of events.
+    pub(crate) is_notifier: bool,
+}
+
+impl Mode {
+    pub(crate) fn new(handler: &Handler, is_notifier: bool) -> Self {
+        let is_single = handler.has_access(Access::Machine) || handler.has_access(Access::ClusterState);
+        Self {
+            runners: match handler.run_on {
+                RunOn::One => Runners::One,
+                RunOn::Every | RunOn::Subject if is_single => Runners::PerNode,
+                RunOn::Every | RunOn::Subject => Runners::Agreeing,
+            },
+            scopes: if is_single { Scopes::Single } else { Scopes::PerApp },
+            is_for_subject: handler.run_on == RunOn::Subject,
+            reconciles: handler.on.contains(&EventKind::Reconcile),
+            is_notifier,
+        }
+    }
+
+    pub(crate) fn has_single_scope(self) -> bool {
+        self.scopes == Scopes::Single
+    }
+
+    pub(crate) fn has_one_runner(self) -> bool {
+        self.runners == Runners::One
+    }
+
+    pub(crate) fn is_per_node(self) -> bool {
+        self.runners == Runners::PerNode
+    }
+
+    /// Whether every node runs it for every event.
+    pub(crate) fn runs_everywhere(self) -> bool {
+        !self.has_one_runner() && !self.is_for_subject
+    }
+
+    /// Whether each run acts on the current state, so that a later run makes up for a missed event.
+    pub(crate) const fn follows_state(self) -> bool {
+        self.reconciles || self.is_notifier
+    }
+
+    /// Whether its runner gossips what it has published.
+    pub(crate) fn has_receipts(self) -> bool {
+        self.has_one_runner() && self.reconciles
+    }
+
+    /// Whether another node takes over when its runs fail. A stand-in starts by reconciling, so it cannot deliver a
+    /// single event.
+    pub(crate) fn has_stand_in(self) -> bool {
+        self.has_one_runner() && self.follows_state()
+    }
+
+    /// Whether all nodes remember its events until one of them has delivered them.
+    pub(crate) fn shares_single_events(self) -> bool {
+        self.has_one_runner() && !self.reconciles
+    }
+
+    /// Whether a delivery must be dropped if this node is no longer its runner when try `attempt` starts. The new runner
+    /// reconciles the scope, but would miss a single event. Where each node runs the handler, this node may have turned
+    /// out to differ from the majority.
+    pub(crate) fn rechecks_runner(self, attempt: u32) -> bool {
+        self.reconciles || !self.has_one_runner() && attempt == 1
+    }
+}
