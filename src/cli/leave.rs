@@ -19,7 +19,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 ///
 /// Its addresses leave DNS first. The daemon then waits until resolvers have forgotten them (the TTL of the
 /// record up to an hour, or `drain_wait` in [node]), and stops. When this command has ended, you can stop the website too.
-/// It fails if DNS may still have the addresses.
+/// It fails if DNS or a managed file may still have the addresses.
 ///
 /// The server no longer counts for the majority. One that is only stopped, as for a reboot, keeps its vote.
 #[derive(Debug, clap::Args)]
@@ -51,6 +51,9 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
             if let Some(app) = still.filter(|_| !args.now) {
                 let names = names::remaining(&last, app, node);
                 bail!("{node} has left, but its addresses for {app} may still be in DNS{names}. Run `picored why {app}` on another server");
+            }
+            if let Some(listed) = names::still_listed(&last, node, must_leave).filter(|_| !args.now) {
+                bail!("{node} has left, but {listed}. Run `picored status` on another server");
             }
             if args.daemon.json { super::print_json(&answer) } else { super::print(&format!("{node} has left\n")) }
         })?;

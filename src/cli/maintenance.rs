@@ -24,8 +24,9 @@ use crate::telemetry::log::printable;
 /// server.
 ///
 /// With --wait the command ends when no visitor is sent there any more. It waits at most 30 s until the addresses are out
-/// of DNS, and then until resolvers have forgotten them. That takes the TTL of the DNS record up to an hour, or 60 s if no
-/// handler has reported one. To wait for another time, write --wait=10m. It fails if the server may still be in DNS.
+/// of DNS and of all servers' managed files, and then until resolvers have forgotten them. That takes the TTL of the DNS
+/// record up to an hour, or 60 s if no handler has reported one. To wait for another time, write --wait=10m. It fails if
+/// DNS or a file may still have the server.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  picored maintenance on www --for 1h\n  picored maintenance on --wait && systemctl restart \
@@ -55,7 +56,7 @@ pub(super) struct Args {
     wait: Option<Option<Duration>>,
 }
 
-/// How long to wait until the addresses are out of DNS.
+/// How long to wait until the addresses are out of DNS and managed files.
 const MAX_RECEIPT_WAIT: Duration = Duration::from_secs(30);
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
@@ -129,19 +130,24 @@ async fn wait_until_gone(
         );
     }
     let apps: Vec<_> = maintained.iter().filter(|it| !it.kept).map(|it| it.app.as_str()).collect();
-    if apps.is_empty() {
-        return Ok(());
-    }
     let (deadline, is_one) = (Instant::now() + MAX_RECEIPT_WAIT, |app: &str| apps.contains(&app));
     loop {
         let unconfirmed = status.unconfirmed_apps(&name).find(|app| is_one(app));
-        let Some(app) = status.may_be_published_on(&name, is_one).or(unconfirmed) else { break };
-        if Instant::now() >= deadline {
+        let in_dns = status.may_be_published_on(&name, is_one).or(unconfirmed).map(|app| {
             let names = names::remaining(&status, app, &name);
-            bail!("{app} is in maintenance, but may still be published{names}: see `picored why {app}`");
+            format!("{app} is in maintenance, but may still be published{names}: see `picored why {app}`")
+        });
+        let in_file = names::still_listed(&status, &name, |app| is_one(app) || is_kept(app));
+        let in_file = in_file.map(|listed| format!("the maintenance has begun, but {listed}: see `picored status`"));
+        let Some(obstacle) = in_dns.or(in_file) else { break };
+        if Instant::now() >= deadline {
+            bail!(obstacle);
         }
         tokio::time::sleep(LOOK_EVERY).await;
         status = client::status(socket).await?.status;
+    }
+    if apps.is_empty() {
+        return Ok(());
     }
     let ttl = status.dns.iter().filter(|dns| is_one(&dns.app)).filter_map(|dns| dns.ttl).max();
     let wait = wait.unwrap_or_else(|| Drain::default_wait(ttl.map(Duration::from_secs)));

@@ -83,6 +83,9 @@ struct Wait {
     /// How long to wait at most, such as 30s or 1h
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "10m", requires = "wait")]
     timeout: Duration,
+    /// Also fail if no server has a handler for the key
+    #[arg(long, requires = "wait")]
+    strict: bool,
 }
 
 #[derive(Debug, clap::Args)]
@@ -185,7 +188,13 @@ fn report(server: &Server, daemon: &Daemon, write: &ValueStatus, wait: &Wait) ->
         let row = |it: &NodeResult| [it.node.to_string(), it.result.state.as_str().to_owned(), it.result.text.clone()];
         super::print(&super::table(["SERVER", "RESULT", "DETAILS"], results.results.iter().map(row)))?;
     }
-    failure(&results, wait.timeout).map_or(Ok(ExitCode::SUCCESS), |failure| Err(anyhow::anyhow!(failure)))
+    let unread = unread(&results);
+    if !wait.strict {
+        super::warn(unread.as_slice());
+    }
+    failure(&results, wait.timeout)
+        .or(unread.filter(|_| wait.strict))
+        .map_or(Ok(ExitCode::SUCCESS), |failure| Err(anyhow::anyhow!(failure)))
 }
 
 fn describe(ValueStatus { key, value, .. }: &ValueStatus) -> String {
@@ -209,6 +218,14 @@ fn warnings(write: &ValueStatus, results: &ValueResults) -> Vec<String> {
     let too_old = servers(results, ResultState::TooOld)
         .map(|names| format!("picored on {names} is too old for values: the change arrives there after an upgrade"));
     [replaced(write, results), unreachable, too_old].into_iter().flatten().collect()
+}
+
+/// Says that no handler has read the key, if that is so.
+fn unread(ValueResults { write, results, similar }: &ValueResults) -> Option<String> {
+    let has_handler =
+        |it: &NodeResult| matches!(it.result.state, ResultState::Done | ResultState::Failed | ResultState::Pending);
+    let hint = similar.as_ref().map(|key| format!(": did you mean {key}?")).unwrap_or_default();
+    (!results.iter().any(has_handler)).then(|| format!("no running server has a handler for {}{hint}", write.key))
 }
 
 /// Why `--wait` fails, if it does. A server whose release is too old has no handler for values, so it does not count.
@@ -238,7 +255,7 @@ mod tests {
             node: format!("web{number}").parse().unwrap(),
             result: ValueResult::new(*state, ""),
         };
-        ValueResults { write, results: states.iter().zip(1..).map(result).collect() }
+        ValueResults { write, results: states.iter().zip(1..).map(result).collect(), similar: "releases".parse().ok() }
     }
 
     #[test]
@@ -251,6 +268,14 @@ mod tests {
             "failed on web1 and web2; cannot reach web3; not finished within 30s on web4. The change stays in effect: \
              release is v2"
         );
+    }
+
+    #[test]
+    fn key_without_any_handler_is_reported_with_the_nearest_one() {
+        use ResultState::{Done, NoHandler, Stopped};
+        let text = "no running server has a handler for release: did you mean releases?";
+        assert_eq!(unread(&results(&[NoHandler, Stopped])).unwrap(), text);
+        assert_eq!(unread(&results(&[NoHandler, Done])), None);
     }
 
     #[test]

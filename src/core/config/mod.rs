@@ -6,7 +6,7 @@
 //! except those of a handler's grants, which `grants` reads.
 
 mod address_source;
-mod advice;
+pub(crate) mod advice;
 pub mod case;
 mod check;
 mod described;

@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Dispatcher, Facts};
+use super::{Dispatcher, Facts, HandlerBook};
 use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
+use crate::dispatcher::stored_delivery::LastEnd;
 use crate::types::event::{Event, EventKind, Outcome};
 use crate::types::name::HandlerName;
 use crate::types::snapshot::Snapshot;
@@ -96,6 +97,7 @@ impl Dispatcher {
         if let Some(book) = self.books.get_mut(handler) {
             book.watch.seen = None;
         }
+        self.ledger.reset(now.at, handler);
         self.offer_changes(known, facts, now);
     }
 
@@ -110,12 +112,15 @@ impl Dispatcher {
     fn offer_to_single(&mut self, known: &Known, facts: &Facts<'_>, now: Now, handler: &Handler) {
         let key = ScopeKey { handler: handler.name.clone(), app: None };
         let snapshot = self.scopes.is_own(&key).then(|| Arc::new(self.current_snapshot(known, facts, handler)));
-        let Some(watch) = self.books.get_mut(&handler.name).map(|book| &mut book.watch) else { return };
+        let Some(HandlerBook { watch, runs, .. }) = self.books.get_mut(&handler.name) else { return };
         if !known.sees_majority() {
             watch.lose_majority();
         }
         let old = std::mem::replace(&mut watch.seen, snapshot.clone());
         let Some(new) = snapshot else { return };
+        if old.as_ref().or(runs.started.as_ref()).is_some_and(|old| old.values != new.values) {
+            self.ledger.reset(now.at, &handler.name);
+        }
         let is_back = facts.has_quorum && watch.had_majority.replace(true) == Some(false);
         let cause = match old {
             _ if is_back => Some(Cause::Majority),
@@ -138,12 +143,18 @@ impl Dispatcher {
     }
 
     fn offer_cause(&mut self, known: &Known, facts: &Facts<'_>, now: Now, key: ScopeKey, cause: Cause) {
+        if self.is_halted(known, &key) {
+            return;
+        }
         // A waiting delivery will read the newest snapshot too. It is replaced if it has failed before, or if its event
         // comes from a time without a majority.
         let suffices = |waiting: &Delivery| match cause {
             Cause::Start => true,
             Cause::Majority => false,
-            _ => waiting.attempt == 1 && (facts.has_quorum || waiting.event.kind == EventKind::Reconcile),
+            _ => {
+                waiting.last.as_ref().is_none_or(|last| **last == LastEnd::none())
+                    && (facts.has_quorum || waiting.event.kind == EventKind::Reconcile)
+            }
         };
         if self.ledger.waiting(&key).is_some_and(suffices) {
             return self.ledger.hurry(now.at, &key.handler);

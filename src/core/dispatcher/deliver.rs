@@ -52,14 +52,16 @@ impl Dispatcher {
                 if mode.shares_single_events() || is_own && mode.is_per_node() && !mode.reconciles {
                     self.keep_undelivered(known, now.at, key, event);
                 } else if is_own {
-                    self.enqueue(now, key, event);
+                    self.enqueue(known, now, key, event);
                 }
             }
         }
     }
 
-    pub(super) fn enqueue(&mut self, now: Now, key: ScopeKey, event: Event) {
-        if let Some(delivery) = self.ledger.offer(now.at, key, event) {
+    pub(super) fn enqueue(&mut self, known: &Known, now: Now, key: ScopeKey, event: Event) {
+        if !self.is_halted(known, &key)
+            && let Some(delivery) = self.ledger.offer(now.at, key, event)
+        {
             self.supersede(now, delivery);
         }
     }

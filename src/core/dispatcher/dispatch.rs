@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
-use crate::dispatcher::ledger::{Delivery, ScopeKey};
+use crate::dispatcher::ledger::{Backoff, Delivery, ScopeKey};
 use crate::lifecycle::Run;
 use crate::node::boundary::{Invocation, Notice, Output};
 use crate::types::digest::Digest;
 use crate::types::event::{DeliveryId, Outcome, RunEnd};
+use crate::types::name::HandlerName;
 use crate::types::status::LastRun;
 use crate::types::time::{Instant, Now};
 
@@ -77,8 +78,9 @@ impl Dispatcher {
         version: Option<Digest>,
         is_crash: bool,
     ) {
-        if let Some((delivery, outcome)) = self.ledger.finish(now.at, id, &end, &mut self.rng) {
-            self.end_single(now.at, &delivery, &end);
+        let backoff = backoff_of(known, &id.handler);
+        if let Some((delivery, outcome)) = self.ledger.finish(now.at, id, (&end, backoff), &mut self.rng) {
+            self.end_single(known, now.at, &delivery, &end);
             self.keep(now, &delivery, outcome, &end);
             let draft = self.drafts.remove(&delivery.id);
             self.issue_receipt(known, draft.as_ref(), &end);
@@ -125,4 +127,10 @@ impl Dispatcher {
         self.settle_letter(&delivery, outcome);
         self.out.notice(Notice::Ended { delivery: Box::new(delivery), outcome, end, took });
     }
+}
+
+/// What the failed runs of `handler` are counted against.
+pub(super) fn backoff_of(known: &Known, handler: &HandlerName) -> Backoff {
+    let mode = known.scope_mode(&ScopeKey { handler: handler.clone(), app: None });
+    if mode.is_some_and(|mode| mode.changes_machine) { Backoff::OfScope } else { Backoff::OfDelivery }
 }

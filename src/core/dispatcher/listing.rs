@@ -1,14 +1,16 @@
-//! Whether the records of this node's applications have this node. A node that drains or stops waits for this.
+//! Whether DNS records or the files of proxies have this node. A node that drains or stops waits for this.
 
-use super::Dispatcher;
+use std::time::Duration;
+
 use super::records::Records;
+use super::{Dispatcher, Facts, proxies};
 use crate::cluster::known::Known;
 use crate::node::effect::Listing;
 use crate::types::name::AppName;
 
 impl Dispatcher {
     /// Where this node is published, according to the receipts and, while runs fail, the state of each name.
-    pub(crate) fn own_listing(&self, known: &Known) -> Listing {
+    pub(crate) fn own_listing(&self, known: &Known, facts: &Facts<'_>) -> Listing {
         let is_own = |app: &AppName| known.settings.apps.iter().any(|it| it.name == *app);
         let own = &known.settings.name;
         let records: Vec<_> = self.records(known).into_iter().filter(|it| is_own(&it.scope.1)).collect();
@@ -31,6 +33,12 @@ impl Dispatcher {
             listing.is_listed |= states.iter().any(|state| state.had(own));
             listing.is_possible |=
                 states.iter().any(|state| state.may_have(own)) || states.is_empty() && failure.is_some();
+        }
+        if proxies::proxies(known).next().is_some() && !known.settings.apps.is_empty() {
+            // No resolver caches a file.
+            listing.ttl = if listing.is_handled { listing.ttl } else { Some(Duration::ZERO) };
+            listing.is_handled = true;
+            listing.is_possible |= !self.listed_by_proxies(known, facts, own).is_empty();
         }
         listing.is_possible |= listing.is_listed;
         listing

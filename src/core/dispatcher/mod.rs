@@ -10,6 +10,7 @@ mod changes;
 mod compat;
 mod deliver;
 mod dispatch;
+mod faults;
 mod incidents;
 pub mod ledger;
 mod listing;
@@ -18,6 +19,7 @@ pub(crate) mod mode;
 mod names;
 mod one_shot;
 mod persist;
+mod proxies;
 mod receipt;
 mod recheck;
 mod reconcile;
@@ -126,6 +128,8 @@ pub(crate) struct Dispatcher {
     scopes: scope::Scopes,
     /// Events for handlers that subscribe to single events only, until this node or another one has delivered them.
     undelivered: VecDeque<one_shot::Undelivered>,
+    /// The members in maintenance about which this node asks the proxies.
+    inquiries: BTreeMap<NodeName, proxies::Inquiry>,
     next_local_event: u64,
     /// How many versions the shell was asked to prepare.
     jobs: u64,
@@ -146,6 +150,7 @@ impl Dispatcher {
             books: BTreeMap::new(),
             scopes: scope::Scopes::default(),
             undelivered: VecDeque::new(),
+            inquiries: BTreeMap::new(),
             next_local_event: 0,
             jobs: 0,
             reports: reports::Reports::new(),

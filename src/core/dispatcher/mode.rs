@@ -35,11 +35,21 @@ pub(crate) struct Mode {
     pub(crate) reconciles: bool,
     /// Whether it gets incidents instead of events.
     pub(crate) is_notifier: bool,
+    /// Whether it has files or actions. Its runs can then cause events, as when a script restarts an application. So
+    /// its failures are counted for the scope, and a new event resets neither their count nor their pause.
+    pub(crate) changes_machine: bool,
+    /// Whether each node keeps files of its own up to date with it.
+    pub(crate) maintains_files: bool,
+    /// Whether it runs actions for values. Once given up, it waits for a new value or for the operator: another try
+    /// would only restart the application again.
+    pub(crate) is_deploy: bool,
 }
 
 impl Mode {
     pub(crate) fn new(handler: &Handler, is_notifier: bool) -> Self {
-        let is_single = handler.has_access(Access::Machine) || handler.has_access(Access::ClusterState);
+        let changes_machine = handler.has_access(Access::Machine);
+        let is_single = changes_machine || handler.has_access(Access::ClusterState);
+        let reconciles = handler.on.contains(&EventKind::Reconcile);
         Self {
             runners: match handler.run_on {
                 RunOn::One => Runners::One,
@@ -48,8 +58,11 @@ impl Mode {
             },
             scopes: if is_single { Scopes::Single } else { Scopes::PerApp },
             is_for_subject: handler.run_on == RunOn::Subject,
-            reconciles: handler.on.contains(&EventKind::Reconcile),
+            reconciles,
             is_notifier,
+            changes_machine,
+            maintains_files: reconciles && handler.run_on != RunOn::One && !handler.files.is_empty(),
+            is_deploy: !handler.actions.is_empty() && !handler.values.is_empty(),
         }
     }
 

@@ -107,7 +107,7 @@ impl Dispatcher {
             let has_room = self.undelivered.len() + left.len() < MAX_UNDELIVERED;
             // Without room, the event replaces the one that waits, and people are told.
             if is_own && (!has_room || self.ledger.waiting(&it.key).is_none()) {
-                self.enqueue(now, it.key.clone(), it.event);
+                self.enqueue(known, now, it.key.clone(), it.event);
                 self.persist_waiting(now, &it.key);
             } else if has_room {
                 let is_told = match told_until {

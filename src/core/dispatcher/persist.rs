@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Dispatcher;
+use super::dispatch::backoff_of;
 use super::replace::has_place;
 use crate::cluster::known::Known;
 use crate::dispatcher::ledger::{self, DEAD_LETTER_AGE, Delivery, ScopeKey};
@@ -27,7 +28,9 @@ impl Dispatcher {
             let ended = if letter.outcome == Outcome::Retry && is_idle() {
                 Some((ledger::delivery(now.at, &letter), Outcome::Cancelled))
             } else {
-                self.ledger.restore(now, letter).map(|before| (before, Outcome::Superseded))
+                self.ledger
+                    .restore(now, letter, backoff_of(known, &key.handler))
+                    .map(|before| (before, Outcome::Superseded))
             };
             if let Some((delivery, outcome)) = ended {
                 self.end(delivery, outcome, None, Duration::ZERO);

@@ -90,7 +90,7 @@ impl Dispatcher {
         };
         if wanted {
             let event = self.reconcile_event(known, now, key);
-            self.enqueue(now, key.clone(), event);
+            self.enqueue(known, now, key.clone(), event);
         }
     }
 

@@ -26,7 +26,7 @@ impl Dispatcher {
                 self.schedule_reconcile(now.at, handler);
             }
             if before.is_some_and(|before| before != handler) {
-                self.ledger.hurry(now.at, &handler.name);
+                self.ledger.reset(now.at, &handler.name);
                 if let Some(book) = self.books.get_mut(&handler.name) {
                     (book.watch, book.runs) = Default::default();
                 }

@@ -109,6 +109,7 @@ impl Dispatcher {
     /// Acts on the deadlines that have passed.
     pub(crate) fn handle_timeout(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
         self.reconcile_due(known, facts, now);
+        self.ask_proxies(known, now.at);
         while let Some((key, timer)) = self.scopes.pop_expired(now.at) {
             match timer {
                 Timer::LateWrites if self.scopes.is_own(&key) => self.reconcile_scope(known, facts, now, &key),
@@ -119,8 +120,13 @@ impl Dispatcher {
         }
     }
 
-    /// The next deadline of a scope, or the next regular `reconcile`.
+    /// The next deadline of a scope, regular `reconcile` or request to proxies.
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        self.books.values().map(|book| book.reconcile_at).chain(self.scopes.poll_timeout()).min()
+        self.books
+            .values()
+            .map(|book| book.reconcile_at)
+            .chain(self.scopes.poll_timeout())
+            .chain(self.next_inquiry())
+            .min()
     }
 }

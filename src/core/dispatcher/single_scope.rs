@@ -9,12 +9,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::faults::Fault;
+use super::proxies::{Listed, listed_in};
 use super::snapshot::with_revision;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::{Access, Handler};
-use crate::dispatcher::ledger::Delivery;
-use crate::types::event::{RunEnd, StopReason};
+use crate::dispatcher::ledger::{Delivery, ScopeKey};
+use crate::types::event::{Outcome, RunEnd, StopReason};
 use crate::types::name::ValueKey;
 use crate::types::snapshot::{Snapshot, Value};
 use crate::types::time::Instant;
@@ -36,11 +38,17 @@ pub(super) struct Ended {
 #[derive(Debug, Default)]
 pub(super) struct Runs {
     /// The snapshot of the latest run.
-    started: Option<Arc<Snapshot>>,
-    /// The latest run that succeeded.
+    pub(super) started: Option<Arc<Snapshot>>,
+    /// The latest run that succeeded, unless it had nothing to do for the values of the one before.
     pub(super) done: Option<Ended>,
     /// The latest run, if it failed.
     pub(super) failed: Option<Ended>,
+    /// Whether a run has succeeded without a warning.
+    pub(super) has_worked: bool,
+    pub(super) fault: Option<Fault>,
+    /// The endpoints that its files may have: those of the last run that brought them up to date, and of all later runs.
+    /// `None` until there has been such a run.
+    pub(super) listed: Option<Listed>,
     pause: Duration,
     paused_until: Instant,
 }
@@ -82,26 +90,48 @@ impl Dispatcher {
         let snapshot = Arc::new(self.current_snapshot(known, facts, handler));
         if let Some(book) = self.books.get_mut(&handler.name) {
             book.runs.started = Some(snapshot.clone());
+            book.runs.listed.iter_mut().for_each(|listed| listed.extend(listed_in(&snapshot)));
             book.watch.seen = Some(snapshot.clone());
         }
         snapshot
     }
 
+    /// Whether a deploy was given up, so that events no longer run it.
+    pub(super) fn is_halted(&self, known: &Known, key: &ScopeKey) -> bool {
+        self.ledger.is_exhausted(key) && known.scope_mode(key).is_some_and(|mode| mode.is_deploy)
+    }
+
     /// Records the end of a run, if its handler has a single scope, and pauses the scope.
-    pub(super) fn end_single(&mut self, now: Instant, delivery: &Delivery, end: &RunEnd) {
+    pub(super) fn end_single(&mut self, known: &Known, now: Instant, delivery: &Delivery, end: &RunEnd) {
         let Some(runs) = self.books.get_mut(&delivery.key.handler).map(|book| &mut book.runs) else { return };
         let Some(snapshot) = &runs.started else { return };
         let ended = Some(Ended { values: snapshot.values.clone(), text: end.text().to_owned() });
-        match end {
-            RunEnd::Done { .. } => (runs.done, runs.failed) = (ended, None),
-            RunEnd::Stopped(StopReason::Fenced, _) => {}
-            _ => runs.failed = ended,
+        if !matches!(end, RunEnd::Stopped(StopReason::Fenced, _)) {
+            runs.fault = Fault::after(runs.fault.take(), now, end);
+            runs.has_worked |= runs.fault.is_none();
+            if let RunEnd::Done { changed, .. } = end {
+                if *changed || runs.done.as_ref().is_none_or(|done| done.values != snapshot.values) {
+                    runs.done = ended;
+                }
+                runs.failed = None;
+                let has_files = known.scope_mode(&delivery.key).is_some_and(|mode| mode.maintains_files);
+                if has_files && end.attribute("stale") != Some("true") {
+                    runs.listed = Some(listed_in(snapshot).collect());
+                }
+            } else {
+                runs.failed = ended;
+            }
         }
         if !matches!(end, RunEnd::Done { changed: false, .. }) {
             let is_burst = delivery.since < runs.paused_until + runs.pause;
             runs.pause = if is_burst { MAX_PAUSE.min(runs.pause * 2) } else { FIRST_PAUSE };
             runs.paused_until = now + runs.pause;
             self.ledger.pause(&delivery.key, runs.paused_until);
+        }
+        if self.is_halted(known, &delivery.key)
+            && let Some(waiting) = self.ledger.withdraw(&delivery.key)
+        {
+            self.end(waiting, Outcome::Cancelled, None, Duration::ZERO);
         }
     }
 }

@@ -7,11 +7,13 @@
 //! A node that rolls a failed version back *rejects* it in its node state. That version then loses the agreement, however
 //! many nodes have it, and nodes that still have it on probation roll it back too.
 
+use super::dispatch::backoff_of;
 use super::reports::handler_of;
 use super::scope::Timer;
 use super::{Dispatcher, Facts, HandlerBook, is_failover_handler};
 use crate::cluster::known::Known;
 use crate::config::{Handler, Source};
+use crate::dispatcher::ledger::Backoff;
 use crate::lifecycle::{self, Context, Event, Lifecycle, Request, Run, Takeover, Task, Verdict};
 use crate::node::boundary::{Notice, Output};
 use crate::node::effect::{Effect, Judgement};
@@ -203,6 +205,9 @@ impl Dispatcher {
 
     /// Gives work to a version that has just taken over.
     pub(crate) fn start_version(&mut self, known: &Known, facts: &Facts<'_>, now: Now, handler: &HandlerName) {
+        if backoff_of(known, handler) == Backoff::OfScope {
+            self.ledger.reset(now.at, handler);
+        }
         self.reconcile(known, facts, now, handler);
         self.repeat_given_up(known, facts, now);
     }

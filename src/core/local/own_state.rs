@@ -8,7 +8,9 @@ use crate::config::App;
 use crate::local::health::Health;
 use crate::node::boundary::{Notice, Output, SettingsError};
 use crate::node::effect::Effect;
-use crate::protocol::node_state::{AppReport, AppState, MAX_NODE_STATE, NodeState, ROOM_FOR_APPS, Release};
+use crate::protocol::node_state::{
+    AppReport, AppState, LocalHealth, MAX_NODE_STATE, NodeState, ROOM_FOR_APPS, Release, ShortDigest,
+};
 use crate::protocol::reasons::Reasons;
 use crate::protocol::restart::Checked;
 use crate::protocol::wire::{self, Report};
@@ -57,7 +59,8 @@ impl Local {
         self.out.push(Effect::Announce);
     }
 
-    pub(crate) fn own_state(&self, known: &Known, sequence: u64) -> NodeState {
+    /// The node state, with the reasons of other owners' `faults`.
+    pub(crate) fn own_state(&self, known: &Known, sequence: u64, faults: &[(ShortDigest, String)]) -> NodeState {
         let before = known.node_states.get(&known.settings.name);
         let apps = known.settings.apps.iter().zip(&self.health).map(|(app, health)| {
             let is_maintained = self.draining.is_some() || known.settings.maintained.contains_key(&app.name);
@@ -88,37 +91,33 @@ impl Local {
             values: None,
             keys: Some(known.settings.keys.fingerprints()).filter(|keys| !keys.primary.is_of_no_key()),
             rollouts: None,
+            has_files: false,
+            local_health: LocalHealth::Working,
             holding: Self::holding_tags(known),
             sees_down: self.sees_down_tags(known),
             release: Release::OWN,
             tags: known.settings.tags.clone(),
             is_stopping: self.draining.is_some(),
-            reasons: self.reasons(known),
+            reasons: self.reasons(known, faults),
             later: known.later.clone(),
         }
     }
 
-    fn reasons(&self, known: &Known) -> Reasons {
+    fn reasons(&self, known: &Known, faults: &[(ShortDigest, String)]) -> Reasons {
         let own = known.settings.apps.iter().zip(&self.health).map(|(app, it)| (&app.name, &known.settings.name, it));
         let failed = own.chain(self.observed_health()).filter(|(.., health)| health.state() == AppState::Down);
         let failed = failed.map(|(app, member, health)| (app, member, health.reason()));
         let unaddressed = known.settings.apps.iter().filter_map(|app| Some((&app.name, known.addresses.failure(app)?)));
         let unaddressed: Vec<_> = unaddressed.collect();
-        Reasons::new(unaddressed.iter().map(|(app, why)| (*app, &known.settings.name, why.as_str())).chain(failed))
+        let checks = unaddressed.iter().map(|(app, why)| (*app, &known.settings.name, why.as_str())).chain(failed);
+        let checks = checks.map(|(app, member, reason)| (ShortDigest::of_sight(app, member), reason));
+        Reasons::new(faults.iter().map(|(subject, reason)| (*subject, reason.as_str())).chain(checks))
     }
 
     /// Why the last check of this node's `app` failed, in full, while it is down.
     pub(crate) fn check_failure(&self, known: &Known, app: &AppName) -> Option<&str> {
         let (_, health) = known.settings.apps.iter().zip(&self.health).find(|(it, _)| it.name == *app)?;
         (health.state() == AppState::Down).then(|| health.reason()).filter(|reason| !reason.is_empty())
-    }
-
-    /// Gossips the reasons of checks that still fail, but differently. Called at long intervals, because a reason may
-    /// change with every check.
-    pub(crate) fn refresh_reasons(&mut self, known: &Known) {
-        if known.node_states.get(&known.settings.name).is_some_and(|own| own.reasons != self.reasons(known)) {
-            self.out.push(Effect::Announce);
-        }
     }
 
     /// What the checks have found so far.

@@ -37,7 +37,7 @@ pub(crate) struct Listing {
     pub(crate) is_handled: bool,
     /// Whether a name or a receipt had it when that was last confirmed.
     pub(crate) is_listed: bool,
-    /// Whether it is listed, or a failed run may have added it.
+    /// Whether it is listed, a failed run may have added it, or a proxy has not confirmed its removal.
     pub(crate) is_possible: bool,
     /// The applications for which it is listed, apart from names that the provider refuses.
     pub(crate) writable: BTreeSet<AppName>,

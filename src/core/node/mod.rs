@@ -205,12 +205,12 @@ impl Node {
             Input::ValuesPersisted { digest, is_saved } => self.values.on_persisted(digest, is_saved),
             Input::Rollout(end) => self.rollouts(now, |it, known, _| it.on_task_end(known, now.at, *end)),
             Input::Stop => {
-                let listing = self.dispatcher.own_listing(&self.known);
+                let listing = self.own_listing();
                 self.local(now, |it, known| it.stop(known, now.at, &listing));
             }
             Input::Leave => {
                 let is_irreplaceable = self.election.is_irreplaceable(&self.known, now.at);
-                let listing = self.dispatcher.own_listing(&self.known);
+                let listing = self.own_listing();
                 self.local(now, |it, known| it.leave(known, now.at, is_irreplaceable, &listing));
             }
         }
@@ -235,7 +235,7 @@ impl Node {
                     self.peers(now, |it, known| it.exchange_with_somebody(known, now.at));
                     self.peers(now, |it, known| it.remember(known, now.at));
                     Local::forget_the_long_gone(&mut self.known, now.at);
-                    self.local(now, |it, known| it.refresh_reasons(known));
+                    self.refresh_reasons(now.at);
                     self.local.recheck_remote_handlers();
                     self.dispatcher(now, |it, known, _| it.repeat_failures(known));
                     self.dispatcher(now, |it, _, _| it.expire_letters(now.wall));
@@ -275,7 +275,13 @@ impl Node {
             self.carry_out(now, Effect::Reconcile(overdue));
         }
         self.local(now, |it, known| it.persist_owned_addresses(known, now));
-        if self.known.node_states.get(&self.known.settings.name).is_some_and(|own| own.ready != self.says_ready()) {
+        let current = (self.says_ready(), self.dispatcher.local_health(&self.known));
+        if self
+            .known
+            .node_states
+            .get(&self.known.settings.name)
+            .is_some_and(|own| (own.ready, own.local_health) != current)
+        {
             self.carry_out(now, Effect::Announce);
         }
         // Before this node runs handlers, it waits for a time that may come without any change.
@@ -289,9 +295,7 @@ impl Node {
     pub fn poll_timeout(&self) -> Option<Instant> {
         let Self { known, peers, local, election, publisher, dispatcher, values, .. } = self;
         let now = known.seen.at;
-        let next_delivery = || {
-            dispatcher.next_delivery(known, &wiring::dispatcher_facts(now, known, peers, election, publisher, values))
-        };
+        let next_delivery = || dispatcher.next_delivery(known, &self.dispatcher_facts());
         let owners = [
             peers.poll_timeout(known),
             local.poll_timeout(known),

@@ -76,6 +76,10 @@ impl Node {
     /// Repeats the orders for other members, and reports those that are over.
     pub(super) fn advance_orders(&mut self, now: Now) {
         for (id, member, result) in self.local(now, |it, known| it.advance_orders(known, now.at)) {
+            self.dispatcher(now, |it, known, _| {
+                it.inquire_about(member.clone());
+                it.ask_proxies(known, now.at);
+            });
             let is_kept =
                 |app: &&AppName| self.publisher.governor().delays(app).any(|it| it == (&member, Gate::NeverEmpty));
             let result = result.map(|apps| {
@@ -102,7 +106,7 @@ impl Node {
 
     /// How long a drain with these rules would wait now, after the addresses have left DNS.
     pub fn drain_wait(&self, rules: Drain) -> Duration {
-        rules.wait_for(self.dispatcher.own_listing(&self.known).ttl)
+        rules.wait_for(self.own_listing().ttl)
     }
 
     /// Those of `apps` for which this node stays published because they are up nowhere else.

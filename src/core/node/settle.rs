@@ -1,7 +1,7 @@
 //! The way of a change through the owners, after each input.
 
 use super::Node;
-use super::effect::{Effect, GivenUp};
+use super::effect::{Effect, GivenUp, Listing};
 use crate::cluster::known::{MAX_SETTLE_TIME, PERIOD};
 use crate::local::Local;
 use crate::publisher;
@@ -16,7 +16,7 @@ impl Node {
         self.known.seen = now;
         self.peers(now, |it, known| it.merge_gossip(known, now));
         if self.local.is_draining() {
-            let listing = self.dispatcher.own_listing(&self.known);
+            let listing = self.own_listing();
             self.local(now, |it, known| it.drain_due(known, now.at, &listing));
         }
         self.known.is_survivor = self.election(now, |it, known, facts| {
@@ -39,6 +39,9 @@ impl Node {
         if self.values.take_change() || has_changed {
             self.values(now, |it, known| it.pull(known, now.at));
             self.dispatcher(now, |it, known, facts| it.offer_changes(known, facts, now));
+        }
+        if has_changed {
+            self.dispatcher(now, |it, known, _| it.ask_proxies(known, now.at));
         }
         if self.dispatcher.has_incident_news(&self.known) {
             self.dispatcher(now, |it, known, facts| it.queue_notices(known, facts, now));
@@ -63,6 +66,11 @@ impl Node {
             &self.rollouts.out,
         ];
         debug_assert!(outboxes.iter().all(|out| out.is_empty()), "each call of an owner has its effects");
+    }
+
+    /// Where this node is published.
+    pub(super) fn own_listing(&self) -> Listing {
+        self.dispatcher.own_listing(&self.known, &self.dispatcher_facts())
     }
 
     /// Updates the view and the published sets if that is due, and returns whether it was.

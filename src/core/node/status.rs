@@ -7,12 +7,14 @@ use crate::cluster::view::{Member, MemberApp};
 use crate::local::Local;
 use crate::protocol::envelope::VERSION;
 use crate::protocol::keys::Fingerprints;
-use crate::protocol::node_state::{AppState, ShortDigest};
+use crate::protocol::node_state::{AppState, LocalHealth, ShortDigest};
 use crate::protocol::receipt::MAX_AGE;
 use crate::types::address::Family;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::MemberState;
-use crate::types::status::{AppStatus, HoldStatus, MaintenanceStatus, MemberStatus, Status, UnreachedFamily};
+use crate::types::status::{
+    AppStatus, FaultStatus, HoldStatus, MaintenanceStatus, MemberStatus, Status, UnreachedFamily,
+};
 use crate::types::time::Wall;
 
 impl Node {
@@ -68,6 +70,8 @@ impl Node {
             dns: self.dispatcher.dns_status(&self.known),
             failed_updates: self.dispatcher.failed_updates(&self.known),
             update_warnings: self.dispatcher.update_warnings(&self.known),
+            faults: self.faults(),
+            listed: self.dispatcher.listed_status(&self.known, &self.dispatcher_facts()),
             absent_handlers: self.known.absent_handlers(),
             problems: self.peers.problem_status().into_iter().chain(self.dispatcher.problems()).collect(),
             // The shell adds these two: only it sees certificates and compilations.
@@ -87,6 +91,17 @@ impl Node {
     /// The members that count for the majority although this node has not seen them since it started.
     pub(super) fn unseen(&self) -> BTreeSet<&NodeName> {
         self.peers.unseen().iter().map(|(name, _)| name).chain(self.election.unseen_voters(&self.known)).collect()
+    }
+
+    fn faults(&self) -> Vec<FaultStatus> {
+        let active = self.known.view.members().iter().filter(|(_, member)| member.state.is_active());
+        let faults = active.filter_map(|(name, _)| {
+            let health =
+                Some(self.known.node_states.get(name)?.local_health).filter(|it| *it >= LocalHealth::Warning)?;
+            let text = self.known.fault(name).unwrap_or_default().to_owned();
+            Some(FaultStatus { node: name.to_string(), is_warning: health == LocalHealth::Warning, text })
+        });
+        faults.collect()
     }
 
     fn key_status(&self, member: &NodeName) -> Vec<String> {

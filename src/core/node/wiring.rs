@@ -10,7 +10,7 @@ use crate::election::Election;
 use crate::local::Local;
 use crate::peers::Peers;
 use crate::protocol::message::Message;
-use crate::protocol::node_state::NodeState;
+use crate::protocol::node_state::{NodeState, ShortDigest};
 use crate::protocol::route::Route;
 use crate::protocol::vote::{LeaderUpdate, VoteRequest};
 use crate::publisher::Publisher;
@@ -72,6 +72,11 @@ pub(super) fn rollout_facts<'a>(now: Instant, known: &Known, election: &'a Elect
 }
 
 impl Node {
+    /// The dispatcher's facts at the time of the last call.
+    pub(super) fn dispatcher_facts(&self) -> dispatcher::Facts<'_> {
+        dispatcher_facts(self.known.seen.at, &self.known, &self.peers, &self.election, &self.publisher, &self.values)
+    }
+
     /// Calls the owner `peers`, and carries out its effects. The next four do the same for other owners.
     pub(super) fn peers<T>(&mut self, now: Now, call: impl FnOnce(&mut Peers, &mut Known) -> T) -> T {
         let result = call(&mut self.peers, &mut self.known);
@@ -252,6 +257,12 @@ impl Node {
             Message::ResultResponse { key, revision, result } => {
                 self.values(now, |it, known| it.on_result(known, (from, sender), &key, &revision, &result));
             }
+            Message::FilesRequest { id, member } => {
+                self.dispatcher(now, |it, known, facts| it.on_files_request(known, facts, from, id, &member));
+            }
+            Message::FilesResponse { id, listed } => {
+                self.dispatcher(now, |it, _, _| it.on_files_response((from, sender), id, listed));
+            }
             Message::ChunkRequest { item, offset } => {
                 self.rollouts(now, |it, known, _| it.on_request(known, from, item, offset));
             }
@@ -283,13 +294,27 @@ impl Node {
 
     /// What this node says of itself.
     pub(super) fn own_state(&self, sequence: u64) -> NodeState {
+        let fault = self.dispatcher.fault_text(&self.known);
+        let faults: Vec<_> =
+            fault.map(|text| (ShortDigest::of_fault(&self.known.settings.name), text)).into_iter().collect();
         NodeState {
+            has_files: self.known.settings.handlers.iter().any(|handler| self.known.mode(handler).maintains_files),
+            local_health: self.dispatcher.local_health(&self.known),
             ready: self.says_ready(),
             handlers: self.dispatcher.handler_tags(&self.known),
             failing: self.dispatcher.failing_tags(),
             values: Some(self.values.summary()),
             rollouts: self.rollouts.digest(),
-            ..self.local.own_state(&self.known, sequence)
+            ..self.local.own_state(&self.known, sequence, &faults)
+        }
+    }
+
+    /// Gossips the reasons of failures that persist, but with another text. Called at long intervals, because a reason
+    /// may change with every check or run.
+    pub(super) fn refresh_reasons(&mut self, now: Instant) {
+        let own = self.known.node_states.get(&self.known.settings.name);
+        if own.is_some_and(|own| own.reasons != self.own_state(own.sequence).reasons) {
+            self.announce(now, 0);
         }
     }
 

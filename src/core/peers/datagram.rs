@@ -177,6 +177,8 @@ impl Peers {
             | Message::MaintenanceResponse { .. }
             | Message::CheckRequest(_)
             | Message::CheckResponse { .. }
+            | Message::FilesRequest { .. }
+            | Message::FilesResponse { .. }
             | Message::ValuesRequest { .. }
             | Message::ValuesPage(_)
             | Message::ResultRequest(_)

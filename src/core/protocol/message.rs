@@ -1,5 +1,6 @@
 //! The messages between nodes, inside the envelope. [`crate::protocol::wire`] has their bytes.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -199,6 +200,20 @@ pub enum Message {
         id: u64,
         /// The result; `None` only acknowledges the request.
         has_passed: Option<bool>,
+    },
+    /// Asks whether the receiver's managed files may still list a member.
+    FilesRequest {
+        /// Identifies the question.
+        id: u64,
+        /// The member.
+        member: NodeName,
+    },
+    /// The answer.
+    FilesResponse {
+        /// That of the question.
+        id: u64,
+        /// The member's applications that they may list.
+        listed: BTreeSet<ShortDigest>,
     },
 }
 

@@ -27,7 +27,8 @@ use crate::types::tag::Tags;
 /// The maximum length of a broadcast in bytes, so that it fits into one datagram with foca's header.
 pub const MAX_BROADCAST: usize = 820;
 /// The maximum length of a whole record in bytes, so that it fits into one frame with everything around it.
-pub const MAX_NODE_STATE: usize = (15 << 10) + VALUES_BYTES + KEYS_BYTES + ROLLOUTS_BYTES + 1 + Reasons::MAX_SIZE;
+pub const MAX_NODE_STATE: usize =
+    (15 << 10) + VALUES_BYTES + KEYS_BYTES + ROLLOUTS_BYTES + LOCAL_BYTES + 1 + Reasons::MAX_SIZE;
 /// The maximum number of failing scopes and handlers that a record names.
 pub const MAX_FAILING: usize = 8;
 /// The maximum number of applications and members that an operator can hold on one node.
@@ -42,6 +43,8 @@ const VALUES_BYTES: usize = 20;
 const KEYS_BYTES: usize = 10;
 /// The maximum size of the digest of a node's report about rollouts.
 const ROLLOUTS_BYTES: usize = 11;
+/// The maximum size of what a node says about its files and actions.
+const LOCAL_BYTES: usize = 2;
 /// A process uses at most this many generations above its boot; the boot of the next process is higher.
 pub const RENEWALS: u64 = 1024;
 /// The maximum number of records that a node keeps; a cluster has a few hundred nodes.
@@ -70,6 +73,20 @@ impl AppState {
             Self::Maintenance => "maintenance",
         }
     }
+}
+
+/// Whether the files and actions of a node work, from good to bad.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LocalHealth {
+    /// They do, or it has none.
+    #[default]
+    Working,
+    /// A handler has not succeeded since the node started or its config changed, so an earlier fault may persist.
+    Unproven,
+    /// A handler keeps succeeding with a warning.
+    Warning,
+    /// A handler keeps failing.
+    Failing,
 }
 
 /// An application in a record.
@@ -147,6 +164,7 @@ const CONDITION: usize = crate::types::name::MAX_LEN
     + VALUES_BYTES
     + KEYS_BYTES
     + ROLLOUTS_BYTES
+    + LOCAL_BYTES
     + 30;
 
 const _: () = assert!(
@@ -201,6 +219,11 @@ impl ShortDigest {
     /// The digest under which an observer reports the end of the verdict that stands `since` then.
     pub(crate) fn of_recovery(observation: Self, since: u64) -> Self {
         Self::of_bytes(&[b"\0recovery\0", &observation.0[..], &since.to_be_bytes()].concat())
+    }
+
+    /// The digest of the files and actions of a node.
+    pub(crate) fn of_fault(node: &NodeName) -> Self {
+        Self::of_bytes(&[b"\0fault\0", node.as_str().as_bytes()].concat())
     }
 
     /// The digest of a handler's scope.
@@ -344,8 +367,12 @@ pub struct NodeState {
     pub rollouts: Option<u64>,
     /// Whether the owner drains in order to stop, so that its applications are in maintenance for that reason.
     pub is_stopping: bool,
-    /// Why the owner's checks fail, both of its own applications and of those that it observes.
+    /// Why the owner's files, actions and checks fail, also the checks of the applications that it observes.
     pub reasons: Reasons,
+    /// Whether the owner keeps files up to date, so that a drain must ask it.
+    pub has_files: bool,
+    /// Whether the owner's files and actions work. The text of a fault is among the `reasons`.
+    pub local_health: LocalHealth,
     /// What only a later release can read.
     pub later: Later,
 }
@@ -372,6 +399,8 @@ impl NodeState {
             rollouts: None,
             is_stopping: false,
             reasons: Reasons::default(),
+            has_files: false,
+            local_health: LocalHealth::Working,
             later: Later::default(),
         }
     }

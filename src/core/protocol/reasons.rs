@@ -1,7 +1,6 @@
-//! Why a node's checks fail. The reasons are part of its node state, so they arrive together with the failure.
+//! Why a node's checks, files and actions fail. The reasons are part of its node state, so they arrive together with the failure.
 
 use crate::protocol::node_state::ShortDigest;
-use crate::types::name::{AppName, NodeName};
 use crate::types::text::shorten;
 
 /// With more failed checks, the others have no reason.
@@ -9,7 +8,8 @@ const MAX_CHECKS: usize = 12;
 /// With more different reasons, the others are left out, so that each keeps a useful length.
 const MAX_TEXTS: usize = 3;
 
-/// Each reason with the checks that fail for it. A check is named by `ShortDigest::of_sight`.
+/// Each reason with the checks that fail for it. A check is named by `ShortDigest::of_sight`, and the node's files and
+/// actions by `ShortDigest::of_fault`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reasons(pub(super) Vec<(String, Vec<ShortDigest>)>);
 
@@ -18,10 +18,9 @@ impl Reasons {
     pub(crate) const MAX_SIZE: usize = 210;
 
     /// Groups and shortens the reasons of failed checks so that they fit into [`Self::MAX_SIZE`].
-    pub(crate) fn new<'a>(failed: impl Iterator<Item = (&'a AppName, &'a NodeName, &'a str)>) -> Self {
+    pub(crate) fn new<'a>(failed: impl Iterator<Item = (ShortDigest, &'a str)>) -> Self {
         let mut groups: Vec<(String, Vec<ShortDigest>)> = Vec::new();
-        for (app, member, reason) in failed.filter(|(.., reason)| !reason.is_empty()).take(MAX_CHECKS) {
-            let check = ShortDigest::of_sight(app, member);
+        for (check, reason) in failed.filter(|(_, reason)| !reason.is_empty()).take(MAX_CHECKS) {
             match groups.iter_mut().find(|(text, _)| text == reason) {
                 Some((_, checks)) => checks.push(check),
                 None => groups.push((reason.to_owned(), vec![check])),
@@ -39,10 +38,9 @@ impl Reasons {
         Self(groups)
     }
 
-    /// Why the check of `app` on `member` fails.
-    pub(crate) fn of(&self, app: &AppName, member: &NodeName) -> Option<&str> {
-        let is_listed = |checks: &[ShortDigest]| checks.contains(&ShortDigest::of_sight(app, member));
-        self.0.iter().find(|(_, checks)| is_listed(checks)).map(|(text, _)| text.as_str())
+    /// Why `subject` fails.
+    pub(crate) fn of(&self, subject: ShortDigest) -> Option<&str> {
+        self.0.iter().find(|(_, subjects)| subjects.contains(&subject)).map(|(text, _)| text.as_str())
     }
 }
 
@@ -50,15 +48,17 @@ impl Reasons {
 mod tests {
     use super::*;
     use crate::protocol::wire;
+    use crate::types::name::{AppName, NodeName};
 
     #[test]
     fn reasons_share_their_room() {
         let member = NodeName::new("web1").unwrap();
         let apps: Vec<_> = (0..64).map(|number| AppName::new(&format!("app{number}")).unwrap()).collect();
+        let checks: Vec<_> = apps.iter().map(|app| ShortDigest::of_sight(app, &member)).collect();
         let of = |texts: &[String]| {
-            let reasons = Reasons::new(apps.iter().zip(texts).map(|(app, text)| (app, &member, text.as_str())));
+            let reasons = Reasons::new(checks.iter().copied().zip(texts.iter().map(String::as_str)));
             assert!(wire::size(&reasons) <= Reasons::MAX_SIZE, "{reasons:?}");
-            apps.iter().filter_map(|app| reasons.of(app, &member).map(str::to_owned)).collect::<Vec<_>>()
+            checks.iter().filter_map(|check| reasons.of(*check).map(str::to_owned)).collect::<Vec<_>>()
         };
         assert_eq!(of(&vec!["status 502".to_owned(); 64]), ["status 502"; MAX_CHECKS]);
         let mixed = of(&["ä".repeat(500), "status 502".to_owned()]);

@@ -117,7 +117,7 @@ pub struct Notified {
 /// What was reported about an open incident.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reported {
-    /// An operator caused it.
+    /// An operator caused it. For files and actions: it was only a warning.
     pub is_planned: bool,
     /// It concerns the whole server, so its applications share one all-clear.
     pub is_server_wide: bool,

@@ -300,6 +300,8 @@ impl Fuzz {
             keys: Some(picored_core::protocol::keys::Keyring::from(ClusterKey::new([7; 32])).fingerprints()),
             rollouts: Some(sequence),
             is_stopping: false,
+            has_files: false,
+            local_health: Default::default(),
             keeps_vote: false,
             reasons: Default::default(),
             later: Later::new(&vec![1; self.rng.random_range(0..3)]),

@@ -177,6 +177,12 @@ impl RunEnd {
         }
     }
 
+    /// An attribute of the outcome of a run that succeeded.
+    pub fn attribute(&self, key: &str) -> Option<&str> {
+        let Self::Done { attributes, .. } = self else { return None };
+        attributes.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str())
+    }
+
     /// What was said.
     pub fn text(&self) -> &str {
         match self {

@@ -93,4 +93,7 @@ pub struct ValueResults {
     pub write: ValueStatus,
     /// The results, by node.
     pub results: Vec<NodeResult>,
+    /// The nearest other key that is set or that a handler of this node reads, in case of a typing mistake.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub similar: Option<ValueKey>,
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::Values;
 use crate::cluster::known::{Known, PERIOD};
+use crate::config::advice::nearest;
 use crate::node::effect::Effect;
 use crate::protocol::message::Message;
 use crate::protocol::route::Route;
@@ -79,7 +80,13 @@ impl Values {
             results.insert(name.clone(), result);
         }
         let results = results.into_iter().map(|(node, result)| NodeResult { node, result });
-        Some(ValueResults { write, results: results.collect() })
+        Some(ValueResults { write, results: results.collect(), similar: self.similar(known, key) })
+    }
+
+    fn similar(&self, known: &Known, key: &ValueKey) -> Option<ValueKey> {
+        let read = known.settings.handlers.iter().flat_map(|handler| &handler.values);
+        let others = read.chain(self.store.live().map(|(other, _)| other)).filter(|other| *other != key);
+        nearest(key.as_str(), &others.map(ValueKey::as_str).collect::<Vec<_>>()).first()?.parse().ok()
     }
 
     fn own_result(&self, now: Wall, key: &ValueKey, handlers: ValueResult) -> ValueResult {

@@ -42,7 +42,9 @@ pub(crate) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Fin
     let unexplained =
         status.absent_handlers.iter().filter(|it| !rollouts::explains_absence(status, it.name.as_deref()));
     found.extend(unexplained.map(|handler| absent(handler, &status.node)));
-    found.extend(failures(status, deliveries, false, now));
+    let failed = failures(status, deliveries, false, now);
+    found.extend(faults(status, !failed.is_empty()));
+    found.extend(failed);
     let has_left = |name: &str| status.members.iter().any(|member| member.name == name && member.state == "left");
     found.extend(status.operator_holds.iter().filter(|hold| !has_left(&hold.name)).map(
         |OperatorHoldStatus { name, node, until }| {
@@ -52,6 +54,23 @@ pub(crate) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Fin
         },
     ));
     found
+}
+
+/// Files and actions that do not work. Servers with the same text share a finding. This server's failed runs are left out
+/// if `has_details` lists them anyway.
+fn faults(status: &Status, has_details: bool) -> Vec<Finding> {
+    let mut servers: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+    for fault in status.faults.iter().filter(|it| it.is_warning || it.node != status.node || !has_details) {
+        servers.entry((fault.is_warning, &fault.text)).or_default().push(&fault.node);
+    }
+    let finding = |((is_warning, text), servers): ((bool, &String), Vec<&str>)| match is_warning {
+        true => (format!("a file or action needs attention on {}: {text}", list(&servers, 5)), String::new()),
+        false => (
+            format!("a file or action fails on {}: {text}", list(&servers, 5)),
+            format!("`picored deliveries` on {} says more.", servers[0]),
+        ),
+    };
+    servers.into_iter().map(finding).collect()
 }
 
 /// Where a server is while handlers get it as an endpoint.

@@ -67,6 +67,19 @@ pub(crate) fn remaining(status: &Status, app: &str, server: &str) -> String {
     if names.is_empty() { String::new() } else { format!(" under {}", join(&names)) }
 }
 
+/// Says which servers may still have one of these applications of `server` in a managed file, and why.
+pub(crate) fn still_listed(status: &Status, server: &str, is_one: impl Fn(&str) -> bool) -> Option<String> {
+    let first = status.listed.iter().find(|it| it.member == server && is_one(&it.app))?;
+    let same = status.listed.iter().filter(|it| (&it.member, &it.app) == (&first.member, &first.app));
+    let proxies = picored_core::types::text::list(&same.map(|it| &it.node).collect::<Vec<_>>(), 5);
+    let why = match status.faults.iter().find(|fault| fault.node == first.node) {
+        Some(fault) => format!(" ({})", crate::telemetry::log::printable(&fault.text)),
+        None if first.has_answered => String::new(),
+        None => format!(" ({} does not answer)", first.node),
+    };
+    Some(format!("a managed file on {proxies} may still list {server} for {}{why}", first.app))
+}
+
 #[cfg(test)]
 mod tests {
     use picored_core::types::status::DnsFailure;

@@ -21,7 +21,7 @@ use crate::membership::ablation::Safeguards;
 use crate::node::boundary::{OwnedAddresses, Settings};
 use crate::protocol::envelope::{self, MAX_DATAGRAM, MAX_FRAME};
 use crate::protocol::identity::Identity;
-use crate::protocol::node_state::{NodeState, NodeStates};
+use crate::protocol::node_state::{NodeState, NodeStates, ShortDigest};
 use crate::protocol::receipt::Receipts;
 use crate::protocol::route::{Connection, Route};
 use crate::protocol::verdicts::Verdicts;
@@ -172,7 +172,12 @@ impl Known {
     pub(crate) fn check_failure(&self, app: &AppName, member: &NodeName) -> Option<&str> {
         let observers = self.view.members().iter().filter(|(_, it)| it.state.is_active() && !it.sees_down.is_empty());
         let mut checkers = std::iter::once(member).chain(observers.map(|(name, _)| name));
-        checkers.find_map(|checker| self.node_states.get(checker)?.reasons.of(app, member))
+        checkers.find_map(|checker| self.node_states.get(checker)?.reasons.of(ShortDigest::of_sight(app, member)))
+    }
+
+    /// Which files or actions fail on `member`, and why.
+    pub(crate) fn fault(&self, member: &NodeName) -> Option<&str> {
+        self.node_states.get(member)?.reasons.of(ShortDigest::of_fault(member))
     }
 
     /// Whether `member` drains in order to stop.

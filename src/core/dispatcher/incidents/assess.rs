@@ -52,9 +52,17 @@ pub(super) struct Assessment<'a> {
     /// The servers that have lately stopped, or whose applications have lately gone down.
     pub(super) recent: BTreeSet<&'a NodeName>,
     pub(super) dead: &'a BTreeSet<NodeName>,
-    /// Since when the notices about each server, and about DNS, have waited: before and after this assessment.
-    pub(super) waited: BTreeMap<Option<NodeName>, Instant>,
-    pub(super) waiting: BTreeMap<Option<NodeName>, Instant>,
+    /// Since when notices have waited: before and after this assessment.
+    pub(super) waited: BTreeMap<Subject, Instant>,
+    pub(super) waiting: BTreeMap<Subject, Instant>,
+}
+
+/// What a waiting notice is about.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Subject {
+    Server(NodeName),
+    Dns,
+    LocalWork,
 }
 
 /// The subject of an incident on a server.
@@ -67,12 +75,17 @@ fn key(condition: &Condition<'_>) -> ShortDigest {
 }
 
 impl<'a> Assessment<'a> {
-    /// Whether a notice about `subject` may still wait. Each call continues that wait.
-    fn may_wait(&mut self, subject: Option<&NodeName>) -> bool {
-        let (now, subject) = (self.known.seen.at, subject.cloned());
+    /// How long a notice about `subject` has waited. Each call continues that wait.
+    pub(super) fn waited(&mut self, subject: Subject) -> Duration {
+        let now = self.known.seen.at;
         let since = self.waited.get(&subject).copied().unwrap_or(now);
         self.waiting.insert(subject, since);
-        now.since(since) < MAX_WAIT
+        now.since(since)
+    }
+
+    /// Whether a notice about a server, or else about DNS, may still wait.
+    fn may_wait(&mut self, server: Option<&NodeName>) -> bool {
+        self.waited(server.cloned().map_or(Subject::Dns, Subject::Server)) < MAX_WAIT
     }
 
     /// Whether a change of `records` is under way, or its receipt has not arrived yet.

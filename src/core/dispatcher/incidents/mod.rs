@@ -7,12 +7,13 @@
 
 mod assess;
 mod condition;
+mod local;
 mod wording;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use self::assess::{Assessment, Changes, Notice};
+use self::assess::{Assessment, Changes, Notice, Subject};
 use self::condition::{Condition, Health};
 use super::records::Records;
 use super::{Dispatcher, Facts};
@@ -53,7 +54,7 @@ pub(crate) struct Incidents {
 
 #[derive(Debug, Default)]
 struct Notifier {
-    waiting: BTreeMap<Option<NodeName>, Instant>,
+    waiting: BTreeMap<Subject, Instant>,
     /// What the current run reports.
     draft: Option<Changes>,
     /// After a delivery was given up, the next one starts no sooner than this.
@@ -186,6 +187,10 @@ impl Dispatcher {
         {
             first = first.or(assessment.server(server, member));
         }
+        let has_app = |server: &NodeName| known.view.members()[server].apps.keys().any(|app| handler.sees(app));
+        let concerns =
+            |it: &NodeName| (!is_subject || *it == known.settings.name) && (handler.apps.is_empty() || has_app(it));
+        let first = first.or(assessment.local_work(concerns));
         let first = first.or_else(|| assessment.rollback(&self.rollouts.failed).filter(|_| !is_subject));
         let waiting = assessment.waiting;
         let has_failure = self.reports.iter().any(|(scope, runs)| runs.failure(known, scope).is_some());
@@ -320,7 +325,13 @@ impl Dispatcher {
 /// Everything that can have an incident now.
 fn subjects(known: &Known, reports: &super::reports::Reports) -> BTreeSet<ShortDigest> {
     let servers = known.view.members().iter().flat_map(|(server, member)| {
-        member.apps.keys().map(Some).chain([None]).map(move |app| assess::subject(server, app))
+        member
+            .apps
+            .keys()
+            .map(Some)
+            .chain([None])
+            .map(move |app| assess::subject(server, app))
+            .chain([ShortDigest::of_fault(server)])
     });
     let fallbacks = known.view.apps().map(ShortDigest::of_choice);
     servers

@@ -12,7 +12,7 @@ use crate::types::text::{list, shorten};
 /// The maximum length of a message in bytes. Every chat service accepts this, also after escaping.
 const MAX_MESSAGE: usize = 1500;
 /// A list of servers or applications names this many.
-const MAX_NAMES: usize = 10;
+pub(super) const MAX_NAMES: usize = 10;
 /// A sentence describes this many DNS records.
 const MAX_RECORDS: usize = 4;
 

@@ -10,6 +10,9 @@
 //! [`MAX_ATTEMPTS`] times in all. A delivery that a new config no longer needs ends as `cancelled`, but a run may
 //! finish. A delivery that was given up stays as a dead letter for a while, the newest [`DEAD_LETTERS`] of each
 //! handler.
+//!
+//! With [`Backoff::OfScope`] the count and the pause outlast the delivery, until a run succeeds or [`Ledger::reset`] is
+//! called. Once the scope has failed [`MAX_ATTEMPTS`] times, each further delivery gets one try.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,6 +30,8 @@ pub const MAX_ATTEMPTS: u32 = 16;
 const FIRST_BACKOFF: Duration = Duration::from_secs(1);
 /// The longest backoff: a provider that is back gets the next run within half a minute.
 const MAX_BACKOFF: Duration = Duration::from_secs(20);
+/// The pause between the single tries of a scope that has used up its attempts.
+const EXHAUSTED_BACKOFF: Duration = Duration::from_secs(60);
 /// The longest pause that a handler can ask for.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
 /// The number of dead letters that are kept of each handler, the newest ones.
@@ -71,6 +76,15 @@ pub struct Delivery {
     pub last: Option<Box<LastEnd>>,
 }
 
+/// What a failed run is counted against.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Backoff {
+    /// Its delivery. A newer event runs at once, and has all its tries.
+    OfDelivery,
+    /// Its scope. A newer event waits for the retry's time, and continues its count.
+    OfScope,
+}
+
 #[derive(Debug, Default)]
 struct Line {
     running: Option<Delivery>,
@@ -79,6 +93,11 @@ struct Line {
     waiting: Option<(Instant, Delivery)>,
     /// The provider asked for a pause, or changes are being coalesced: this scope runs nothing before.
     paused_until: Instant,
+    /// The failures in a row that were counted against the scope, and the end of their pause.
+    failures: u32,
+    retry_at: Instant,
+    /// Whether the failures were reset during the current run, so that its own failure does not count.
+    is_reset: bool,
 }
 
 /// All deliveries of this node.
@@ -112,7 +131,7 @@ impl Ledger {
 
     /// Like [`Self::offer`], but a `reconcile` replaces the waiting delivery too.
     pub fn replace(&mut self, now: Instant, key: ScopeKey, event: Event) -> Option<Delivery> {
-        let due = self.lines.get(&key).map_or(now, |line| now.max(line.paused_until));
+        let due = self.lines.get(&key).map_or(now, |line| line.earliest(now));
         self.put(now, due, key, event).1
     }
 
@@ -127,6 +146,7 @@ impl Ledger {
     /// Queues `event` for a caller that waits for its run. It runs as soon as the line is free, whatever waited there
     /// and whatever pause was asked for. Returns its id and the delivery that it replaces.
     pub fn offer_at_once(&mut self, now: Instant, key: ScopeKey, event: Event) -> (DeliveryId, Option<Delivery>) {
+        self.lines.get_mut(&key).into_iter().for_each(Line::reset);
         self.put(now, now, key, event)
     }
 
@@ -136,7 +156,8 @@ impl Ledger {
         let line = self.lines.entry(key.clone()).or_default();
         let before = line.waiting.take().map(|(_, before)| before);
         let last = before.as_ref().and_then(|before| before.last.clone());
-        line.waiting = Some((due, Delivery { id: id.clone(), key, event, attempt: 1, since: now, last }));
+        line.waiting =
+            Some((due, Delivery { id: id.clone(), key, event, attempt: line.failures + 1, since: now, last }));
         (id, before)
     }
 
@@ -185,7 +206,7 @@ impl Ledger {
         let line = self.lines.get_mut(&key)?;
         let (due, mut delivery) = line.waiting.take()?;
         delivery.since = due;
-        line.is_last_try = false;
+        (line.is_last_try, line.is_reset) = (false, false);
         line.running = Some(delivery.clone());
         Some(delivery)
     }
@@ -216,14 +237,29 @@ impl Ledger {
         cancelled
     }
 
-    /// Retries the deliveries of `handler` now, because its new config may work. A pause that the handler asked for
-    /// still holds.
+    /// Forgets the failures of `handler`, because it has a new value, config or version, and retries its deliveries now.
+    /// A pause that the handler asked for still holds.
+    pub fn reset(&mut self, now: Instant, handler: &HandlerName) {
+        self.lines.iter_mut().filter(|(key, _)| key.handler == *handler).for_each(|(_, line)| line.reset());
+        self.hurry(now, handler);
+    }
+
+    /// Lets the deliveries of `handler` start as soon as their scopes allow.
     pub fn hurry(&mut self, now: Instant, handler: &HandlerName) {
         for (_, line) in self.lines.iter_mut().filter(|(key, _)| key.handler == *handler) {
-            if let Some((due, _)) = &mut line.waiting {
-                *due = Instant::min(*due, Instant::max(now, line.paused_until));
-            }
+            let earliest = line.earliest(now);
+            line.waiting.iter_mut().for_each(|(due, _)| *due = earliest.min(*due));
         }
+    }
+
+    /// Whether a scope has used up its attempts.
+    pub fn is_exhausted(&self, key: &ScopeKey) -> bool {
+        self.lines.get(key).is_some_and(|line| line.failures >= MAX_ATTEMPTS)
+    }
+
+    /// Removes the delivery that waits in a scope.
+    pub fn withdraw(&mut self, key: &ScopeKey) -> Option<Delivery> {
+        self.lines.get_mut(key)?.waiting.take().map(|(_, delivery)| delivery)
     }
 
     /// Ends a run. Returns the delivery and its outcome; `None` if no such run is known.
@@ -231,12 +267,12 @@ impl Ledger {
         &mut self,
         now: Instant,
         id: &DeliveryId,
-        end: &RunEnd,
+        (end, backoff): (&RunEnd, Backoff),
         rng: &mut impl RngExt,
     ) -> Option<(Delivery, Outcome)> {
         let line = self.lines.values_mut().find(|line| line.running.as_ref().is_some_and(|run| run.id == *id))?;
         let delivery = line.running.take()?;
-        let outcome = line.after(now, &delivery, end, rng);
+        let outcome = line.after(now, &delivery, (end, backoff), rng);
         if line.is_last_try && line.waiting.is_none() {
             self.lines.remove(&delivery.key);
         }
@@ -303,6 +339,7 @@ impl Ledger {
         if line.waiting.is_some() {
             return None;
         }
+        line.reset();
         line.waiting = Some((now, delivery));
         self.dead.remove(place);
         Some(key)
@@ -311,7 +348,7 @@ impl Ledger {
     /// Takes over a delivery that was kept on disk before a restart. A retry waits for its time again, and replaces the
     /// waiting delivery, which is returned. Its time is a time of day, and the clock may have been set. So a retry
     /// never waits longer than the longest pause of its kind.
-    pub fn restore(&mut self, now: Now, letter: StoredDelivery) -> Option<Delivery> {
+    pub fn restore(&mut self, now: Now, letter: StoredDelivery, backoff: Backoff) -> Option<Delivery> {
         self.next_number = self.next_number.max(letter.number);
         if letter.outcome != Outcome::Retry {
             self.dead.push(Arc::new(letter));
@@ -323,6 +360,9 @@ impl Ledger {
         let line = self.lines.entry(delivery.key.clone()).or_default();
         if letter.paused {
             line.paused_until = due;
+        }
+        if backoff == Backoff::OfScope {
+            (line.failures, line.retry_at) = (letter.attempt.saturating_sub(1), due);
         }
         line.waiting.replace((due, delivery)).map(|(_, old)| old)
     }
@@ -355,36 +395,67 @@ pub fn delivery(since: Instant, letter: &StoredDelivery) -> Delivery {
 }
 
 impl Line {
+    /// When a new delivery may start.
+    fn earliest(&self, now: Instant) -> Instant {
+        now.max(self.paused_until).max(self.retry_at)
+    }
+
+    fn reset(&mut self) {
+        if std::mem::take(&mut self.failures) > 0 {
+            self.waiting.iter_mut().for_each(|(_, delivery)| delivery.attempt = 1);
+        }
+        (self.retry_at, self.is_reset) = (Instant::default(), true);
+    }
+
     /// The outcome of a delivery whose run ended with `end`. A retry waits in this line again.
-    fn after(&mut self, now: Instant, delivery: &Delivery, end: &RunEnd, rng: &mut impl RngExt) -> Outcome {
+    fn after(
+        &mut self,
+        now: Instant,
+        delivery: &Delivery,
+        (end, backoff): (&RunEnd, Backoff),
+        rng: &mut impl RngExt,
+    ) -> Outcome {
         let wait = match end {
-            RunEnd::Done { .. } => return Outcome::Done,
-            RunEnd::Permanent(_) => return Outcome::Permanent,
+            RunEnd::Done { .. } => {
+                self.reset();
+                return Outcome::Done;
+            }
+            RunEnd::Permanent(_) if backoff == Backoff::OfDelivery => return Outcome::Permanent,
             RunEnd::RetryAfter(wait, _) => {
                 let wait = Duration::min(*wait, MAX_RETRY_AFTER);
                 self.paused_until = now + wait;
                 wait
             }
-            RunEnd::Retry(_) | RunEnd::Stopped(..) => backoff(delivery.attempt).mul_f64(rng.random_range(0.8..=1.2)),
+            _ => pause_after(delivery.attempt).mul_f64(rng.random_range(0.8..=1.2)),
         };
+        let is_last = delivery.attempt >= MAX_ATTEMPTS;
+        let counts = backoff == Backoff::OfScope && !self.is_reset;
+        if counts {
+            (self.failures, self.retry_at) = (delivery.attempt, now + if is_last { EXHAUSTED_BACKOFF } else { wait });
+        }
+        let earliest = self.paused_until.max(self.retry_at);
         if let Some((due, newer)) = &mut self.waiting {
-            *due = Instant::max(*due, self.paused_until);
-            newer.last = Some(Box::new(LastEnd::new(end)));
-            return Outcome::Superseded;
+            (*due, newer.attempt) = (earliest.max(*due), self.failures + 1);
         }
-        if self.is_last_try {
-            return Outcome::Cancelled;
+        let last = Some(Box::new(LastEnd::new(end)));
+        match (end, &mut self.waiting) {
+            (RunEnd::Permanent(_), _) => Outcome::Permanent,
+            (_, Some(_)) if counts && is_last => Outcome::Dead,
+            (_, Some((_, newer))) => {
+                newer.last = last;
+                Outcome::Superseded
+            }
+            (_, None) if self.is_last_try => Outcome::Cancelled,
+            (_, None) if is_last => Outcome::Dead,
+            (_, None) => {
+                self.waiting = Some((now + wait, Delivery { attempt: delivery.attempt + 1, last, ..delivery.clone() }));
+                Outcome::Retry
+            }
         }
-        if delivery.attempt >= MAX_ATTEMPTS {
-            return Outcome::Dead;
-        }
-        let (attempt, last) = (delivery.attempt + 1, Some(Box::new(LastEnd::new(end))));
-        self.waiting = Some((now + wait, Delivery { attempt, last, ..delivery.clone() }));
-        Outcome::Retry
     }
 }
 
-fn backoff(attempt: u32) -> Duration {
+fn pause_after(attempt: u32) -> Duration {
     FIRST_BACKOFF.saturating_mul(1 << (attempt - 1).min(16)).min(MAX_BACKOFF)
 }
 

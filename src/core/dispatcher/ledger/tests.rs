@@ -43,7 +43,7 @@ fn one_scope_runs_one_delivery_at_a_time() {
     assert_eq!(ledger.poll_timeout(|_| true), None, "nothing can start before the run ends");
     offer(&mut ledger, 1, "api", "e3");
     assert_eq!(ledger.start(at(1), |_| true).unwrap().event.id, "e3");
-    assert_eq!(ledger.finish(at(2), &first.id, &done(), &mut rng()).unwrap().1, Outcome::Done);
+    assert_eq!(ledger.finish(at(2), &first.id, (&done(), Backoff::OfDelivery), &mut rng()).unwrap().1, Outcome::Done);
     assert_eq!(ledger.start(at(2), |_| true).unwrap().event.id, "e2");
 }
 
@@ -55,7 +55,7 @@ fn a_delivery_without_application_runs_alone() {
     let running = ledger.start(at(0), |_| true).unwrap();
     offer(&mut ledger, 1, "www", "e2");
     assert_eq!((ledger.start(at(1), |_| true), ledger.poll_timeout(|_| true)), (None, None));
-    ledger.finish(at(2), &running.id, &done(), &mut rng()).unwrap();
+    ledger.finish(at(2), &running.id, (&done(), Backoff::OfDelivery), &mut rng()).unwrap();
     assert_eq!(ledger.start(at(2), |_| true).unwrap().event.id, "e2");
     ledger.offer(at(3), own, event(EventKind::MemberUp, "e3"));
     assert_eq!(ledger.start(at(3), |_| true), None);
@@ -68,8 +68,8 @@ fn a_newer_event_supersedes_the_waiting_one() {
     let running = ledger.start(at(0), |_| true).unwrap();
     assert_eq!(offer(&mut ledger, 1, "www", "e2"), None);
     assert_eq!(offer(&mut ledger, 2, "www", "e3"), Some("e2".into()));
-    ledger.finish(at(3), &running.id, &done(), &mut rng()).unwrap();
-    assert_eq!(ledger.finish(at(3), &running.id, &done(), &mut rng()), None, "once");
+    ledger.finish(at(3), &running.id, (&done(), Backoff::OfDelivery), &mut rng()).unwrap();
+    assert_eq!(ledger.finish(at(3), &running.id, (&done(), Backoff::OfDelivery), &mut rng()), None, "once");
     assert_eq!(ledger.start(at(3), |_| true).unwrap().event.id, "e3");
 }
 
@@ -91,7 +91,7 @@ fn failures_back_off_up_to_twenty_seconds_and_end_dead() {
         let run = ledger.start(now, |_| true).unwrap();
         assert_eq!(run.attempt, attempt);
         let end = RunEnd::Stopped(StopReason::Trap, "unreachable".into());
-        let (_, outcome) = ledger.finish(now, &run.id, &end, &mut rng()).unwrap();
+        let (_, outcome) = ledger.finish(now, &run.id, (&end, Backoff::OfDelivery), &mut rng()).unwrap();
         if attempt == MAX_ATTEMPTS {
             assert_eq!(outcome, Outcome::Dead);
             break;
@@ -115,7 +115,7 @@ fn a_requested_pause_delays_newer_events_too() {
     offer(&mut ledger, 0, "www", "e1");
     let run = ledger.start(at(0), |_| true).unwrap();
     let end = RunEnd::RetryAfter(Duration::from_secs(30), "429".into());
-    assert_eq!(ledger.finish(at(0), &run.id, &end, &mut rng()).unwrap().1, Outcome::Retry);
+    assert_eq!(ledger.finish(at(0), &run.id, (&end, Backoff::OfDelivery), &mut rng()).unwrap().1, Outcome::Retry);
     assert_eq!(offer(&mut ledger, 1000, "www", "e2"), Some("e1".into()));
     assert_eq!(ledger.poll_timeout(|_| true), Some(at(30_000)));
     let second = ledger.start(at(30_000), |_| true).unwrap();
@@ -129,7 +129,7 @@ fn a_requested_pause_delays_the_waiting_delivery() {
     let run = ledger.start(at(0), |_| true).unwrap();
     offer(&mut ledger, 1, "www", "e2");
     let end = RunEnd::RetryAfter(Duration::MAX, "never".into());
-    assert_eq!(ledger.finish(at(2), &run.id, &end, &mut rng()).unwrap().1, Outcome::Superseded);
+    assert_eq!(ledger.finish(at(2), &run.id, (&end, Backoff::OfDelivery), &mut rng()).unwrap().1, Outcome::Superseded);
     assert_eq!(ledger.poll_timeout(|_| true), Some(at(2) + MAX_RETRY_AFTER));
 }
 
@@ -138,7 +138,7 @@ fn a_newer_event_does_not_wait_for_a_retry() {
     let mut ledger = Ledger::default();
     offer(&mut ledger, 0, "www", "e1");
     let run = ledger.start(at(0), |_| true).unwrap();
-    ledger.finish(at(0), &run.id, &RunEnd::Retry("refused".into()), &mut rng()).unwrap();
+    ledger.finish(at(0), &run.id, (&RunEnd::Retry("refused".into()), Backoff::OfDelivery), &mut rng()).unwrap();
     assert_eq!(offer(&mut ledger, 10, "www", "e2"), Some("e1".into()));
     assert_eq!(ledger.start(at(10), |_| true).unwrap().event.id, "e2");
 }
@@ -152,7 +152,7 @@ fn a_run_that_a_caller_waits_for_ignores_pauses() {
     let (first, nothing) = asked(&mut ledger, 1);
     assert_eq!((nothing, ledger.start(at(1), |_| true)), (None, None), "the line is taken");
     let wait = RunEnd::RetryAfter(Duration::from_secs(100), "busy".into());
-    assert_eq!(ledger.finish(at(2), &run.id, &wait, &mut rng()).unwrap().1, Outcome::Superseded);
+    assert_eq!(ledger.finish(at(2), &run.id, (&wait, Backoff::OfDelivery), &mut rng()).unwrap().1, Outcome::Superseded);
     let (second, before) = asked(&mut ledger, 3);
     assert_eq!(before.unwrap().id, first, "its outcome is known");
     assert_eq!(ledger.start(at(3), |_| true).unwrap().id, second);
@@ -165,7 +165,7 @@ fn a_permanent_failure_is_not_tried_again() {
     offer(&mut ledger, 0, "www", "e1");
     let run = ledger.start(at(0), |_| true).unwrap();
     let end = RunEnd::Permanent("no such zone".into());
-    assert_eq!(ledger.finish(at(0), &run.id, &end, &mut rng()).unwrap().1, Outcome::Permanent);
+    assert_eq!(ledger.finish(at(0), &run.id, (&end, Backoff::OfDelivery), &mut rng()).unwrap().1, Outcome::Permanent);
     assert!(ledger.pending(&key("www").handler) == 0 && ledger.poll_timeout(|_| true).is_none());
 }
 #[test]
@@ -178,8 +178,8 @@ fn a_removed_handler_cancels_what_waits_but_not_what_runs() {
     let gone: Vec<_> = ledger.cancel(|_| true).into_iter().map(|delivery| delivery.event.id).collect();
     assert_eq!(gone, ["e3", "e2"], "sorted by scope");
     assert_eq!((ledger.pending(&key("www").handler), ledger.poll_timeout(|_| true)), (1, None));
-    assert_eq!(ledger.finish(at(2), &run.id, &done(), &mut rng()).unwrap().1, Outcome::Done);
-    assert_eq!(ledger.finish(at(2), &run.id, &done(), &mut rng()), None, "once");
+    assert_eq!(ledger.finish(at(2), &run.id, (&done(), Backoff::OfDelivery), &mut rng()).unwrap().1, Outcome::Done);
+    assert_eq!(ledger.finish(at(2), &run.id, (&done(), Backoff::OfDelivery), &mut rng()), None, "once");
 }
 
 #[test]
@@ -188,7 +188,10 @@ fn a_handler_that_returns_waits_for_its_last_run() {
     offer(&mut ledger, 0, "www", "e1");
     let run = ledger.start(at(0), |_| true).unwrap();
     assert_eq!(ledger.cancel(|key| key.app.is_some()), []);
-    assert_eq!(ledger.finish(at(1), &run.id, &RunEnd::Retry("no".into()), &mut rng()).unwrap().1, Outcome::Cancelled);
+    assert_eq!(
+        ledger.finish(at(1), &run.id, (&RunEnd::Retry("no".into()), Backoff::OfDelivery), &mut rng()).unwrap().1,
+        Outcome::Cancelled
+    );
     assert_eq!(ledger.poll_timeout(|_| true), None);
 
     offer(&mut ledger, 2, "www", "e2");
@@ -197,10 +200,13 @@ fn a_handler_that_returns_waits_for_its_last_run() {
     offer(&mut ledger, 3, "www", "e3");
     assert_eq!(ledger.start(at(3), |_| true), None, "two runs must not write one DNS record at once");
     let failed = RunEnd::Retry("no".into());
-    assert_eq!(ledger.finish(at(4), &run.id, &failed, &mut rng()).unwrap().1, Outcome::Superseded);
+    assert_eq!(
+        ledger.finish(at(4), &run.id, (&failed, Backoff::OfDelivery), &mut rng()).unwrap().1,
+        Outcome::Superseded
+    );
     let next = ledger.start(at(4), |_| true).unwrap();
     assert_eq!(
-        ledger.finish(at(5), &next.id, &failed, &mut rng()).unwrap().1,
+        ledger.finish(at(5), &next.id, (&failed, Backoff::OfDelivery), &mut rng()).unwrap().1,
         Outcome::Retry,
         "the returned handler gets its retries"
     );
@@ -214,7 +220,7 @@ fn a_new_config_retries_at_once_unless_a_pause_was_requested() {
     for (scope, end) in ends {
         offer(&mut ledger, 0, scope, scope);
         let run = ledger.start(at(0), |_| true).unwrap();
-        ledger.finish(at(0), &run.id, &end, &mut rng()).unwrap();
+        ledger.finish(at(0), &run.id, (&end, Backoff::OfDelivery), &mut rng()).unwrap();
     }
     assert_eq!(ledger.start(at(10), |_| true), None);
     ledger.hurry(at(10), &key("www").handler);
@@ -232,7 +238,7 @@ fn give_up(ledger: &mut Ledger, scope: &str, wall: u64) -> (Arc<StoredDelivery>,
     offer(ledger, 0, scope, "e");
     let run = ledger.start(at(0), |_| true).unwrap();
     let end = RunEnd::Permanent("no such zone".into());
-    let (delivery, outcome) = ledger.finish(at(0), &run.id, &end, &mut rng()).unwrap();
+    let (delivery, outcome) = ledger.finish(at(0), &run.id, (&end, Backoff::OfDelivery), &mut rng()).unwrap();
     let letter = ledger.persist_dead_letter(Wall(wall), &delivery, outcome, &end);
     (letter, ledger.expire(Wall(wall)).pop())
 }
@@ -243,7 +249,7 @@ fn a_retry_keeps_its_time_over_a_restart() {
     offer(&mut ledger, 0, "www", "e0");
     let run = ledger.start(at(0), |_| true).unwrap();
     assert_eq!(ledger.letter(now(0, 1000), &key("www")), None, "a delivery is kept only after its first try");
-    ledger.finish(at(0), &run.id, &RunEnd::Retry("refused".into()), &mut rng()).unwrap();
+    ledger.finish(at(0), &run.id, (&RunEnd::Retry("refused".into()), Backoff::OfDelivery), &mut rng()).unwrap();
     let due = ledger.poll_timeout(|_| true).unwrap();
     let letter = ledger.letter(now(100, 5000), &key("www")).unwrap();
     assert_eq!((letter.attempt, letter.paused, letter.last.text.as_str()), (2, false, "refused"));
@@ -251,12 +257,12 @@ fn a_retry_keeps_its_time_over_a_restart() {
 
     // The process was down for 300 ms, and its clock starts again.
     let mut next = Ledger::default();
-    assert_eq!(next.restore(now(7, 5300), letter.clone()), None);
+    assert_eq!(next.restore(now(7, 5300), letter.clone(), Backoff::OfDelivery), None);
     let wait = letter.time.since(Wall(5300));
     assert_eq!(next.poll_timeout(|_| true), Some(at(7) + wait));
     let again = next.start(at(7) + wait, |_| true).unwrap();
     assert_eq!((again.id.clone(), again.attempt, again.event.id.as_str()), (run.id, 2, "e0"));
-    assert_eq!(next.finish(at(9999), &again.id, &done(), &mut rng()).unwrap().1, Outcome::Done);
+    assert_eq!(next.finish(at(9999), &again.id, (&done(), Backoff::OfDelivery), &mut rng()).unwrap().1, Outcome::Done);
     offer(&mut next, 9999, "www", "e1");
     assert_eq!(next.start(at(9999), |_| true).unwrap().id.number, 2, "no number is used twice");
 
@@ -266,7 +272,7 @@ fn a_retry_keeps_its_time_over_a_restart() {
     {
         let time = if wall == 0 { Wall(u64::MAX) } else { letter.time };
         let mut next = Ledger::default();
-        next.restore(now(7, wall), StoredDelivery { time, paused, ..letter.clone() });
+        next.restore(now(7, wall), StoredDelivery { time, paused, ..letter.clone() }, Backoff::OfDelivery);
         assert_eq!(next.poll_timeout(|_| true), Some(at(7) + wait));
     }
 }
@@ -277,11 +283,11 @@ fn a_requested_pause_outlives_a_restart() {
     offer(&mut ledger, 0, "www", "e0");
     let run = ledger.start(at(0), |_| true).unwrap();
     let end = RunEnd::RetryAfter(Duration::from_secs(30), "429".into());
-    ledger.finish(at(0), &run.id, &end, &mut rng()).unwrap();
+    ledger.finish(at(0), &run.id, (&end, Backoff::OfDelivery), &mut rng()).unwrap();
     let letter = ledger.letter(now(0, 1000), &key("www")).unwrap();
     assert!(letter.paused);
     let mut next = Ledger::default();
-    next.restore(now(0, 11_000), letter);
+    next.restore(now(0, 11_000), letter, Backoff::OfDelivery);
     assert_eq!(offer(&mut next, 5, "www", "e1"), Some("e0".into()));
     assert_eq!(next.poll_timeout(|_| true), Some(at(20_000)));
 }
@@ -321,11 +327,11 @@ fn a_dead_letter_is_redelivered_unless_a_newer_delivery_waits() {
     let kept = ledger.letter(now(2, 9), &key("www")).unwrap();
     assert_eq!((kept.id(), kept.outcome, kept.attempt, kept.time), (letter.id(), Outcome::Retry, 1, Wall(9)));
     assert_eq!(ledger.start(at(2), |_| true), None, "the scope still runs another delivery");
-    ledger.finish(at(3), &newer.id, &done(), &mut rng()).unwrap();
+    ledger.finish(at(3), &newer.id, (&done(), Backoff::OfDelivery), &mut rng()).unwrap();
     let run = ledger.start(at(3), |_| true).unwrap();
     assert_eq!((run.id.clone(), run.attempt), (letter.id(), 1));
     let end = RunEnd::Retry("again".into());
-    assert_eq!(ledger.finish(at(4), &run.id, &end, &mut rng()).unwrap().1, Outcome::Retry);
+    assert_eq!(ledger.finish(at(4), &run.id, (&end, Backoff::OfDelivery), &mut rng()).unwrap().1, Outcome::Retry);
 }
 
 #[test]
@@ -335,6 +341,6 @@ fn parallel_runs_of_one_handler_are_limited() {
     scopes.iter().for_each(|scope| drop(offer(&mut ledger, 0, scope, "e")));
     let running: Vec<_> = std::iter::from_fn(|| ledger.start(at(0), |_| true)).collect();
     assert_eq!((running.len(), ledger.poll_timeout(|_| true)), (MAX_CONCURRENT_RUNS, None));
-    ledger.finish(at(1), &running[0].id, &done(), &mut rng()).unwrap();
+    ledger.finish(at(1), &running[0].id, (&done(), Backoff::OfDelivery), &mut rng()).unwrap();
     assert!(ledger.start(at(1), |_| true).is_some());
 }

@@ -100,6 +100,8 @@ kinds!(Message {
     35 MaintenanceResponse { id, applied_in },
     36 CheckRequest(request),
     37 CheckResponse { id, has_passed },
+    38 FilesRequest { id, member },
+    39 FilesResponse { id, listed },
 });
 
-alone!(Message, 38 kinds);
+alone!(Message, 40 kinds);

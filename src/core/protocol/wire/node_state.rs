@@ -13,7 +13,9 @@ use std::net::IpAddr;
 use super::{Later, Wire, bytes, fields, kinds, read_sized, short_hash, size, write_sized};
 use crate::config::{Mode, Selection};
 use crate::protocol::keys::Fingerprints;
-use crate::protocol::node_state::{AppReport, AppState, HandlerTag, NodeState, Release, ShortDigest, Version};
+use crate::protocol::node_state::{
+    AppReport, AppState, HandlerTag, LocalHealth, NodeState, Release, ShortDigest, Version,
+};
 use crate::protocol::reasons::Reasons;
 use crate::protocol::values::Summary;
 use crate::types::maintenance::Term;
@@ -44,6 +46,8 @@ pub struct Report {
     keys: Option<Fingerprints>,
     rollouts: Option<u64>,
     keeps_vote: bool,
+    has_files: bool,
+    local_health: LocalHealth,
     later: Later,
 }
 
@@ -73,7 +77,7 @@ struct Description {
 
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
-    optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote; later
+    optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, has_files, local_health; later
 });
 fields!(growing Description { name, port, publish, observers; optional tags, node_tags, selection, maintenance; later });
 fields!(fixed Selection { priority, min_up, mode, fallback, fallback_after });
@@ -81,6 +85,7 @@ kinds!(Mode { 0 All, 1 Single });
 fields!(fixed HandlerTag { name, config, component });
 fields!(fixed Release { major, minor, patch });
 kinds!(AppState { 0 Unknown, 1 Up, 2 Down, 3 Maintenance });
+kinds!(LocalHealth { 0 Working, 1 Unproven, 2 Warning, 3 Failing });
 
 impl Wire for Reasons {
     fn write(&self, to: &mut Vec<u8>) {
@@ -180,6 +185,8 @@ impl From<&NodeState> for Report {
             keys: record.keys,
             rollouts: record.rollouts,
             keeps_vote: record.keeps_vote,
+            has_files: record.has_files,
+            local_health: record.local_health,
             tags: if record.apps.is_empty() { record.tags.clone() } else { Tags::new() },
             later,
         }
@@ -241,6 +248,8 @@ impl Report {
             keys: self.keys,
             rollouts: self.rollouts,
             keeps_vote: self.keeps_vote,
+            has_files: self.has_files,
+            local_health: self.local_health,
             tags,
             later,
         })

@@ -27,3 +27,16 @@ pub struct UnreachedFamily {
     /// The addresses that are left out of the published set for that reason.
     pub withdrawn: Vec<IpAddr>,
 }
+
+/// An application in maintenance that a managed file may still list.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListedStatus {
+    /// The member that is in maintenance.
+    pub member: String,
+    /// Its application.
+    pub app: String,
+    /// The node that has the file.
+    pub node: String,
+    /// Whether that node has said so. Otherwise it has not answered yet.
+    pub has_answered: bool,
+}

@@ -191,3 +191,14 @@ pub struct LastRun {
     /// How long it ran.
     pub run_ms: f64,
 }
+
+/// Files or actions that do not work on a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FaultStatus {
+    /// The node.
+    pub node: String,
+    /// Whether the runs succeed, but with a warning.
+    pub is_warning: bool,
+    /// The handlers, and the reason of the first one. It may be shortened.
+    pub text: String,
+}

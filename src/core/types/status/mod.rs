@@ -14,11 +14,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::app::{MaintenanceStatus, UnreachedFamily};
+pub use self::app::{ListedStatus, MaintenanceStatus, UnreachedFamily};
 pub use self::dns::{Content, DnsFailure, DnsStatus, FailedUpdate, NameStatus, UpdateWarning};
 pub use self::handler::{
-    FailingStatus, GainStatus, HandlerStatus, HeldStatus, LastRun, LastUpgrade, LockStatus, MismatchStatus, MissingAsk,
-    PinStatus, RolledBackStatus,
+    FailingStatus, FaultStatus, GainStatus, HandlerStatus, HeldStatus, LastRun, LastUpgrade, LockStatus,
+    MismatchStatus, MissingAsk, PinStatus, RolledBackStatus,
 };
 pub use self::rollout::{NodeProgress, Phase, RejectedOrder, RolloutStatus, SignedStatus, Step};
 pub use self::selection::SelectionStatus;
@@ -84,6 +84,13 @@ pub struct Status {
     /// The warnings of such handlers, and the members that handlers cannot publish.
     #[serde(default)]
     pub update_warnings: Vec<UpdateWarning>,
+    /// The running nodes on which files or actions do not work.
+    #[serde(default)]
+    pub faults: Vec<FaultStatus>,
+    /// The managed files that may still list this node while it is in maintenance, or a member whose maintenance was
+    /// ordered here.
+    #[serde(default)]
+    pub listed: Vec<ListedStatus>,
     /// Handlers that other nodes have and this one lacks, except those that manage their own server.
     #[serde(default)]
     pub absent_handlers: Vec<AbsentHandler>,

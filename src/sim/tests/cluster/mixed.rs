@@ -92,8 +92,6 @@ struct Features {
     changes: u8,
     /// How many steps of the key rotation each machine has taken.
     key_steps: Vec<usize>,
-    /// Whether actions fail in this storm. Few storms have that, because most of those break `Backoff` today.
-    has_failing_actions: bool,
     /// How many values and orders a node has accepted.
     accepted: u64,
 }
@@ -118,7 +116,7 @@ impl Features {
             8 => simulation.checks.broken = if is_on { [published(machine, 0)[1]].into() } else { [].into() },
             9 => self.rotate_keys(simulation, machine),
             10 => simulation.set_disk(machine, if is_on { DiskState::Full } else { DiskState::Working }),
-            11 if self.has_failing_actions => {
+            11 => {
                 simulation.handlers.failing_actions = is_on.then_some(machine).into_iter().collect();
             }
             12 => simulation.handlers.chat_end = is_on.then(|| RunEnd::Retry("status 503".into())),
@@ -177,8 +175,7 @@ fn all_features_keep_their_invariants() {
         let count = 3 + (seed % 3) as usize;
         let mut simulation = settled(seed, System::Picored, template(seed), count);
         let mut troubles = Troubles::default();
-        let mut features =
-            Features { changes: 0, key_steps: vec![0; count], has_failing_actions: seed % 16 == 2, accepted: 0 };
+        let mut features = Features { changes: 0, key_steps: vec![0; count], accepted: 0 };
         for _ in 0..simulation.rng().random_range(15..40) {
             match simulation.rng().random_range(0..10) {
                 0..3 => troubles.storm(&mut simulation),

@@ -95,6 +95,8 @@ fn any_record(rng: &mut StdRng) -> Report {
         keys: None,
         rollouts: values.map(|values| values.digest),
         is_stopping: false,
+        has_files: false,
+        local_health: Default::default(),
         keeps_vote: false,
         reasons: Default::default(),
         later: Later::default(),

@@ -19,6 +19,7 @@ mod hold;
 mod hostile;
 mod incidents;
 mod keys;
+mod local_faults;
 mod name_conflict;
 mod net;
 mod observe;
