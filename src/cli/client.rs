@@ -59,7 +59,7 @@ impl Daemon {
     pub(in crate::cli) fn socket(&self) -> anyhow::Result<PathBuf> {
         Ok(match (&self.socket, &self.config) {
             (Some(socket), _) => socket.clone(),
-            (None, Some(config)) => config_file::read(config)?.node.admin_socket,
+            (None, Some(config)) => config_file::Sources::read(config)?.config_without_templates()?.node.admin_socket,
             // A user who may ask the node may not be able to read its config. And a node answers while its file is broken.
             (None, None) => match config_file::usual() {
                 Ok(Some(config)) => config.node.admin_socket,

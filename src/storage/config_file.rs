@@ -10,17 +10,19 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
-use picored_core::config::{Config, ConfigErrors, ConfigFile, MAX_TEXT_LEN};
+use picored_core::config::{Config, ConfigErrors, ConfigFile, MAX_CONFIG_VALUE_LEN, MAX_TEXT_LEN, TEMPLATE_KEY};
+
+use crate::sys::small_file;
 
 /// The default for `--config`, and where `picored init` writes the config.
 pub(crate) const USUAL: &str = "/etc/picored.toml";
 /// The maximum number of entries in the drop-in directory, including ignored ones.
 const MAX_ENTRIES: usize = 256;
 
-/// The config at the usual path, if there is one.
+/// The config at the usual path, if there is one, without its templates.
 pub(crate) fn usual() -> anyhow::Result<Option<Config>> {
     let path = Path::new(USUAL);
-    if path.exists() { read(path).map(Some) } else { Ok(None) }
+    if path.exists() { Sources::read(path)?.config_without_templates().map(Some) } else { Ok(None) }
 }
 
 /// Returns the validated config, or all of its errors.
@@ -71,8 +73,23 @@ impl Sources {
         Config::from_files(&self.files, &rustix::system::uname().nodename().to_string_lossy())
     }
 
-    /// Like [`Self::parse`], with an error that names the config.
+    /// The config, with the text of each `template_file` in its handler's settings.
     pub(crate) fn config(&self) -> anyhow::Result<Config> {
+        let mut config = self.config_without_templates()?;
+        let mut errors = Vec::new();
+        for handler in &mut config.handlers {
+            match handler.derived.template_file.as_deref().map(read_template) {
+                Some(Ok(text)) => drop(handler.config.insert(TEMPLATE_KEY.to_owned(), text)),
+                Some(Err(error)) => errors.push(format!("`template_file` of handler {}: {error:#}", handler.name)),
+                None => {}
+            }
+        }
+        ensure!(errors.is_empty(), "the config {} cannot be used\n{}", self.files[0].name, errors.join("\n"));
+        Ok(config)
+    }
+
+    /// Like [`Self::parse`], with an error that names the config. For callers that run no handler.
+    pub(crate) fn config_without_templates(&self) -> anyhow::Result<Config> {
         self.parse().map_err(|errors| anyhow::anyhow!("the config {} cannot be used\n{errors}", self.files[0].name))
     }
 }
@@ -130,6 +147,17 @@ impl DropIns {
         });
         Ok(Self { paths, ignored })
     }
+}
+
+fn read_template(path: &Path) -> anyhow::Result<String> {
+    let shown = path.display();
+    // Opening a FIFO would block.
+    let found = fs::metadata(path).with_context(|| format!("cannot read the template {shown}"))?;
+    ensure!(found.is_file(), "{shown} is not a regular file: correct the path");
+    let text = small_file::text_without_bom(&read_text("template", path)?).replace("\r\n", "\n");
+    let size = text.len();
+    ensure!(size <= MAX_CONFIG_VALUE_LEN, "{shown} has {size} bytes, the limit is {MAX_CONFIG_VALUE_LEN}: shorten it");
+    Ok(text)
 }
 
 fn unreadable(directory: &Path) -> String {

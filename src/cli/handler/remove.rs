@@ -45,7 +45,7 @@ pub(super) fn run(Args { name, daemon, cluster }: &Args) -> anyhow::Result<ExitC
     }
     let path = daemon.named_config().unwrap_or(Path::new(USUAL));
     let mut sources = Sources::read(path)?;
-    let mut config = sources.config()?;
+    let mut config = sources.config_without_templates()?;
     let found = sources.files.iter().enumerate().find_map(|(file, it)| Some((file, position(it, name)?)));
     let Some((file, index)) = found else { bail!("{} has no handler {name}", path.display()) };
     config.handlers.retain(|handler| handler.name != *name);

@@ -12,7 +12,7 @@ const LOCAL_UNITS: &str = "/etc/systemd/system";
 const PACKAGED_UNIT: &str = "/usr/lib/systemd/system/picored.service";
 const UNITS: [&str; 3] = ["picored.service", "picored-apply.socket", "picored-apply@.service"];
 
-/// The keys, secrets, certificates and handlers that `config` names. Whatever cannot be copied gets a warning.
+/// The keys, secrets, certificates, templates and handlers that `config` names. Whatever cannot be copied gets a warning.
 pub(super) fn named_by(config: &Config, warnings: &mut Vec<String>) -> BTreeSet<PathBuf> {
     // The pattern has no `..`, so that the files of a new section cannot be forgotten.
     let Config {
@@ -48,6 +48,7 @@ pub(super) fn named_by(config: &Config, warnings: &mut Vec<String>) -> BTreeSet<
     }
     for handler in handlers {
         paths.extend(handler.routes().filter_map(|grant| grant.ca_file.as_ref()));
+        paths.extend(&handler.derived.template_file);
         match &handler.source {
             Source::File(path) => paths.push(path),
             Source::Oci(_) => warnings.push(format!(
@@ -72,6 +73,11 @@ pub(super) fn named_by(config: &Config, warnings: &mut Vec<String>) -> BTreeSet<
         false
     };
     paths.into_iter().filter(is_copied).cloned().collect()
+}
+
+/// Whether a systemd service runs the config at `main`.
+pub(in crate::cli) fn has_service(main: &Path) -> bool {
+    Service::find(main).is_ok_and(|service| service.is_some())
 }
 
 /// The systemd service that runs a config on this server.

@@ -15,6 +15,7 @@ use picored_core::config::{Config, ConfigFile};
 use picored_core::types::name::{AppName, NodeName};
 
 use self::files::Service;
+pub(super) use self::files::has_service;
 use super::init::shell_word;
 use crate::storage::config_file::{self, DropIns, Sources};
 

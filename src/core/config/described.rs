@@ -7,6 +7,7 @@
 
 use std::fmt;
 use std::ops::RangeInclusive;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -51,7 +52,7 @@ impl Defaults {
     }
 }
 
-/// What a section leaves to the description of its component.
+/// What a section leaves to the description of its component, or to another file.
 #[derive(Clone, Debug, Default)]
 pub struct Derived {
     /// Whether the section sets no `timeout`.
@@ -62,6 +63,8 @@ pub struct Derived {
     pub is_short: bool,
     /// The section, if its grants are derived from each component that is loaded for it.
     pub deferred: Option<Arc<Deferred>>,
+    /// The file whose text the reader of the config puts into the setting `template`. Only that text is compared.
+    pub template_file: Option<PathBuf>,
 }
 
 /// Compares what can change a run. So a short section of a stock handler equals its long form.

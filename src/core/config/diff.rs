@@ -339,7 +339,8 @@ fn app_keys(old: &App, new: &App) -> Vec<String> {
 }
 
 fn file_keys(old: &ManagedFile, new: &ManagedFile) -> Vec<String> {
-    let ManagedFile { path, content, addresses, allow_empty, block, owner, group, mode, check, reload, timeout } = old;
+    let ManagedFile { path, content, addresses, allow_empty, block, user, owner, group, mode, check, reload, timeout } =
+        old;
     differing([
         ("addresses", *addresses != new.addresses),
         ("allow_empty", *allow_empty != new.allow_empty),
@@ -354,15 +355,17 @@ fn file_keys(old: &ManagedFile, new: &ManagedFile) -> Vec<String> {
         ("path", *path != new.path),
         ("reload", *reload != new.reload),
         ("timeout", *timeout != new.timeout),
+        ("user", *user != new.user),
     ])
 }
 
 fn action_keys(old: &Action, new: &Action) -> Vec<String> {
-    let Action { command, arguments, addresses, user, timeout } = old;
+    let Action { command, arguments, addresses, user, env, timeout } = old;
     differing([
         ("addresses", *addresses != new.addresses),
         ("arguments", *arguments != new.arguments),
         ("command", *command != new.command),
+        ("env", *env != new.env),
         ("timeout", *timeout != new.timeout),
         ("user", *user != new.user),
     ])

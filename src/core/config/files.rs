@@ -248,6 +248,21 @@ source = \"builtin:dns-powerdns\"
     }
 
     #[test]
+    fn crlf_line_ends_do_not_reach_multi_line_strings() {
+        let section = "[[handler]]\nname = \"t\"\nsource = \"builtin:template\"\n\
+                       config.basic = \"\"\"\na\nb\\r\\nc\n\"\"\"\nconfig.literal = '''\na\nb'''\n";
+        let config = Config::from_files(&files(&[PUBLISH, &section.replace('\n', "\r\n")]), "web1").unwrap();
+        assert_eq!(config.handlers[1].config.values().collect::<Vec<_>>(), ["a\nb\r\nc\n", "a\nb"]);
+    }
+
+    #[test]
+    fn signed_section_cannot_name_a_template_file() {
+        let section = "[[handler]]\nname = \"t\"\nsource = \"builtin:template\"\ntemplate_file = \"/etc/shadow\"";
+        let errors = crate::config::Handler::parse_section(section).unwrap_err().to_string();
+        assert!(errors.contains("a signed section cannot name a file"), "{errors}");
+    }
+
+    #[test]
     fn keys_are_listed_with_the_names_of_their_sections() {
         let keys: Vec<_> = files(&[]).remove(0).keys().iter().map(|path| path.join(" ")).collect();
         for key in ["node tags zone", "cluster seeds", "app www check tcp", "handler dns name"] {

@@ -3,6 +3,7 @@
 //! A handler knows only the names. The path, the shape of the content and the commands are the operator's.
 //! `permissions::shape` checks a handler's text against them.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -27,6 +28,8 @@ pub struct ManagedFile {
     pub allow_empty: bool,
     /// If only a marked block of the file is managed: the comment prefix of the marker lines.
     pub block: Option<String>,
+    /// The service's user, if it may control the directory. The file is then written and checked as this user.
+    pub user: Option<String>,
     /// The user that owns the file, if it is set.
     pub owner: Option<String>,
     /// The file's group, if it is set.
@@ -55,12 +58,14 @@ pub enum Content {
 pub struct Action {
     /// The fixed start of the command line.
     pub command: Command,
-    /// The shape of each argument that the handler appends.
-    pub arguments: Vec<Shape>,
+    /// For each argument that the handler appends, the shapes of which it must have one.
+    pub arguments: Vec<Vec<Shape>>,
     /// The ranges that every address in a placeholder must be in. Empty: any.
     pub addresses: Vec<Cidr>,
     /// The user that runs it, if it is set.
     pub user: Option<String>,
+    /// Variables that are added to its environment.
+    pub env: BTreeMap<String, String>,
     /// The longest time that it may take.
     pub timeout: Duration,
 }

@@ -77,6 +77,8 @@ pub const MAX_CONFIG_KEYS: usize = 64;
 pub const MAX_RECORD_NAMES: usize = crate::types::dns_report::MAX_RECORDS;
 /// The maximum length of a value in `[handler.config]`, in bytes.
 pub const MAX_CONFIG_VALUE_LEN: usize = 8 * 1024;
+/// The key in `[handler.config]` that gets the text of `template_file`.
+pub const TEMPLATE_KEY: &str = "template";
 
 /// One node's whole config.
 #[derive(Clone, Debug, PartialEq)]
@@ -125,6 +127,11 @@ impl Config {
         let mut findings = error::Findings::default();
         let config = validate::config(files, host_name, &mut findings);
         findings.finish_files(files, config)
+    }
+
+    /// Whether the config needs the privileged part.
+    pub fn has_files_or_actions(&self) -> bool {
+        !self.files.is_empty() || !self.actions.is_empty()
     }
 
     /// The interfaces and `auto` in the config, each with its key: `advertise` or `publish`.

@@ -37,7 +37,8 @@ pub(super) fn document_at<'t>(
     offset: usize,
     findings: &mut Findings,
 ) -> Result<Spanned<DeTable<'t>>, Reported> {
-    let (table, errors) = DeTable::parse_recoverable(text);
+    let (mut table, errors) = DeTable::parse_recoverable(text);
+    table.get_mut().iter_mut().for_each(|(_, value)| normalize_line_ends(value, text));
     // One mistake often causes others on its line, so only the first is reported.
     let mut last_line = None;
     let mut outcome = Ok(table);
@@ -51,6 +52,23 @@ pub(super) fn document_at<'t>(
         outcome = Err(findings.report(shifted(place, offset), message, help));
     }
     outcome
+}
+
+/// Gives the multi-line strings in `value` the content that they would have if `text` had LF line ends. Each is parsed
+/// again, so that an escaped `\r` stays.
+fn normalize_line_ends(value: &mut Spanned<DeValue<'_>>, text: &str) {
+    let written = text.get(value.span()).unwrap_or_default();
+    match value.get_mut() {
+        DeValue::Table(table) => table.iter_mut().for_each(|(_, value)| normalize_line_ends(value, text)),
+        DeValue::Array(items) => items.as_mut().iter_mut().for_each(|item| normalize_line_ends(item, text)),
+        DeValue::String(content) if written.contains("\r\n") => {
+            let written = written.replace("\r\n", "\n");
+            if let Ok(DeValue::String(normalized)) = DeValue::parse(&written).map(Spanned::into_inner) {
+                *content = normalized.into_owned().into();
+            }
+        }
+        _ => {}
+    }
 }
 
 /// The TOML parser's message about `line` in words for operators, and the remedy.

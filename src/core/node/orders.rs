@@ -209,4 +209,9 @@ impl Node {
     ) -> Result<(Event, Arc<Snapshot>), ManualError> {
         self.dispatcher(now, |it, known, facts| it.dry_run(known, facts, now, handler, kind, app))
     }
+
+    /// What a run would read now if `handler` had this section, which need not be in force.
+    pub fn snapshot_for(&mut self, now: Now, handler: &crate::config::Handler) -> Snapshot {
+        self.dispatcher(now, |_, known, facts| Dispatcher::snapshot(known, facts, handler, None))
+    }
 }

@@ -381,7 +381,11 @@ impl Writer<'_> {
                 self.set("name", self.string(&name));
                 self.set("arguments", list(arguments.iter().map(|argument| string(&self.pattern(argument)))));
                 if let Some(rules) = managed.and_then(|managed| managed.actions.get(&name)) {
-                    self.set("shapes", self.strings(&rules.arguments));
+                    let shapes = rules.arguments.iter().map(|shapes| match &shapes[..] {
+                        [only] => self.string(only),
+                        several => self.strings(several),
+                    });
+                    self.set("shapes", list(shapes));
                 }
             }
         }

@@ -3,10 +3,12 @@
 //! The result can be passed to the system as it is: an absolute path, and no zero bytes. Whether the program and the
 //! account exist is checked when the command runs.
 
+use std::collections::BTreeMap;
+
 use super::super::Command;
 use super::super::advice::is_repeatable;
 use super::super::error::{Findings, Reported, all};
-use super::super::raw::{Table, Text, wrong_type};
+use super::super::raw::{Table, Text, as_text, wrong_type};
 use super::value::{MAX_PATH, parse_path};
 use super::{at_most, remedy};
 use crate::permissions::policy::quoted;
@@ -17,6 +19,10 @@ const MAX_ARGUMENTS: usize = 64;
 const MAX_TEXT: usize = 4095;
 /// The maximum length of a user's or a group's name on Linux, in bytes.
 const MAX_ACCOUNT_LEN: usize = 32;
+/// The maximum number of environment variables.
+const MAX_VARIABLES: usize = 64;
+/// The maximum length of a variable's name, in bytes.
+const MAX_VARIABLE_NAME: usize = 128;
 
 /// The command at `key`: a list of the program and its arguments.
 pub(super) fn command(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Option<Command>, Reported> {
@@ -69,4 +75,29 @@ pub(super) fn account(table: &Table<'_>, key: &str, findings: &mut Findings) -> 
     let (kind, database) = if key == "group" { ("group", "/etc/group") } else { ("user", "/etc/passwd") };
     let message = format!("`{key}` is not a valid {kind} name: \"{}\"", quoted(name));
     Err(findings.report(text.span(), message, format!("write the {kind}'s name alone, as in {database}")))
+}
+
+/// Reads the environment variables. Messages do not repeat the values, which may be passwords.
+pub(super) fn environment(table: &Table<'_>, findings: &mut Findings) -> Result<BTreeMap<String, String>, Reported> {
+    let Some(table) = table.table("env", "`env`", None, findings)? else { return Ok(BTreeMap::new()) };
+    let entries: Vec<_> = table.entries().collect();
+    at_most(MAX_VARIABLES, "variables in `env`", entries.iter().map(|(name, _)| name.span()), findings)?;
+    let variables = all(entries.iter().map(|(name, value)| {
+        let written = *name.get_ref();
+        let is_sound = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
+        let begins_well = written.bytes().next().is_some_and(|first| !first.is_ascii_digit());
+        if !begins_well || !written.bytes().all(is_sound) || written.len() > MAX_VARIABLE_NAME {
+            let message = format!("`env` has an invalid variable name: \"{}\"", quoted(written));
+            let help = format!("names are 1 to {MAX_VARIABLE_NAME} letters, digits and `_`, and begin with no digit");
+            return Err(findings.report(name.span(), message, help));
+        }
+        let text = as_text(written, value, findings)?;
+        match problem(text.get_ref()) {
+            None => Ok((written.to_owned(), (*text.get_ref()).to_owned())),
+            Some((what, help)) => {
+                Err(findings.report(text.span(), format!("`env` has a value at `{written}` {what}"), help))
+            }
+        }
+    }))?;
+    Ok(variables.into_iter().collect())
 }

@@ -1,6 +1,7 @@
 //! `[[handler]]`: the component, its events and settings, and the readers that its grants share.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -10,15 +11,16 @@ use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, as_scalar, wrong_type};
 use super::super::{
     Access, Defaults, Derived, Handler, MAX_CONFIG_KEYS, MAX_CONFIG_VALUE_LEN, Pattern, ReferenceError, RunOn, Source,
+    TEMPLATE_KEY,
 };
 use super::secret::Secrets;
-use super::value::{duration, name, parse_path};
+use super::value::{duration, name, parse_path, path};
 use super::{at_most, record, remedy};
 use crate::permissions::policy::{GrantError, quoted};
 use crate::types::event::EventKind;
 use crate::types::name::{AppName, HandlerName};
 
-pub(in crate::config) const KEYS: [&str; 19] = [
+pub(in crate::config) const KEYS: [&str; 20] = [
     "name",
     "source",
     "provider",
@@ -32,6 +34,7 @@ pub(in crate::config) const KEYS: [&str; 19] = [
     "reconcile_every",
     "timeout",
     "config",
+    "template_file",
     "http",
     "dns",
     "tags",
@@ -84,6 +87,7 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
     let stock_timeout = source.as_ref().ok().and_then(Defaults::of_stock).and_then(|defaults| defaults.timeout);
     let timeout = duration(table, "timeout", stock_timeout.unwrap_or(DEFAULT_TIMEOUT), limits, findings);
     let config = pairs(table, "config", "[handler.config]", findings);
+    let template_file = template_file(table, config.as_ref().ok(), findings);
     Ok(Handler {
         name: name?,
         source: source?,
@@ -94,9 +98,27 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
         reconcile_every: reconcile_every?,
         timeout: timeout?,
         config: config?,
-        derived: Derived { has_default_timeout: table.get("timeout").is_none(), ..Derived::default() },
+        derived: Derived {
+            has_default_timeout: table.get("timeout").is_none(),
+            template_file: template_file?,
+            ..Derived::default()
+        },
         ..granted?
     })
+}
+
+/// The file that has the setting `template`.
+fn template_file(
+    table: &Table<'_>,
+    config: Option<&BTreeMap<String, String>>,
+    findings: &mut Findings,
+) -> Result<Option<PathBuf>, Reported> {
+    let file = path(table, "template_file", findings)?;
+    if file.is_some() && config.is_some_and(|config| config.contains_key(TEMPLATE_KEY)) {
+        let message = "the section has both `template_file` and `config.template`";
+        return Err(findings.report(table.place_of("template_file"), message, "leave one of them out"));
+    }
+    Ok(file)
 }
 
 /// A handler without grants, whose other fields are placeholders.

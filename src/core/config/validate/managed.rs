@@ -11,16 +11,16 @@ use toml::de::DeValue;
 
 use super::super::advice::did_you_mean;
 use super::super::error::{Findings, Reported, all};
-use super::super::raw::{Table, Text, wrong_type};
+use super::super::raw::{Table, Text, as_text, wrong_type};
 use super::super::{Action, Content, MAX_ACTIONS, MAX_FILES, ManagedFile};
 use super::at_most;
-use super::command::{account, command};
+use super::command::{account, command, environment};
 use super::value::{MAX_PATH, duration, parse_name, parse_path};
 use crate::permissions::policy::{Cidr, GrantError, quoted};
 use crate::permissions::shape::{Shape, SyntaxError};
 use crate::types::name::{ActionName, FileName, NameError};
 
-pub(super) const FILE_KEYS: [&str; 13] = [
+pub(super) const FILE_KEYS: [&str; 14] = [
     "path",
     "lines",
     "any_text",
@@ -28,6 +28,7 @@ pub(super) const FILE_KEYS: [&str; 13] = [
     "allow_empty",
     "block",
     "comment",
+    "user",
     "owner",
     "group",
     "mode",
@@ -35,7 +36,7 @@ pub(super) const FILE_KEYS: [&str; 13] = [
     "reload",
     "timeout",
 ];
-pub(super) const ACTION_KEYS: [&str; 5] = ["command", "arguments", "addresses", "user", "timeout"];
+pub(super) const ACTION_KEYS: [&str; 6] = ["command", "arguments", "addresses", "user", "env", "timeout"];
 
 /// The maximum number of shapes in `lines` or `arguments`.
 const MAX_SHAPES: usize = 64;
@@ -129,6 +130,13 @@ fn file(table: &Table<'_>, findings: &mut Findings) -> Result<ManagedFile, Repor
     let allow_empty = table.truth("allow_empty", findings);
     let block = block(table, findings);
     let (owner, group) = (account(table, "owner", findings), account(table, "group", findings));
+    let user = account(table, "user", findings);
+    if let (Ok(Some(user)), Ok(Some(owner))) = (&user, &owner)
+        && user != owner
+    {
+        let message = format!("the file is written as {user}, who cannot give it to another `owner`");
+        findings.report(table.place_of("owner"), message, "leave `owner` out");
+    }
     let mode = mode(table, findings);
     let (check, reload) = (command(table, "check", findings), command(table, "reload", findings));
     let timeout = duration(table, "timeout", Duration::from_secs(30), MIN_TIMEOUT..=Duration::from_secs(600), findings);
@@ -138,6 +146,7 @@ fn file(table: &Table<'_>, findings: &mut Findings) -> Result<ManagedFile, Repor
         addresses: addresses?,
         allow_empty: allow_empty?.unwrap_or(false),
         block: block?,
+        user: user?,
         owner: owner?,
         group: group?,
         mode: mode?,
@@ -150,12 +159,20 @@ fn file(table: &Table<'_>, findings: &mut Findings) -> Result<ManagedFile, Repor
 fn action(table: &Table<'_>, findings: &mut Findings) -> Result<Action, Reported> {
     let command = command(table, "command", findings)
         .and_then(|command| command.ok_or_else(|| table.missing("command", "[\"/PATH/TO/PROGRAM\"]", findings)));
-    let arguments = shapes(table, "arguments", findings).map(Option::unwrap_or_default);
-    let addresses = addresses(table, "arguments", arguments.as_deref().ok(), findings);
-    let user = account(table, "user", findings);
+    let arguments = argument_shapes(table, "arguments", findings).map(Option::unwrap_or_default);
+    let shapes = arguments.as_ref().ok().map(|arguments| arguments.concat());
+    let addresses = addresses(table, "arguments", shapes.as_deref(), findings);
+    let (user, env) = (account(table, "user", findings), environment(table, findings));
     let timeout =
         duration(table, "timeout", Duration::from_secs(60), MIN_TIMEOUT..=Duration::from_secs(3600), findings);
-    Ok(Action { command: command?, arguments: arguments?, addresses: addresses?, user: user?, timeout: timeout? })
+    Ok(Action {
+        command: command?,
+        arguments: arguments?,
+        addresses: addresses?,
+        user: user?,
+        env: env?,
+        timeout: timeout?,
+    })
 }
 
 fn file_path(text: &Text<'_>, findings: &mut Findings) -> Result<PathBuf, Reported> {
@@ -190,12 +207,41 @@ fn content(table: &Table<'_>, findings: &mut Findings) -> Result<Content, Report
 }
 
 pub(super) fn shapes(table: &Table<'_>, key: &str, findings: &mut Findings) -> Result<Option<Vec<Shape>>, Reported> {
-    let Some(texts) = table.phrases(key, findings)? else { return Ok(None) };
+    table.phrases(key, findings)?.map(|texts| parse_shapes(key, &texts, findings)).transpose()
+}
+
+/// Reads a list with an entry for each argument: a shape, or a list of shapes.
+pub(super) fn argument_shapes(
+    table: &Table<'_>,
+    key: &str,
+    findings: &mut Findings,
+) -> Result<Option<Vec<Vec<Shape>>>, Reported> {
+    let Some(entries) = table.get(key).and_then(|value| value.get_ref().as_array()) else {
+        // This reports any other type.
+        return table.phrases(key, findings).map(|_| None);
+    };
+    at_most(MAX_SHAPES, &format!("shapes in `{key}`"), entries.iter().map(|entry| entry.span()), findings)?;
+    let arguments = entries.iter().map(|entry| {
+        let written = entry.get_ref().as_array().map_or(std::slice::from_ref(entry), |list| &list[..]);
+        if written.is_empty() {
+            let help = "list the shapes that it may have, such as [\"start\", \"stop\"]";
+            return Err(findings.report(entry.span(), format!("an argument in `{key}` has no shape"), help));
+        }
+        let texts = all(written.iter().map(|value| as_text(key, value, findings)))?;
+        parse_shapes(key, &texts, findings)
+    });
+    all(arguments).map(Some)
+}
+
+fn parse_shapes(key: &str, texts: &[Text<'_>], findings: &mut Findings) -> Result<Vec<Shape>, Reported> {
     at_most(MAX_SHAPES, &format!("shapes in `{key}`"), texts.iter().map(Text::span), findings)?;
     let shapes = texts.iter().map(|text| {
         Shape::parse(text.get_ref()).map_err(|error| {
             let help = match &error {
-                SyntaxError::UnknownPlaceholder(name) => did_you_mean(name, &Shape::placeholders()),
+                SyntaxError::UnknownPlaceholder(name) => {
+                    let advice = did_you_mean(name, &Shape::placeholders());
+                    format!("{advice} (for literal braces, write {{lbrace}}{})", quoted(&name[1..]))
+                }
                 SyntaxError::Empty if key == "lines" => "leave it out: empty lines are always allowed".to_owned(),
                 SyntaxError::Empty => "leave it out, or move it to `command`".to_owned(),
                 SyntaxError::Control(_) => "write each shape as its own entry, without a line break".to_owned(),
@@ -204,7 +250,7 @@ pub(super) fn shapes(table: &Table<'_>, key: &str, findings: &mut Findings) -> R
             findings.report(text.span(), format!("a shape in `{key}` {}", quoted(&error.to_string())), help)
         })
     });
-    all(shapes).map(Some)
+    all(shapes)
 }
 
 /// The ranges that restrict the `shapes` at `shapes_key`. `shapes` is `None` if they have a mistake.
@@ -214,14 +260,20 @@ fn addresses(
     shapes: Option<&[Shape]>,
     findings: &mut Findings,
 ) -> Result<Vec<Cidr>, Reported> {
-    let Some(texts) = table.texts("addresses", findings)? else { return Ok(Vec::new()) };
+    let Some(texts) = table.texts("addresses", findings)? else {
+        if shapes.is_some_and(|shapes| shapes.iter().any(Shape::needs_ranges)) {
+            let help = "name the ranges that it may match, such as addresses = [\"10.8.0.0/24\"]";
+            return Err(findings.report(table.place_of(shapes_key), "{any_ip} needs `addresses`", help));
+        }
+        return Ok(Vec::new());
+    };
     let place = table.place_of("addresses");
     if texts.is_empty() {
         let help = "name the ranges, or leave `addresses` out to allow the addresses of all servers";
         return Err(findings.report(place, "`addresses` has no range", help));
     }
     if shapes.is_some_and(|shapes| !shapes.iter().any(Shape::has_address)) {
-        let message = "`addresses` has no effect: it restricts only {ip}, {ipv4}, {ipv6} and {endpoint}";
+        let message = "`addresses` has no effect: it restricts only {ip}, {ipv4}, {ipv6}, {any_ip} and {endpoint}";
         return Err(findings.report(place, message, format!("use one of these in `{shapes_key}`, or leave it out")));
     }
     at_most(MAX_RANGES, "ranges in `addresses`", texts.iter().map(Text::span), findings)?;

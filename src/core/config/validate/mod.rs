@@ -62,7 +62,7 @@ pub const DEFAULT_ADMIN_SOCKET: &str = "/run/picored/picored.sock";
 const MAX_SOCKET_PATH: usize = 107;
 
 /// Every section of a config with its keys. `app.check` is a table in `[[app]]`; in `secrets` the keys are those of each
-/// secret. The same holds for `file` and `action`. `tags`, `handler.config`, `app.check.headers` and `app.check.env`
+/// secret. The same holds for `file` and `action`. `tags`, `handler.config`, `app.check.headers` and each `env`
 /// take any key and are not listed.
 pub const SECTIONS: [(&str, &[&str]); 20] = [
     ("node", &NODE_KEYS),
@@ -163,6 +163,10 @@ pub(super) fn handler_section(text: &str, findings: &mut Findings) -> Result<Han
     let document = document(text, findings)?;
     let root = Table::root("a handler's section", &document, &["handler"], findings);
     match &root.tables("handler", "[[handler]]", &handler::KEYS, findings)?[..] {
+        [table] if table.get("template_file").is_some() => {
+            let message = "a signed section cannot name a file of the server";
+            Err(findings.report(table.place_of("template_file"), message, "put the text into `config.template`"))
+        }
         [table] => handler::handler(table, &handler::Defined::anything(&secret::Secrets::any()), findings),
         tables => {
             let message = format!("there are {} [[handler]], and there must be one", tables.len());

@@ -33,17 +33,25 @@ impl ManagedFile {
         if text.len() > MAX_FILE_LEN {
             return Err(ShapeError(format!("the text has {} bytes, the limit is {MAX_FILE_LEN}", text.len())));
         }
-        let scope = Scope { members, ranges: &self.addresses };
-        // `str::lines` would hide a carriage return.
-        for (index, line) in text.split('\n').enumerate().filter(|(_, line)| !line.is_empty()) {
-            if let Some(reason) = self.refusal(line, scope) {
-                return Err(ShapeError::at("line", index, line, &reason));
-            }
+        if let Some(error) = self.refused_lines(text, members).next() {
+            return Err(error);
         }
         if text.trim().is_empty() && !self.allow_empty {
             return Err(ShapeError("the text is empty, and the file does not have allow_empty = true".to_owned()));
         }
         Ok(())
+    }
+
+    /// An error for each line of `text` that the file may not have.
+    pub fn refused_lines<'a>(
+        &'a self,
+        text: &'a str,
+        members: Option<&'a Members>,
+    ) -> impl Iterator<Item = ShapeError> {
+        let scope = Scope { members, ranges: &self.addresses };
+        // `str::lines` would hide a carriage return.
+        let lines = text.split('\n').enumerate().filter(|(_, line)| !line.is_empty());
+        lines.filter_map(move |(index, line)| Some(ShapeError::at("line", index, line, &self.refusal(line, scope)?)))
     }
 
     fn refusal(&self, line: &str, scope: Scope<'_>) -> Option<String> {
@@ -60,7 +68,7 @@ impl ManagedFile {
 }
 
 impl Action {
-    /// Checks that a handler may run the action with these arguments: exactly one for each shape.
+    /// Checks that a handler may run the action with these arguments: exactly one for each list of shapes.
     pub fn admit(&self, arguments: &[String], members: Option<&Members>) -> Result<(), ShapeError> {
         let (expected, given) = (self.arguments.len(), arguments.len());
         if given != expected {
@@ -68,8 +76,8 @@ impl Action {
             return Err(ShapeError(format!("the action takes {expected} {noun}, not {given}")));
         }
         let scope = Scope { members, ranges: &self.addresses };
-        for (index, (shape, argument)) in self.arguments.iter().zip(arguments).enumerate() {
-            if let Some(reason) = mismatch(std::slice::from_ref(shape), argument, scope) {
+        for (index, (shapes, argument)) in self.arguments.iter().zip(arguments).enumerate() {
+            if let Some(reason) = mismatch(shapes, argument, scope) {
                 return Err(ShapeError::at("argument", index, argument, &reason));
             }
         }

@@ -10,7 +10,7 @@ use std::str::FromStr;
 
 use super::{Members, Part, Placeholder, Shape};
 use crate::permissions::policy::Cidr;
-use crate::types::name;
+use crate::types::{name, tag};
 
 /// The maximum length of `{number}`, so that it fits a signed 64-bit integer.
 const MAX_NUMBER_LEN: usize = 18;
@@ -63,16 +63,29 @@ impl Placeholder {
             Self::Ip => addresses(&|text| scope.allows_ip(text)),
             Self::Ipv4 => addresses(&|text| !text.contains(':') && scope.allows_ip(text)),
             Self::Ipv6 => addresses(&|text| text.contains(':') && scope.allows_ip(text)),
+            Self::AnyIp => addresses(&|text| Scope { members: None, ..scope }.allows_ip(text)),
             Self::Endpoint => addresses(&|text| scope.allows_endpoint(text)),
             Self::Member => token_ends(line, starts, name::MAX_LEN, is_word, &|text| scope.allows_name(text)),
             Self::Number => run_ends(line, starts, MAX_NUMBER_LEN, u8::is_ascii_digit, u8::is_ascii_digit),
             Self::Word => run_ends(line, starts, MAX_WORD_LEN, u8::is_ascii_alphanumeric, is_word),
+            Self::Value => value_ends(line, starts),
             Self::Base64 => {
                 let is_padding = |byte: &u8| *byte == b'=';
                 let mut ends = run_ends(line, starts, MAX_BASE64_LEN, is_base64, is_base64);
                 ends.extend(run_ends(line, &ends, 2, is_padding, is_padding));
                 ends
             }
+        }
+    }
+
+    /// The bytes that can occur in the placeholder.
+    pub(super) fn alphabet(self) -> fn(&u8) -> bool {
+        match self {
+            Self::Ip | Self::Ipv4 | Self::Ipv6 | Self::AnyIp | Self::Endpoint => is_address,
+            Self::Member | Self::Word => is_word,
+            Self::Number => u8::is_ascii_digit,
+            Self::Base64 => |byte| is_base64(byte) || *byte == b'=',
+            Self::Value => is_value,
         }
     }
 }
@@ -115,11 +128,34 @@ fn canonical<T: FromStr + Display>(text: &str) -> Option<T> {
 /// The ends of all runs of 1 to `max` bytes that begin with a `first` byte at one of `starts` and consist of `class`.
 /// They ascend, and no byte is scanned twice.
 fn run_ends(line: &str, starts: &[usize], max: usize, first: fn(&u8) -> bool, class: fn(&u8) -> bool) -> Vec<usize> {
+    scan(line, starts, max, first, |at| line.as_bytes().get(at).is_some_and(class))
+}
+
+/// The ends of all values. A value starts with a letter or digit, so the separator before a `..` segment is always part
+/// of it, and the segment can be recognized without knowing the start.
+fn value_ends(line: &str, starts: &[usize]) -> Vec<usize> {
+    let bytes = line.as_bytes();
+    let is_separator = |byte: &u8| matches!(byte, b'/' | b':' | b'=' | b'@');
+    let follows_dots = |at: usize| bytes[..at].strip_suffix(b"..").and_then(<[u8]>::last).is_some_and(is_separator);
+    let continues = |at| bytes.get(at).is_some_and(|byte| is_value(byte) && !(is_separator(byte) && follows_dots(at)));
+    let mut ends = scan(line, starts, tag::MAX_TEXT_LEN, u8::is_ascii_alphanumeric, continues);
+    ends.retain(|end| !follows_dots(*end));
+    ends
+}
+
+/// Like [`run_ends`], for runs that include the byte at an offset if `continues` says so.
+fn scan(
+    line: &str,
+    starts: &[usize],
+    max: usize,
+    first: fn(&u8) -> bool,
+    continues: impl Fn(usize) -> bool,
+) -> Vec<usize> {
     let bytes = line.as_bytes();
     let (mut ends, mut end) = (Vec::new(), 0);
     for &start in starts.iter().filter(|start| bytes.get(**start).is_some_and(first)) {
         end = end.max(start);
-        while end < start + max && bytes.get(end).is_some_and(class) {
+        while end < start + max && continues(end) {
             end += 1;
             ends.push(end);
         }
@@ -145,6 +181,10 @@ fn token_ends(
 
 fn is_word(byte: &u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-')
+}
+
+pub(super) fn is_value(byte: &u8) -> bool {
+    is_word(byte) || matches!(byte, b':' | b'/' | b'+' | b'=' | b'@')
 }
 
 fn is_base64(byte: &u8) -> bool {

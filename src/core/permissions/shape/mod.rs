@@ -3,9 +3,11 @@
 //! A shape is literal text with placeholders, such as `server {endpoint};`. A handler chooses what fills the
 //! placeholders and nothing else, so this module is a security boundary. The daemon checks each text before it sends it
 //! to the privileged part, which checks it again. `admit` has the rules for whole texts, `matcher` those for one line.
+//! `partial` is not part of the boundary: it finds mistakes in templates.
 
 mod admit;
 mod matcher;
+mod partial;
 #[cfg(test)]
 mod tests;
 
@@ -50,23 +52,29 @@ enum Placeholder {
     Ip,
     Ipv4,
     Ipv6,
+    AnyIp,
     Endpoint,
     Member,
     Number,
     Base64,
     Word,
+    Value,
 }
 
-const PLACEHOLDERS: [(&str, Placeholder); 8] = [
+const PLACEHOLDERS: [(&str, Placeholder); 10] = [
     ("{ip}", Placeholder::Ip),
     ("{ipv4}", Placeholder::Ipv4),
     ("{ipv6}", Placeholder::Ipv6),
+    ("{any_ip}", Placeholder::AnyIp),
     ("{endpoint}", Placeholder::Endpoint),
     ("{member}", Placeholder::Member),
     ("{number}", Placeholder::Number),
     ("{base64}", Placeholder::Base64),
     ("{word}", Placeholder::Word),
+    ("{value}", Placeholder::Value),
 ];
+/// Escapes have the form of placeholders, because doubled braces and backslashes are literal text.
+const ESCAPES: [(&str, &str); 2] = [("{lbrace}", "{"), ("{rbrace}", "}")];
 
 /// Why a text is not a shape. Each message continues a sentence about the shape.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -89,7 +97,7 @@ pub enum SyntaxError {
 }
 
 impl Shape {
-    /// Parses a shape. A lower-case name in braces is a placeholder, and every other brace is literal.
+    /// Parses a shape. A lower-case name in braces is a placeholder or an escape, and every other brace is literal.
     pub fn parse(source: &str) -> Result<Self, SyntaxError> {
         if source.is_empty() {
             return Err(SyntaxError::Empty);
@@ -104,11 +112,15 @@ impl Shape {
         let literal = |text: &str| (!text.is_empty()).then(|| Part::Literal(text.to_owned()));
         for (start, _) in source.match_indices('{') {
             let Some(written) = leading_placeholder(&source[start..]) else { continue };
+            parts.extend(literal(&source[literal_start..start]));
+            literal_start = start + written.len();
+            if let Some((_, brace)) = ESCAPES.iter().find(|(name, _)| *name == written) {
+                parts.extend(literal(brace));
+                continue;
+            }
             let known = PLACEHOLDERS.iter().find(|(name, _)| *name == written);
             let (_, placeholder) = known.ok_or_else(|| SyntaxError::UnknownPlaceholder(written.to_owned()))?;
-            parts.extend(literal(&source[literal_start..start]));
             parts.push(Part::Placeholder(*placeholder));
-            literal_start = start + written.len();
             count += 1;
         }
         parts.extend(literal(&source[literal_start..]));
@@ -125,8 +137,13 @@ impl Shape {
 
     /// Whether the shape has a placeholder that `addresses` restricts.
     pub fn has_address(&self) -> bool {
-        use Placeholder::{Endpoint, Ip, Ipv4, Ipv6};
-        self.parts.iter().any(|part| matches!(part, Part::Placeholder(Ip | Ipv4 | Ipv6 | Endpoint)))
+        use Placeholder::{AnyIp, Endpoint, Ip, Ipv4, Ipv6};
+        self.parts.iter().any(|part| matches!(part, Part::Placeholder(Ip | Ipv4 | Ipv6 | AnyIp | Endpoint)))
+    }
+
+    /// Whether the shape has `{any_ip}`, which nothing but `addresses` restricts.
+    pub fn needs_ranges(&self) -> bool {
+        self.parts.contains(&Part::Placeholder(Placeholder::AnyIp))
     }
 }
 

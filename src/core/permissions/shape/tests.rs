@@ -38,8 +38,8 @@ fn refusal(file: &ManagedFile, text: &str) -> String {
 
 #[test]
 fn placeholders_match_their_syntax_only() {
-    let (word, base64) = ("w".repeat(64), "b".repeat(1025));
-    let table: [(&str, &[&str], &[&str]); 10] = [
+    let (word, base64, value) = ("w".repeat(64), "b".repeat(1025), "v".repeat(257));
+    let table: [(&str, &[&str], &[&str]); 14] = [
         (
             "{ip}",
             &["10.0.0.1", "fd00::1", "::"],
@@ -65,6 +65,14 @@ fn placeholders_match_their_syntax_only() {
         ("{number}", &["0", "007", "999999999999999999"], &["-1", "+1", "1.0", "٣", "1000000000000000000"]),
         ("{word}", &["v2.1_a-b", &word[1..]], &["-a", ".a", "a/b", "é", &word]),
         ("{base64}", &["a+/9", "ab==", &base64[1..]], &["=", "a===", "a=b", "a-b", &base64]),
+        (
+            "{value}",
+            &["1.2.0+build5", "host/acme/redis:7.2", "redis@sha256:ab", "a..b", "a/..b/.../c", "a../b", &value[1..]],
+            &["/etc", "-a", "@a", "..", "../a", "a/..", "a/../b", "a:../b", "a=..", "a b", "a;", "é", &value],
+        ),
+        ("/srv/{value}{value}", &["/srv/a/b"], &["/srv/a/../b", "/srv/a/..", "/srv/../ab"]),
+        ("{any_ip}", &["10.0.0.1", "fd00::1"], &["010.0.0.1", "::ffff:10.0.0.1", "10.0.0.0/8"]),
+        (r"${lbrace}host} {lbrace}ip{rbrace} \{word}", &[r"${host} {ip} \a"], &[r"${host} 10.0.0.1 \a"]),
         ("{{word}} {IP} { a }", &["{a} {IP} { a }"], &["a {IP} { a }", "{a} 10.0.0.1 { a }"]),
         ("é{word}.{number}\t{word}", &["éa.b.1\tc"], &["éa.b\tc", "éa.1 c"]),
     ];
@@ -104,6 +112,41 @@ fn addresses_must_be_a_members_own_and_in_the_ranges() {
     );
     for outside in ["192.0.2.1 web1", "192.0.2.1:80", "::ffff:192.0.2.1 web1"] {
         assert!(file.admit(outside, None).is_err(), "{outside}");
+    }
+}
+
+#[test]
+fn any_ip_needs_no_member_but_stays_in_the_ranges() {
+    let file = file("lines = [\"allow {any_ip}\"]\naddresses = [\"10.8.0.0/24\"]");
+    assert_eq!(file.admit("allow 10.8.0.77", Some(&members())), Ok(()));
+    assert!(refusal(&file, "allow 10.0.0.1").ends_with("outside the ranges in `addresses`"));
+    assert!(file.admit("allow 10.0.0.1", None).is_err());
+}
+
+#[test]
+fn an_argument_may_have_any_of_its_own_shapes() {
+    let action = action("arguments = [[\"start\", \"stop\"], \"{number}\"]");
+    let admit = |arguments: [&str; 2]| action.admit(&arguments.map(str::to_owned), None).map_err(|it| it.to_string());
+    assert_eq!([admit(["start", "1"]), admit(["stop", "1"])], [Ok(()), Ok(())]);
+    assert_eq!(admit(["1", "1"]).unwrap_err(), "argument 1, \"1\", does not match \"start\" or \"stop\"");
+    assert!(admit(["start", "stop"]).is_err());
+}
+
+#[test]
+fn unknown_parts_of_a_line_stand_for_any_value() {
+    for (source, line, expected) in [
+        ("color blue", "color ?", true),
+        ("color blue", "color b?e", true),
+        ("color dark blue", "color ?", false),
+        ("color", "color?", false),
+        ("peer {ip}:{number} key={base64};", "peer ? key=?;", true),
+        ("peer {ip}:{number} key={base64};", "peer ? key=?", false),
+        ("server {endpoint} weight={number};", "server 10.0.0.1:80 weight=?;", true),
+        ("server {endpoint} weight={number};", " server 10.0.0.1:80 weight=?;", false),
+        ("weight={number}", "weight=?x", false),
+        ("{ipv4}", "1.2", false),
+    ] {
+        assert_eq!(Shape::parse(source).unwrap().could_match(line, "?"), expected, "{source} and {line}");
     }
 }
 
@@ -170,10 +213,17 @@ fn is_part(part: &Part, text: &str, Scope { members, ranges }: Scope<'_>) -> boo
             && (ranges.is_empty() || ranges.iter().any(|range| range.contains(ip)))
     };
     let ip = text.parse::<IpAddr>().ok().filter(|ip| ip.to_string() == text && is_open(*ip));
+    let is_any_ip = ip.is_some();
     let ip = ip.filter(|ip| members.is_none_or(|members| members.addresses.contains(ip)));
     match part {
         Part::Literal(literal) => text == literal,
         Part::Placeholder(Placeholder::Ip) => ip.is_some(),
+        Part::Placeholder(Placeholder::AnyIp) => is_any_ip,
+        Part::Placeholder(Placeholder::Value) => {
+            crate::types::tag::Text::new(text).is_ok()
+                && text.starts_with(|c: char| c.is_ascii_alphanumeric())
+                && text.split(['/', ':', '=', '@']).all(|segment| segment != "..")
+        }
         Part::Placeholder(Placeholder::Ipv4) => ip.is_some_and(|ip| ip.is_ipv4()),
         Part::Placeholder(Placeholder::Ipv6) => ip.is_some_and(|ip| ip.is_ipv6()),
         Part::Placeholder(Placeholder::Endpoint) => text.parse::<SocketAddr>().is_ok_and(|endpoint| {
@@ -197,7 +247,9 @@ fn is_part(part: &Part, text: &str, Scope { members, ranges }: Scope<'_>) -> boo
 
 #[test]
 fn the_matcher_agrees_with_its_definition() {
-    const PIECES: [(&str, &[&str]); 13] = [
+    const PIECES: [(&str, &[&str]); 15] = [
+        ("{any_ip}", &["10.0.0.9", "192.0.2.9"]),
+        ("{value}", &["a/b:1+c", "a/../b", "a/.", "a=..", "a/...b"]),
         ("{ip}", &["10.0.0.1", "192.0.2.1", "fd00::1", "10.0.0.11"]),
         ("{ipv4}", &["10.0.0.1", "10.0.0.01"]),
         ("{ipv6}", &["fd00::1", "::ffff:10.0.0.1", "fd00::0:1"]),

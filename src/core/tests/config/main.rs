@@ -332,6 +332,7 @@ fn files_actions_and_tags_are_read() {
         addresses: vec!["10.0.0.0/8".parse().unwrap()],
         allow_empty: true,
         block: None,
+        user: None,
         owner: Some("root".into()),
         group: Some("www-data".into()),
         mode: Some(0o640),
@@ -344,7 +345,10 @@ fn files_actions_and_tags_are_read() {
     assert_eq!((hosts.block.as_deref(), hosts.mode, hosts.allow_empty), (Some("#"), Some(0o644), false));
     assert_eq!((notes.block.as_deref(), &notes.content, notes.mode), (Some(";"), &Content::AnyText, None));
     let deploy = &config.actions["deploy"];
-    assert_eq!((&deploy.command, &deploy.arguments[..]), (&command("/bin/deploy", "--now"), &[shape("{word}")][..]));
+    assert_eq!(
+        (&deploy.command, &deploy.arguments[..]),
+        (&command("/bin/deploy", "--now"), &[vec![shape("{word}")]][..])
+    );
     assert_eq!(deploy.user.as_deref(), Some("deploy"));
 
     let run_on: Vec<RunOn> = config.handlers.iter().map(|handler| handler.run_on).collect();

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::super::managed::shapes;
+use super::super::managed::{argument_shapes, shapes};
 use super::super::tags::TagReader;
 use super::super::{one_of, value};
 use crate::config::advice::did_you_mean;
@@ -101,6 +101,7 @@ pub(super) fn file(table: &Table<'_>, findings: &mut Findings) -> Result<Expecte
         addresses: Vec::new(),
         allow_empty: allow_empty?.unwrap_or(false),
         block: None,
+        user: None,
         owner: None,
         group: None,
         mode: None,
@@ -114,13 +115,14 @@ pub(super) fn file(table: &Table<'_>, findings: &mut Findings) -> Result<Expecte
 
 pub(super) fn action(table: &Table<'_>, findings: &mut Findings) -> Result<ExpectedAction, Reported> {
     let name = value::name(table, "name", "\"deploy\"", findings);
-    let (arguments, shapes) = (table.phrases("arguments", findings), shapes(table, "shapes", findings));
+    let (arguments, shapes) = (table.phrases("arguments", findings), argument_shapes(table, "shapes", findings));
     let error = stub_error(table, &ERRORS, findings);
     let rules = shapes?.map(|arguments| Action {
         command: Command { program: PathBuf::new(), arguments: Vec::new() },
         arguments,
         addresses: Vec::new(),
         user: None,
+        env: BTreeMap::new(),
         timeout: Duration::ZERO,
     });
     let arguments = arguments?.map(|texts| texts.into_iter().map(|text| text.into_inner().to_owned()).collect());
