@@ -174,7 +174,7 @@ fn files() -> Vec<PathBuf> {
 fn read(path: &Path) -> io::Result<String> {
     let mut text = String::new();
     File::open(path)?.take(MAX_FILE_BYTES).read_to_string(&mut text)?;
-    Ok(text)
+    Ok(crate::sys::small_file::text_without_bom(&text).to_owned())
 }
 
 /// Looks up the login in a credentials file. The entry with the longest matching prefix of the repository wins.

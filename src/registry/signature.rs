@@ -165,7 +165,7 @@ impl Keys {
 fn text(path: &Path) -> Result<String, String> {
     let mut text = String::new();
     let read = File::open(path).and_then(|file| file.take(MAX_KEY_BYTES).read_to_string(&mut text));
-    read.map(|_| text).map_err(|error| error.to_string())
+    read.map(|_| crate::sys::small_file::text_without_bom(&text).to_owned()).map_err(|error| error.to_string())
 }
 
 /// Parses a minisign `.pub` file, or just its last line.

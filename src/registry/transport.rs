@@ -44,7 +44,7 @@ pub(super) fn tls_for(rules: &Registry) -> Result<Tls, RegistryError> {
     let Some(path) = &rules.ca_file else { return Ok(Tls::default()) };
     let unusable = |why| RegistryError::CaFile { path: path.clone(), why };
     let pem = fs::read(path).map_err(|error| unusable(format!("cannot be read: {error}")))?;
-    tls::trusting(&pem).map(Tls::of).map_err(unusable)
+    tls::trusting(crate::sys::small_file::without_bom(&pem)).map(Tls::of).map_err(unusable)
 }
 
 /// Returns the origin of a URL. The path is not canonicalized, because object stores sign it.

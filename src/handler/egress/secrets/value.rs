@@ -15,6 +15,7 @@ use zeroize::Zeroizing;
 use super::redact::Needles;
 use super::{ovh, tsig};
 use crate::sys::file_stamp::Stamp;
+use crate::sys::small_file;
 
 /// The minimum length of a secret in bytes. A shorter one could be guessed, and redacting it would damage unrelated
 /// text.
@@ -167,7 +168,7 @@ pub(super) fn from_file(name: &SecretName, path: &Path, format: Format) -> Resul
     // Allocate the full size up front, because reallocation would leave copies of the secret in memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(2 * MAX_SECRET_BYTES));
     file.take(2 * MAX_SECRET_BYTES as u64 - 1).read_to_end(&mut bytes).map_err(read)?;
-    let value = Value::new(name, path.display().to_string(), &bytes, format)?;
+    let value = Value::new(name, path.display().to_string(), small_file::without_bom(&bytes), format)?;
     let age = found.modified().ok().and_then(|modified| SystemTime::now().duration_since(modified).ok());
     Ok((value, age.filter(|age| *age > MIN_STAMP_AGE).map(|_| Stamp::of(&found))))
 }
