@@ -5,12 +5,15 @@
 
 use std::ops::Range;
 
+use crate::sys::small_file::without_bom;
+
 const BEGIN: &str = "BEGIN picored ";
 const END: &str = "END picored ";
 
 /// The two lines that enclose one block.
 #[derive(Debug)]
 pub(super) struct Markers {
+    comment: String,
     begin: String,
     end: String,
 }
@@ -34,7 +37,11 @@ struct Span {
 
 impl Markers {
     pub(super) fn new(comment: &str, name: &str) -> Self {
-        Self { begin: format!("{comment} {BEGIN}{name}"), end: format!("{comment} {END}{name}") }
+        Self {
+            comment: comment.to_owned(),
+            begin: format!("{comment} {BEGIN}{name}"),
+            end: format!("{comment} {END}{name}"),
+        }
     }
 
     /// The text between the markers, if `content` has the block.
@@ -55,6 +62,11 @@ impl Markers {
         })
     }
 
+    /// The text of a comment, however it is spaced.
+    fn words<'l>(&self, line: &'l [u8]) -> Option<&'l [u8]> {
+        without_bom(line).trim_ascii().strip_prefix(self.comment.as_bytes()).map(<[u8]>::trim_ascii)
+    }
+
     fn find(&self, content: &[u8]) -> Result<Option<Span>, Damaged> {
         let damaged = |line: usize| Damaged { line, begin: self.begin.clone(), end: self.end.clone() };
         let mut open: Option<(usize, Range<usize>)> = None;
@@ -63,13 +75,14 @@ impl Markers {
         for (number, line) in (1..).zip(content.split_inclusive(|&byte| byte == b'\n')) {
             let range = offset..offset + line.len();
             offset = range.end;
-            let line = line.trim_ascii();
-            if line == self.begin.as_bytes() && open.is_none() && found.is_none() {
+            let words = self.words(line);
+            let [is_begin, is_end] = [&self.begin, &self.end].map(|marker| words == self.words(marker.as_bytes()));
+            if is_begin && open.is_none() && found.is_none() {
                 open = Some((number, range));
-            } else if line == self.end.as_bytes() {
+            } else if is_end {
                 let (_, begin) = open.take().ok_or_else(|| damaged(number))?;
                 found = Some(Span { outer: begin.start..range.end, inner: begin.end..range.start });
-            } else if line == self.begin.as_bytes() || (open.is_some() && is_marker(&String::from_utf8_lossy(line))) {
+            } else if is_begin || (open.is_some() && is_marker(&String::from_utf8_lossy(line))) {
                 return Err(damaged(number));
             }
         }
@@ -102,6 +115,8 @@ mod tests {
         assert_eq!(set(&format!("top\n{OPEN}x\n{CLOSE}end"), None), Ok("top\nend".into()));
         let edited = "  # BEGIN picored a\r\nx\r\n\t# END picored a";
         assert_eq!(set(edited, Some("y\n")), Ok(edited.replace("x\r", "y")));
+        let tight = "\u{feff}#BEGIN picored a\nx\n#\t END picored a\n";
+        assert_eq!(set(tight, Some("y\n")), Ok(tight.replace('x', "y")));
         let other = "# BEGIN picored ab\nx\n# END picored ab\n";
         assert_eq!(set(other, Some("y\n")), Ok(format!("{other}{OPEN}y\n{CLOSE}")));
     }

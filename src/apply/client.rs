@@ -82,6 +82,11 @@ impl Client {
         self.send(Request::Recover {}).await
     }
 
+    /// Returns a warning for each file and action that would be refused, by the config as it is on disk.
+    pub async fn inspect(&self) -> Result<Vec<String>, Error> {
+        self.send(Request::Inspect {}).await
+    }
+
     async fn send<T: DeserializeOwned>(&self, request: Request) -> Result<T, Error> {
         let request = serde_json::to_vec(&request).expect("a request consists of strings");
         let mut stream = self.connect().await?;

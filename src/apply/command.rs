@@ -3,28 +3,35 @@
 //! A run ends when the command exits, even if a background process still holds its output open. Background processes
 //! are left running, because a reload may start a service. A timeout kills the whole process group.
 
+use std::collections::BTreeMap;
+use std::fs::File;
 use std::io::{self, PipeReader, Read};
 use std::os::fd::{AsFd, BorrowedFd, RawFd};
+use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::Path;
 use std::process::{self, Child, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use picored_core::config::Command;
 use rustix::event::{PollFd, PollFlags, poll};
-use rustix::fs::Mode;
-use rustix::process::{Gid, Pid, Signal, Uid, geteuid, kill_process_group, setsid, umask};
-use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_uid};
+use rustix::fs::{Access, AtFlags, CWD, Mode, accessat};
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, geteuid, kill_process_group, setsid, umask};
 
+use super::account::{self, Credentials};
 use super::lock::Lock;
 use super::trust::Trust;
 use super::{Error, ErrorKind};
-use crate::sys::accounts::{self, User};
+use crate::sys::accounts::User;
 use crate::telemetry::log::printable;
 
 /// How much of the end of a command's output is kept, in bytes.
 const MAX_OUTPUT_LEN: usize = 4 << 10;
 /// The capacity of a pipe: one read of this size empties it.
 const PIPE_CAPACITY: usize = 64 << 10;
+/// The number of bytes in which the kernel looks for a script's interpreter.
+const MAX_SHEBANG_LEN: u64 = 256;
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// A command whose program no untrusted user can change.
@@ -35,14 +42,8 @@ pub(super) struct Runnable<'c> {
     user: Option<User>,
     /// The IDs to switch to, if that user is not this process's.
     credentials: Option<Credentials>,
+    env: BTreeMap<String, String>,
     timeout: Duration,
-}
-
-#[derive(Clone, Debug)]
-struct Credentials {
-    uid: Uid,
-    gid: Gid,
-    groups: Vec<Gid>,
 }
 
 impl<'c> Runnable<'c> {
@@ -50,14 +51,46 @@ impl<'c> Runnable<'c> {
     pub(super) fn verify(command: &'c Command, user: Option<&str>, timeout: Duration) -> Result<Self, Error> {
         let own = geteuid().as_raw();
         let user = match user {
-            Some(name) => Some(find_user(name)?),
-            None => accounts::users().unwrap_or_default().into_iter().find(|user| user.uid == own),
+            Some(name) => Some(account::find_user(name)?),
+            None => account::user_with_id(own),
         };
-        let credentials = user.as_ref().filter(|user| user.uid != own).map(Credentials::of).transpose()?;
+        let credentials = user.as_ref().map(Credentials::of).transpose()?.flatten();
         Trust::with(user.as_ref().map_or(own, |user| user.uid))
             .verify_file(&command.program)
             .map_err(|error| error.context(&format!("cannot run {}", command.program.display())))?;
-        Ok(Self { command, user, credentials, timeout })
+        Ok(Self { command, user, credentials, env: BTreeMap::new(), timeout })
+    }
+
+    /// Adds variables to the environment, or replaces them.
+    pub(super) fn with_env(self, env: &BTreeMap<String, String>) -> Self {
+        Self { env: env.clone(), ..self }
+    }
+
+    /// Looks for the usual reasons why a program does not start, without starting it.
+    pub(super) fn inspect(&self) -> Result<(), Error> {
+        let (path, program) = (&self.command.program, self.command.program.display());
+        let failed = |problem: String| Err(Error::failed(format!("cannot run {program}: {problem}")));
+        account::with_credentials(self.credentials.as_ref(), || {
+            if accessat(CWD, path, Access::EXEC_OK, AtFlags::EACCESS) == Err(Errno::ACCESS) {
+                let user = self.user.as_ref().map_or("this user", |user| &user.name);
+                return failed(format!(
+                    "{user} may not execute it: run `chmod +x {program}`, and check its directories"
+                ));
+            }
+            let mut start = Vec::new();
+            // A program need not be readable.
+            let file = File::options().read(true).custom_flags(libc::O_NONBLOCK).open(path);
+            let _ = file.and_then(|file| file.take(MAX_SHEBANG_LEN).read_to_end(&mut start));
+            let start = String::from_utf8_lossy(&start);
+            let Some(line) = start.strip_prefix("#!").and_then(|rest| rest.split('\n').next()) else { return Ok(()) };
+            if line.ends_with('\r') {
+                return failed(format!("it has CRLF line ends: run `sed -i 's/\\r$//' {program}`"));
+            }
+            match line.split_whitespace().next().filter(|interpreter| !Path::new(interpreter).exists()) {
+                Some(missing) => failed(format!("its interpreter does not exist: install {}", printable(missing))),
+                None => Ok(()),
+            }
+        })
     }
 
     /// Runs the command with `arguments` after its own, and returns the end of its output.
@@ -71,7 +104,8 @@ impl<'c> Runnable<'c> {
                 _ => format!("cannot run {program}{user}: {error}"),
             })
         };
-        let (mut child, pipe) = self.spawn(arguments, lock.recorder(self.timeout)?).map_err(cannot_run)?;
+        let spawned = self.spawn(arguments, lock.recorder(self.timeout)?);
+        let (mut child, pipe) = spawned.map_err(|error| self.inspect().err().unwrap_or_else(|| cannot_run(error)))?;
         let mut output = Output { pipe: Some(pipe), tail: Vec::new(), is_truncated: false };
         let (kind, ending) = match wait(&mut child, &mut output, self.timeout).map_err(cannot_run)? {
             Some(status) if status.success() => return Ok(output.finish()),
@@ -99,7 +133,7 @@ impl<'c> Runnable<'c> {
         if let Some(user) = &self.user {
             command.env("HOME", &user.home).env("USER", &user.name).env("LOGNAME", &user.name);
         }
-        command.current_dir("/").stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
+        command.envs(&self.env).current_dir("/").stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
         let credentials = self.credentials.clone();
         // SAFETY: the closure only makes system calls. It neither allocates nor takes a lock.
         unsafe {
@@ -113,30 +147,6 @@ impl<'c> Runnable<'c> {
     }
 }
 
-impl Credentials {
-    fn of(user: &User) -> Result<Self, Error> {
-        if !geteuid().is_root() {
-            return Err(Error::denied(format!(
-                "cannot run a command as {}, because `picored apply` runs as user id {} and not as root: remove `user` \
-                 from the action, or run picored under systemd with picored-apply.socket",
-                user.name,
-                geteuid().as_raw()
-            )));
-        }
-        let groups = accounts::groups().map_err(Error::failed)?;
-        let groups = groups.iter().filter(|group| group.members.contains(&user.name)).map(|group| group.gid);
-        let groups = groups.chain([user.gid]).map(Gid::from_raw).collect();
-        Ok(Self { uid: Uid::from_raw(user.uid), gid: Gid::from_raw(user.gid), groups })
-    }
-
-    /// Switches the calling thread, which after a fork is the whole process.
-    fn assume(&self) -> io::Result<()> {
-        set_thread_groups(&self.groups)?;
-        set_thread_gid(self.gid)?;
-        Ok(set_thread_uid(self.uid)?)
-    }
-}
-
 /// Keeps commands from inheriting the umask and the descriptors of whatever started this process.
 #[allow(unsafe_code)]
 pub(super) fn reset_inheritance() {
@@ -146,11 +156,6 @@ pub(super) fn reset_inheritance() {
         // SAFETY: this sets a flag of a descriptor, and touches no memory.
         unsafe { libc::fcntl(fd, libc::F_SETFD, libc::FD_CLOEXEC) };
     }
-}
-
-pub(super) fn find_user(name: &str) -> Result<User, Error> {
-    let user = accounts::users().map_err(Error::failed)?.into_iter().find(|user| user.name == name);
-    user.ok_or_else(|| Error::failed(format!("/etc/passwd has no user {name}: create it, or correct the config")))
 }
 
 /// Collects output until the child exits. Returns `None` if it still runs after `timeout`.

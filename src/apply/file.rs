@@ -2,19 +2,22 @@
 //!
 //! The backup is also the only record that recovery needs. It is durable before the file changes, and is removed once
 //! the service has loaded the file that is on disk. So a backup that exists means that a reload is owed, and a file that
-//! differs from its backup may be unchecked. Called by `server`, which has matched the text against the shapes.
+//! differs from its backup may be unchecked. A text that failed its reload is recorded as a `rejection`, and is not
+//! tried again. Called by `server`, which has matched the text against the shapes.
 
-use picored_core::config::{Command, Config, ManagedFile};
+use picored_core::config::{Config, ManagedFile};
 use picored_core::permissions::shape::MAX_FILE_LEN;
 use picored_core::types::name::FileName;
 
+use super::account::{self, find_gid, find_uid, find_user};
 use super::block::{Damaged, Markers};
-use super::command::{Runnable, find_user};
+use super::command::Runnable;
 use super::directory::{Directory, Version};
 use super::lock::Lock;
+use super::rejection::Rejection;
 use super::trust::{self, Trust, WRITABLE_BY_OTHERS};
 use super::{Error, ErrorKind};
-use crate::sys::accounts;
+use crate::sys::accounts::User;
 
 /// A managed file whose directory and commands are safe to use.
 #[derive(Debug)]
@@ -22,6 +25,7 @@ pub(super) struct Target<'c> {
     config: &'c ManagedFile,
     /// The user that sent the request.
     caller: u32,
+    user: Option<User>,
     directory: Directory,
     names: Names,
     markers: Option<Markers>,
@@ -37,6 +41,7 @@ struct Names {
     backup: String,
     /// An empty file that stands in for the backup if the file did not exist.
     absent: String,
+    rejected: String,
 }
 
 /// The last state of a file that the service accepted. `None` means that the file did not exist.
@@ -67,24 +72,49 @@ pub(super) fn settle_others(config: &Config, name: &FileName, caller: u32, lock:
     }
 }
 
+/// The file's `check` and `reload`. The check reads a file that `user` controls, so it runs as that user.
+pub(super) fn commands(config: &ManagedFile) -> [Option<Result<Runnable<'_>, Error>>; 2] {
+    [(&config.check, config.user.as_deref()), (&config.reload, None)]
+        .map(|(command, user)| Some(Runnable::verify(command.as_ref()?, user, config.timeout)))
+}
+
 impl<'c> Target<'c> {
     pub(super) fn open(name: &FileName, config: &'c ManagedFile, caller: u32) -> Result<Self, Error> {
+        let target = Self::without_commands(name, config, caller)?;
+        let [check, reload] = commands(config).map(Option::transpose);
+        Ok(Self { check: check?, reload: reload?, ..target })
+    }
+
+    /// Looks for reasons why a write would fail whatever its text, apart from the commands. Changes nothing.
+    pub(super) fn inspect(name: &FileName, config: &'c ManagedFile, caller: u32) -> Result<(), Error> {
+        let target = Self::without_commands(name, config, caller)?;
+        target.render(target.current()?.as_ref(), String::new())?;
+        target.directory.verify_writable(&target.names.file)
+    }
+
+    fn without_commands(name: &FileName, config: &'c ManagedFile, caller: u32) -> Result<Self, Error> {
         let (Some(parent), Some(file)) = (config.path.parent(), config.path.file_name()) else {
             return Err(Error::denied(format!("{} names no file: correct the path", config.path.display())));
         };
         let file = file.to_string_lossy().into_owned();
         let companion = |suffix: &str| format!(".{file}.{name}.picored-{suffix}");
-        let verify = |command: &'c Option<Command>| {
-            command.as_ref().map(|command| Runnable::verify(command, None, config.timeout)).transpose()
-        };
+        let user = config.user.as_deref().map(find_user).transpose()?;
+        if user.as_ref().is_some_and(|user| user.uid == caller) && !Trust::own().includes(caller) {
+            return Err(Error::denied(format!(
+                "`user` must not be the daemon's user, who could bypass the shapes: remove it, and give {} to root",
+                parent.display()
+            )));
+        }
+        let [temporary, backup, absent, rejected] = ["new", "old", "none", "rejected"].map(companion);
         Ok(Self {
             config,
             caller,
-            directory: Directory::open(parent)?,
-            names: Names { temporary: companion("new"), backup: companion("old"), absent: companion("none"), file },
+            directory: Directory::open(parent, user.as_ref())?,
+            user,
+            names: Names { file, temporary, backup, absent, rejected },
             markers: config.block.as_deref().map(|comment| Markers::new(comment, name.as_str())),
-            check: verify(&config.check)?,
-            reload: verify(&config.reload)?,
+            check: None,
+            reload: None,
         })
     }
 
@@ -107,7 +137,14 @@ impl<'c> Target<'c> {
         let is_changed = current.as_ref().is_none_or(|current| current.bytes != new.bytes);
         let write = || if current.as_ref() == Some(&new) { Ok(()) } else { self.write(&self.names.file, &new) };
         let has_commands = self.check.is_some() || self.reload.is_some();
-        let (backup, was_owed) = match self.backup()? {
+        let backup = self.backup()?;
+        let accepted = backup.as_ref().map_or(&current, |Backup(old)| old);
+        if let Some(rejection) = self.repeated_rejection(accepted.as_ref(), Some(&new))? {
+            // A crash may have left the rejected text on disk. A failure to undo that is reported by the next change.
+            let _ = self.recover(lock);
+            return Err(self.not_retried(&rejection));
+        }
+        let (backup, was_owed) = match backup {
             Some(backup) => (backup, true),
             None if is_changed && has_commands => (self.back_up(current.clone())?, false),
             // An unchanged text may still need another owner or mode.
@@ -121,8 +158,44 @@ impl<'c> Target<'c> {
         self.directory.discard(&self.names.temporary);
         let Some(backup) = self.backup()? else { return Ok(()) };
         // No command may see a file that has become unsafe.
-        self.current()?;
-        self.conclude(self.activate(lock), &backup, true, lock)
+        let current = self.current()?;
+        let outcome = match self.repeated_rejection(backup.0.as_ref(), current.as_ref())? {
+            Some(rejection) => Err((Step::Reload, Error::failed(rejection.reason))),
+            None => self.activate(lock),
+        };
+        self.conclude(outcome, &backup, true, lock)
+    }
+
+    /// The recorded rejection, if going from `accepted` to `new` would repeat it.
+    fn repeated_rejection(
+        &self,
+        accepted: Option<&Version>,
+        new: Option<&Version>,
+    ) -> Result<Option<Rejection>, Error> {
+        let Some(record) = self.directory.read(&self.names.rejected)?.filter(|_| self.reload.is_some()) else {
+            return Ok(None);
+        };
+        let (accepted, new) = (self.lossy_text(accepted)?, self.lossy_text(new)?);
+        Ok(Rejection::decode(&record.bytes).filter(|rejection| rejection.is_repeated(&accepted, &new)))
+    }
+
+    fn not_retried(&self, Rejection { reason, .. }: &Rejection) -> Error {
+        Error::failed(format!(
+            "the reload of {} failed with this change, so it is not tried again: make sure that the service runs, and \
+             correct the text, or delete {} to allow another try. The failure was: {reason}",
+            self.config.path.display(),
+            self.config.path.with_file_name(&self.names.rejected).display()
+        ))
+    }
+
+    /// The managed text on disk, if it differs from the backup's.
+    fn changed_text(&self, Backup(old): &Backup) -> Option<String> {
+        let text = self.lossy_text(self.directory.read(&self.names.file).ok()?.as_ref()).ok()?;
+        (text != self.lossy_text(old.as_ref()).ok()?).then_some(text)
+    }
+
+    fn lossy_text(&self, version: Option<&Version>) -> Result<String, Error> {
+        Ok(String::from_utf8_lossy(self.managed_text(version)?.unwrap_or_default()).into_owned())
     }
 
     /// Checks the file that is on disk, and reloads the service.
@@ -148,7 +221,19 @@ impl<'c> Target<'c> {
         was_owed: bool,
         lock: &Lock,
     ) -> Result<(), Error> {
-        let Err((step, error)) = outcome else { return self.remove_backup() };
+        let changed_text = self.changed_text(backup);
+        let Err((step, error)) = outcome else {
+            if changed_text.is_some() {
+                self.directory.remove(&self.names.rejected)?;
+            }
+            return self.remove_backup();
+        };
+        let rejection =
+            changed_text.filter(|_| step == Step::Reload).map(|text| Rejection { reason: error.reason.clone(), text });
+        if let Some(rejection) = &rejection {
+            // The old file must be restored even if the disk is full.
+            let _ = self.write(&self.names.rejected, &Version::private(rejection.encode()));
+        }
         let failure = format!("the {} of {} failed", step.as_str(), self.config.path.display());
         if let Err(second) = self.restore(backup) {
             return Err(error.context(&format!("{failure}, and the old file could not be restored ({second})")));
@@ -159,6 +244,10 @@ impl<'c> Target<'c> {
             Step::Write | Step::Check if was_owed => self.activate(lock).map_err(|(_, error)| error),
             Step::Write | Step::Check => Ok(()),
         };
+        if rejection.is_some() && reloaded.is_err() {
+            // The service refuses the old text too, so the cause lies elsewhere.
+            self.directory.discard(&self.names.rejected);
+        }
         let rollback = if backup.0.is_some() { "the old file was restored" } else { "the new file was removed" };
         Err(error.context(&match reloaded.and_then(|()| self.remove_backup()) {
             Ok(()) => format!("{failure}, so {rollback}"),
@@ -173,19 +262,48 @@ impl<'c> Target<'c> {
             if version.mode & WRITABLE_BY_OTHERS & !self.config.mode.unwrap_or(0) != 0 {
                 return Err(trust::writable_refused(&self.config.path, version.mode));
             }
-            self.verify_owner(version)?;
+            self.verify_writers(version)?;
         }
         Ok(current)
     }
 
-    /// A less privileged caller that owned the file could bypass the shapes.
-    fn verify_owner(&self, version: &Version) -> Result<(), Error> {
-        if version.uid != Some(self.caller) || Trust::own().includes(self.caller) {
+    /// A less privileged caller that could write the file itself would bypass the shapes.
+    fn verify_writers(&self, version: &Version) -> Result<(), Error> {
+        if Trust::own().includes(self.caller) {
+            return Ok(());
+        }
+        let path = self.config.path.display();
+        if version.uid == Some(self.caller) {
+            return Err(Error::denied(format!(
+                "{path} must not belong to the daemon's user: run `chown root {path}`, and name no such `owner` in the config"
+            )));
+        }
+        let groups = account::user_with_id(self.caller).as_ref().map(account::groups_of).transpose()?;
+        let own_gid = self.user.as_ref().map_or(rustix::process::getegid().as_raw(), |user| user.gid);
+        let gid = version.gid.or_else(|| self.directory.inherited_gid()).unwrap_or(own_gid);
+        if version.lets_write(gid, self.caller, &groups.unwrap_or_default()) {
+            return Err(Error::denied(format!(
+                "the daemon's user could write to {path} through its group or ACL, and bypass the shapes: run \
+                 `chmod g-w {path}`, and let the group only read in `mode`"
+            )));
+        }
+        Ok(())
+    }
+
+    /// A `user` can only create files of its own, and must be able to restore the current one.
+    fn verify_user(&self, current: Option<&Version>, new: &Version) -> Result<(), Error> {
+        let Some(User { name, uid, .. }) = &self.user else { return Ok(()) };
+        let is_foreign = |version: &Version| {
+            version.uid.is_some_and(|owner| owner != *uid)
+                || version.gid.is_some_and(|gid| !self.directory.allows_gid(gid))
+        };
+        if !current.is_some_and(is_foreign) && !is_foreign(new) {
             return Ok(());
         }
         let path = self.config.path.display();
         Err(Error::denied(format!(
-            "{path} must not belong to the daemon's user: run `chown root {path}`, and name no such `owner` in the config"
+            "{path} is written as {name}, so it must belong to that user and one of its groups: run `chown {name}: {path}`, \
+             and name no other `group` in the config"
         )))
     }
 
@@ -204,7 +322,8 @@ impl<'c> Target<'c> {
         new.uid = self.config.owner.as_deref().map(find_uid).transpose()?.or(new.uid);
         new.gid = self.config.group.as_deref().map(find_gid).transpose()?.or(new.gid);
         new.mode = self.config.mode.unwrap_or(new.mode);
-        self.verify_owner(&new)?;
+        self.verify_writers(&new)?;
+        self.verify_user(current, &new)?;
         Ok(new)
     }
 
@@ -282,16 +401,4 @@ impl Step {
             Self::Reload => "reload",
         }
     }
-}
-
-fn find_uid(owner: &str) -> Result<u32, Error> {
-    owner.parse().or_else(|_| Ok(find_user(owner)?.uid))
-}
-
-fn find_gid(name: &str) -> Result<u32, Error> {
-    name.parse().or_else(|_| {
-        let group = accounts::groups().map_err(Error::failed)?.into_iter().find(|group| group.name == name);
-        let missing = || Error::failed(format!("/etc/group has no group {name}: create it, or correct the config"));
-        group.map(|group| group.gid).ok_or_else(missing)
-    })
 }

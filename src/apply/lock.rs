@@ -15,7 +15,7 @@ use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use rustix::time::{ClockId, clock_gettime};
 
 use super::Error;
-use super::trust::{Symlinks, Trust};
+use super::trust::Trust;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The time that a process has to exit after SIGKILL.
@@ -38,7 +38,7 @@ impl Lock {
         created.map_err(|error| Error::io("create", directory, error))?;
         if geteuid().is_root() {
             // A user who can write a lock file could choose a process for root to kill.
-            Trust::own().open_directory(directory, Symlinks::Follow)?;
+            Trust::own().open_directory(directory)?;
         }
         let path = directory.join(format!("{name}.lock"));
         let file = File::options().read(true).append(true).create(true).mode(0o600).open(&path);

@@ -8,16 +8,21 @@
 //! |---|---|
 //! | `protocol`, `client`, `server` | the request, and its two ends |
 //! | `file`, `block`, `directory` | write, check, reload and roll back; the marked block; atomic replacement |
+//! | `rejection` | which texts repeat a change that failed its reload |
 //! | `command`, `lock` | run a command, and only one at a time |
-//! | `trust` | refuse paths that other users control |
+//! | `trust`, `account` | refuse paths that other users control; act as another user |
+//! | `inspect` | find what would be refused, for `picored check` and a reload |
 
+mod account;
 mod block;
 mod client;
 mod command;
 mod directory;
 mod file;
+mod inspect;
 mod lock;
 mod protocol;
+mod rejection;
 mod server;
 mod trust;
 
@@ -27,6 +32,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 pub use self::client::Client;
+pub(crate) use self::inspect::inspect;
 pub(crate) use self::server::{Settings, serve};
 
 /// Why a request failed.

@@ -19,6 +19,7 @@ pub(super) enum Request {
     Read { file: FileName },
     Run { action: ActionName, arguments: Vec<String> },
     Recover {},
+    Inspect {},
 }
 
 /// `T` is the result of the [`Client`](super::Client) method that has the request's name.

@@ -5,7 +5,7 @@
 
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use picored_core::config::{Config, ManagedFile};
@@ -17,11 +17,12 @@ use serde_json::Value;
 
 use super::command::{self, Runnable};
 use super::file::{self, Target};
+use super::inspect::inspect;
 use super::lock::Lock;
 use super::protocol::{MAX_MESSAGE_LEN, Request, Response};
-use super::trust::{Symlinks, Trust};
+use super::trust::Trust;
 use super::{Error, ErrorKind};
-use crate::storage::config_file::{self, DropIns, Sources};
+use crate::storage::config_file::{DropIns, Sources};
 use crate::sys::accounts;
 
 /// The time that a caller has to send its whole request.
@@ -64,6 +65,7 @@ fn handle(settings: &Settings) -> Result<Value, Error> {
         }
         Request::Run { action, arguments } => run_action(settings, &config, &action, &arguments).map(Value::from),
         Request::Recover {} => file::recover(&config, caller, &acquire(settings, FILES_LOCK)?).map(Value::from),
+        Request::Inspect {} => Ok(inspect(&settings.config_file, &config, caller).into()),
     }
 }
 
@@ -74,7 +76,7 @@ fn managed_file<'c>(config: &'c Config, name: &FileName) -> Result<&'c ManagedFi
 fn run_action(settings: &Settings, config: &Config, name: &ActionName, arguments: &[String]) -> Result<String, Error> {
     let action = config.actions.get(name).ok_or_else(|| Error::denied(format!("the config has no [action.{name}]")))?;
     action.admit(arguments, None).map_err(|error| Error::new(ErrorKind::Shape, error))?;
-    let runnable = Runnable::verify(&action.command, action.user.as_deref(), action.timeout)?;
+    let runnable = Runnable::verify(&action.command, action.user.as_deref(), action.timeout)?.with_env(&action.env);
     runnable.run(arguments, &acquire(settings, &format!("action-{name}"))?)
 }
 
@@ -134,24 +136,33 @@ fn read_request(input: BorrowedFd<'_>) -> Result<Request, Error> {
         .map_err(|error| Error::failed(format!("invalid request: {:.200}", error.to_string())))
 }
 
-/// Root reads only files that no other user can change. The drop-in directory is verified before it is listed, because
-/// adding or removing a file changes the config too.
+/// Templates are not read: they only choose a handler's text, which is not trusted anyway.
 fn read_config(settings: &Settings) -> Result<Config, Error> {
-    let failed = |error: anyhow::Error| Error::failed(format!("{error:#}"));
-    let untrusted = |error: Error| error.context("cannot trust the config");
     let path = &settings.config_file;
-    if !geteuid().is_root() {
-        return config_file::read(path).map_err(failed);
-    }
+    let sources = match geteuid().is_root() {
+        true => Sources::read_with(path, trusted_drop_ins(path).map_err(|mut errors| errors.remove(0))?),
+        false => Sources::read(path),
+    };
+    sources.and_then(|sources| sources.config_without_templates()).map_err(|error| Error::failed(format!("{error:#}")))
+}
+
+/// Root reads only files that no other user can change. The drop-in directory is verified before it is listed, because
+/// adding or removing a file changes the config too. The list of errors is never empty.
+pub(super) fn trusted_drop_ins(path: &Path) -> Result<DropIns, Vec<Error>> {
+    let failed = |error: anyhow::Error| vec![Error::failed(format!("{error:#}"))];
+    let untrusted = |error: Error| error.context("cannot trust the config");
     let trust = Trust::own();
-    trust.verify_file(path).map_err(untrusted)?;
+    let mut errors: Vec<_> = trust.verify_file(path).err().into_iter().collect();
     let mut drop_ins = DropIns::default();
     if let Some(directory) = DropIns::find_directory(path).map_err(failed)? {
-        trust.open_directory(&directory, Symlinks::Follow).map_err(untrusted)?;
-        drop_ins = DropIns::list(&directory).map_err(failed)?;
+        match trust.open_directory(&directory) {
+            Ok(_) => drop_ins = DropIns::list(&directory).map_err(failed)?,
+            Err(error) => errors.push(error),
+        }
     }
-    drop_ins.paths.iter().try_for_each(|path| trust.verify_file(path)).map_err(untrusted)?;
-    Sources::read_with(path, drop_ins).and_then(|sources| sources.config()).map_err(failed)
+    errors.extend(drop_ins.paths.iter().filter_map(|path| trust.verify_file(path).err()));
+    errors.dedup();
+    if errors.is_empty() { Ok(drop_ins) } else { Err(errors.into_iter().map(untrusted).collect()) }
 }
 
 /// Waits for the lock. Waiters are not served in order, so a request whose caller has gone is abandoned: it could undo

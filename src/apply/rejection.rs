@@ -1,0 +1,75 @@
+//! A text that made the reload of its service fail, and which later texts repeat that change.
+//!
+//! A second try would prove nothing, because many reload commands succeed once the service is dead. It could also stop
+//! a service that somebody has just started again. So `file` stores the text beside the managed file, and refuses it.
+
+use std::collections::BTreeSet;
+
+/// Numbers with this many digits count as equal: a serial number or a time is new in each try.
+const MIN_SERIAL_LEN: usize = 10;
+
+/// A failed reload.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Rejection {
+    pub(super) reason: String,
+    pub(super) text: String,
+}
+
+impl Rejection {
+    /// The reason on one line, then the text.
+    pub(super) fn encode(&self) -> Vec<u8> {
+        format!("{}\n{}", self.reason.replace('\n', " "), self.text).into_bytes()
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
+        let content = String::from_utf8_lossy(bytes);
+        content.split_once('\n').map(|(reason, text)| Self { reason: reason.to_owned(), text: text.to_owned() })
+    }
+
+    /// Whether going from the `accepted` text to `new` repeats the change that failed: `new` has all lines that the
+    /// rejected text added, or if it added none, is the same text.
+    pub(super) fn is_repeated(&self, accepted: &str, new: &str) -> bool {
+        if new == accepted || new == self.text {
+            return new != accepted;
+        }
+        let [rejected, accepted, new] = [self.text.as_str(), accepted, new].map(without_serials);
+        let [rejected_lines, accepted_lines, new_lines] =
+            [&rejected, &accepted, &new].map(|text| text.lines().collect::<BTreeSet<_>>());
+        let added = &rejected_lines - &accepted_lines;
+        if added.is_empty() { new == rejected && new != accepted } else { added.is_subset(&new_lines) }
+    }
+}
+
+fn without_serials(text: &str) -> String {
+    let runs = text.as_bytes().chunk_by(|left, right| left.is_ascii_digit() == right.is_ascii_digit());
+    let masked =
+        runs.flat_map(|run| if run.len() >= MIN_SERIAL_LEN && run[0].is_ascii_digit() { &b"0"[..] } else { run });
+    String::from_utf8_lossy(&masked.copied().collect::<Vec<_>>()).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn change_is_recognized_among_other_changes() {
+        for (accepted, rejected, new, expected) in [
+            ("a", "a,bad", "a,bad", true),
+            ("a", "a,bad", "bad,c", true),
+            ("a", "a,bad", "a,good", false),
+            ("a", "a,b,bad", "a,b", false),
+            ("a,bad", "a,bad", "a,bad", false),
+            ("a,b", "a", "a", true),
+            ("a,b", "a", "a,c", false),
+            ("soa 1700000000,a", "soa 1700000005,bad", "soa 1700000009,bad", true),
+            ("soa 1700000000,a,b", "soa 1700000005,a", "soa 1700000009,a", true),
+            ("max 1700000000", "max 9900000000", "max 9900000000", true),
+            ("max 1700000000", "max 9900000000", "max 1800000000", false),
+            ("weight 1", "weight 999", "weight 2", false),
+        ] {
+            let [accepted, text, new] = [accepted, rejected, new].map(|text| text.replace(',', "\n"));
+            let rejection = Rejection { reason: String::new(), text };
+            assert_eq!(rejection.is_repeated(&accepted, &new), expected, "{accepted:?}, {rejected:?}, {new:?}");
+        }
+    }
+}
