@@ -11,20 +11,27 @@ use anyhow::bail;
 use picored_core::config::{App, Config, Handler, Spoken};
 use picored_core::types::redact::without_passwords;
 
+use crate::apply;
 use crate::checks::Prober;
 use crate::handler::{self, LoadError, Secrets};
 use crate::net::tls::Tls;
 use crate::registry;
 use crate::storage::config_file::{self, Sources};
 use crate::storage::state_dir::{self, StateDir};
-use crate::sys::small_file;
+use crate::sys::accounts;
 use crate::telemetry::log::add_line;
+
+/// The variable in which root passes its warnings about files and actions to the check that runs as the daemon's user.
+const ROOTS_WARNINGS: &str = "PICORED_CHECK_WARNINGS";
+/// The state directory of the systemd service.
+const SERVICE_STATE_DIR: &str = "/var/lib/picored";
 
 /// Read a config as the daemon would, and say all that is wrong with it
 ///
 /// Lists the drop-ins, and looks at the files that the config names (keys, CA certificates, handlers from files, the state
 /// directory). So run it as the user that the daemon runs as, or as root: then it becomes the owner of the state directory.
-/// Compiles each handler and tries it without a network, to warn about what it would refuse. Asks the URL of each HTTP
+/// Compiles each handler and tries it without a network, to warn about what it would refuse. Warns about paths and
+/// programs of managed files and actions that would be refused, and template lines that match no shape. Asks the URL of each HTTP
 /// check once, and warns if it only redirects. Looks up the names in `seeds`. Changes nothing. Where a daemon runs,
 /// `picored reload --dry-run` makes the same checks with the daemon's own rights and credentials.
 #[derive(Debug, clap::Args)]
@@ -33,28 +40,59 @@ pub(super) struct Args {
     /// The config to check
     #[arg(long, value_name = "FILE", default_value = config_file::USUAL)]
     config: PathBuf,
+    /// Exit with 1 if there is a warning
+    #[arg(long)]
+    strict: bool,
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let sources = Sources::read(&args.config)?;
     let config = sources.config()?;
-    if let Some(code) = as_the_daemons_user(&config, &args.config) {
+    if let Some(code) = as_the_daemons_user(&config, args) {
         return Ok(code);
     }
-    let problems = surroundings(&config);
+    let mut warnings = Vec::new();
+    let problems = surroundings(&config, &mut warnings);
     if !problems.is_empty() {
+        super::warn(&warnings);
         let problems = without_passwords(&problems.join("\n"));
         bail!("the config {} is well formed but cannot be used\n{problems}", args.config.display());
     }
-    super::warn(&super::handler::doubts(&config));
-    super::warn(&unusable_delegations(&config)?);
+    warnings.extend(super::handler::doubts(&config));
+    warnings.extend(refused_files_and_actions(&config, &args.config));
+    warnings.extend(unusable_delegations(&config)?);
+    super::warn(&warnings);
+    if args.strict && !warnings.is_empty() {
+        bail!("the config {} has warnings, which --strict does not accept", args.config.display());
+    }
     super::print(&(summary(&config) + &drop_ins(&sources)))?;
     Ok(ExitCode::SUCCESS)
 }
 
+/// Whether root writes the files of this config: systemd runs it, or the config that it is to replace.
+fn is_applied_by_root(config: &Config, path: &Path) -> bool {
+    let has_service = |path: &Path| std::path::absolute(path).is_ok_and(|path| super::join_script::has_service(&path));
+    std::env::var_os("PICORED_APPLY_SOCKET").is_some_and(|socket| !socket.is_empty())
+        || has_service(path)
+        || (config.node.state_dir == Path::new(SERVICE_STATE_DIR) && has_service(Path::new(config_file::USUAL)))
+}
+
+/// What `picored apply` would refuse. Only a user with the same rights can find that out.
+fn refused_files_and_actions(config: &Config, path: &Path) -> Vec<String> {
+    if let Some(warnings) = std::env::var(ROOTS_WARNINGS).ok().and_then(|json| serde_json::from_str(&json).ok()) {
+        return warnings;
+    }
+    let own = rustix::process::geteuid();
+    if !own.is_root() && config.has_files_or_actions() && is_applied_by_root(config, path) {
+        return vec!["files and actions were not checked, because root applies them: run `sudo picored check`".into()];
+    }
+    let daemon = config.node.state_dir.metadata().map_or(own.as_raw(), |state| state.uid());
+    apply::inspect(path, config, daemon)
+}
+
 /// The same check as the user that owns the state directory, if this is root: what the daemon's user cannot read is wrong,
 /// even if root can. None if there is no such user, or if it may not run this program.
-fn as_the_daemons_user(config: &Config, path: &Path) -> Option<ExitCode> {
+fn as_the_daemons_user(config: &Config, args: &Args) -> Option<ExitCode> {
     let folder = &config.node.state_dir;
     let state = folder.metadata().ok().filter(|state| state.uid() != 0)?;
     if !rustix::process::geteuid().is_root() {
@@ -62,7 +100,11 @@ fn as_the_daemons_user(config: &Config, path: &Path) -> Option<ExitCode> {
     }
     let group = group_of(state.uid()).unwrap_or(state.gid());
     let mut again = Command::new(std::env::current_exe().ok()?);
-    again.args(["check", "--config"]).arg(std::path::absolute(path).ok()?).gid(group).uid(state.uid());
+    again.args(["check", "--config"]).arg(std::path::absolute(&args.config).ok()?).gid(group).uid(state.uid());
+    again.args(args.strict.then_some("--strict"));
+    if is_applied_by_root(config, &args.config) {
+        again.env(ROOTS_WARNINGS, serde_json::to_string(&refused_files_and_actions(config, &args.config)).ok()?);
+    }
     if again.status().ok()?.success() {
         return Some(ExitCode::SUCCESS);
     }
@@ -77,17 +119,11 @@ fn as_the_daemons_user(config: &Config, path: &Path) -> Option<ExitCode> {
 
 /// The first group of a user, in which a service runs.
 fn group_of(user: u32) -> Option<u32> {
-    let passwd = small_file::read(Path::new("/etc/passwd")).ok()?;
-    let passwd = String::from_utf8_lossy(&passwd);
-    let mut accounts = passwd.lines().filter_map(|line| {
-        let mut ids = line.split(':').skip(2).map_while(|id| id.parse::<u32>().ok());
-        Some((ids.next()?, ids.next()?))
-    });
-    accounts.find(|(id, _)| *id == user).map(|(_, group)| group)
+    accounts::users().ok()?.into_iter().find(|account| account.uid == user).map(|account| account.gid)
 }
 
 /// What is wrong with the files around a config that is good in itself.
-fn surroundings(config: &Config) -> Vec<String> {
+fn surroundings(config: &Config, warnings: &mut Vec<String>) -> Vec<String> {
     let mut problems = Vec::new();
     if let Err(error) = StateDir::check(&config.node.state_dir) {
         problems.push(error.to_string());
@@ -96,12 +132,7 @@ fn surroundings(config: &Config) -> Vec<String> {
         problems.push(error.to_string());
     }
     match Secrets::read(&config.secrets, &config.handlers) {
-        Ok(secrets) => {
-            for warning in secrets.warnings() {
-                // If standard error is closed, nobody reads it.
-                let _ = writeln!(std::io::stderr(), "warning: {warning}");
-            }
-        }
+        Ok(secrets) => warnings.extend(secrets.warnings().iter().map(ToString::to_string)),
         Err(errors) => problems.extend(errors.iter().map(ToString::to_string)),
     }
     if let Err(errors) = Prober::new(&config.apps, Arc::default()) {

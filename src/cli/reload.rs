@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::bail;
 
 use super::client::Daemon;
-use crate::admin::{Reload, Reloaded, client};
+use crate::admin::{Preview, Reload, Reloaded, client};
 use crate::telemetry::log::printable;
 
 /// How often a reload that has not ended asks the daemon what it is compiling.
@@ -24,14 +24,14 @@ const POLL: Duration = Duration::from_millis(500);
 ///
 /// Warnings about settings that cannot work go to standard error, and so does the name of a handler whose compilation the
 /// command waits for. Exit code 0: applied, or with --dry-run applicable; 1: refused. With --json: one object with
-/// `applied`, `restart`, `changes` and `warnings`.
+/// `applied`, `restart`, `changes` and `warnings`, and `previews` if a dry run has any.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored reload --dry-run\n  picored reload\n  picored reload --json | jq -r \
                         '.changes[] | [.what, .name, .change] | @tsv'")]
 pub(super) struct Args {
     #[command(flatten)]
     daemon: Daemon,
-    /// Only show what would change, and whether it can be applied
+    /// Only show what would change, whether it can be applied, and the file that each changed template would give
     #[arg(long)]
     dry_run: bool,
 }
@@ -73,12 +73,25 @@ async fn report_compilations(socket: &Path) -> Infallible {
     }
 }
 
-fn text(Reloaded { applied, plan, .. }: &Reloaded) -> String {
+fn text(Reloaded { applied, plan, previews, .. }: &Reloaded) -> String {
     let plan_text: Vec<_> = plan.to_string().lines().map(|line| printable(line).into_owned()).collect();
     let end = match (applied, plan.is_empty()) {
         (_, true) => "",
         (true, false) => "\napplied",
         (false, false) => "\nnothing was applied",
     };
-    plan_text.join("\n") + end + "\n"
+    previews.iter().map(preview).collect::<String>() + &plan_text.join("\n") + end + "\n"
+}
+
+fn preview(Preview { handler, file, text, problems }: &Preview) -> String {
+    let title = match file {
+        Some(file) => format!("handler {handler} would give the file {file} this text:"),
+        None => format!("handler {handler} would write nothing now:"),
+    };
+    let lines = text.split_terminator('\n').map(|line| format!("  | {line}"));
+    let prefix = if file.is_some() { "refused: " } else { "" };
+    let problems = problems.iter().map(|problem| format!("  {prefix}{problem}"));
+    // Tabs are common in config files, and harmless in a terminal.
+    let shown = |line: String| line.split('\t').map(printable).collect::<Vec<_>>().join("\t") + "\n";
+    [title].into_iter().chain(lines).chain(problems).map(shown).collect()
 }

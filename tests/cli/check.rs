@@ -110,8 +110,8 @@ fn check_warns_of_files_and_actions() {
     let said = warnings(&site.config(&(site.good() + &sections)));
     let expected = [
         "file free has `any_text`, which can amount to root",
-        "file free: the directory ",
-        "action deploy: the program \"/bin/sh -c\" in `command` does not exist: write each argument",
+        &format!("file free: {} does not exist: create it", site.at("absent").display()),
+        "action deploy: the program \"/bin/sh -c\" does not exist: write each argument",
     ];
     assert_eq!(said.lines().count(), expected.len(), "{said}");
     assert!(said.lines().zip(expected).all(|(line, start)| line.starts_with(&format!("warning: {start}"))), "{said}");
@@ -246,6 +246,28 @@ fn check_counts_what_the_daemons_user_can_read() {
     chown(site.at("key"), Some(1), Some(1)).unwrap();
     let accepted = check();
     assert!(accepted.status.success() && accepted.stdout.starts_with(b"ok: node web1"), "{accepted:?}");
+}
+
+#[test]
+fn byte_order_mark_is_not_part_of_a_key_a_secret_or_a_certificate() {
+    let site = Site::new();
+    let with_mark = |name: &str, text: &str| {
+        fs::write(site.at(name), format!("\u{feff}{text}")).unwrap();
+        fs::set_permissions(site.at(name), PermissionsExt::from_mode(0o600)).unwrap();
+        site.at(name)
+    };
+    with_mark("key", &fs::read_to_string(site.at("key")).unwrap());
+    let ca = with_mark("ca.pem", include_str!("../tls/ca.pem"));
+    let public = with_mark("acme.pub", include_str!("../signatures/acme.pub").lines().last().unwrap());
+    let token = with_mark("token", "seven77\r\n");
+    let config = site.config(&format!(
+        "{}[[handler.http]]\nallow = \"https://api.example.org\"\nca_file = {ca:?}\n\
+         auth = {{ scheme = \"bearer\", secret = \"api\" }}\n[secrets]\napi = {{ file = {token:?} }}\n\
+         [[registry]]\nrequire = \"minisign\"\nkeys = [{public:?}]\nca_file = {ca:?}\n",
+        site.good()
+    ));
+    let error = complaint(1, &["check", "--config", &config]);
+    assert!(error.lines().count() == 2 && error.contains("it has only 7 bytes"), "{error}");
 }
 
 #[test]

@@ -132,3 +132,40 @@ async fn a_component_that_gains_files_or_values_waits_for_approval() {
     }
     assert!(shown.contains("files = [\"NAME\"]"), "{shown}");
 }
+
+#[tokio::test]
+async fn a_dry_reload_shows_the_file_of_a_changed_template_and_a_reload_writes_it() {
+    let (site, website) = (Site::new(), Website::start(|_| Answer::Good).await);
+    let lines = r#"
+        [file.backends]
+        path = "FOLDER/backends"
+        lines = ["server {endpoint};", "peer {endpoint};"]
+        [action.absent]
+        command = ["FOLDER/absent"]
+        [[handler]]
+        name = "h"
+        source = "builtin:template"
+        files = ["backends"]
+        template_file = "FOLDER/backends.j2""#;
+    let template = |line: &str| {
+        let text = format!("{{% for e in endpoints(apps[0]) %}}\n{line}\n{{% endfor %}}\n");
+        fs::write(site.path("backends.j2"), text).unwrap();
+    };
+    template("server {{ e }};");
+    let node = site.start(&setup(&site, &website, lines));
+    holds(&site, "backends", "server 192.0.2.1:8080;\n").await;
+
+    template("# one\npeer {{ e }};\n# two");
+    let (code, shown, warnings) = node.reload(&["--dry-run"]).await;
+    let expected =
+        "handler h would give the file backends this text:\n  | # one\n  | peer 192.0.2.1:8080;\n  | # two\n";
+    assert!(code == Some(0) && shown.starts_with(expected) && shown.contains("config.template"), "{shown}");
+    assert!(shown.contains("refused: line 1, ") && shown.contains("refused: line 3, "), "{shown}");
+    assert!(warnings.contains("match no shape") && warnings.contains("action absent: cannot run"), "{warnings}");
+
+    template("peer {{ e }};");
+    assert!(!node.reload(&["--dry-run"]).await.1.contains("refused"));
+    assert_eq!(read(&site, "backends"), "server 192.0.2.1:8080;\n");
+    assert_eq!(node.reload(&[]).await.0, Some(0));
+    holds(&site, "backends", "peer 192.0.2.1:8080;\n").await;
+}

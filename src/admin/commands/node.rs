@@ -52,6 +52,22 @@ pub struct Reloaded {
     /// Settings that cannot work, each with a remedy. They do not stop the reload.
     #[serde(default)]
     pub warnings: Vec<String>,
+    /// In a dry run: the files that new or changed templates would give.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub previews: Vec<Preview>,
+}
+
+/// The file that a template would give in the cluster as it is now.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Preview {
+    /// The handler's name.
+    pub handler: String,
+    /// The file's name, unless the template gives no text.
+    pub file: Option<String>,
+    /// The file's text, or the text of its block.
+    pub text: String,
+    /// Why it would not be written.
+    pub problems: Vec<String>,
 }
 
 /// Leaves the cluster and exits. The response is sent first.

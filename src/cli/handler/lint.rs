@@ -36,7 +36,10 @@ pub(in crate::cli) fn doubts(config: &Config) -> Vec<String> {
         let all = async {
             for handler in here {
                 match host.load(handler).await {
-                    Ok(loaded) => found.extend(config_lint::of_handler(&loaded, config, None).await),
+                    Ok(loaded) => {
+                        found.extend(config_lint::of_handler(&loaded, config, None).await);
+                        found.extend(config_lint::template::warning(&loaded, config).await);
+                    }
                     Err(error) => found.push(format!("handler {} would not start: {error}", handler.name)),
                 }
             }

@@ -11,6 +11,7 @@ mod handlers;
 mod interfaces;
 mod keys;
 mod maintenance;
+mod preview;
 mod reload;
 mod rollout;
 mod runs;

@@ -24,7 +24,7 @@ use tokio::task::JoinHandle;
 
 use super::rollout::{Audit, Sections};
 use super::versions::{self, Found};
-use super::{Driver, config_file};
+use super::{Driver, config_file, preview};
 use crate::admin::{Refusal, Reloaded, Reply};
 use crate::apply::Client;
 use crate::checks::Prober;
@@ -85,6 +85,8 @@ pub(super) struct Prepared {
     found: BTreeMap<HandlerName, Result<Found, String>>,
     /// Warnings about what cannot work in it.
     warnings: Vec<String>,
+    /// The template handlers that are new or have changed, or whose file has.
+    templates: Vec<Arc<Loaded>>,
 }
 
 impl Reload {
@@ -167,13 +169,11 @@ impl Driver {
             prepared.warnings.extend(self.plan_keys(&prepared.keys, &mut prepared.plan)?);
             Ok(prepared)
         });
-        let tried = match &prepared {
-            Ok(prepared) => {
-                Ok(Reloaded { applied: false, plan: prepared.plan.clone(), warnings: prepared.warnings.clone() })
-            }
-            Err(refusal) => Err(refusal.clone()),
-        };
-        answer(tries, &tried);
+        match &prepared {
+            Ok(_) if tries.is_empty() => {}
+            Ok(prepared) => self.answer_dry_runs(tries, prepared),
+            Err(refusal) => answer(tries, &Err(refusal.clone())),
+        }
         if !orders.is_empty() {
             let done = prepared.and_then(|prepared| self.apply(prepared));
             notices::reloaded(
@@ -197,9 +197,24 @@ impl Driver {
         self.begin_reload();
     }
 
+    /// Answers dry runs, once the changed templates are rendered beside the loop.
+    fn answer_dry_runs(&mut self, requests: Vec<Request>, prepared: &Prepared) {
+        let (plan, warnings, now) = (prepared.plan.clone(), prepared.warnings.clone(), self.clock.now());
+        let with_snapshot = |loaded: &Arc<Loaded>| (loaded.clone(), self.node.snapshot_for(now, loaded.handler()));
+        let runs: Vec<_> = prepared.templates.iter().map(with_snapshot).collect();
+        let files = prepared.config.files.clone();
+        tokio::spawn(async move {
+            let mut previews = Vec::new();
+            for (loaded, snapshot) in runs {
+                previews.push(preview::render(&loaded, snapshot, &files).await);
+            }
+            answer(requests, &Ok(Reloaded { applied: false, plan, warnings, previews }));
+        });
+    }
+
     fn apply(
         &mut self,
-        Prepared { plan, config, audit, prober, tls, secrets, keys, found, warnings }: Prepared,
+        Prepared { plan, config, audit, prober, tls, secrets, keys, found, warnings, templates: _ }: Prepared,
     ) -> Result<Reloaded, Refusal> {
         let conflict = |reason: String| Refusal::new(StatusCode::CONFLICT, format!("nothing was changed: {reason}"));
         if plan.needs_restart() {
@@ -216,7 +231,7 @@ impl Driver {
                 self.reload.config = Arc::new(config);
                 self.trust_orders(audit.trust);
             }
-            return Ok(Reloaded { applied: true, plan, warnings });
+            return Ok(Reloaded { applied: true, plan, warnings, previews: Vec::new() });
         }
         let old = with_sections(&self.reload.config, self.handlers.sections());
         let running = with_sections(&config, &audit.sections);
@@ -243,7 +258,7 @@ impl Driver {
         self.reload.config = Arc::new(config);
         self.watch_interfaces();
         self.trust_orders(audit.trust);
-        Ok(Reloaded { applied: true, plan, warnings })
+        Ok(Reloaded { applied: true, plan, warnings, previews: Vec::new() })
     }
 }
 
@@ -298,6 +313,7 @@ async fn prepare(
 ) -> Result<Prepared, Refusal> {
     let unusable = |reason: String| Refusal::new(StatusCode::UNPROCESSABLE_ENTITY, reason);
     let files = SignedFiles::new(&state_dir);
+    let client = Client::new(path.clone(), state_dir.clone());
     let read = tokio::task::spawn_blocking(move || {
         let file = config_file::read(&path).map_err(|error| format!("{error:#}"))?;
         let mut audit = Audit::new(&files, &file, &orders);
@@ -320,10 +336,14 @@ async fn prepare(
     let read = read.await.map_err(|fault| internal(&fault.to_string()))?.map_err(unusable)?;
     let ((file, config, mut audit), plan, replaced, (prober, tls, secrets, keys), old, standing) = read;
     tls.take_over(&host.tls()).await;
-    let (mut found, mut warnings) = (BTreeMap::new(), Vec::new());
+    let (mut found, mut warnings, mut templates) = (BTreeMap::new(), Vec::new(), Vec::new());
     if !plan.needs_restart() {
         warnings = config_lint::of_node(&config, Some(size)).await;
         warnings.append(&mut audit.warnings);
+        if config.has_files_or_actions() {
+            let failed = |error| vec![format!("all files and actions would fail: {error}")];
+            warnings.extend(client.inspect().await.unwrap_or_else(failed));
+        }
         let is_new =
             |handler: &&Handler| !old.handlers.contains(handler) || (handler.watch && replaced.contains(&handler.name));
         let current = |handler: &Handler| standing.get(&handler.name).and_then(|standing| standing.current.clone());
@@ -346,11 +366,17 @@ async fn prepare(
             if let Ok(version) = &version {
                 warnings.extend(version.warning(&name, running.as_deref()));
                 warnings.extend(config_lint::of_handler(&version.loaded, &config, Some(&apps)).await);
+                templates.push(version.loaded.clone());
             }
             found.insert(name, version);
         }
+        templates.extend(with_changed_targets(&old, &config).iter().filter_map(|it| standing.get(it)?.current.clone()));
+        templates.retain(|loaded| config_lint::template::is_template(loaded.handler()));
+        for loaded in &templates {
+            warnings.extend(config_lint::template::warning(loaded, &config).await);
+        }
     }
-    Ok(Prepared { plan, config: file, audit, prober, tls, secrets, keys, found, warnings })
+    Ok(Prepared { plan, config: file, audit, prober, tls, secrets, keys, found, warnings, templates })
 }
 
 fn lines(errors: &[impl ToString]) -> String {

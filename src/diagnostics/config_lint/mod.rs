@@ -10,6 +10,7 @@ mod fallback;
 mod managed;
 mod records;
 mod seeds;
+pub(crate) mod template;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -38,7 +39,7 @@ const STAND_IN: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1));
 const APP_KEY: &str = "app";
 
 /// Returns the warnings about this node: a two-node cluster in which one node cannot decide alone, addresses that
-/// visitors cannot reach, doubtful files and actions, doubtful checks, and an unreachable witness.
+/// visitors cannot reach, doubtful files, doubtful checks, and an unreachable witness.
 /// `known` is the cluster's size, if a node knows it.
 pub(crate) async fn of_node(config: &Config, known: Option<usize>) -> Vec<String> {
     let size = match known {

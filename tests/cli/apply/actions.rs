@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::os::unix::net::UnixStream;
 use std::process::Command;
 
-use picored::apply::ErrorKind::{Denied, Failed, Timeout};
+use picored::apply::ErrorKind::{Denied, Failed, Shape, Timeout};
 
 use super::{Host, PAUSE, Server, action, is_root, process_state, run};
 use crate::wait::{CEILING, until_done};
@@ -31,6 +31,16 @@ fn action_gets_its_arguments_without_a_shell_and_inherits_nothing() {
     let env = host.ok(&run("env", &[]));
     let names: BTreeSet<_> = env.as_str().unwrap().lines().map(|line| line.split_once('=').unwrap().0).collect();
     assert!(names.contains("PATH") && names.is_subset(&["HOME", "LANG", "LOGNAME", "PATH", "USER"].into()), "{env}");
+}
+
+#[test]
+fn action_gets_its_env_and_any_shape_of_an_argument() {
+    let keys = "env = { STAGE = \"live\", LANG = \"C.UTF-8\" }\narguments = [[\"--all\", \"{value}\"]]\n";
+    let host = Host::new(&(action("a", "echo $STAGE $LANG $1") + keys));
+    for argument in ["--all", "host/acme/redis:7.2"] {
+        assert_eq!(host.ok(&run("a", &[argument])), format!("live C.UTF-8 {argument}"));
+    }
+    host.fails(&run("a", &["acme/../redis"]), Shape, &["does not match \"--all\" or \"{value}\""]);
 }
 
 #[test]

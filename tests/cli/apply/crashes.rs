@@ -11,7 +11,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::Value;
 
-use super::{Host, PAUSE, Server, included, put, recover};
+use super::{Host, PAUSE, REJECTED, Server, included, put, recover};
 use crate::wait::CEILING;
 
 /// Has the server killed in the middle of its `check` or `reload`.
@@ -107,7 +107,8 @@ fn sigkill_at_random_moments_leaves_a_whole_file_that_the_service_loads() {
         std::thread::sleep(longest.mul_f64(random.random::<f64>().powi(2)));
         drop(server);
         assert!([&old, &new].contains(&&host.read("etc/a.conf")), "seed {seed}: the file is damaged");
-        interrupted += u64::from(host.listing().len() > 1);
+        let listing = || host.listing().into_iter().filter(|name| name != REJECTED).collect::<Vec<_>>();
+        interrupted += u64::from(listing().len() > 1);
 
         let is_repeated: bool = random.random();
         let result = host.start(&if is_repeated { put("a", &new) } else { recover() }).response();
@@ -118,7 +119,7 @@ fn sigkill_at_random_moments_leaves_a_whole_file_that_the_service_loads() {
             assert!(on_disk == old, "seed {seed}: a bad file was kept: {result:?}");
         }
         assert!(host.read("loaded") == on_disk, "seed {seed}: the service has another file");
-        assert_eq!(host.listing(), ["a.conf"], "seed {seed}");
+        assert_eq!(listing(), ["a.conf"], "seed {seed}");
     }
     println!("{interrupted} of {kills} kills interrupted a write, within {longest:?}");
 }

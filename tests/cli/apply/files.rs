@@ -6,7 +6,7 @@ use std::os::unix::fs::{MetadataExt, chown};
 use picored::apply::ErrorKind;
 use serde_json::json;
 
-use super::{Host, NOBODY, PAUSE, SERVICE, included, is_root, put, recover};
+use super::{Host, NOBODY, PAUSE, REJECTED, SERVICE, included, is_root, put, recover};
 
 fn block(name: &str) -> String {
     format!("[file.{name}]\npath = \"$D/etc/hosts\"\nblock = true\nany_text = true{SERVICE}")
@@ -61,7 +61,7 @@ fn failed_reload_is_followed_by_a_reload_with_the_old_file() {
     host.fails(&put("a", "fatal-1"), ErrorKind::Failed, &["reload of $D/etc/a.conf", "restored", "fatal-1"]);
     assert_eq!([host.read("etc/a.conf"), host.read("loaded")], ["old\n", "old\n"]);
     assert_eq!(host.take_log(), "check reload reload");
-    assert_eq!(host.listing(), ["a.conf"]);
+    assert_eq!(host.listing(), [REJECTED, "a.conf"]);
 }
 
 #[test]
@@ -121,6 +121,26 @@ fn owner_and_mode_come_from_the_config_then_the_old_file_then_the_default() {
 }
 
 #[test]
+fn file_keeps_its_own_acl_and_gains_none_from_its_directory() {
+    let host = Host::new(&(included("a") + &included("b") + &included("c")));
+    let acl = |name: &str| {
+        let mut value = [0; 256];
+        rustix::fs::getxattr(host.path(name), "system.posix_acl_access", &mut value)
+            .ok()
+            .map(|len| value[..len].to_vec())
+    };
+    host.write("etc/a.conf", "old\n");
+    host.write("etc/b.conf", "old\n");
+    host.set_acl("etc/b.conf", "access", 4);
+    let own = acl("etc/b.conf").unwrap();
+    host.set_acl("etc", "default", 6);
+    for name in ["a", "b", "c"] {
+        host.ok(&put(name, "new"));
+    }
+    assert_eq!(["etc/a.conf", "etc/b.conf", "etc/c.conf"].map(acl), [None, Some(own), None]);
+}
+
+#[test]
 fn files_that_share_a_check_take_turns() {
     let host = Host::new(&(included("a") + &included("b")));
     host.write("on-check", PAUSE);
@@ -160,6 +180,14 @@ fn block_keeps_every_byte_outside_its_markers() {
     assert_eq!(host.ok(&put("a", "new")), false);
     assert_eq!(fs::read(host.path("etc/hosts")).unwrap(), whole("new\n"));
     assert_eq!(host.ok(&json!({ "read": { "file": "a" } })), "new\n");
+}
+
+#[test]
+fn markers_without_a_space_are_the_same_block() {
+    let host = Host::new(&block("a"));
+    host.write("etc/hosts", "#BEGIN picored a\nold\n#END picored a\n");
+    host.ok(&put("a", "new"));
+    assert_eq!(host.read("etc/hosts"), "#BEGIN picored a\nnew\n#END picored a\n");
 }
 
 #[test]

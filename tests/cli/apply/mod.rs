@@ -6,8 +6,11 @@
 mod actions;
 mod crashes;
 mod files;
+mod inspection;
 mod paths;
+mod rejections;
 mod requests;
+mod users;
 
 use std::ffi::CString;
 use std::fs::{self, Permissions};
@@ -21,6 +24,8 @@ use std::path::PathBuf;
 use std::process::{Child, Command};
 
 use picored::apply::{Client, Error, ErrorKind};
+use rustix::fs::{XattrFlags, setxattr};
+use rustix::process::Uid;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -28,6 +33,10 @@ use crate::wait::{CEILING, until_done};
 
 /// The user ID of `nobody`.
 const NOBODY: u32 = 65534;
+/// The user and group ID of `daemon`, which stands for a service's user.
+const SERVICE_ID: u32 = 1;
+/// The record of a text that failed the reload of the file `a`.
+const REJECTED: &str = ".a.conf.a.picored-rejected";
 
 /// A config and a service in a temporary directory, for which `$D` stands in all texts.
 ///
@@ -190,6 +199,35 @@ impl Host {
         let mut server = Server::spawn(self.command(), UnixStream::pair().unwrap());
         server.send(request.to_string().as_bytes());
         server
+    }
+
+    /// Sends a request as the user `uid` to a server whose daemon is `nobody`. Needs root.
+    fn send_as(&self, uid: u32, request: &Value) -> Result<Value, Error> {
+        // The kernel records the credentials of the thread that creates the sockets.
+        let connect = move || rustix::thread::set_thread_uid(Uid::from_raw(uid)).map(|()| UnixStream::pair().unwrap());
+        let mut command = self.command();
+        command.args(["--user", "nobody"]);
+        let mut server = Server::spawn(command, std::thread::spawn(connect).join().unwrap().unwrap());
+        server.send(request.to_string().as_bytes());
+        server.response()
+    }
+
+    /// Sets an ACL that gives `nobody` these permissions. `kind` is `access` or `default`.
+    fn set_acl(&self, name: &str, kind: &str, permissions: u16) {
+        let owner = if self.path(name).is_dir() { 7 } else { 6 };
+        let none = u32::MAX;
+        let entries = [
+            (1_u16, owner, none),
+            (2, permissions, NOBODY),
+            (4, 4, none),
+            (16, permissions, none),
+            (32, owner & 5, none),
+        ];
+        let mut value = 2_u32.to_le_bytes().to_vec();
+        for (tag, permissions, id) in entries {
+            value.extend([&tag.to_le_bytes()[..], &permissions.to_le_bytes(), &id.to_le_bytes()].concat());
+        }
+        setxattr(self.path(name), format!("system.posix_acl_{kind}"), &value, XattrFlags::empty()).unwrap();
     }
 
     #[track_caller]

@@ -14,7 +14,7 @@ fn file_at(path: &str) -> String {
 }
 
 #[test]
-fn symlink_is_refused_as_the_file_and_in_its_path() {
+fn symlink_is_refused_as_the_file_and_followed_in_its_path_only_if_trusted() {
     let host = Host::new(&file_at("etc/a"));
     host.write("secret", "secret\n");
     symlink("../secret", host.path("etc/a")).unwrap();
@@ -26,9 +26,25 @@ fn symlink_is_refused_as_the_file_and_in_its_path() {
     symlink("etc", host.path("link")).unwrap();
     for path in ["link/b", "link/sub/b"] {
         host.configure(&file_at(path));
-        host.fails(&put("a", "x"), Denied, &["$D/link is a symlink"]);
+        if is_root() {
+            lchown(host.path("link"), Some(NOBODY), None).unwrap();
+            host.fails(&put("a", "x"), Denied, &["$D/link is a symlink"]);
+            lchown(host.path("link"), Some(0), None).unwrap();
+        }
+        host.chmod("etc", 0o777);
+        host.fails(&put("a", "x"), Denied, &["other users can write to $D/etc "]);
+        host.chmod("etc", 0o755);
         assert!(!host.path(path).exists());
+        host.ok(&put("a", "x"));
+        assert_eq!(host.read(&path.replace("link", "etc")), "x\n");
     }
+
+    host.mkdir("sticky");
+    host.chmod("sticky", 0o1777);
+    symlink(host.path("etc"), host.path("absolute")).unwrap();
+    fs::hard_link(host.path("absolute"), host.path("sticky/planted")).unwrap();
+    host.configure(&file_at("sticky/planted/c"));
+    host.fails(&put("a", "x"), Denied, &["$D/sticky/planted is a symlink"]);
 }
 
 #[test]

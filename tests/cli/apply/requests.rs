@@ -6,7 +6,6 @@ use std::os::unix::net::{UnixListener, UnixStream};
 
 use picored::apply::ErrorKind::{Denied, Failed, Shape, Timeout};
 use picored_core::types::name::{ActionName, FileName};
-use rustix::process::Uid;
 use serde_json::{Value, json};
 
 use super::{Host, NOBODY, PAUSE, SERVICE, Server, action, included, is_root, put, run};
@@ -77,15 +76,7 @@ fn only_root_and_the_daemons_user_are_served() {
         return;
     }
     let host = Host::new(&included("a"));
-    let send_as = |uid: u32, request: Value| {
-        // The kernel records the credentials of the thread that creates the sockets.
-        let connect = move || rustix::thread::set_thread_uid(Uid::from_raw(uid)).map(|()| UnixStream::pair().unwrap());
-        let mut command = host.command();
-        command.args(["--user", "nobody"]);
-        let mut server = Server::spawn(command, std::thread::spawn(connect).join().unwrap().unwrap());
-        server.send(request.to_string().as_bytes());
-        server.response()
-    };
+    let send_as = |uid: u32, request: Value| host.send_as(uid, &request);
     let error = send_as(1234, put("a", "stranger")).unwrap_err();
     assert!(error.kind == Denied && error.reason.contains("not user id 1234"), "{error}");
     assert!(host.listing().is_empty());
