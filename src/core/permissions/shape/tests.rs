@@ -192,7 +192,8 @@ fn an_action_takes_one_argument_for_each_shape() {
 #[test]
 fn adjacent_placeholders_refuse_a_huge_line() {
     for placeholder in Shape::placeholders() {
-        let file = file(&format!("lines = [\"{}\"]", placeholder.repeat(MAX_PLACEHOLDERS)));
+        let ranges = if placeholder == "{any_ip}" { "addresses = [\"0.0.0.0/0\"]" } else { "" };
+        let file = file(&format!("{ranges}\nlines = [\"{}\"]", placeholder.repeat(MAX_PLACEHOLDERS)));
         for line in ["1".repeat(MAX_FILE_LEN), "1".repeat(200) + ";", "1.1".repeat(MAX_FILE_LEN / 3)] {
             assert!(refusal(&file, &line).len() < 300, "{placeholder}");
         }
