@@ -275,7 +275,8 @@ impl<'c> Target<'c> {
         let path = self.config.path.display();
         if version.uid == Some(self.caller) {
             return Err(Error::denied(format!(
-                "{path} must not belong to the daemon's user: run `chown root {path}`, and name no such `owner` in the config"
+                "{path} must not belong to the daemon's user: run `chown root {path}`, and name no such `owner` in \
+                 the config"
             )));
         }
         let groups = account::user_with_id(self.caller).as_ref().map(account::groups_of).transpose()?;

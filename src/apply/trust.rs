@@ -1,9 +1,9 @@
 //! Refuses paths that an untrusted user could write or replace.
 //!
-//! A path is walked from the root, one descriptor at a time, and the kernel follows no symlink: the walk follows
-//! those that root or this process's user own. Once every step has passed, only trusted users can change where the
-//! path leads, so it is safe to use by name as well. Called for the config and its drop-ins, the lock directory,
-//! commands and the directories of managed files.
+//! A path is walked from the root, one descriptor at a time, and the kernel follows no symlink: the walk follows those
+//! that root or this process's user own. Once every step has passed, only trusted users can change where the path
+//! leads, so it is safe to use by name as well. Called for the config and its drop-ins, the lock directory, commands
+//! and the directories of managed files.
 
 use std::ffi::{OsStr, OsString};
 use std::os::fd::OwnedFd;

@@ -28,12 +28,12 @@ const SERVICE_STATE_DIR: &str = "/var/lib/picored";
 
 /// Read a config as the daemon would, and say all that is wrong with it
 ///
-/// Lists the drop-ins, and looks at the files that the config names (keys, CA certificates, handlers from files, the state
-/// directory). So run it as the user that the daemon runs as, or as root: then it becomes the owner of the state directory.
-/// Compiles each handler and tries it without a network, to warn about what it would refuse. Warns about paths and
-/// programs of managed files and actions that would be refused, and template lines that match no shape. Asks the URL of each HTTP
-/// check once, and warns if it only redirects. Looks up the names in `seeds`. Changes nothing. Where a daemon runs,
-/// `picored reload --dry-run` makes the same checks with the daemon's own rights and credentials.
+/// Lists the drop-ins, and looks at the files that the config names (keys, CA certificates, handlers from files, the
+/// state directory). So run it as the user that the daemon runs as, or as root: then it becomes the owner of the state
+/// directory. Compiles each handler and tries it without a network, to warn about what it would refuse. Warns about
+/// paths and programs of managed files and actions that would be refused, and template lines that match no shape. Asks
+/// the URL of each HTTP check once, and warns if it only redirects. Looks up the names in `seeds`. Changes nothing.
+/// Where a daemon runs, `picored reload --dry-run` makes the same checks with the daemon's own rights and credentials.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored check\n  picored check --config picored.toml")]
 pub(super) struct Args {
