@@ -117,7 +117,12 @@ async fn measure_languages() {
         let loaded = host(cache.path()).load(&handler).await.expect("it loads");
         let address = [192, 0, 2, 1].into();
         let endpoint = Endpoint { member: NodeName::new("a").expect("a name"), address, port: 80 };
-        let set = EndpointSet { revision: "1".into(), endpoints: vec![endpoint], claimed: vec![address] };
+        let set = EndpointSet {
+            revision: "1".into(),
+            endpoints: vec![endpoint],
+            claimed: vec![address],
+            ..EndpointSet::default()
+        };
         let snapshot = snapshot(BTreeMap::from([(AppName::new("www").expect("a name"), set)]));
         let (mut runs, mut processor) = (Vec::new(), Vec::new());
         for _ in 0..200 {
@@ -228,6 +233,7 @@ fn fixture() -> Handler {
 
 fn snapshot(apps: BTreeMap<AppName, EndpointSet>) -> Arc<Snapshot> {
     let node = MemberInfo {
+        departure: None,
         name: NodeName::new("a").expect("a name"),
         state: MemberState::Alive,
         address: std::net::Ipv4Addr::LOCALHOST.into(),

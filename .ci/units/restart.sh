@@ -24,7 +24,7 @@ restart_and_stop() {
     done
     [ "$(departures)" = "$before" ] || fail "a restart left the cluster $1"
     systemctl stop picored
-    wait_for web1_is left
+    wait_for web1_is stopped
     [ "$(departures)" != "$before" ] || fail "the log of web2 does not show the stop"
     echo "$1, a restart stays in the cluster and a stop leaves it"
 }

@@ -14,9 +14,9 @@ use crate::telemetry::log::printable;
 
 /// List the servers of the cluster
 ///
-/// STATE is `alive`, `degraded` (answers over TCP alone), `suspect` (has just stopped answering), `down` or `left`. APPS
-/// are the applications of a running server, each with its health and the addresses that it publishes. With
-/// --verbose also why a server is suspected or down: which servers it did not answer, and since when.
+/// STATE is `alive`, `degraded` (answers over TCP alone), `suspect` (has just stopped answering), `down`, `stopped`,
+/// `left` or `forgotten`. APPS are the applications of a running server, each with its health and the addresses that it
+/// publishes. With --verbose also why a server is suspected or down: which servers it did not answer, and since when.
 ///
 /// While a new release is being installed, RELEASE shows what each server runs. While the cluster key is being rotated,
 /// KEYS shows the fingerprints of each server's keys; it sends with the first. TAGS appears if a server has tags; those of
@@ -24,7 +24,8 @@ use crate::telemetry::log::printable;
 ///
 /// With --json: an array of objects with `name`, `address`, `state`, `generation`, `release`, `protocol`, `keys`, `tags`,
 /// `apps` (each with `name`, `state`, `publish`, `port`, `tags`, `unreached_by`, `observed_down` and, if known, `since`,
-/// when it came up or went down), and `evidence` if a server is suspected or down.
+/// when it came up or went down), and `evidence` if a server is suspected or down. The last three states are all
+/// `left` there, and `departure` tells them apart.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  picored members\n  picored members --verbose\n  picored members --tag zone=fra\n  picored members --json | jq -r '.[] | select(.state == \
@@ -88,11 +89,11 @@ fn table(members: &[MemberStatus]) -> String {
     let rows = members.iter().map(|member| {
         // What a member said before it went is no news of its applications.
         let apps = member.apps.iter().filter(|_| is_there(member)).map(app).collect::<Vec<_>>().join(", ");
-        let MemberStatus { name, address, state, release, keys, generation, .. } = member.clone();
+        let MemberStatus { name, address, release, keys, generation, .. } = member.clone();
         [
             name,
             address,
-            state,
+            member.shown_state().to_owned(),
             release.unwrap_or_default(),
             keys.join(","),
             generation.to_string(),

@@ -130,8 +130,8 @@ fn figures(node: &NodeStatus, now: Wall) -> Vec<(&'static str, String)> {
     let Status { node: name, cluster, state, members, quorum, known_size, leader, witness, renewed, datagrams, .. } =
         &node.status;
     let mut states = BTreeMap::new();
-    for member in members {
-        *states.entry(&member.state).or_insert(0) += 1;
+    for member in members.iter().filter(|member| !member.is_gone()) {
+        *states.entry(member.shown_state()).or_insert(0) += 1;
     }
     let mut figures = vec![
         ("server", format!("{name} of cluster {cluster}, {state}")),
@@ -142,6 +142,9 @@ fn figures(node: &NodeStatus, now: Wall) -> Vec<(&'static str, String)> {
         ("leader", leader.as_ref().map_or("none".into(), |it| of_leader(it, now))),
         ("datagrams", counts(datagrams)),
     ];
+    let gone = members.iter().filter(|member| member.is_gone());
+    let gone: Vec<_> = gone.map(|member| format!("{} ({})", member.name, member.shown_state())).collect();
+    figures.extend((!gone.is_empty()).then(|| ("gone", gone.join(", "))));
     let own = members.iter().find(|member| member.name == *name && !member.keys.is_empty());
     figures.extend(own.map(|own| ("key", own.keys.join(", also accepts "))));
     figures.extend(node.status.compiling.iter().map(|handler| ("compiling", format!("handler {handler}"))));

@@ -225,8 +225,8 @@ fn text(name: &str, status: &Status, deliveries: &Deliveries, all: bool, now: Wa
 
 /// How a node is, and its applications.
 fn of_node(member: &MemberStatus, status: &Status, now: Wall) -> String {
-    let MemberStatus { name, address, state, apps, evidence, .. } = member;
-    let mut line = format!("{name} ({address}) is {state}");
+    let MemberStatus { name, address, apps, evidence, .. } = member;
+    let mut line = format!("{name} ({address}) is {}", member.shown_state());
     if let Some(Evidence { suspected_since, accusers, down_since, .. }) = evidence {
         let since = down_since.as_ref().or(suspected_since.as_ref());
         line.extend(since.map(|since| format!(" since {}", moment(since, now))));

@@ -99,6 +99,32 @@ async fn a_dead_member_counts_until_it_is_forgotten() {
 }
 
 #[tokio::test]
+async fn a_stop_a_leave_and_a_forget_are_told_apart() {
+    let site = Site::new();
+    let [first, second, third] = three(&site, |setup| setup).await;
+    let shows = async |name: &str, departure: &str| {
+        let has_it = |status: &Status| {
+            status
+                .members
+                .iter()
+                .find(|it| it.name == name && it.state == "left" && it.shown_state() == departure)
+                .cloned()
+        };
+        first.shows(&format!("that {name} is {departure}"), has_it).await;
+    };
+    assert_eq!(third.told(&["leave", "--now"]).await.0, Some(0));
+    first.shows("two known", |status| (status.known_size == 2 && status.quorum).then_some(())).await;
+    second.shows("two known", |status| (status.known_size == 2).then_some(())).await;
+    // One of two gives up its vote when it stops, but is a member all the same.
+    second.signal(Signal::TERM);
+    shows("n2", "stopped").await;
+    let text = first.told(&["status"]).await.1;
+    assert!(text.contains("servers    1 alive, 1 stopped\n") && text.contains("gone       n3 (left)\n"), "{text}");
+    assert_eq!(first.told(&["forget", "n2"]).await.0, Some(0));
+    shows("n2", "forgotten").await;
+}
+
+#[tokio::test]
 async fn maintenance_outlives_a_crash() {
     let (site, (website, _)) = (Site::new(), Website::switched().await);
     let setup = site.setup("n1", "127.0.0.1:0").app(&website, "192.0.2.1", "interval = \"100ms\"\nrise = 1");

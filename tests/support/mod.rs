@@ -134,6 +134,7 @@ pub(crate) fn event() -> Event {
 
 pub(crate) fn snapshot() -> Arc<Snapshot> {
     let member = |name: &str, state, address: &str| MemberInfo {
+        departure: None,
         name: NodeName::new(name).unwrap(),
         state,
         address: address.parse().unwrap(),
@@ -141,6 +142,7 @@ pub(crate) fn snapshot() -> Arc<Snapshot> {
     };
     let (first, second) = ("192.0.2.1".parse::<IpAddr>().unwrap(), "2001:db8::2".parse::<IpAddr>().unwrap());
     let web = EndpointSet {
+        unpublished: BTreeMap::new(),
         revision: "r1".into(),
         endpoints: vec![Endpoint { member: NodeName::new("a").unwrap(), address: first, port: 80 }],
         claimed: vec![first, second],
@@ -166,7 +168,12 @@ pub(crate) fn cluster(wanted: &[&str], claimed: &[&str]) -> Arc<Snapshot> {
     let member = NodeName::new("a").unwrap();
     let endpoints: Vec<_> =
         addresses(wanted).into_iter().map(|address| Endpoint { member: member.clone(), address, port: 80 }).collect();
-    let set = EndpointSet { revision: format!("{wanted:?}"), endpoints, claimed: addresses(claimed) };
+    let set = EndpointSet {
+        revision: format!("{wanted:?}"),
+        endpoints,
+        claimed: addresses(claimed),
+        ..EndpointSet::default()
+    };
     let apps = BTreeMap::from([(AppName::new("web").unwrap(), set)]);
     Arc::new(Snapshot { apps, ..(*snapshot()).clone() })
 }

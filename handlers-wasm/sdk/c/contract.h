@@ -37,7 +37,8 @@ typedef struct picored_handler_cluster_member_t {
   contract_string_t   status;
   // The IP addresses that the member gossips from, as text.
   contract_list_string_t   addresses;
-  // `tag:KEY` for each tag of the member that the handler's `tags` grant. Ignore unknown attributes.
+  // `tag:KEY` for each tag of the member that the handler's `tags` grant. With the status `left`, `departure` is
+  // `stopped`, `left` or `forgotten`, if that is known. A stopped server is still a member. Ignore unknown attributes.
   contract_list_tuple2_string_string_t   attributes;
 } picored_handler_cluster_member_t;
 
@@ -66,7 +67,9 @@ typedef struct picored_handler_cluster_endpoint_set_t {
   // Sorted by member and address. Never empty.
   picored_handler_cluster_list_endpoint_t   endpoints;
   // `claimed`, once for each IP address that a known member has ever claimed for this application, published or not.
-  // Any other address in the DNS record is foreign. Ignore unknown attributes.
+  // Any other address in the DNS record is foreign. A handler with files or actions also gets `unpublished`, once for
+  // each other endpoint of the application: `STATE MEMBER ADDRESS PORT`, then `KEY=TEXT` for each granted tag, all
+  // separated by spaces. The state is `standby`, `maintenance`, `failing` or `stopped`. Ignore unknown attributes.
   contract_list_tuple2_string_string_t   attributes;
 } picored_handler_cluster_endpoint_set_t;
 
@@ -368,6 +371,8 @@ typedef struct exports_picored_handler_guest_event_t {
   // A `reconcile` may have a `cause`: `start`, `majority`, `values`, `endpoints`, `members` or `tags`. It is only a
   // hint, because a newer event replaces a waiting one: read the state from the snapshot.
   // 
+  // `replay` = `true` comes from `picored handler run --replay`: do again what the handler remembers as done.
+  // 
   // An event about a member has these, as of its first try, unless the member has changed again since:
   // 
   // - `cause`, if it is down: `check`, `observers`, `unreachable`, `maintenance` or `stop`; and `reason`, the error
@@ -403,6 +408,12 @@ typedef struct exports_picored_handler_guest_outcome_t {
   // 
   // - `unusable-member`: the name of a member that it cannot publish. Repeat it for each. A run that names a
   //   member of the published set counts as a failed update. Any other successful run replaces the list.
+  // 
+  // A handler with files or actions may set:
+  // 
+  // - `warning`: one line of at most 200 bytes about a lasting problem, with the server or application that causes
+  //   it and the remedy. It opens an incident. Set it in every run while the problem lasts.
+  // - `stale` = `true`, beside `warning`: the run has left its file or service as it is, although it is out of date.
   // 
   // Other keys that start with `dns-` are reserved. The rest is free for the handler; the host ignores unknown keys.
   // It reads the first 256 attributes, and skips those whose key and value together exceed 512 bytes.

@@ -1,6 +1,7 @@
 //! Commands for handlers and their deliveries, each with its parameters, route and response.
 
 use hyper::StatusCode;
+use picored_core::dispatcher::ManualEvent;
 use picored_core::types::digest::Digest;
 use picored_core::types::dry_run::{RecordedCall, RecordedRequest};
 use picored_core::types::event::{DeliveryId, EventKind, NoDeliveryId};
@@ -31,6 +32,14 @@ pub struct Run {
     pub app: Option<AppName>,
     /// Record writes instead of sending them.
     pub dry_run: bool,
+    /// Ask the handler to repeat what it remembers as done.
+    pub replay: bool,
+}
+
+impl Run {
+    pub(crate) const fn manual_event(&self) -> ManualEvent {
+        ManualEvent { kind: self.event, is_replay: self.replay }
+    }
 }
 
 impl Command for Run {
@@ -42,18 +51,20 @@ impl Command for Run {
         query.append_pair("event", &self.event.to_string());
         encode_optional(query, "app", self.app.as_ref());
         encode_flag(query, "dry-run", self.dry_run);
+        encode_flag(query, "replay", self.replay);
         vec![self.handler.to_string()]
     }
 
     fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
         let handler = parse_name("handler", &names[0])?;
-        let mut run = Self { handler, event: EventKind::Reconcile, app: None, dry_run: false };
+        let mut run = Self { handler, event: EventKind::Reconcile, app: None, dry_run: false, replay: false };
         for (key, value) in form_urlencoded::parse(query.as_bytes()) {
             match &*key {
                 "event" => run.event = parse_value(&key, &value)?,
                 "app" => run.app = Some(parse_value(&key, &value)?),
                 "dry-run" => run.dry_run = true,
-                _ => return Err(Refusal::bad_request("valid parameters: `event`, `app`, `dry-run`")),
+                "replay" => run.replay = true,
+                _ => return Err(Refusal::bad_request("valid parameters: `event`, `app`, `dry-run`, `replay`")),
             }
         }
         Ok(run)

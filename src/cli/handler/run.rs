@@ -47,19 +47,22 @@ pub(super) struct Args {
     /// Print what would be written instead of writing it
     #[arg(long)]
     dry_run: bool,
+    /// Ask the handler to repeat what it has done; builtin:on-change then announces all servers, or its value, again
+    #[arg(long)]
+    replay: bool,
     /// Save the run as a test case in a new file; - prints it
     #[arg(long, value_name = "FILE", requires = "recorded")]
     write_case: Option<PathBuf>,
     /// Save the last failed run instead of running the handler
-    #[arg(long, requires = "write_case", conflicts_with_all = ["event", "app"])]
+    #[arg(long, requires = "write_case", conflicts_with_all = ["event", "app", "replay"])]
     last_failure: bool,
     #[command(flatten)]
     daemon: Daemon,
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let Args { name, event, app, dry_run, write_case, last_failure, daemon } = args;
-    let run = Run { handler: name.clone(), event: *event, app: app.clone(), dry_run: *dry_run };
+    let Args { name, event, app, dry_run, replay, write_case, last_failure, daemon } = args;
+    let run = Run { handler: name.clone(), event: *event, app: app.clone(), dry_run: *dry_run, replay: *replay };
     let Some(path) = write_case else { return show(&daemon.send(&run)?, args) };
     let is_stdout = path == Path::new("-");
     if is_stdout && daemon.json {

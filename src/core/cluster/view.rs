@@ -13,7 +13,7 @@ use crate::protocol::node_state::{AppState, HandlerTag, NodeState, ShortDigest, 
 use crate::types::address::Family;
 use crate::types::event::{Event, EventKind};
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::{Endpoint, MemberState};
+use crate::types::snapshot::{Departure, Endpoint, MemberState};
 use crate::types::time::Wall;
 
 /// An application with more claims forgets the earlier addresses of its members, which pile up if they keep changing.
@@ -45,8 +45,10 @@ pub struct Member {
     pub generation: u64,
     /// Its state.
     pub state: MemberState,
-    /// Whether its state is `left` only because it was stopped. It keeps its vote.
+    /// Whether it was stopped and still has its vote.
     pub is_stopped: bool,
+    /// Why its state is `left`, if that is known.
+    pub departure: Option<Departure>,
     /// Its applications.
     pub apps: BTreeMap<AppName, MemberApp>,
     /// Whether it reports that it can run handlers now.
@@ -65,6 +67,11 @@ impl Member {
     /// Whether it counts for the majority, dead or alive.
     pub fn counts(&self) -> bool {
         self.state != MemberState::Left || self.is_stopped
+    }
+
+    /// Whether it has left for good, or was forgotten.
+    pub fn is_gone(&self) -> bool {
+        self.state == MemberState::Left && self.departure != Some(Departure::Stopped)
     }
 
     /// The member's entry for this handler, if the member is active and has it.
@@ -246,8 +253,21 @@ impl View {
             let holding = record.map(|record| record.holding.clone()).unwrap_or_default();
             let sees_down = record.map(|record| record.sees_down.clone()).unwrap_or_default();
             let is_stopped = state == MemberState::Left && record.is_some_and(|record| record.keeps_vote);
-            let member =
-                Member { address, generation, state, is_stopped, apps, ready, handlers, failing, holding, sees_down };
+            let reported = record.and_then(|record| record.departure).filter(|_| state == MemberState::Left);
+            let departure = if is_stopped { Some(Departure::Stopped) } else { reported };
+            let member = Member {
+                address,
+                generation,
+                state,
+                is_stopped,
+                departure,
+                apps,
+                ready,
+                handlers,
+                failing,
+                holding,
+                sees_down,
+            };
             self.members.insert(fact.name.clone(), member);
         }
         events

@@ -293,6 +293,7 @@ impl Case {
             revision: FIRST_REVISION.into(),
             endpoints,
             claimed: members.iter().map(|member| member.address).collect::<BTreeSet<_>>().into_iter().collect(),
+            unpublished: BTreeMap::new(),
         };
         for name in [server_name(0)].into_iter().chain(self.event.member.clone()) {
             if !members.iter().any(|member| member.name == name) {
@@ -323,7 +324,7 @@ impl Case {
 
     fn member_at(&self, name: NodeName, address: IpAddr) -> MemberInfo {
         let tags = self.servers.get(&name).map(|server| server.tags.clone()).unwrap_or_default();
-        MemberInfo { name, state: MemberState::Alive, address, tags }
+        MemberInfo { name, state: MemberState::Alive, departure: None, address, tags }
     }
 }
 

@@ -44,9 +44,10 @@ impl Cause {
 
     /// The first difference between two snapshots.
     fn between(old: &Snapshot, new: &Snapshot) -> Option<Self> {
-        let [old_sets, new_sets] = [old, new].map(|it| it.apps.iter().map(|(app, set)| (app, &set.endpoints)));
+        let [old_sets, new_sets] =
+            [old, new].map(|it| it.apps.iter().map(|(app, set)| (app, &set.endpoints, &set.unpublished)));
         let [old_members, new_members] =
-            [old, new].map(|it| it.members.iter().map(|it| (&it.name, it.state, it.address)));
+            [old, new].map(|it| it.members.iter().map(|it| (&it.name, it.state, it.departure, it.address)));
         let differences = [
             (Self::Values, old.values != new.values),
             (Self::Endpoints, old_sets.ne(new_sets)),

@@ -17,6 +17,21 @@ use crate::types::time::Now;
 /// The ids of manual events start with this.
 pub(super) const ID_PREFIX: &str = "manual/";
 
+/// The event that an operator orders.
+#[derive(Clone, Copy, Debug)]
+pub struct ManualEvent {
+    /// Its kind.
+    pub kind: EventKind,
+    /// Whether the handler is asked to repeat what it remembers as done.
+    pub is_replay: bool,
+}
+
+impl From<EventKind> for ManualEvent {
+    fn from(kind: EventKind) -> Self {
+        Self { kind, is_replay: false }
+    }
+}
+
 /// Why a handler is not run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ManualError {
@@ -56,12 +71,12 @@ impl Dispatcher {
         facts: &Facts<'_>,
         now: Now,
         handler: &HandlerName,
-        kind: EventKind,
+        event: ManualEvent,
         app: Option<&AppName>,
     ) -> Result<DeliveryId, ManualError> {
         let key = Self::manual_scope(known, facts, handler, app)?;
         self.may_run_now(known, facts, &key, None)?;
-        let event = self.manual_event(known, now, kind, &key);
+        let event = self.manual_event(known, now, event, &key);
         let (id, before) = self.ledger.offer_at_once(now.at, key, event);
         if let Some(before) = before {
             self.supersede(now, before);
@@ -131,11 +146,11 @@ impl Dispatcher {
         facts: &Facts<'_>,
         now: Now,
         handler: &HandlerName,
-        kind: EventKind,
+        event: ManualEvent,
         app: Option<&AppName>,
     ) -> Result<(Event, Arc<Snapshot>), ManualError> {
         let key = Self::manual_scope(known, facts, handler, app)?;
-        let event = self.manual_event(known, now, kind, &key);
+        let event = self.manual_event(known, now, event, &key);
         let handler = known.handler(&key).ok_or_else(|| ManualError::NoHandler(handler.clone()))?;
         Ok((event, Arc::new(Self::snapshot(known, facts, handler, key.app.as_ref()))))
     }
@@ -172,9 +187,10 @@ impl Dispatcher {
         }
     }
 
-    fn manual_event(&mut self, known: &Known, now: Now, kind: EventKind, key: &ScopeKey) -> Event {
+    fn manual_event(&mut self, known: &Known, now: Now, event: ManualEvent, key: &ScopeKey) -> Event {
         self.next_local_event += 1;
         let id = format!("{ID_PREFIX}{}/{}", known.settings.name, self.next_local_event);
-        Event::new(id, kind, key.app.clone(), None, now.wall)
+        let attributes = event.is_replay.then(|| ("replay".to_owned(), "true".to_owned())).into_iter().collect();
+        Event { attributes, ..Event::new(id, event.kind, key.app.clone(), None, now.wall) }
     }
 }

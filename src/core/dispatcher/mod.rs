@@ -56,7 +56,7 @@ use crate::types::status::{HeldStatus, LastRun, LastUpgrade, LockStatus, Missing
 use crate::types::time::{Instant, Wall};
 
 pub use self::compat::is_failover_handler;
-pub use self::manual::ManualError;
+pub use self::manual::{ManualError, ManualEvent};
 pub use self::stand_in::MAX_FAILING_NODES;
 
 /// What the dispatcher needs from the other owners.

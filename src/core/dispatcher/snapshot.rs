@@ -7,9 +7,9 @@ use super::{Dispatcher, Facts, rendezvous};
 use crate::cluster::app_health::AppCondition;
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
-use crate::config::Handler;
+use crate::config::{Access, Handler};
 use crate::types::name::{AppName, NodeName, ValueKey};
-use crate::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot, Value};
+use crate::types::snapshot::{Departure, Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot, Unpublished, Value};
 use crate::types::tag::Tags;
 
 impl Dispatcher {
@@ -20,7 +20,8 @@ impl Dispatcher {
         let sets = known.view.apps().chain(gone).filter(|app| handler.sees(app)).filter_map(|app| {
             let endpoints = facts.governor.wanted(app).map(<[_]>::to_vec).or_else(|| taken_out(known, handler, app))?;
             let revision = rendezvous::revision(&endpoints);
-            Some((app.clone(), EndpointSet { revision, endpoints, claimed: known.claimed(app) }))
+            let unpublished = unpublished(known, facts, handler, app, &endpoints);
+            Some((app.clone(), EndpointSet { revision, endpoints, claimed: known.claimed(app), unpublished }))
         });
         let apps: BTreeMap<_, _> = sets.collect();
         let tags = |name: &NodeName| granted(handler, known.node_states.get(name).map(|record| &record.tags));
@@ -32,13 +33,14 @@ impl Dispatcher {
             } else {
                 member.state
             },
+            departure: member.departure,
             address: member.address.ip(),
             tags: tags(name),
         };
         let members = known.view.members().iter().map(info).collect();
         let own = known.membership.identity();
         let (name, address) = (own.name.clone(), own.address.ip());
-        let node = MemberInfo { tags: tags(&name), name, state: MemberState::Alive, address };
+        let node = MemberInfo { tags: tags(&name), name, state: MemberState::Alive, departure: None, address };
         let app_tags = app_tags(known, handler, &apps);
         let values = Self::granted_values(facts, handler);
         with_revision(Snapshot { node, members, apps, app_tags, values, revision: String::new() })
@@ -62,6 +64,37 @@ fn taken_out(known: &Known, handler: &Handler, app: &AppName) -> Option<Vec<Endp
     (!endpoints.is_empty()).then_some(endpoints)
 }
 
+/// The endpoints of `app` that are not `published`, except those of members that are gone for good.
+fn unpublished(
+    known: &Known,
+    facts: &Facts<'_>,
+    handler: &Handler,
+    app: &AppName,
+    published: &[Endpoint],
+) -> BTreeMap<Endpoint, Unpublished> {
+    let mut endpoints = BTreeMap::new();
+    if !handler.has_access(Access::Machine) {
+        return endpoints;
+    }
+    for (name, claim) in known.view.claims(app) {
+        let Some(member) = known.view.members().get(&name).filter(|member| !member.is_gone()) else { continue };
+        let state = match claim.standing {
+            AppCondition::TakenOut if member.state == MemberState::Left || known.is_stopping(&name) => {
+                Unpublished::Stopped
+            }
+            AppCondition::TakenOut => Unpublished::Maintenance,
+            AppCondition::Up if facts.governor.is_standby(app, &name) => Unpublished::Standby,
+            _ => Unpublished::Failing,
+        };
+        // A published endpoint keeps its old port until the leader decides, and must not be listed twice meanwhile.
+        let is_published = |it: &Endpoint| {
+            published.binary_search_by(|other| (&other.member, other.address).cmp(&(&it.member, it.address))).is_ok()
+        };
+        endpoints.extend(claim.endpoints.into_iter().filter(|it| !is_published(it)).map(|it| (it, state)));
+    }
+    endpoints
+}
+
 fn granted(handler: &Handler, tags: Option<&Tags>) -> Tags {
     let tags = tags.into_iter().flatten().filter(|(key, _)| handler.sees_tag(key));
     tags.map(|(key, text)| (key.clone(), text.clone())).collect()
@@ -72,8 +105,8 @@ fn app_tags(
     handler: &Handler,
     apps: &BTreeMap<AppName, EndpointSet>,
 ) -> BTreeMap<(AppName, NodeName), Tags> {
-    let published = apps.iter().flat_map(|(app, set)| set.endpoints.iter().map(move |it| (app, &it.member)));
-    let tags = published.filter_map(|(app, member)| {
+    let having = apps.iter().flat_map(|(app, set)| set.all().map(move |it| (app, &it.member)));
+    let tags = having.filter_map(|(app, member)| {
         let report = known.node_states.get(member)?.app(app)?;
         let tags = granted(handler, Some(&report.tags));
         (!tags.is_empty()).then(|| ((app.clone(), member.clone()), tags))
@@ -91,9 +124,13 @@ pub(super) fn with_revision(snapshot: Snapshot) -> Snapshot {
     };
     for (app, set) in &snapshot.apps {
         line([app.as_str(), &set.revision], &Tags::new());
+        for (Endpoint { member, address, port }, state) in &set.unpublished {
+            line([&format!("{member} {address} {port}"), state.as_str()], &Tags::new());
+        }
     }
     for member in &snapshot.members {
-        line([member.name.as_str(), member.state.as_str()], &member.tags);
+        let state = member.departure.map_or(member.state.as_str(), Departure::as_str);
+        line([member.name.as_str(), state], &member.tags);
     }
     for ((app, member), tags) in &snapshot.app_tags {
         line([app.as_str(), member.as_str()], tags);

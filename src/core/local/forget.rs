@@ -1,15 +1,15 @@
 //! Forgetting members that are gone for good.
 //!
-//! A member that is down or stopped counts for the quorum until it is forgotten. That happens by itself while there is
-//! a leader: after 72 h, or one hour after a stop. To forget a member, a node gossips in its place that it has left. If
-//! the member returns, it has a newer generation and is a member again.
+//! A node that is down or stopped is a member until it is forgotten. That happens by itself after 72 h, while there is a
+//! leader. A stopped one only loses its vote earlier. To forget a member, a node gossips in its place that it has left.
+//! If the member returns, it has a newer generation and is a member again.
 
 use super::Local;
 use crate::cluster::known::Known;
 use crate::membership::FORGET_AFTER;
 use crate::protocol::node_state::{NodeState, RENEWALS};
 use crate::types::name::NodeName;
-use crate::types::snapshot::MemberState;
+use crate::types::snapshot::{Departure, MemberState};
 use crate::types::time::{Instant, Now};
 
 /// Why a member is not forgotten.
@@ -33,7 +33,7 @@ fn how_to_be_down(state: MemberState) -> &'static str {
 impl Local {
     pub(crate) fn forget(known: &mut Known, now: Now, name: &NodeName, is_unseen: bool) -> Result<(), ForgetError> {
         let generation = match known.view.members().get(name) {
-            Some(member) if !member.counts() && member.holding.is_empty() => return Ok(()),
+            Some(member) if member.is_gone() && member.holding.is_empty() => return Ok(()),
             Some(member) if matches!(member.state, MemberState::Down | MemberState::Left) => member.generation,
             Some(member) => return Err(ForgetError::NotDown(name.clone(), member.state)),
             // A member that was not seen since this node started is missed all the same. Other nodes may have heard of
@@ -49,19 +49,19 @@ impl Local {
         Ok(())
     }
 
-    /// Forgets the members that have been down for [`FORGET_AFTER`], if this node sees a majority.
+    /// Forgets the members that have been down or stopped for [`FORGET_AFTER`], if this node sees a majority.
     pub(crate) fn forget_the_long_gone(known: &mut Known, now: Instant) {
         for (name, generation) in Self::long_gone(known, now) {
             Self::say_gone(known, now, &name, generation);
         }
     }
 
-    /// The members that have been down for that long, with their generation.
+    /// The members that have been down or stopped for that long, with their generation.
     pub(crate) fn long_gone(known: &Known, now: Instant) -> Vec<(NodeName, u64)> {
         let is_long = |name: &NodeName| {
             known.membership.verdict(name).is_some_and(|verdict| now.since(verdict.since) >= FORGET_AFTER)
         };
-        let down = known.view.members().iter().filter(|(_, member)| member.state == MemberState::Down);
+        let down = known.view.members().iter().filter(|(_, member)| !member.state.is_active() && !member.is_gone());
         let gone = down.filter(|(name, _)| known.sees_majority() && is_long(name));
         gone.map(|(name, member)| (name.clone(), member.generation)).collect()
     }
@@ -69,7 +69,8 @@ impl Local {
     /// Gossips that a stopped member counts no more, as the leader has dropped it from the voters. Its holds stay.
     pub(crate) fn end_vote(known: &mut Known, now: Instant, name: &NodeName) {
         if let Some(said) = known.node_states.get(name).filter(|said| said.keeps_vote).cloned() {
-            known.spread(now, NodeState { sequence: said.sequence.saturating_add(1), keeps_vote: false, ..said });
+            let (sequence, departure) = (said.sequence.saturating_add(1), Some(Departure::Stopped));
+            known.spread(now, NodeState { sequence, keeps_vote: false, departure, ..said });
         }
     }
 
@@ -78,6 +79,7 @@ impl Local {
         let mut record = said.unwrap_or_else(|| NodeState::nothing(name.clone(), generation));
         record.sequence = record.sequence.saturating_add(1);
         (record.leaving, record.keeps_vote) = (Some(generation), false);
+        record.departure = Some(Departure::Forgotten);
         record.holding.clear();
         known.spread(now, record);
     }

@@ -20,7 +20,7 @@ use crate::node::boundary::Output;
 use crate::node::effect::{Effect, Tick};
 use crate::protocol::identity::Place;
 use crate::types::name::NodeName;
-use crate::types::snapshot::MemberState;
+use crate::types::snapshot::{Departure, MemberState};
 use crate::types::time::Instant;
 
 /// How often members that do not know yet are told again.
@@ -32,6 +32,7 @@ const MAX_DURATION: Duration = Duration::from_secs(3);
 pub(crate) struct Leaving {
     until: Instant,
     pub(super) keeps_vote: bool,
+    pub(super) departure: Departure,
     told: bool,
     ignorant: BTreeMap<NodeName, SocketAddr>,
 }
@@ -51,7 +52,8 @@ impl Local {
         let ignorant = introduced.into_iter().chain(active).collect();
         known.is_leaving = true;
         let keeps_vote = !self.gives_up_vote && size > 2;
-        self.leaving = Some(Leaving { until: now + MAX_DURATION, keeps_vote, told: false, ignorant });
+        let departure = if self.gives_up_vote { Departure::Left } else { Departure::Stopped };
+        self.leaving = Some(Leaving { until: now + MAX_DURATION, keeps_vote, departure, told: false, ignorant });
         self.out.push(Effect::Announce);
         self.spread_leave(now);
     }

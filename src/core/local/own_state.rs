@@ -80,6 +80,7 @@ impl Local {
             sequence,
             leaving: self.leaving.as_ref().map(|_| known.membership.identity().generation),
             keeps_vote: self.leaving.as_ref().is_some_and(|leaving| leaving.keeps_vote),
+            departure: self.leaving.as_ref().map(|leaving| leaving.departure),
             apps,
             // Other owners know these.
             ready: false,

@@ -10,14 +10,14 @@ use super::{
 };
 use crate::config::Config;
 use crate::config::Drain;
-use crate::dispatcher::Dispatcher;
 use crate::dispatcher::ledger::ScopeKey;
+use crate::dispatcher::{Dispatcher, ManualEvent};
 use crate::local::Local;
 use crate::protocol::message::MaintenanceOrder;
 use crate::protocol::node_state::AppState;
 use crate::protocol::values::ValueSignature;
 use crate::publisher::governor::Gate;
-use crate::types::event::{DeliveryId, Event, EventKind};
+use crate::types::event::{DeliveryId, Event};
 use crate::types::name::{AppName, HandlerName, HoldName, NodeName, ValueKey};
 use crate::types::snapshot::Snapshot;
 use crate::types::tag::Text;
@@ -177,10 +177,10 @@ impl Node {
         &mut self,
         now: Now,
         handler: &HandlerName,
-        kind: EventKind,
+        event: impl Into<ManualEvent>,
         app: Option<&AppName>,
     ) -> Result<DeliveryId, ManualError> {
-        self.dispatcher(now, |it, known, facts| it.run_now(known, facts, now, handler, kind, app))
+        self.dispatcher(now, |it, known, facts| it.run_now(known, facts, now, handler, event.into(), app))
             .inspect(|_| self.settle(now))
     }
 
@@ -204,9 +204,9 @@ impl Node {
         &mut self,
         now: Now,
         handler: &HandlerName,
-        kind: EventKind,
+        event: impl Into<ManualEvent>,
         app: Option<&AppName>,
     ) -> Result<(Event, Arc<Snapshot>), ManualError> {
-        self.dispatcher(now, |it, known, facts| it.dry_run(known, facts, now, handler, kind, app))
+        self.dispatcher(now, |it, known, facts| it.dry_run(known, facts, now, handler, event.into(), app))
     }
 }

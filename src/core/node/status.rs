@@ -28,6 +28,7 @@ impl Node {
             name: name.to_string(),
             address: member.address.to_string(),
             state: member.state.to_string(),
+            departure: member.departure.map(|departure| departure.as_str().to_owned()),
             generation: member.generation,
             release: self.known.node_states.get(name).map(|record| record.release.to_string()),
             stopping: member.state.is_active() && self.known.is_stopping(name),

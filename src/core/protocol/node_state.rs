@@ -22,6 +22,7 @@ use crate::types::address::Family;
 use crate::types::digest::Digest;
 use crate::types::maintenance::Term;
 use crate::types::name::{AppName, HandlerName, NodeName};
+use crate::types::snapshot::Departure;
 use crate::types::tag::Tags;
 
 /// The maximum length of a broadcast in bytes, so that it fits into one datagram with foca's header.
@@ -317,6 +318,8 @@ pub struct NodeState {
     pub leaving: Option<u64>,
     /// Whether the owner has only stopped, and still counts for the majority. 0.2.0 takes it for one that has left.
     pub keeps_vote: bool,
+    /// Why the owner is `leaving`. `None` if a release that does not say so has written the record.
+    pub departure: Option<Departure>,
     /// The owner's applications.
     pub apps: Vec<AppReport>,
     /// Whether the owner can run handlers now. It cannot until it knows the state of the cluster's applications.
@@ -359,6 +362,7 @@ impl NodeState {
             sequence: 0,
             leaving: None,
             keeps_vote: false,
+            departure: None,
             apps: Vec::new(),
             ready: false,
             handlers: Vec::new(),
@@ -381,7 +385,7 @@ impl NodeState {
         (self.boot, self.sequence)
     }
 
-    /// Whether the owner has left for good, or was forgotten.
+    /// Whether the owner counts for no majority: it has left, was forgotten, or has lost its vote after a stop.
     pub const fn is_gone(&self) -> bool {
         self.leaving.is_some() && !self.keeps_vote
     }

@@ -301,6 +301,7 @@ impl Fuzz {
             rollouts: Some(sequence),
             is_stopping: false,
             keeps_vote: false,
+            departure: None,
             reasons: Default::default(),
             later: Later::new(&vec![1; self.rng.random_range(0..3)]),
         };

@@ -21,7 +21,7 @@ pub enum MemberState {
     Suspect,
     /// It has failed.
     Down,
-    /// It has left on purpose.
+    /// It was stopped, has left or was forgotten: see [`Departure`].
     Left,
 }
 
@@ -49,6 +49,31 @@ impl fmt::Display for MemberState {
     }
 }
 
+/// Why a member's state is [`MemberState::Left`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Departure {
+    /// Its daemon was stopped. It is still a member.
+    Stopped,
+    /// It has left for good.
+    Left,
+    /// An operator or the cluster has forgotten it.
+    Forgotten,
+}
+
+impl Departure {
+    /// All departures.
+    pub const ALL: [Self; 3] = [Self::Stopped, Self::Left, Self::Forgotten];
+
+    /// The name in JSON and attributes.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Stopped => "stopped",
+            Self::Left => "left",
+            Self::Forgotten => "forgotten",
+        }
+    }
+}
+
 /// One member, as handlers see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberInfo {
@@ -56,6 +81,8 @@ pub struct MemberInfo {
     pub name: NodeName,
     /// Its state.
     pub state: MemberState,
+    /// Why its state is `left`, if that is known.
+    pub departure: Option<Departure>,
     /// The address at which it gossips.
     pub address: IpAddr,
     /// Its tags, as far as the handler is granted them.
@@ -73,6 +100,31 @@ pub struct Endpoint {
     pub port: u16,
 }
 
+/// Why an endpoint is not published.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unpublished {
+    /// It is healthy, but not needed.
+    Standby,
+    /// It is in maintenance.
+    Maintenance,
+    /// It has failed, or has not been healthy for long enough.
+    Failing,
+    /// Its daemon is stopped, or drains in order to stop.
+    Stopped,
+}
+
+impl Unpublished {
+    /// The name in attributes and cases.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Standby => "standby",
+            Self::Maintenance => "maintenance",
+            Self::Failing => "failing",
+            Self::Stopped => "stopped",
+        }
+    }
+}
+
 /// The published set of an application.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EndpointSet {
@@ -83,6 +135,15 @@ pub struct EndpointSet {
     /// Every address that a known member ever claimed for this application, sorted. With it, a handler can tell the
     /// cluster's own values in a DNS record from those of others.
     pub claimed: Vec<IpAddr>,
+    /// The application's other endpoints, for a handler with files or actions.
+    pub unpublished: BTreeMap<Endpoint, Unpublished>,
+}
+
+impl EndpointSet {
+    /// The published endpoints, then the others.
+    pub fn all(&self) -> impl Iterator<Item = &Endpoint> {
+        self.endpoints.iter().chain(self.unpublished.keys())
+    }
 }
 
 /// A cluster-wide value, as handlers see it.
@@ -103,7 +164,7 @@ pub struct Snapshot {
     pub members: Vec<MemberInfo>,
     /// The applications that the handler may see.
     pub apps: BTreeMap<AppName, EndpointSet>,
-    /// The granted tags of those applications on their published members, without the members' own tags.
+    /// The granted tags of those applications on their members, without the members' own tags.
     pub app_tags: BTreeMap<(AppName, NodeName), Tags>,
     /// The granted values that are set.
     pub values: BTreeMap<ValueKey, Value>,

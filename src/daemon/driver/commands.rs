@@ -101,11 +101,11 @@ impl Driver {
     }
 
     fn run_manually(&mut self, run: &admin::Run, reply: Reply<admin::HandlerRun>) {
-        let (handler, kind, app) = (&run.handler, run.event, run.app.as_ref());
+        let (handler, event, app) = (&run.handler, run.manual_event(), run.app.as_ref());
         if run.dry_run {
             return self.dry_run(run, false, reply);
         }
-        match self.node.run_now(self.clock.now(), handler, kind, app) {
+        match self.node.run_now(self.clock.now(), handler, event, app) {
             Ok(delivery) => drop(self.asked.insert(delivery, reply)),
             Err(error) => drop(reply.send(Err(not_run(&error)))),
         }
@@ -261,7 +261,7 @@ impl Driver {
     /// Runs a handler beside its queue. This is safe because no request that writes is sent.
     fn dry_run(&mut self, run: &admin::Run, wants_case: bool, reply: Reply<admin::HandlerRun>) {
         let (handler, kind, app) = (&run.handler, run.event, run.app.as_ref());
-        let prepared = self.node.dry_run(self.clock.now(), handler, kind, app);
+        let prepared = self.node.dry_run(self.clock.now(), handler, run.manual_event(), app);
         let prepared = prepared.map_err(|error| not_run(&error)).and_then(|(event, snapshot)| {
             let conflict = |reason: &str| Refusal::new(StatusCode::CONFLICT, reason);
             let loaded = self.handlers.current(handler).ok_or_else(|| conflict("the handler is not ready"))?;

@@ -219,6 +219,7 @@ pub(crate) fn scene(config: &Config, handler: &Handler, apps: &BTreeSet<&AppName
     let node = MemberInfo {
         name: config.node.name.clone(),
         state: MemberState::Alive,
+        departure: None,
         address: Some(config.node.advertise.unwrap_or(config.node.bind).ip())
             .filter(|it| !it.is_unspecified())
             .unwrap_or(STAND_IN),
@@ -230,7 +231,8 @@ pub(crate) fn scene(config: &Config, handler: &Handler, apps: &BTreeSet<&AppName
             own.map(|app| app.publish.clone()).filter(|it| !it.is_empty()).unwrap_or_else(|| vec![node.address]);
         let port = own.map_or(0, App::endpoint_port);
         let endpoint = |address: &IpAddr| Endpoint { member: node.name.clone(), address: *address, port };
-        EndpointSet { revision: "rehearsal".into(), endpoints: claimed.iter().map(endpoint).collect(), claimed }
+        let endpoints = claimed.iter().map(endpoint).collect();
+        EndpointSet { revision: "rehearsal".into(), endpoints, claimed, unpublished: BTreeMap::new() }
     };
     let own_apps = config.apps.iter().filter(|app| apps.contains(&app.name));
     let snapshot = Snapshot {

@@ -169,7 +169,7 @@ fn heading(status: &Status, app: &str, servers: &[Standing], receipts: &[&Receip
     let mut records: Vec<_> = confirmed.chain(maintained.map(String::as_str)).collect();
     records.sort_by_key(|record| record.to_ascii_lowercase());
     records.dedup_by(|a, b| a.eq_ignore_ascii_case(b));
-    let total = plural(servers.len(), "server");
+    let total = plural(servers.iter().filter(|it| it.counts()).count(), "server");
     let healthy = servers.iter().filter(|it| it.is_healthy()).count();
     let published = servers.iter().filter(|it| it.published == Some(true) && !it.is_partly_published).count();
     let partly = match servers.iter().filter(|it| it.is_partly_published).count() {
@@ -521,6 +521,20 @@ www (www.example.org): 38 of 40 servers in DNS
             "web1 sees 1 of 2 servers; changes nothing until it finds another one. If the others are gone for good, run \
              `picored forget web7`."
         );
+    }
+
+    #[test]
+    fn departures_are_told_apart_and_only_a_stopped_server_counts() {
+        let departed = |number, departure: &str| MemberStatus {
+            departure: Some(departure.into()),
+            ..server(number, "left", "up")
+        };
+        let members =
+            vec![server(1, "alive", "up"), departed(2, "stopped"), departed(3, "left"), departed(4, "forgotten")];
+        let text = text(&Status { members, ..Status::default() }, "www", false, noon());
+        let ends =
+            ["1 of 2 servers up", "192.0.2.1", "picored was stopped there", "it left the cluster", "it was forgotten"];
+        assert!(text.lines().count() == 5 && text.lines().zip(ends).all(|(line, end)| line.ends_with(end)), "{text}");
     }
 
     #[test]

@@ -17,6 +17,10 @@ pub(crate) struct Standing {
     pub(crate) member: String,
     /// The member's state.
     pub(crate) state: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    departure: Option<String>,
+    #[serde(skip)]
+    is_gone: bool,
     pub(crate) app: Option<String>,
     /// What the member itself reports.
     pub(crate) app_state: Option<String>,
@@ -84,6 +88,15 @@ fn in_maintenance(term: Option<&MaintenanceStatus>) -> String {
     format!("it is in maintenance{}{}", until.unwrap_or_default(), note.unwrap_or_default())
 }
 
+fn departed(departure: Option<&str>) -> &'static str {
+    match departure {
+        Some("stopped") => "picored was stopped there",
+        Some("left") => "it left the cluster",
+        Some("forgotten") => "it was forgotten",
+        _ => "it left the cluster, was forgotten, or picored was stopped there",
+    }
+}
+
 /// A verdict stands also while its observers restart, and report nothing.
 fn observers(names: &[String]) -> String {
     if names.is_empty() { "its observers".to_owned() } else { all(names) }
@@ -144,6 +157,8 @@ impl Standing {
         let standing = Self {
             member: member.name.clone(),
             state: member.state.clone(),
+            departure: member.departure.clone(),
+            is_gone: member.is_gone(),
             app: name.cloned(),
             app_state: app.map(|app| app.state.clone()),
             unreached_by: app.map(|app| app.unreached_by.clone()).unwrap_or_default(),
@@ -181,6 +196,11 @@ impl Standing {
             refused: refused(&names, &member.name, is_wanted),
             ..standing
         }
+    }
+
+    /// Whether it is one of the application's servers. One that is gone for good counts only while it is in DNS.
+    pub(super) fn counts(&self) -> bool {
+        !self.is_gone || self.published == Some(true)
     }
 
     /// Whether an operator has taken it out.
@@ -228,7 +248,7 @@ impl Standing {
         let reason = self.check_failure.as_ref().map_or_else(String::new, |reason| format!(" ({reason})"));
         match (self.state.as_str(), self.app_state.as_deref()?) {
             ("left", _) if self.is_missing_voter => Some("picored was stopped there; it keeps its vote".into()),
-            ("left", _) => Some("it left the cluster, was forgotten, or picored was stopped there".into()),
+            ("left", _) => Some(departed(self.departure.as_deref()).into()),
             ("down", _) if self.agreed.is_empty() => Some("the server does not answer".into()),
             ("down", _) => Some(format!("{} cannot reach the server", all(&self.agreed))),
             (_, "up") if self.observed_down => {

@@ -47,11 +47,12 @@ impl Cluster {
 }
 
 fn member(info: &MemberInfo) -> cluster::Member {
+    let departure = info.departure.map(|departure| ("departure".to_owned(), departure.as_str().to_owned()));
     cluster::Member {
         name: info.name.to_string(),
         status: info.state.to_string(),
         addresses: vec![info.address.to_string()],
-        attributes: attributes(&info.tags),
+        attributes: attributes(&info.tags).into_iter().chain(departure).collect(),
     }
 }
 
@@ -94,10 +95,16 @@ impl cluster::Host for Cluster {
             port: endpoint.port,
             attributes: attributes(&endpoint_tags(snapshot, name, &endpoint.member)),
         };
+        let claimed = set.claimed.iter().map(|address| ("claimed".to_owned(), address.to_string()));
+        let unpublished = set.unpublished.iter().map(|(Endpoint { member, address, port }, state)| {
+            let tags = endpoint_tags(snapshot, name, member);
+            let tags: String = tags.iter().map(|(key, text)| format!(" {key}={text}")).collect();
+            ("unpublished".to_owned(), format!("{} {member} {address} {port}{tags}", state.as_str()))
+        });
         Ok(Ok(cluster::EndpointSet {
             revision: set.revision.clone(),
             endpoints: set.endpoints.iter().map(endpoint).collect(),
-            attributes: set.claimed.iter().map(|address| ("claimed".to_owned(), address.to_string())).collect(),
+            attributes: claimed.chain(unpublished).collect(),
         }))
     }
 

@@ -224,19 +224,22 @@ impl Writer<'_> {
         let members = snapshot.members.iter().map(|member| {
             let (status, address) = (string(member.state.as_str()), string(&member.address.to_string()));
             let entries = [("name", self.string(&member.name)), ("status", status), ("address", address)];
-            table(entries.into_iter().chain((!member.tags.is_empty()).then(|| ("tags", self.tags(&member.tags)))))
+            let departure = member.departure.map(|departure| ("departure", string(departure.as_str())));
+            let tags = (!member.tags.is_empty()).then(|| ("tags", self.tags(&member.tags)));
+            table(entries.into_iter().chain(departure).chain(tags))
         });
         self.set("members", list(members));
         for (app, set) in &snapshot.apps {
             self.section("[[case.cluster.app]]");
             self.set("name", self.string(app));
             self.set("revision", self.string(&set.revision));
-            let endpoints = set.endpoints.iter().map(|endpoint| {
+            let endpoints = set.all().map(|endpoint| {
                 let tags = snapshot.app_tags.get(&(app.clone(), endpoint.member.clone()));
                 let tags = tags.filter(|tags| !tags.is_empty()).map(|tags| ("tags", self.tags(tags)));
                 let (address, port) = (string(&endpoint.address.to_string()), endpoint.port.to_string());
                 let entries = [("member", self.string(&endpoint.member)), ("address", address), ("port", port)];
-                table(entries.into_iter().chain(tags))
+                let state = set.unpublished.get(endpoint).map(|state| ("state", string(state.as_str())));
+                table(entries.into_iter().chain(state).chain(tags))
             });
             self.set("endpoints", list(endpoints));
             self.set("claimed", list(set.claimed.iter().map(|address| string(&address.to_string()))));

@@ -18,6 +18,7 @@ use crate::protocol::reasons::Reasons;
 use crate::protocol::values::Summary;
 use crate::types::maintenance::Term;
 use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::Departure;
 use crate::types::tag::Tags;
 
 /// What a node says of itself, as far as it travels.
@@ -44,6 +45,7 @@ pub struct Report {
     keys: Option<Fingerprints>,
     rollouts: Option<u64>,
     keeps_vote: bool,
+    departure: Option<Departure>,
     later: Later,
 }
 
@@ -73,13 +75,14 @@ struct Description {
 
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
-    optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote; later
+    optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, departure; later
 });
 fields!(growing Description { name, port, publish, observers; optional tags, node_tags, selection, maintenance; later });
 fields!(fixed Selection { priority, min_up, mode, fallback, fallback_after });
 kinds!(Mode { 0 All, 1 Single });
 fields!(fixed HandlerTag { name, config, component });
 fields!(fixed Release { major, minor, patch });
+kinds!(Departure { 0 Stopped, 1 Left, 2 Forgotten });
 kinds!(AppState { 0 Unknown, 1 Up, 2 Down, 3 Maintenance });
 
 impl Wire for Reasons {
@@ -180,6 +183,7 @@ impl From<&NodeState> for Report {
             keys: record.keys,
             rollouts: record.rollouts,
             keeps_vote: record.keeps_vote,
+            departure: record.departure,
             tags: if record.apps.is_empty() { record.tags.clone() } else { Tags::new() },
             later,
         }
@@ -241,6 +245,7 @@ impl Report {
             keys: self.keys,
             rollouts: self.rollouts,
             keeps_vote: self.keeps_vote,
+            departure: self.departure,
             tags,
             later,
         })

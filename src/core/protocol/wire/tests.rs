@@ -22,6 +22,7 @@ use crate::protocol::vote::{
     VoteResponse, Voters,
 };
 use crate::types::dns_report::DnsReport;
+use crate::types::snapshot::Departure;
 
 /// One message of each kind, in the order of the format.
 fn one_of_each() -> Vec<Message> {
@@ -298,6 +299,17 @@ fn optional_fields_follow_the_released_bytes() {
     // The first byte is the length.
     assert!(bytes[1..].starts_with(&released[1..]) && bytes.len() > released.len());
     assert_eq!(Report::read(&mut &bytes[..]).unwrap().complete(None), Some(said));
+}
+
+#[test]
+fn departure_follows_the_released_bytes() {
+    let plain = NodeState { leaving: Some(1), keeps_vote: true, ..record("web1", 1, 7, AppState::Up) };
+    for departure in Departure::ALL {
+        let said = NodeState { departure: Some(departure), ..plain.clone() };
+        let (released, bytes) = (bytes(&Report::from(&plain)), bytes(&Report::from(&said)));
+        assert!(bytes[1..].starts_with(&released[1..]));
+        assert_eq!(Report::read(&mut &bytes[..]).unwrap().complete(None), Some(said));
+    }
 }
 
 fn two_keys() -> Fingerprints {

@@ -401,6 +401,9 @@ pub struct MemberStatus {
     pub address: String,
     /// `alive`, `degraded` (answers over TCP alone), `suspect`, `down` or `left`.
     pub state: String,
+    /// Why its state is `left`: it is `stopped`, has `left` for good, or was `forgotten`. Older releases may not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub departure: Option<String>,
     /// Grows with each start of the member.
     pub generation: u64,
     /// The release of picored that it runs. None before it has said so.
@@ -429,6 +432,18 @@ pub struct MemberStatus {
     /// If it was taken out of DNS because it is dead: the members that it did not answer, a majority.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub agreed: Vec<String>,
+}
+
+impl MemberStatus {
+    /// Its state for people, which tells a stop from a leave.
+    pub fn shown_state(&self) -> &str {
+        self.departure.as_ref().unwrap_or(&self.state)
+    }
+
+    /// Whether it is known to have left for good, or to be forgotten.
+    pub fn is_gone(&self) -> bool {
+        matches!(self.departure.as_deref(), Some("left" | "forgotten"))
+    }
 }
 
 /// Why a member is suspected or down, as far as this node knows.

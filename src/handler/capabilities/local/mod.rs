@@ -16,7 +16,7 @@ use picored_core::permissions::shape::Members;
 use picored_core::permissions::wants::Named;
 use picored_core::publisher::governor::FALLBACK;
 use picored_core::types::name::{ActionName, FileName, HandlerName};
-use picored_core::types::snapshot::Snapshot;
+use picored_core::types::snapshot::{EndpointSet, Snapshot};
 use tokio::task::JoinSet;
 use wasmtime::component::{HasSelf, Linker};
 
@@ -31,7 +31,7 @@ use crate::handler::runtime::text::{SHORT, abridge, clean};
 
 /// Calls of `put` and `run` in one run, refused ones included.
 const MAX_CALLS: usize = 100;
-/// Writes of one file in one run, because each may reload a service.
+/// Writes of one file in one run, because each may reload a service. One that the file's check rejects does not count.
 const MAX_WRITES_PER_FILE: usize = 4;
 /// The texts and arguments of one run that are kept for a recording.
 const MAX_TRACED_BYTES: usize = 1 << 20;
@@ -198,10 +198,19 @@ impl Local {
             let reply = self.case.reply(case, call, &members(&snapshot, &granted))?;
             return self.count_write(&granted).map(|()| reply);
         }
-        let managed = self.admit(&granted, &snapshot)?;
+        let managed = self.admit(&granted, &snapshot).await?;
         self.count_write(&granted)?;
         match (egress.mode(), granted) {
-            (Mode::Live, granted) => self.make(&managed.client, granted, call).await,
+            (Mode::Live, granted) => {
+                let made = self.make(&managed.client, granted, call).await;
+                if let (Call::Put { file, .. }, Err(error)) = (call, &made)
+                    && error.kind == ErrorKind::Check.as_str()
+                    && let Some(writes) = self.writes.get_mut(file.as_str())
+                {
+                    *writes -= 1;
+                }
+                made
+            }
             (Mode::DryRun, Granted::Put(file, text)) => {
                 let compared = egress.excluding_time(self.dry_run.compare(&managed.client, file, text, &egress)).await;
                 compared.map_err(|error| self.error(error.kind, &error.reason))
@@ -211,18 +220,37 @@ impl Local {
     }
 
     /// Checks the call against the shapes of its section.
-    fn admit(&self, granted: &Granted<'_>, snapshot: &Snapshot) -> Result<Arc<Managed>, Error> {
+    async fn admit(&self, granted: &Granted<'_>, snapshot: &Snapshot) -> Result<Arc<Managed>, Error> {
         // A run keeps its handler's grants while a reload may remove the section.
         let undefined = || self.error(ErrorKind::Denied, "the config in force has no section of this name");
         let (managed, members) = (self.managed.clone().ok_or_else(undefined)?, members(snapshot, granted));
         let admitted = match granted {
-            Granted::Put(file, text) => managed.files.get(file).ok_or_else(undefined)?.admit(text, Some(&members)),
+            Granted::Put(file, text) => {
+                let rules = managed.files.get(file).ok_or_else(undefined)?;
+                match rules.admit(text, Some(&members)) {
+                    // A line that the file has may stay, although its server is no longer in the snapshot.
+                    Err(_) if rules.admit(text, None).is_ok() => {
+                        let added = added_lines(text, &self.read(&managed.client, file).await);
+                        if added.trim().is_empty() { Ok(()) } else { rules.admit(&added, Some(&members)) }
+                    }
+                    admitted => admitted,
+                }
+            }
             Granted::Run(action, arguments) => {
                 managed.actions.get(action).ok_or_else(undefined)?.admit(arguments, Some(&members))
             }
         };
         admitted.map_err(|error| self.error(ErrorKind::Shape, &error.to_string()))?;
         Ok(managed)
+    }
+
+    /// The present text of a file; empty if it cannot be read, or if this run has no access to files.
+    async fn read(&self, client: &Client, file: &FileName) -> String {
+        if !matches!(self.egress.mode(), Mode::Live | Mode::DryRun) {
+            return String::new();
+        }
+        let (client, file) = (client.clone(), file.clone());
+        self.egress.excluding_time(in_task(async move { client.read(&file).await })).await.unwrap_or_default()
     }
 
     fn count_write(&mut self, granted: &Granted<'_>) -> Result<(), Error> {
@@ -278,6 +306,12 @@ impl Local {
     }
 }
 
+/// `text` with an empty line in place of each line that `present` has, so that errors have the right line numbers.
+fn added_lines(text: &str, present: &str) -> String {
+    let present: BTreeSet<&str> = present.split('\n').collect();
+    text.split('\n').map(|line| if present.contains(line) { "" } else { line }).collect::<Vec<_>>().join("\n")
+}
+
 fn limit(reason: String) -> Error {
     Error { kind: "limit".to_owned(), reason }
 }
@@ -312,7 +346,7 @@ fn members(snapshot: &Snapshot, call: &Granted<'_>) -> Members {
         addresses: gossip.values().copied().collect(),
         ..Members::default()
     };
-    for endpoint in snapshot.apps.values().flat_map(|set| &set.endpoints) {
+    for endpoint in snapshot.apps.values().flat_map(EndpointSet::all) {
         // The name of a fallback is no member's.
         members.names.insert(endpoint.member.to_string());
         members.addresses.insert(endpoint.address);

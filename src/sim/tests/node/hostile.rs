@@ -96,6 +96,7 @@ fn any_record(rng: &mut StdRng) -> Report {
         rollouts: values.map(|values| values.digest),
         is_stopping: false,
         keeps_vote: false,
+        departure: None,
         reasons: Default::default(),
         later: Later::default(),
         failing: vec![],

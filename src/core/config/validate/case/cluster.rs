@@ -11,13 +11,13 @@ use crate::config::error::{Findings, Reported, all};
 use crate::config::raw::{Table, Text};
 use crate::permissions::policy::quoted;
 use crate::types::name::{AppName, NodeName};
-use crate::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot};
+use crate::types::snapshot::{Departure, Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot, Unpublished};
 use crate::types::tag::Tags;
 
 pub(super) const CLUSTER_KEYS: [&str; 4] = ["node", "revision", "members", "app"];
-pub(super) const MEMBER_KEYS: [&str; 4] = ["name", "status", "address", "tags"];
+pub(super) const MEMBER_KEYS: [&str; 5] = ["name", "status", "departure", "address", "tags"];
 pub(super) const APP_KEYS: [&str; 4] = ["name", "revision", "endpoints", "claimed"];
-pub(super) const ENDPOINT_KEYS: [&str; 4] = ["member", "address", "port", "tags"];
+pub(super) const ENDPOINT_KEYS: [&str; 5] = ["member", "address", "port", "tags", "state"];
 
 /// The keys of a case that describe the cluster in short.
 const SHORT_KEYS: [&str; 5] = ["wanted", "claimed", "apps", "port", "servers"];
@@ -57,7 +57,14 @@ fn member(table: &Table<'_>, findings: &mut Findings) -> Result<MemberInfo, Repo
     let state = table.text("status", findings);
     let state = state.and_then(|text| text.map_or(Ok(Alive), |text| one_of("status", &text, &states, findings)));
     let (address, tags) = (address(table, findings), TagReader::default().read(table, findings));
-    Ok(MemberInfo { name: name?, state: state?, address: address?, tags: tags? })
+    let departures = Departure::ALL.map(|departure| (departure.as_str(), departure));
+    let departure = table.text("departure", findings)?;
+    let departure = departure.map(|text| one_of("departure", &text, &departures, findings)).transpose()?;
+    if departure.is_some() && state? != Left {
+        let message = "`departure` is set, but the member has not left";
+        return Err(findings.report(table.place_of("departure"), message, "add status = \"left\""));
+    }
+    Ok(MemberInfo { name: name?, state: state?, departure, address: address?, tags: tags? })
 }
 
 fn app(
@@ -70,19 +77,27 @@ fn app(
     let tables = table.tables("endpoints", "[[case.cluster.app.endpoints]]", &ENDPOINT_KEYS, findings)?;
     let read = all(tables.iter().map(|table| endpoint(table, findings)));
     let (name, mut endpoints, mut claimed) = (name?, Vec::new(), claimed?);
-    for (endpoint, tags) in read? {
+    let mut unpublished = BTreeMap::new();
+    for (endpoint, state, tags) in read? {
         app_tags.entry((name.clone(), endpoint.member.clone())).or_default().extend(tags);
-        endpoints.push(endpoint);
+        match state {
+            Some(state) => _ = unpublished.insert(endpoint, state),
+            None => endpoints.push(endpoint),
+        }
     }
     endpoints.sort();
     claimed.sort();
-    Ok((name, EndpointSet { revision: revision?, endpoints, claimed }))
+    Ok((name, EndpointSet { revision: revision?, endpoints, claimed, unpublished }))
 }
 
-fn endpoint(table: &Table<'_>, findings: &mut Findings) -> Result<(Endpoint, Tags), Reported> {
+fn endpoint(table: &Table<'_>, findings: &mut Findings) -> Result<(Endpoint, Option<Unpublished>, Tags), Reported> {
+    use Unpublished::{Failing, Maintenance, Standby, Stopped};
     let (member, address) = (value::name(table, "member", "\"web1\"", findings), address(table, findings));
     let (port, tags) = (local::port(table, DEFAULT_PORT, findings), TagReader::default().read(table, findings));
-    Ok((Endpoint { member: member?, address: address?, port: port? }, tags?))
+    let states = [None, Some(Standby), Some(Maintenance), Some(Failing), Some(Stopped)];
+    let states = states.map(|state| (state.map_or("published", Unpublished::as_str), state));
+    let state = table.text("state", findings)?.map_or(Ok(None), |text| one_of("state", &text, &states, findings));
+    Ok((Endpoint { member: member?, address: address?, port: port? }, state?, tags?))
 }
 
 fn address(table: &Table<'_>, findings: &mut Findings) -> Result<IpAddr, Reported> {
