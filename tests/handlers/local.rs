@@ -14,9 +14,9 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
-use crate::support::{done, event, fixture, handler, host, host_of, run, snapshot};
+use crate::support::{done, event, fixture, guest, handler, host, host_of, run, run_in, snapshot};
 
-/// The fixture `local` as the only handler of a config.
+/// The fixture `local`, or another component, as the only handler of a config.
 struct Scene {
     folder: TempDir,
     host: Host,
@@ -26,11 +26,15 @@ struct Scene {
 impl Scene {
     /// `lines` continue the handler's section. `FOLDER` in them stands for a temporary folder with the file `token`.
     async fn new(lines: &str) -> Self {
+        Self::of(fixture("local"), lines).await
+    }
+
+    async fn of(component: PathBuf, lines: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let text = format!(
             "node = {{ name = \"a\", bind = \"127.0.0.1:1\" }}\ncluster = {{ name = \"c\" }}\n[[handler]]\n\
              name = \"tested\"\nsource = \"file:{}\"\n{}",
-            fixture("local").display(),
+            component.display(),
             lines.replace("FOLDER", folder.path().to_str().unwrap())
         );
         let (path, config) = (folder.path().join("picored.toml"), Config::parse(&text).unwrap());
@@ -140,6 +144,44 @@ async fn only_a_live_run_writes_or_runs_anything() {
     done(run(&scene.loaded).await);
     assert_eq!(fs::read_to_string(scene.path("list")).unwrap(), "server 192.0.2.1:80;\n");
     assert!(scene.path("ran").exists());
+}
+
+#[tokio::test]
+async fn a_file_may_keep_a_line_about_an_unknown_server_but_not_gain_one() {
+    for (present, expected) in
+        [("", Some("line 2")), ("198.51.100.7\n", Some("line 3")), ("198.51.100.7\n198.51.100.8\n", None)]
+    {
+        let scene = Scene::new(
+            r#"files = ["list"]
+            config.text = "192.0.2.1\n198.51.100.7\n198.51.100.8\n"
+            [file.list]
+            path = "FOLDER/list"
+            lines = ["{ip}"]"#,
+        )
+        .await;
+        fs::write(scene.path("list"), present).unwrap();
+        let end = run(&scene.loaded).await;
+        assert!(end.text().contains(expected.unwrap_or("put list")), "{end:?}");
+        assert_eq!(fs::read_to_string(scene.path("list")).unwrap() == present, expected.is_some());
+    }
+}
+
+#[tokio::test]
+async fn writes_that_the_check_rejects_do_not_count_towards_the_limit() {
+    let scene = Scene::of(
+        guest("template"),
+        r#"files = ["list"]
+        config.template = "{{ members | join(' ') }}"
+        [file.list]
+        path = "FOLDER/list"
+        any_text = true
+        check = ["/bin/grep", "-v", "web6", "FOLDER/list"]"#,
+    )
+    .await;
+    let wanted: Vec<_> = (1..=6).map(|host| format!("192.0.2.{host}")).collect();
+    let cases = Cases::parse(&format!("[[case]]\nname = \"x\"\nwanted = {wanted:?}\nexpect.retry = \"\"")).unwrap();
+    let end = run_in(&scene.loaded, Arc::new(cases.cases[0].snapshot())).await;
+    assert_eq!(fs::read_to_string(scene.path("list")).ok().as_deref(), Some("web1 web2 web3 web4 web5\n"), "{end:?}");
 }
 
 #[tokio::test]

@@ -1,39 +1,34 @@
-//! The names that a template can use, and a record of the missing ones that a rendering has looked up.
+//! The names that a template can use, and a record of what a rendering has looked up.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use minijinja::value::Object;
 use minijinja::{Error, ErrorKind, Value};
-use picored_handler::cluster::{self, Endpoint, Member};
-use picored_handler::values;
 
 use crate::objects::Record;
+use crate::snapshot::{Entry, MEMBERS, PUBLISHED, Snapshot};
 
 pub(crate) const VARIABLES: [&str; 4] = ["node", "members", "apps", "serial"];
 
 /// Stands in for a missing tag or value. It is valid as a text and as a number.
 pub(crate) const SAMPLE: &str = "42";
 
-/// Everything that the handler may see.
-#[derive(Debug)]
-pub(crate) struct Snapshot {
-    pub(crate) node: Member,
-    pub(crate) members: Vec<Member>,
-    /// The applications that have something to publish.
-    pub(crate) apps: BTreeMap<String, Vec<Endpoint>>,
-    /// Each granted key, with its text if it is set.
-    pub(crate) values: BTreeMap<String, Option<String>>,
+/// Something that a template needs, and that the cluster does not have now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Awaited {
+    App(String),
+    AnyApp,
+    Value(String),
 }
 
-impl Snapshot {
-    pub(crate) fn read() -> Self {
-        let app = |name: String| cluster::endpoints(&name).ok().map(|set| (name, set.endpoints));
-        Self {
-            node: cluster::node(),
-            members: cluster::members(),
-            apps: cluster::apps().into_iter().filter_map(app).collect(),
-            values: values::keys().into_iter().map(|key| (key.clone(), values::text(&key))).collect(),
+impl fmt::Display for Awaited {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::App(app) => write!(f, "application `{app}` has nothing to publish"),
+            Self::AnyApp => f.write_str("no application has anything to publish"),
+            Self::Value(key) => write!(f, "value `{key}` is not set"),
         }
     }
 }
@@ -49,11 +44,17 @@ pub(crate) enum Missing {
 /// The lookups of one rendering.
 #[derive(Debug, Default)]
 pub(crate) struct Lookups {
-    /// The missing applications and values that the template has not handled, each as a message.
-    pub(crate) awaited: Vec<String>,
+    /// The missing applications and values that the template has not handled.
+    pub(crate) awaited: Vec<Awaited>,
     /// The message for the last missing thing, if that was a tag.
     pub(crate) tag: Option<String>,
+    /// The entry whose tags were read last.
+    pub(crate) tagged: Option<Arc<Entry>>,
     pub(crate) serial: bool,
+    /// The applications that were read, and [`MEMBERS`].
+    pub(crate) lists: BTreeSet<String>,
+    /// The keys of the values that were read.
+    pub(crate) values: BTreeSet<String>,
 }
 
 /// The root object of one rendering.
@@ -74,23 +75,29 @@ impl Context {
         self.lookups.lock().expect("a panic ends the run")
     }
 
-    /// The template's `endpoints(app)`.
-    pub(crate) fn endpoints(self: &Arc<Self>, app: &str) -> Value {
-        match self.snapshot.apps.get(app) {
-            Some(endpoints) => endpoints.iter().map(|endpoint| Record::endpoint(self, endpoint)).collect(),
-            None => {
-                let (member, address) = (self.snapshot.node.name.clone(), "192.0.2.1".to_string());
-                let sample = Record::endpoint(self, &Endpoint { member, address, port: 80, attributes: Vec::new() });
-                self.wait(format!("application `{app}` has nothing to publish"), Value::from(vec![sample]))
-            }
+    /// The template's `endpoints(app)`, and its `servers(app)` if `is_wanted` accepts all.
+    pub(crate) fn endpoints(self: &Arc<Self>, app: &str, is_wanted: fn(&Entry) -> bool) -> Value {
+        if self.snapshot.apps.iter().chain(&self.snapshot.retained).any(|known| known == app) {
+            self.lookups().lists.insert(app.to_string());
+            return self.snapshot.list(app).filter(|it| is_wanted(it)).map(|it| Record::endpoint(self, it)).collect();
         }
+        let sample = Entry {
+            list: app.to_string(),
+            server: self.snapshot.node.server.clone(),
+            address: "192.0.2.1".to_string(),
+            port: 80,
+            tags: BTreeMap::new(),
+            state: PUBLISHED.to_string(),
+        };
+        self.wait(Awaited::App(app.to_string()), Value::from(vec![Record::endpoint(self, &sample)]))
     }
 
     /// The template's `value(key)`.
     pub(crate) fn value(&self, key: &str) -> Result<Value, Error> {
+        self.lookups().values.insert(key.to_string());
         match self.snapshot.values.get(key) {
             Some(Some(text)) => Ok(Value::from(text.as_str())),
-            Some(None) => Ok(self.wait(format!("value `{key}` is not set"), Value::from(SAMPLE))),
+            Some(None) => Ok(self.wait(Awaited::Value(key.to_string()), Value::from(SAMPLE))),
             // The key may be computed from a sample.
             None if self.missing == Missing::Sample && key.contains(SAMPLE) => Ok(Value::from(SAMPLE)),
             None => Err(Error::new(
@@ -111,18 +118,18 @@ impl Context {
 
     fn apps(&self) -> Value {
         if self.snapshot.apps.is_empty() {
-            return self.wait("no application has anything to publish".to_string(), Value::from(vec![SAMPLE]));
+            return self.wait(Awaited::AnyApp, Value::from(vec![SAMPLE]));
         }
-        self.snapshot.apps.keys().map(String::as_str).collect()
+        self.snapshot.apps.iter().map(String::as_str).collect()
     }
 
-    fn wait(&self, reason: String, sample: Value) -> Value {
+    fn wait(&self, awaited: Awaited, sample: Value) -> Value {
         if self.missing == Missing::Sample {
             return sample;
         }
         let mut lookups = self.lookups();
         lookups.tag = None;
-        lookups.awaited.push(reason);
+        lookups.awaited.push(awaited);
         Value::UNDEFINED
     }
 }
@@ -132,8 +139,8 @@ impl Object for Context {
         Some(match name.as_str()? {
             "node" => Record::member(self, &self.snapshot.node),
             "members" => {
-                let members = self.snapshot.members.iter().filter(|member| member.status != "left");
-                members.map(|member| Record::member(self, member)).collect()
+                self.lookups().lists.insert(MEMBERS.to_string());
+                self.snapshot.list(MEMBERS).map(|member| Record::member(self, member)).collect()
             }
             "apps" => self.apps(),
             "serial" => {

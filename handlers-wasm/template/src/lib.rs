@@ -4,20 +4,24 @@
 //! that no state of the cluster can mend is permanent.
 
 mod context;
+mod history;
 mod lint;
 mod objects;
 mod render;
 mod serial;
+mod snapshot;
+mod storage;
 #[cfg(test)]
 mod tests;
-
-use std::sync::Arc;
+mod update;
+mod write;
 
 use picored_handler::{Description, Event, Failure, Handler, Outcome, config, local};
 
-use crate::context::Snapshot;
-use crate::render::Stop;
+use crate::history::History;
 use crate::serial::Serial;
+use crate::snapshot::Snapshot;
+use crate::update::State;
 
 struct Template;
 
@@ -31,8 +35,8 @@ impl Handler for Template {
             ("value", "*", "Optional: the values that the template reads"),
             ("tag", "*", "Optional: the tags that the template reads"),
             ("cluster", "members", "The template's `members`"),
-            ("cluster", "endpoints", "The template's `endpoints`"),
-            ("keyvalue", "default", "Remembers the template's `serial`"),
+            ("cluster", "endpoints", "The template's `endpoints` and `servers`"),
+            ("keyvalue", "default", "Remembers the template's `serial`, and the servers of the last write"),
             ("config", "template", "The template, in Jinja syntax"),
             ("config", "file", "Needed if the handler has several files: the one to write"),
         ])
@@ -44,22 +48,15 @@ impl Handler for Template {
     fn handle(_event: Event) -> Result<Outcome, Failure> {
         let file = local::file("file")?;
         let source = config::required("template")?;
-        let snapshot = Arc::new(Snapshot::read());
-        let last = Serial::load()?;
-        let (text, serial) = match last.render(serial::now(), |serial| render::render(&source, &snapshot, serial)) {
-            Ok(rendered) => rendered,
-            Err(Stop::Waiting(reason)) => return Ok(Outcome::unchanged(format!("kept file `{file}`: {reason}"))),
-            Err(Stop::Undefined(reason)) => return Err(Failure::Retry(format!("template, {reason}"))),
-            Err(Stop::Mistake(reason)) => return Err(Failure::Permanent(format!("template, {reason}"))),
-        };
-        let changed = local::put(&file, &text)?;
-        if serial != last {
-            serial.store()?;
+        let stored = State { serial: Serial::load()?, history: History::load()? };
+        let (mut state, mut put) = (stored.clone(), |text: &str| local::put(&file, text));
+        let outcome = update::update((&file, &source), &Snapshot::read(), &mut state, serial::now(), &mut put)?;
+        if state.serial != stored.serial {
+            state.serial.store()?;
         }
-        Ok(if changed {
-            Outcome::changed(format!("wrote file `{file}`"))
-        } else {
-            Outcome::unchanged(format!("file `{file}` is up to date"))
-        })
+        if state.history != stored.history {
+            state.history.store()?;
+        }
+        Ok(outcome)
     }
 }

@@ -1,15 +1,14 @@
 //! Servers, endpoints and their tags, as templates see them.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use minijinja::value::{DynObject, Enumerator, Object, ObjectRepr};
 use minijinja::{Error, ErrorKind, Value};
-use picored_handler::cluster::{Endpoint, Member};
 
 use crate::context::{Context, Missing, SAMPLE};
+use crate::snapshot::Entry;
 
 /// What a record describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,8 +21,8 @@ impl Kind {
     /// The position of a field in a record of this kind, or a message that lists the fields.
     pub(crate) fn field(self, name: &str) -> Result<usize, String> {
         let (what, fields) = match self {
-            Self::Member => ("a server", ["name", "status", "address", "family", "tags"]),
-            Self::Endpoint => ("an endpoint", ["member", "port", "address", "family", "tags"]),
+            Self::Member => ("a server", ["name", "status", "address", "family", "tags", "stopped"]),
+            Self::Endpoint => ("an endpoint", ["member", "port", "address", "family", "tags", "state"]),
         };
         let position = fields.iter().position(|field| *field == name);
         position.ok_or_else(|| format!("{what} has no `{name}`; it has {}", fields.join(", ")))
@@ -36,23 +35,26 @@ pub(crate) struct Record {
     kind: Kind,
     text: String,
     /// In the order of [`Kind::field`].
-    fields: [Value; 5],
+    fields: [Value; 6],
 }
 
 impl Record {
-    pub(crate) fn member(context: &Arc<Context>, member: &Member) -> Value {
-        let Member { name, status, addresses, .. } = member;
-        let address = addresses.first().map_or("", String::as_str);
-        let tags = Tags::of(context, name, member.tags());
-        let fields = [name.as_str().into(), status.as_str().into(), address.into(), family(address), tags];
-        Value::from_object(Self { kind: Kind::Member, text: name.clone(), fields })
+    pub(crate) fn member(context: &Arc<Context>, entry: &Entry) -> Value {
+        let Entry { server, address, state, .. } = entry;
+        // Templates may rely on `status` having only two values.
+        let is_stopped = state == "stopped";
+        let status = if is_stopped { "down" } else { state };
+        let tags = Tags::of(context, entry);
+        let fields = [server.into(), status.into(), address.into(), family(address), tags, is_stopped.into()];
+        Value::from_object(Self { kind: Kind::Member, text: server.clone(), fields })
     }
 
-    pub(crate) fn endpoint(context: &Arc<Context>, endpoint: &Endpoint) -> Value {
-        let Endpoint { member, address, port, .. } = endpoint;
-        let tags = Tags::of(context, member, endpoint.tags());
-        let fields = [member.as_str().into(), Value::from(*port), address.as_str().into(), family(address), tags];
-        Value::from_object(Self { kind: Kind::Endpoint, text: endpoint.socket(), fields })
+    pub(crate) fn endpoint(context: &Arc<Context>, entry: &Entry) -> Value {
+        let Entry { server, address, port, state, .. } = entry;
+        let tags = Tags::of(context, entry);
+        let fields = [server.into(), Value::from(*port), address.into(), family(address), tags, state.into()];
+        let text = if address.contains(':') { format!("[{address}]:{port}") } else { format!("{address}:{port}") };
+        Value::from_object(Self { kind: Kind::Endpoint, text, fields })
     }
 }
 
@@ -82,31 +84,30 @@ impl Object for Record {
     }
 }
 
-/// A map of tags that records which server lacked a tag.
+/// A map of tags that records whose tags were read, and which server lacked one.
 #[derive(Debug)]
 struct Tags {
     context: Arc<Context>,
-    server: String,
-    tags: BTreeMap<String, Value>,
+    entry: Arc<Entry>,
 }
 
 impl Tags {
-    fn of<'a>(context: &Arc<Context>, server: &str, tags: impl Iterator<Item = (&'a str, &'a str)>) -> Value {
-        let tags = tags.map(|(key, text)| (key.to_string(), Value::from(text))).collect();
-        Value::from_object(Self { context: context.clone(), server: server.to_string(), tags })
+    fn of(context: &Arc<Context>, entry: &Entry) -> Value {
+        Value::from_object(Self { context: context.clone(), entry: Arc::new(entry.clone()) })
     }
 }
 
 impl Object for Tags {
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
         let key = key.as_str()?;
-        match (self.tags.get(key), self.context.missing) {
-            (Some(text), _) => Some(text.clone()),
+        self.context.lookups().tagged = Some(self.entry.clone());
+        match (self.entry.tags.get(key), self.context.missing) {
+            (Some(text), _) => Some(text.into()),
             (None, Missing::Sample) => Some(Value::from(SAMPLE)),
             (None, Missing::Undefined) => {
                 self.context.lookups().tag = Some(format!(
                     "{} has no tag `{key}`, or the handler's `tags` does not grant it; `| default(...)` makes it optional",
-                    self.server
+                    self.entry.server
                 ));
                 None
             }
@@ -114,6 +115,6 @@ impl Object for Tags {
     }
 
     fn enumerate(self: &Arc<Self>) -> Enumerator {
-        Enumerator::Values(self.tags.keys().map(|key| Value::from(key.as_str())).collect())
+        Enumerator::Values(self.entry.tags.keys().map(|key| Value::from(key.as_str())).collect())
     }
 }

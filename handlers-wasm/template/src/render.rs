@@ -1,45 +1,78 @@
 //! Sets up the template engine, renders, and sorts its errors by whether the template or the cluster is the cause.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::{fmt, mem};
 
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::{Rest, ValueOrKwargs};
 use minijinja::{Environment, Error, ErrorKind, State, UndefinedBehavior, Value, filters};
 
-use crate::context::{Context, Missing, Snapshot};
+use crate::context::{Awaited, Context, Missing};
 use crate::lint;
+use crate::snapshot::{Entry, Snapshot};
 
 /// The text of a file.
 #[derive(Debug)]
 pub(crate) struct Rendered {
     pub(crate) text: String,
     pub(crate) uses_serial: bool,
+    /// The lists of entries, and the keys of the values, that the template has read.
+    pub(crate) lists: BTreeSet<String>,
+    pub(crate) values: BTreeSet<String>,
 }
 
 /// Why there is no text.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Stop {
     /// An application or a value is not there yet.
-    Waiting(String),
+    Waiting(Awaited),
     /// The cluster lacks a tag or an item that the template expects.
     Undefined(String),
     /// The template is wrong.
     Mistake(String),
 }
 
-pub(crate) fn render(source: &str, snapshot: &Arc<Snapshot>, serial: u32) -> Result<Rendered, Stop> {
+impl fmt::Display for Stop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Waiting(awaited) => awaited.fmt(f),
+            Self::Undefined(reason) | Self::Mistake(reason) => write!(f, "template, {reason}"),
+        }
+    }
+}
+
+/// A rendering without a text.
+#[derive(Clone, Debug)]
+pub(crate) struct Stopped {
+    pub(crate) stop: Stop,
+    /// The entry whose tags the template read last.
+    pub(crate) suspect: Option<Box<Entry>>,
+    /// The lists of entries that the template would read.
+    pub(crate) lists: BTreeSet<String>,
+}
+
+pub(crate) fn render(source: &str, snapshot: &Arc<Snapshot>, serial: u32) -> Result<Rendered, Stopped> {
     let source = keep_line_ends(source);
+    let stopped = |stop, context: &Context| {
+        let lookups = mem::take(&mut *context.lookups());
+        Stopped { stop, suspect: lookups.tagged.map(|entry| Box::new((*entry).clone())), lists: lookups.lists }
+    };
     let context = Context::new(snapshot, serial, Missing::Undefined);
-    lint::check(&source, &environment(&context)).map_err(Stop::Mistake)?;
-    let stop = match evaluate(&source, &context) {
-        Ok(text) => return Ok(Rendered { text, uses_serial: context.lookups().serial }),
-        Err(mistake @ Stop::Mistake(_)) => return Err(mistake),
-        Err(stop) => stop,
+    lint::check(&source, &environment(&context)).map_err(|reason| stopped(Stop::Mistake(reason), &context))?;
+    let first = match evaluate(&source, &context) {
+        Ok(text) => {
+            let lookups = mem::take(&mut *context.lookups());
+            return Ok(Rendered { text, uses_serial: lookups.serial, lists: lookups.lists, values: lookups.values });
+        }
+        Err(mistake @ Stop::Mistake(_)) => return Err(stopped(mistake, &context)),
+        Err(stop) => stopped(stop, &context),
     };
     // Missing data has cut the rendering short, and may hide a mistake further on.
-    match evaluate(&source, &Context::new(snapshot, serial, Missing::Sample)) {
-        Err(mistake @ Stop::Mistake(_)) => Err(mistake),
-        _ => Err(stop),
+    let context = Context::new(snapshot, serial, Missing::Sample);
+    match evaluate(&source, &context) {
+        Err(mistake @ Stop::Mistake(_)) => Err(stopped(mistake, &context)),
+        _ => Err(Stopped { lists: mem::take(&mut context.lookups().lists), ..first }),
     }
 }
 
@@ -47,8 +80,8 @@ fn evaluate(source: &str, context: &Arc<Context>) -> Result<String, Stop> {
     let result = environment(context).render_str(source, Value::from_dyn_object(context.clone()));
     let mut lookups = context.lookups();
     // Also after a success, because some filters turn an undefined value into an empty text.
-    if let Some(reason) = lookups.awaited.pop() {
-        return Err(Stop::Waiting(reason));
+    if let Some(awaited) = lookups.awaited.pop() {
+        return Err(Stop::Waiting(awaited));
     }
     result.map_err(|error| match (error.kind(), lookups.tag.take()) {
         (ErrorKind::UndefinedError, Some(tag)) => Stop::Undefined(format!("line {}: {tag}", error.line().unwrap_or(1))),
@@ -71,7 +104,9 @@ fn environment(context: &Arc<Context>) -> Environment<'static> {
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
 
     let it = context.clone();
-    environment.add_function("endpoints", move |app: &str| it.endpoints(app));
+    environment.add_function("endpoints", move |app: &str| it.endpoints(app, Entry::is_in_use));
+    let it = context.clone();
+    environment.add_function("servers", move |app: &str| it.endpoints(app, |_| true));
     let it = context.clone();
     environment.add_function("value", move |key: &str| it.value(key));
     for name in ["default", "d"] {

@@ -4,9 +4,9 @@ use std::hash::{DefaultHasher, Hasher};
 use std::time::SystemTime;
 
 use picored_handler::Failure;
-use picored_handler::bindings::wasi::keyvalue::store;
 
-use crate::render::{Rendered, Stop};
+use crate::render::{Rendered, Stopped};
+use crate::storage;
 
 const KEY: &str = "serial";
 
@@ -20,13 +20,11 @@ pub(crate) struct Serial {
 impl Serial {
     /// The serial of the last successful run, or zero.
     pub(crate) fn load() -> Result<Self, Failure> {
-        let stored = store::open("default").and_then(|bucket| bucket.get(KEY)).map_err(failure)?;
-        Ok(stored.and_then(|bytes| Self::parse(str::from_utf8(&bytes).ok()?)).unwrap_or_default())
+        Ok(Self::parse(&storage::load(KEY)?).unwrap_or_default())
     }
 
     pub(crate) fn store(self) -> Result<(), Failure> {
-        let text = format!("{} {}", self.number, self.hash);
-        store::open("default").and_then(|bucket| bucket.set(KEY, text.as_bytes())).map_err(failure)
+        storage::store(KEY, &format!("{} {}", self.number, self.hash))
     }
 
     fn parse(text: &str) -> Option<Self> {
@@ -39,16 +37,16 @@ impl Serial {
     pub(crate) fn render(
         self,
         now: u32,
-        render: impl Fn(u32) -> Result<Rendered, Stop>,
-    ) -> Result<(String, Self), Stop> {
-        let Rendered { text, uses_serial } = render(self.number)?;
-        if !uses_serial || hash(&text) == self.hash {
-            return Ok((text, self));
+        render: impl Fn(u32) -> Result<Rendered, Stopped>,
+    ) -> Result<(Rendered, Self), Stopped> {
+        let rendered = render(self.number)?;
+        if !rendered.uses_serial || hash(&rendered.text) == self.hash {
+            return Ok((rendered, self));
         }
         let number = self.number.wrapping_add(1).max(now);
-        let text = render(number)?.text;
-        let hash = hash(&text);
-        Ok((text, Self { number, hash }))
+        let rendered = render(number)?;
+        let hash = hash(&rendered.text);
+        Ok((rendered, Self { number, hash }))
     }
 }
 
@@ -62,8 +60,4 @@ fn hash(text: &str) -> u64 {
     let mut hasher = DefaultHasher::new();
     hasher.write(text.as_bytes());
     hasher.finish()
-}
-
-fn failure(error: store::Error) -> Failure {
-    Failure::Retry(format!("cannot access the stored serial: {error:?}"))
 }

@@ -1,42 +1,24 @@
-//! The template language, on a snapshot without a host. `cases.toml` tests the built component.
+//! The template language.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use picored_handler::cluster::{Endpoint, Member};
-
-use crate::context::Snapshot;
+use crate::context::Awaited;
 use crate::render::{self, Stop};
 use crate::serial::Serial;
+use crate::snapshot::Snapshot;
 
 fn snapshot() -> Arc<Snapshot> {
-    let tags = |name: &str| match name {
-        "web1" => vec![("tag:zone".to_string(), "fra".to_string()), ("tag:weight".to_string(), "5".to_string())],
-        _ => Vec::new(),
-    };
-    let member = |name: &str, address: &str, status: &str| Member {
-        name: name.into(),
-        status: status.into(),
-        addresses: vec![address.into()],
-        attributes: tags(name),
-    };
-    let endpoint = |name: &str, address: &str| Endpoint {
-        member: name.into(),
-        address: address.into(),
-        port: 8080,
-        attributes: tags(name),
-    };
-    let node = member("web1", "10.0.0.1", "alive");
-    Arc::new(Snapshot {
-        members: vec![node.clone(), member("web2", "fd00::2", "down"), member("web3", "10.0.0.3", "left")],
-        node,
-        apps: BTreeMap::from([("api".into(), vec![endpoint("web1", "192.0.2.1"), endpoint("web2", "2001:db8::2")])]),
-        values: BTreeMap::from([("release".into(), Some("v2".into())), ("unset".into(), None)]),
-    })
+    Arc::new(super::cluster(&[
+        "* alive web1 10.0.0.1 0 weight=5 zone=fra",
+        "* down web2 fd00::2 0",
+        "api published web1 192.0.2.1 8080 weight=5 zone=fra",
+        "api published web2 2001:db8::2 8080",
+        "api standby web4 192.0.2.4 8080",
+    ]))
 }
 
 fn render(source: &str) -> Result<String, Stop> {
-    render::render(source, &snapshot(), 7).map(|rendered| rendered.text)
+    render::render(source, &snapshot(), 7).map(|rendered| rendered.text).map_err(|stopped| stopped.stop)
 }
 
 /// Checks all rows before it fails.
@@ -75,6 +57,9 @@ fn valid_templates_render() {
             "{% set n = namespace(sum=0) %}{% for m in members %}{% set n.sum = n.sum + loop.index %}{% endfor %}{{ n.sum }}",
             "3",
         ),
+        ("{{ servers('api') | join(' ', attribute='state') }}", "published published standby"),
+        ("{% for e in servers('api') %}{{ {'published': '+'}[e.state] | default('-') }}{% endfor %}", "++-"),
+        ("{% set servers = endpoints('api') %}{{ servers | length }}", "2"),
         ("{% for m in members %}{{ loop.cycle('<', '&') }}{% endfor %}", "<&"),
     ];
     assert_all(&rows, |found, expected| found.as_deref() == Ok(expected));
@@ -98,6 +83,7 @@ fn missing_application_or_value_yields_no_text() {
         ("upstream {\n{% for e in endpoints('db') %}{{ e }} {{ e.tags.rack }}{% endfor %}}", app),
         ("{{ endpoints('db') | tojson }}", app),
         ("{{ endpoints('db') | length }}", app),
+        ("{{ servers('db') | length }}", app),
         ("{{ endpoints('db') | map(attribute='address') | join }}", app),
         ("{{ endpoints('db')[2].address }}", app),
         ("{{ value('unset') | int + 1 }}", value),
@@ -107,11 +93,11 @@ fn missing_application_or_value_yields_no_text() {
         ("{{ endpoints(value('unset')) }}", value),
         ("{% set v = value('unset') %}{{ node.tags.rack | default(0) }}{{ v | tojson }}", value),
     ];
-    assert_all(&rows, |found, expected| *found == Err(Stop::Waiting(expected.into())));
+    assert_all(&rows, |found, expected| matches!(found, Err(Stop::Waiting(it)) if it.to_string() == expected));
 
-    let empty = Snapshot { apps: BTreeMap::new(), ..Arc::into_inner(snapshot()).unwrap() };
+    let empty = Snapshot { apps: Vec::new(), ..Arc::into_inner(snapshot()).unwrap() };
     let found = render::render("[{% for app in apps %}{{ endpoints(app) }}{% endfor %}]", &Arc::new(empty), 0);
-    assert_eq!(found.unwrap_err(), Stop::Waiting("no application has anything to publish".into()));
+    assert_eq!(found.unwrap_err().stop, Stop::Waiting(Awaited::AnyApp));
 }
 
 #[test]
@@ -147,6 +133,7 @@ fn mistakes_are_found_with_their_line_wherever_they_are() {
             "line 2: an endpoint has no `name`",
         ),
         ("{% set m = members | first %}{{ m.port if false }}", "line 1: a server has no `port`; it has name, status"),
+        ("{% for e in servers('db') if false %}{{ e.status }}{% endfor %}", "line 1: an endpoint has no `status`"),
         ("{{ members | map(attribute='adress') | join }}", "line 1: a server has no `adress`"),
         ("{{ endpoints('db') | selectattr('prt') | join }}", "line 1: an endpoint has no `prt`"),
         ("{% for e in endpoints('db') %}\n{{ e.tags.a }}\n{{ e.port + 'x' }}{% endfor %}", "line 3: tried to use +"),
@@ -158,7 +145,10 @@ fn mistakes_are_found_with_their_line_wherever_they_are() {
 
 #[test]
 fn serial_grows_only_when_the_text_changes() {
-    let next = |last: Serial, now, source| last.render(now, |it| render::render(source, &snapshot(), it)).unwrap();
+    let next = |last: Serial, now, source| {
+        let (rendered, serial) = last.render(now, |it| render::render(source, &snapshot(), it)).unwrap();
+        (rendered.text, serial)
+    };
     let (text, first) = next(Serial::default(), 100, "a {{ serial }}");
     assert_eq!(text, "a 100");
     assert_eq!(next(first, 200, "a {{ serial }}"), (text, first));
