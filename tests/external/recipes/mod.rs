@@ -7,6 +7,7 @@ pub(crate) mod programs;
 mod proxies;
 mod server;
 mod services;
+mod states;
 
 use std::io;
 use std::process::Command;
@@ -80,7 +81,7 @@ server {{ e.address + e.port }};
 fn check_accepts_all_examples_and_names_the_line_of_a_mistake() {
     enter_network();
     let site = Site::cold();
-    let mut config = sections(&["nginx", "haproxy", "nftables", "hosts", "prometheus", "deploy", "nsd"]);
+    let mut config = sections(&["nginx", "haproxy", "nftables", "hosts", "prometheus", "deploy", "nsd", "wireguard"]);
     config.push(FOREIGN.to_owned());
     let config = site.write(&Server::new(&site, 1).setup(&config));
     let said = Command::new(program()).args(["check", "--config"]).arg(config).output().unwrap();
