@@ -303,6 +303,7 @@ impl Fuzz {
             has_files: false,
             local_health: Default::default(),
             keeps_vote: false,
+            departure: None,
             reasons: Default::default(),
             later: Later::new(&vec![1; self.rng.random_range(0..3)]),
         };

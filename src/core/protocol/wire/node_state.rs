@@ -20,6 +20,7 @@ use crate::protocol::reasons::Reasons;
 use crate::protocol::values::Summary;
 use crate::types::maintenance::Term;
 use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::Departure;
 use crate::types::tag::Tags;
 
 /// What a node says of itself, as far as it travels.
@@ -48,6 +49,7 @@ pub struct Report {
     keeps_vote: bool,
     has_files: bool,
     local_health: LocalHealth,
+    departure: Option<Departure>,
     later: Later,
 }
 
@@ -77,13 +79,14 @@ struct Description {
 
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
-    optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, has_files, local_health; later
+    optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, departure, has_files, local_health; later
 });
 fields!(growing Description { name, port, publish, observers; optional tags, node_tags, selection, maintenance; later });
 fields!(fixed Selection { priority, min_up, mode, fallback, fallback_after });
 kinds!(Mode { 0 All, 1 Single });
 fields!(fixed HandlerTag { name, config, component });
 fields!(fixed Release { major, minor, patch });
+kinds!(Departure { 0 Stopped, 1 Left, 2 Forgotten });
 kinds!(AppState { 0 Unknown, 1 Up, 2 Down, 3 Maintenance });
 kinds!(LocalHealth { 0 Working, 1 Unproven, 2 Warning, 3 Failing });
 
@@ -187,6 +190,7 @@ impl From<&NodeState> for Report {
             keeps_vote: record.keeps_vote,
             has_files: record.has_files,
             local_health: record.local_health,
+            departure: record.departure,
             tags: if record.apps.is_empty() { record.tags.clone() } else { Tags::new() },
             later,
         }
@@ -250,6 +254,7 @@ impl Report {
             keeps_vote: self.keeps_vote,
             has_files: self.has_files,
             local_health: self.local_health,
+            departure: self.departure,
             tags,
             later,
         })

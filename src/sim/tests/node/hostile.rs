@@ -98,6 +98,7 @@ fn any_record(rng: &mut StdRng) -> Report {
         has_files: false,
         local_health: Default::default(),
         keeps_vote: false,
+        departure: None,
         reasons: Default::default(),
         later: Later::default(),
         failing: vec![],
