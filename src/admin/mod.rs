@@ -19,6 +19,7 @@ pub use self::commands::handlers::*;
 pub use self::commands::node::*;
 pub use self::commands::recordings::*;
 pub use self::commands::rollouts::*;
+pub use self::commands::turns::*;
 pub use self::commands::values::*;
 pub use self::commands::{AnyCall, Call, Command, Reply};
 pub use self::queue::Commands;

@@ -16,6 +16,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 use super::Error;
 use super::trust::Trust;
+use crate::sys::uptime::boot_id;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The time that a process has to exit after SIGKILL.
@@ -118,10 +119,6 @@ impl Process {
         let stat = fs::read(format!("/proc/{}/stat", self.pid.as_raw_nonzero())).unwrap_or_default();
         Self::parse(&String::from_utf8_lossy(&stat)) == Some(self)
     }
-}
-
-fn boot_id() -> String {
-    fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().to_owned()
 }
 
 /// The monotonic clock, in a form that other processes can compare.

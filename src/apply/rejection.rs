@@ -27,16 +27,18 @@ impl Rejection {
     }
 
     /// Whether going from the `accepted` text to `new` repeats the change that failed: `new` has all lines that the
-    /// rejected text added, or if it added none, is the same text.
+    /// rejected text added. A change that only removes lines is tried again, so that no dead server stays in the file.
     pub(super) fn is_repeated(&self, accepted: &str, new: &str) -> bool {
-        if new == accepted || new == self.text {
-            return new != accepted;
-        }
-        let [rejected, accepted, new] = [self.text.as_str(), accepted, new].map(without_serials);
+        let masked = [self.text.as_str(), accepted, new].map(without_serials);
         let [rejected_lines, accepted_lines, new_lines] =
-            [&rejected, &accepted, &new].map(|text| text.lines().collect::<BTreeSet<_>>());
+            masked.each_ref().map(|text| text.lines().collect::<BTreeSet<_>>());
         let added = &rejected_lines - &accepted_lines;
-        if added.is_empty() { new == rejected && new != accepted } else { added.is_subset(&new_lines) }
+        if rejected_lines == accepted_lines {
+            // Only long numbers or the order of the lines have changed.
+            new == self.text && new != accepted
+        } else {
+            !added.is_empty() && added.is_subset(&new_lines)
+        }
     }
 }
 
@@ -59,10 +61,10 @@ mod tests {
             ("a", "a,bad", "a,good", false),
             ("a", "a,b,bad", "a,b", false),
             ("a,bad", "a,bad", "a,bad", false),
-            ("a,b", "a", "a", true),
+            ("a,b", "a", "a", false),
             ("a,b", "a", "a,c", false),
             ("soa 1700000000,a", "soa 1700000005,bad", "soa 1700000009,bad", true),
-            ("soa 1700000000,a,b", "soa 1700000005,a", "soa 1700000009,a", true),
+            ("soa 1700000000,a,b", "soa 1700000005,a", "soa 1700000009,a", false),
             ("max 1700000000", "max 9900000000", "max 9900000000", true),
             ("max 1700000000", "max 9900000000", "max 1800000000", false),
             ("weight 1", "weight 999", "weight 2", false),

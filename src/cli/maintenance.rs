@@ -1,5 +1,6 @@
 //! `picored maintenance`: takes a node's applications out of DNS for a while, and puts them back.
 
+use std::ffi::OsString;
 use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
@@ -27,16 +28,21 @@ use crate::telemetry::log::printable;
 /// of DNS and of all servers' managed files, and then until resolvers have forgotten them. That takes the TTL of the DNS
 /// record up to an hour, or 60 s if no handler has reported one. To wait for another time, write --wait=10m. It fails if
 /// DNS or a file may still have the server.
+///
+/// `run` waits for this server's turn, which only one server has at a time, and only while the site can do without it. It
+/// drains the server, runs COMMAND as you, and exits with 0 when the server is healthy and published again. If COMMAND or
+/// the checks fail, the server keeps the turn until another `run` there succeeds, or until `off`.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  picored maintenance on www --for 1h\n  picored maintenance on --wait && systemctl restart \
                         nginx\n  picored maintenance on --wait=10m\n  picored maintenance on --server web2 --for 2h \
-                        --note 'new disk'\n  picored maintenance off"
+                        --note 'new disk'\n  picored maintenance off\n  picored maintenance run -- systemctl restart nginx\n  \
+                        picored maintenance run --reboot -- systemctl reboot"
 )]
 pub(super) struct Args {
     #[command(flatten)]
     daemon: Daemon,
-    /// `on` to start maintenance, `off` to end it
+    /// `on` to start maintenance, `off` to end it, `run` to run a command in a turn
     #[arg(value_enum)]
     switch: Switch,
     /// The application [default: all applications of the server]
@@ -54,6 +60,12 @@ pub(super) struct Args {
     #[arg(long, value_name = "TIME", value_parser = duration)]
     #[arg(num_args = 0..=1, require_equals = true)]
     wait: Option<Option<Duration>>,
+    /// With `run`: the turn lasts until the machine has booted again. `run` then exits as soon as COMMAND has ended
+    #[arg(long)]
+    reboot: bool,
+    /// With `run`: the program and its arguments
+    #[arg(last = true)]
+    command: Vec<OsString>,
 }
 
 /// How long to wait until the addresses are out of DNS and managed files.
@@ -64,6 +76,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 enum Switch {
     On,
     Off,
+    Run,
 }
 
 pub(super) fn duration(text: &str) -> Result<Duration, &'static str> {
@@ -72,6 +85,17 @@ pub(super) fn duration(text: &str) -> Result<Duration, &'static str> {
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
+    if args.switch == Switch::Run {
+        return run_in_turn(args);
+    }
+    if args.reboot {
+        bail!("--reboot goes with `run` only: write `picored maintenance run --reboot -- COMMAND`");
+    }
+    let app = match (&args.app, &args.command[..]) {
+        (app, []) => app.clone(),
+        (None, [app]) => Some(app.to_string_lossy().parse()?),
+        _ => bail!("a command goes with `run` only: write `picored maintenance run -- COMMAND`"),
+    };
     if args.switch == Switch::Off && args.limit.is_some() {
         bail!("--for goes with `on` only: leave it out");
     }
@@ -83,11 +107,11 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     }
     let (on, server) = (args.switch == Switch::On, args.server.as_ref());
     let order =
-        Maintenance { server: server.cloned(), app: args.app.clone(), on, limit: args.limit, note: args.note.clone() };
+        Maintenance { server: server.cloned(), app: app.clone(), on, limit: args.limit, note: args.note.clone() };
     let answer = args.daemon.send(&order)?;
     if let Some(wait) = args.wait {
         // The answer also lists what was in maintenance before.
-        let is_ordered = |it: &&Maintained| args.app.as_ref().is_none_or(|app| app.as_str() == it.app);
+        let is_ordered = |it: &&Maintained| app.as_ref().is_none_or(|app| app.as_str() == it.app);
         let ordered: Vec<_> = answer.iter().filter(is_ordered).collect();
         args.daemon.ask(async |socket| Ok(wait_until_gone(&socket, server, &ordered, wait).await))??;
     }
@@ -110,6 +134,18 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         text += &format!("nothing is in maintenance{place}\n");
     }
     super::print(&text)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn run_in_turn(args: &Args) -> anyhow::Result<ExitCode> {
+    if let Some(app) = &args.app {
+        bail!("put `--` before the command: write `picored maintenance run -- {app} ...`");
+    }
+    if args.server.is_some() || args.limit.is_some() || args.note.is_some() || args.wait.is_some() || args.daemon.json {
+        bail!("`run` is for this server as a whole, and takes none of --server, --for, --note, --wait and --json");
+    }
+    let result = super::runtime()?.block_on(super::turn::run(args.daemon.socket()?, &args.command, args.reboot))?;
+    super::note(&(result + "\n"));
     Ok(ExitCode::SUCCESS)
 }
 

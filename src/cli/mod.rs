@@ -29,6 +29,7 @@ mod signing_key;
 mod sim;
 mod ssh;
 mod status;
+mod turn;
 mod values;
 mod why;
 

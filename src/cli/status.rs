@@ -32,7 +32,8 @@ use crate::telemetry::log::add_line;
 /// this name), `renewed` (the others refused this server, and it has joined again), `holds`, `operator_holds`,
 /// `selections` (applications with backups, the single-server mode or a fallback),
 /// `receipts` (what was written last, by which server, and the DNS `record`), `dns` (the `records` of each DNS handler,
-/// their `ttl`, and any `failure` or `warning`), `failed_updates`, `update_warnings`, `absent_handlers`, `problems` (each
+/// their `ttl`, and any `failure` or `warning`), `failed_updates`, `update_warnings`, `faults` (files and actions that do not
+/// work), `listed` (files that may still list a server in maintenance), `turns`, `absent_handlers`, `problems` (each
 /// with `kind`, `since`, `text` and `remedy`), `certificates` (those that end within 14 days), `foreign` (addresses in DNS
 /// records that belong to no server), `handlers`, `compiling` (the handler that is being compiled), `rollouts`,
 /// `datagrams`, `resident_bytes` and `anonymous_bytes` (null if the system does not report them).
@@ -93,6 +94,10 @@ fn text(node: &NodeStatus, deliveries: &Deliveries, now: Wall) -> String {
     apps.iter().for_each(|app| text += &explain::text(status, app, false, now));
     if apps.is_empty() {
         text += "No server has an application.\n";
+    }
+    if !status.turns.is_empty() {
+        text += "\nTurns:\n";
+        explain::turns::lines(status).iter().for_each(|line| add_line(&mut text, &format!("  {line}")));
     }
     let findings = attention::of(status, deliveries, now);
     text += match findings.is_empty() {

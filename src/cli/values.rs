@@ -1,5 +1,6 @@
 //! `picored set`, `get` and `unset`: the cluster-wide values.
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -10,15 +11,20 @@ use picored_core::protocol::values::{MAX_VALUES, ValueSignature};
 use picored_core::types::name::ValueKey;
 use picored_core::types::status::all;
 use picored_core::types::tag::{MAX_TEXT_LEN, Text};
+use picored_core::types::text::list;
 use picored_core::types::value_status::{NodeResult, ResultState, ValueResults, ValueStatus};
 
 use super::client::Daemon;
 use super::maintenance::duration;
 use super::operator::{Server, SigningArgs, now_ms, pause};
 use crate::admin::{PollResults, SetValue, UnsetValue, client};
+use crate::telemetry::log::printable;
 
 /// How often `--wait` asks the daemon for the results.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// `--wait` shows the progress of a change that takes longer than this.
+const QUIET_TIME: Duration = Duration::from_secs(2);
 
 /// Set a value for the whole cluster
 ///
@@ -163,12 +169,17 @@ fn report(server: &Server, daemon: &Daemon, write: &ValueStatus, wait: &Wait) ->
     if !daemon.json {
         super::print(&(describe(write) + "\n"))?;
     }
-    let started = Instant::now();
+    let (started, mut shown) = (Instant::now(), Vec::new());
     let results = loop {
         let results = server.send(&PollResults { key: write.key.clone() })?;
         let is_over = results.write != *write || servers(&results, ResultState::Pending).is_none();
         if !wait.wait || is_over || started.elapsed() >= wait.timeout {
             break results;
+        }
+        if started.elapsed() >= QUIET_TIME {
+            let lines = progress(&results);
+            lines.iter().filter(|line| !shown.contains(*line)).for_each(|line| super::note(line));
+            shown = lines;
         }
         pause(POLL_INTERVAL)?;
     };
@@ -197,6 +208,15 @@ fn report(server: &Server, daemon: &Daemon, write: &ValueStatus, wait: &Wait) ->
         .map_or(Ok(ExitCode::SUCCESS), |failure| Err(anyhow::anyhow!(failure)))
 }
 
+/// One line for each state that servers are in.
+fn progress(results: &ValueResults) -> Vec<String> {
+    let mut servers: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for NodeResult { node, result } in results.results.iter().filter(|it| it.result.state != ResultState::NoHandler) {
+        servers.entry(&result.text).or_default().push(node.as_str());
+    }
+    servers.into_iter().map(|(text, names)| format!("{}: {}\n", list(&names, 3), printable(text))).collect()
+}
+
 fn describe(ValueStatus { key, value, .. }: &ValueStatus) -> String {
     value.as_ref().map_or_else(|| format!("{key} is unset"), |value| format!("{key} is {value}"))
 }
@@ -222,8 +242,9 @@ fn warnings(write: &ValueStatus, results: &ValueResults) -> Vec<String> {
 
 /// Says that no handler has read the key, if that is so.
 fn unread(ValueResults { write, results, similar }: &ValueResults) -> Option<String> {
-    let has_handler =
-        |it: &NodeResult| matches!(it.result.state, ResultState::Done | ResultState::Failed | ResultState::Pending);
+    let has_handler = |it: &NodeResult| {
+        matches!(it.result.state, ResultState::Done | ResultState::Failed | ResultState::Pending | ResultState::Blocked)
+    };
     let hint = similar.as_ref().map(|key| format!(": did you mean {key}?")).unwrap_or_default();
     (!results.iter().any(has_handler)).then(|| format!("no running server has a handler for {}{hint}", write.key))
 }
@@ -233,6 +254,7 @@ fn failure(results: &ValueResults, timeout: Duration) -> Option<String> {
     let late = format!("not finished within {} on", Spoken(timeout));
     let reasons = [
         (ResultState::Failed, "failed on"),
+        (ResultState::Blocked, "a failed turn has stopped it before"),
         (ResultState::Unreachable, "cannot reach"),
         (ResultState::Pending, late.as_str()),
     ];

@@ -22,5 +22,6 @@ pub mod publisher;
 mod rollout;
 #[cfg(test)]
 mod seeds;
+mod turns;
 pub mod types;
 mod values;

@@ -28,6 +28,7 @@ use crate::storage::state_dir::{self, SignedFiles, StateDir};
 use crate::sys::children;
 use crate::sys::signals::Signals;
 use crate::sys::systemd::Service;
+use crate::sys::uptime::boot_id;
 use crate::telemetry::check_history::CheckHistory;
 use crate::telemetry::events::{Events, History};
 use crate::telemetry::log::printable;
@@ -173,6 +174,9 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         two_node: cluster.two_node,
         witness: cluster.witness.clone(),
         governor: *governor,
+        turns: config.turn_rules(),
+        stored_turns: state.turns(),
+        machine_boot: boot_id(),
         tags: node.tags.clone(),
         apps: apps.clone(),
         maintained: state.with_notes(maintenance.ends),

@@ -10,6 +10,7 @@ use picored_core::protocol::identity::Place;
 use picored_core::protocol::receipt::Receipt;
 use picored_core::protocol::reports::Notified;
 use picored_core::protocol::restart::RestartNote;
+use picored_core::protocol::turn::StoredTurns;
 use picored_core::protocol::values;
 use picored_core::types::digest::Digest;
 use picored_core::types::event::DeliveryId;
@@ -55,6 +56,8 @@ pub struct Disk {
     pub deliveries: BTreeMap<DeliveryId, StoredDelivery>,
     /// The cluster-wide values.
     pub values: values::Store,
+    /// The open turns.
+    pub turns: StoredTurns,
     /// The signed orders, and the versions that they have applied.
     pub orders: rollout::Store,
     /// The entries of `picored.lock`.

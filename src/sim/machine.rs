@@ -86,6 +86,8 @@ pub(crate) struct Machine {
     pub(crate) renumberings: u8,
     /// Whether it was rebooted since its last program started.
     pub(crate) was_rebooted: bool,
+    /// How often it has rebooted.
+    pub(crate) boots: u64,
     /// Whether its last program ended by itself, after a stop or a leave.
     pub(crate) has_left: bool,
     /// When the last maintenance that an operator ordered ends.
@@ -139,6 +141,7 @@ impl Machine {
             interfaces: Vec::new(),
             renumberings: 0,
             was_rebooted: false,
+            boots: 0,
             has_left: false,
             maintained_until: None,
             handed_over: None,

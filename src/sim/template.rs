@@ -8,7 +8,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use picored_core::config::{
-    App, Check, Config, GovernorRules, Handler, Pattern, Profile, RunOn, Seed, Selection, Source, TcpCheck, TwoNode,
+    App, Check, Config, GovernorRules, Handler, Pattern, Profile, RunOn, Seed, Selection, Source, TcpCheck, TurnRules,
+    TwoNode,
 };
 use picored_core::permissions::policy::{Grant, Target};
 use picored_core::protocol::envelope::ClusterKey;
@@ -37,6 +38,8 @@ pub struct Template {
     pub witness: Option<TcpCheck>,
     /// How careful removals are.
     pub governor: GovernorRules,
+    /// The rules for turns.
+    pub turns: TurnRules,
     /// The applications. Each machine publishes its own addresses for them.
     pub apps: Vec<App>,
     /// The `priority` of the first machines. All others have that of the application.
@@ -130,6 +133,7 @@ impl Template {
             two_node: TwoNode::Hold,
             witness: None,
             governor: GovernorRules::default(),
+            turns: TurnRules::default(),
             apps: vec![app],
             priorities: Vec::new(),
             handlers: vec![handler],
@@ -152,6 +156,7 @@ impl Template {
             two_node: config.cluster.two_node,
             witness: config.cluster.witness.clone(),
             governor: config.governor,
+            turns: config.turn_rules(),
             apps: config.apps.clone(),
             handlers: config.handlers.clone(),
             ..Self::website()

@@ -12,8 +12,8 @@ use picored_core::lifecycle::Takeover;
 use picored_core::node::Notice;
 use picored_core::protocol::node_state::AppState;
 use picored_core::types::digest::Digest;
-use picored_core::types::event::{Outcome, RunEnd};
-use picored_core::types::status::{Evidence, HeldStatus, Phase, ProblemStatus, Status, name_taken};
+use picored_core::types::event::{Outcome, RunEnd, StopReason};
+use picored_core::types::status::{Evidence, HeldStatus, Phase, ProblemStatus, Status, TurnPhase, name_taken};
 
 /// Converts to milliseconds for display, with microsecond precision.
 pub(crate) fn milliseconds(duration: Duration) -> f64 {
@@ -148,6 +148,13 @@ pub(crate) fn log(notice: &Notice) {
             tracing::warn!(target: "picored::governor", reason, text, "witness-down");
         }
         Notice::Witness { .. } => tracing::info!(target: "picored::governor", "witness-up"),
+        Notice::Turn { phase: Some(TurnPhase::Failed), failure } => {
+            let text = "this server stays out of DNS, and no other one gets a turn: see `picored status`";
+            tracing::error!(target: "picored::node", state = "failed", reason = failure, text, "turn");
+        }
+        Notice::Turn { phase, .. } => {
+            tracing::info!(target: "picored::node", state = phase.map_or("over", TurnPhase::as_str), "turn");
+        }
         Notice::Drained { is_out: true, wait } => {
             let text = "its addresses are out of DNS; it stops when resolvers have forgotten them";
             tracing::info!(target: "picored::node", wait_ms = wait.as_millis() as u64, text, "drained");
@@ -237,6 +244,7 @@ fn ended(delivery: &Delivery, outcome: Outcome, end: Option<&RunEnd>, took: Dura
     }
     match outcome {
         Outcome::Done | Outcome::Superseded | Outcome::HandedOver | Outcome::Cancelled => line!(info),
+        Outcome::Retry if matches!(end, Some(RunEnd::Stopped(StopReason::Busy, _))) => line!(info),
         Outcome::Retry => line!(warn),
         Outcome::Dead | Outcome::Permanent => line!(error),
     }

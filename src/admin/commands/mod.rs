@@ -41,6 +41,7 @@ pub(super) mod handlers;
 pub(super) mod node;
 pub(super) mod recordings;
 pub(super) mod rollouts;
+pub(super) mod turns;
 pub(super) mod values;
 
 /// The daemon replies to a command within this time: the longest compilation plus a margin.

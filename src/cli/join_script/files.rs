@@ -26,6 +26,7 @@ pub(super) fn named_by(config: &Config, warnings: &mut Vec<String>) -> BTreeSet<
         files: _,
         actions: _,
         governor: _,
+        turns: _,
         metrics: _,
         web: _,
     } = config;

@@ -11,7 +11,9 @@ use std::mem::discriminant;
 use serde::{Deserialize, Serialize};
 
 use crate::config::Selection;
-use crate::config::{Action, App, Cluster, Config, GovernorRules, Handler, ManagedFile, Node, Operator, SecretSource};
+use crate::config::{
+    Action, App, Cluster, Config, GovernorRules, Handler, ManagedFile, Node, Operator, SecretSource, TurnRules,
+};
 use crate::types::name::{HandlerName, SecretName};
 
 /// The effects of a reload.
@@ -52,6 +54,8 @@ pub enum Subject {
     Cluster,
     /// `[governor]`.
     Governor,
+    /// `[turns]`.
+    Turns,
     /// A `[file.NAME]`.
     File,
     /// An `[action.NAME]`.
@@ -85,6 +89,7 @@ impl Subject {
             Self::Secret => "secret",
             Self::Cluster => "cluster",
             Self::Governor => "governor",
+            Self::Turns => "turns",
             Self::File => "file",
             Self::Action => "action",
             Self::Node => "node",
@@ -159,8 +164,21 @@ impl fmt::Display for Change {
 /// one that runs.
 pub fn diff(old: &Config, new: &Config, replaced: &BTreeSet<HandlerName>) -> Plan {
     // Here and below, the patterns have no `..`, so that a new key cannot be forgotten.
-    let Config { node, cluster, apps, handlers, files, actions, governor, metrics, web, secrets, registries, operator } =
-        old;
+    let Config {
+        node,
+        cluster,
+        apps,
+        handlers,
+        files,
+        actions,
+        governor,
+        turns,
+        metrics,
+        web,
+        secrets,
+        registries,
+        operator,
+    } = old;
     let mut restart = node_keys(node, &new.node);
     let (fixed, live) = cluster_keys(cluster, &new.cluster);
     restart.extend(fixed);
@@ -192,6 +210,7 @@ pub fn diff(old: &Config, new: &Config, replaced: &BTreeSet<HandlerName>) -> Pla
         (Subject::Node, differing([("tags", node.tags != new.node.tags)])),
         (Subject::Cluster, live),
         (Subject::Governor, governor_keys(governor, &new.governor)),
+        (Subject::Turns, turn_keys(turns, &new.turns)),
         // Without an operator key only the command line uses the registries, and it reads the file each time.
         (
             Subject::Operator,
@@ -288,6 +307,16 @@ fn governor_keys(old: &GovernorRules, new: &GovernorRules) -> Vec<String> {
     ])
 }
 
+fn turn_keys(old: &TurnRules, new: &TurnRules) -> Vec<String> {
+    let TurnRules { healthy_for, recover_within, reboot_within, together_ratio, drain: _, rolling: _ } = old;
+    differing([
+        ("healthy_for", *healthy_for != new.healthy_for),
+        ("reboot_within", *reboot_within != new.reboot_within),
+        ("recover_within", *recover_within != new.recover_within),
+        ("together_ratio", *together_ratio != new.together_ratio),
+    ])
+}
+
 fn operator_keys(old: &Operator, new: &Operator, has_other_registries: bool) -> Vec<String> {
     let Operator { keys, cluster_id, http: _, dns: _, files: _, actions: _, unsigned_components, signed_values } = old;
     let mut keys = differing([
@@ -360,12 +389,13 @@ fn file_keys(old: &ManagedFile, new: &ManagedFile) -> Vec<String> {
 }
 
 fn action_keys(old: &Action, new: &Action) -> Vec<String> {
-    let Action { command, arguments, addresses, user, env, timeout } = old;
+    let Action { command, arguments, addresses, user, env, timeout, is_rolling } = old;
     differing([
         ("addresses", *addresses != new.addresses),
         ("arguments", *arguments != new.arguments),
         ("command", *command != new.command),
         ("env", *env != new.env),
+        ("rolling", *is_rolling != new.is_rolling),
         ("timeout", *timeout != new.timeout),
         ("user", *user != new.user),
     ])

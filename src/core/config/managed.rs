@@ -68,6 +68,8 @@ pub struct Action {
     pub env: BTreeMap<String, String>,
     /// The longest time that it may take.
     pub timeout: Duration,
+    /// Whether it runs only in this server's turn.
+    pub is_rolling: bool,
 }
 
 /// A command that is run without a shell.

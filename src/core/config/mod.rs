@@ -24,6 +24,7 @@ mod section;
 mod seeds;
 mod selection;
 pub mod stock;
+mod turns;
 mod validate;
 
 use std::collections::BTreeMap;
@@ -54,6 +55,7 @@ pub use pattern::{Pattern, matches};
 pub use reference::{Reference, ReferenceError, Registry, SignatureScheme, Signers};
 pub(crate) use seeds::one_way_each;
 pub use selection::{Mode, Selection};
+pub use turns::TurnRules;
 
 /// The maximum length of a config, in bytes.
 pub const MAX_TEXT_LEN: usize = 256 * 1024;
@@ -97,6 +99,8 @@ pub struct Config {
     pub actions: BTreeMap<ActionName, Action>,
     /// `[governor]`
     pub governor: GovernorRules,
+    /// `[turns]`. A node needs [`Config::turn_rules`].
+    pub turns: TurnRules,
     /// `[metrics]`: the TCP address that serves them, if there is one.
     pub metrics: Option<SocketAddr>,
     /// `[web]`: the status page, if it is wanted.
@@ -191,6 +195,12 @@ pub struct Drain {
     pub timeout: Duration,
     /// The wait after that. `None`: the TTL of the DNS records.
     pub wait: Option<Duration>,
+}
+
+impl Default for Drain {
+    fn default() -> Self {
+        Self { timeout: Duration::from_secs(30), wait: None }
+    }
 }
 
 impl Drain {

@@ -64,8 +64,9 @@ impl Dispatcher {
                 true => self.start_single(known, facts, handler),
                 false => Arc::new(Self::snapshot(known, facts, handler, delivery.key.app.as_ref())),
             };
+            let has_turn = self.start_rolling(known, facts, handler);
             let queued = now.at.since(delivery.since);
-            self.out.output(Output::Invoke(Box::new(Invocation { delivery, snapshot, queued })));
+            self.out.output(Output::Invoke(Box::new(Invocation { delivery, snapshot, queued, has_turn })));
         }
     }
 
@@ -78,7 +79,12 @@ impl Dispatcher {
         version: Option<Digest>,
         is_crash: bool,
     ) {
-        let backoff = backoff_of(known, &id.handler);
+        let has_turn = self.books.get(&id.handler).is_some_and(|book| book.runs.has_turn);
+        let is_deploy =
+            known.scope_mode(&ScopeKey { handler: id.handler.clone(), app: None }).is_some_and(|it| it.is_deploy);
+        // A rolling deploy stops at its first failure.
+        let is_final = has_turn && is_deploy && !end.is_inconclusive();
+        let backoff = if is_final { Backoff::None } else { backoff_of(known, &id.handler) };
         if let Some((delivery, outcome)) = self.ledger.finish(now.at, id, (&end, backoff), &mut self.rng) {
             self.end_single(known, now.at, &delivery, &end);
             self.keep(now, &delivery, outcome, &end);

@@ -48,8 +48,11 @@ impl Dispatcher {
     }
 
     fn lasting_fault(&self, known: &Known, handler: &Handler) -> Option<&Fault> {
+        // A failed turn is an incident of its own.
+        let is_in_turn =
+            known.settings.turns.is_rolling(handler) && self.turns.holders.contains_key(&known.settings.name);
         let fault = self.books.get(&handler.name)?.runs.fault.as_ref();
-        fault.filter(|fault| known.seen.at.since(fault.since) >= LASTING_FAULT)
+        fault.filter(|fault| !is_in_turn && known.seen.at.since(fault.since) >= LASTING_FAULT)
     }
 
     /// The worst state among this node's files and actions.

@@ -9,13 +9,17 @@ use crate::node::effect::Listing;
 use crate::types::name::AppName;
 
 impl Dispatcher {
-    /// Where this node is published, according to the receipts and, while runs fail, the state of each name.
-    pub(crate) fn own_listing(&self, known: &Known, facts: &Facts<'_>) -> Listing {
-        let is_own = |app: &AppName| known.settings.apps.iter().any(|it| it.name == *app);
+    /// Where this node is published with the applications that `is_one` accepts, according to the receipts and, while
+    /// runs fail, the state of each name.
+    pub(crate) fn listing(&self, known: &Known, facts: &Facts<'_>, is_one: impl Fn(&AppName) -> bool) -> Listing {
+        let is_own = |app: &AppName| is_one(app) && known.settings.apps.iter().any(|it| it.name == *app);
         let own = &known.settings.name;
         let records: Vec<_> = self.records(known).into_iter().filter(|it| is_own(&it.scope.1)).collect();
         let ttl = records.iter().filter_map(|it| it.ttl).max();
-        let mut listing = Listing { ttl, is_handled: !records.is_empty(), ..Listing::default() };
+        let has_it =
+            |it: &Records<'_>| !it.has_receipts || it.has(known, own) == Some(true) || it.is_disabled(known, own);
+        let is_complete = records.iter().all(has_it);
+        let mut listing = Listing { ttl, is_complete, is_handled: !records.is_empty(), ..Listing::default() };
         for (receipt, _) in known.published_last().filter(|(receipt, _)| is_own(&receipt.app)) {
             listing.is_handled = true;
             let is_outdated = records.iter().any(|it| it.scope == receipt.scope() && !it.states.is_empty());
@@ -38,7 +42,7 @@ impl Dispatcher {
             // No resolver caches a file.
             listing.ttl = if listing.is_handled { listing.ttl } else { Some(Duration::ZERO) };
             listing.is_handled = true;
-            listing.is_possible |= !self.listed_by_proxies(known, facts, own).is_empty();
+            listing.is_possible |= self.listed_by_proxies(known, facts, own).iter().any(|(app, _)| is_own(app));
         }
         listing.is_possible |= listing.is_listed;
         listing

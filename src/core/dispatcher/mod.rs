@@ -27,6 +27,7 @@ mod records;
 pub mod rendezvous;
 mod replace;
 mod reports;
+mod rolling;
 mod rollouts;
 mod runner;
 mod scope;
@@ -49,7 +50,7 @@ use crate::dispatcher::agreement::Difference;
 use crate::dispatcher::ledger::{Ledger, Pending, ScopeKey};
 use crate::dispatcher::mode::Mode;
 use crate::lifecycle::Lifecycle;
-use crate::node::effect::{Judgement, Outbox, RolloutNews};
+use crate::node::effect::{Judgement, Outbox, RolloutNews, TurnNews};
 use crate::protocol::identity::Place;
 use crate::protocol::receipt::Receipt;
 use crate::protocol::reports::Notified;
@@ -138,6 +139,7 @@ pub(crate) struct Dispatcher {
     /// Whether a node of an earlier release, which follows no leader, is a member too.
     is_mixed: bool,
     rollouts: RolloutNews,
+    turns: TurnNews,
     rng: StdRng,
     pub(crate) out: Outbox,
 }
@@ -157,6 +159,7 @@ impl Dispatcher {
             incidents: incidents::Incidents::new(notified),
             is_mixed: false,
             rollouts: RolloutNews::default(),
+            turns: TurnNews::default(),
             rng,
             out: Outbox::default(),
         }

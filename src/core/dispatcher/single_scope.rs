@@ -46,6 +46,10 @@ pub(super) struct Runs {
     /// Whether a run has succeeded without a warning.
     pub(super) has_worked: bool,
     pub(super) fault: Option<Fault>,
+    /// Whether a run has ended as `busy`, and none has finished since.
+    pub(super) is_deferred: bool,
+    /// Whether the latest run could use rolling actions.
+    pub(super) has_turn: bool,
     /// The endpoints that its files may have: those of the last run that brought them up to date, and of all later runs.
     /// `None` until there has been such a run.
     pub(super) listed: Option<Listed>,
@@ -106,7 +110,9 @@ impl Dispatcher {
         let Some(runs) = self.books.get_mut(&delivery.key.handler).map(|book| &mut book.runs) else { return };
         let Some(snapshot) = &runs.started else { return };
         let ended = Some(Ended { values: snapshot.values.clone(), text: end.text().to_owned() });
-        if !matches!(end, RunEnd::Stopped(StopReason::Fenced, _)) {
+        runs.is_deferred |= matches!(end, RunEnd::Stopped(StopReason::Busy, _));
+        if !end.is_inconclusive() {
+            runs.is_deferred = false;
             runs.fault = Fault::after(runs.fault.take(), now, end);
             runs.has_worked |= runs.fault.is_none();
             if let RunEnd::Done { changed, .. } = end {

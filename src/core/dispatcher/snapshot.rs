@@ -6,7 +6,7 @@ use super::{Dispatcher, Facts, rendezvous};
 use crate::cluster::app_health::AppCondition;
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
-use crate::config::{Access, Handler};
+use crate::config::Handler;
 use crate::types::name::{AppName, NodeName, ValueKey};
 use crate::types::snapshot::{Departure, Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot, Unpublished, Value};
 use crate::types::tag::Tags;
@@ -72,7 +72,7 @@ fn unpublished(
     published: &[Endpoint],
 ) -> BTreeMap<Endpoint, Unpublished> {
     let mut endpoints = BTreeMap::new();
-    if !handler.has_access(Access::Machine) {
+    if !known.mode(handler).changes_machine {
         return endpoints;
     }
     for (name, claim) in known.view.claims(app) {

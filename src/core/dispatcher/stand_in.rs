@@ -40,7 +40,7 @@ impl Dispatcher {
         let has_failed = match end {
             RunEnd::Done { .. } => false,
             // This says nothing about the node: the run was to stop, or the provider said when to retry.
-            RunEnd::Stopped(StopReason::Fenced, _) | RunEnd::RetryAfter(..) => return,
+            RunEnd::Stopped(StopReason::Fenced | StopReason::Busy, _) | RunEnd::RetryAfter(..) => return,
             RunEnd::Retry(_) | RunEnd::Permanent(_) | RunEnd::Stopped(..) => true,
         };
         let scope = self.scopes.entry(key);

@@ -4,7 +4,7 @@ use super::single_scope::Ended;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
 use crate::config::Handler;
-use crate::dispatcher::ledger::{Pending, ScopeKey};
+use crate::dispatcher::ledger::ScopeKey;
 use crate::types::name::ValueKey;
 use crate::types::value_status::{ResultState, ValueResult};
 
@@ -32,10 +32,17 @@ impl Dispatcher {
         let has_read = |run: &&Ended| run.values.get(key) == value.as_ref();
         let runs = self.books.get(&handler.name).map(|book| &book.runs);
         let scope = ScopeKey { handler: handler.name.clone(), app: None };
-        let is_running = self.ledger.all_pending().any(|it| matches!(it, Pending::Running(run) if run.key == scope));
+        let is_running = self.ledger.is_running(&scope);
         // An unset key has no revision, so a run from before it was set looks the same. Only the latest run counts then.
         let counts = value.is_some() || !is_running && runs.is_some_and(|runs| runs.failed.is_none());
-        if let Some(run) = runs.and_then(|runs| runs.done.as_ref()).filter(has_read).filter(|_| counts) {
+        let done = runs.and_then(|runs| runs.done.as_ref()).filter(has_read).filter(|_| counts);
+        // A rolling action is done only when its turn has ended.
+        let is_deferred = runs.is_some_and(|runs| runs.is_deferred);
+        let turn = self.turns.result.as_ref().filter(|_| known.settings.turns.is_rolling(handler));
+        if let Some(turn) = turn.filter(|_| is_deferred || done.is_some()) {
+            return (turn.state, &turn.text);
+        }
+        if let Some(run) = done {
             return (ResultState::Done, &run.text);
         }
         if let Some(run) = runs.and_then(|runs| runs.failed.as_ref()).filter(has_read) {

@@ -74,6 +74,11 @@ impl Election {
         self.lead.named_voters().filter(|name| !known.view.members().contains_key(*name) && !known.is_forgotten(name))
     }
 
+    /// The voters that count for the majority. During a change, some come twice.
+    pub(crate) fn voters(&self) -> impl Iterator<Item = &NodeName> {
+        self.lead.named_voters().filter(|name| self.lead.counts(name))
+    }
+
     /// Whether there has ever been a leader.
     pub(crate) fn has_had_leader(&self) -> bool {
         self.decisions().ballot.is_some()

@@ -91,7 +91,7 @@ impl Runs {
                 return;
             }
             // Neither a provider's pause nor a run that this node has stopped says anything about the version.
-            RunEnd::RetryAfter(..) | RunEnd::Stopped(StopReason::Fenced, _) => return,
+            RunEnd::RetryAfter(..) | RunEnd::Stopped(StopReason::Fenced | StopReason::Busy, _) => return,
             RunEnd::Retry(_) | RunEnd::Stopped(StopReason::Timeout | StopReason::Load | StopReason::Host, _) => {
                 is_crash
             }

@@ -7,7 +7,7 @@
 use super::Local;
 use crate::cluster::known::Known;
 use crate::membership::FORGET_AFTER;
-use crate::protocol::node_state::{NodeState, RENEWALS};
+use crate::protocol::node_state::{NodeState, RENEWALS, Version};
 use crate::types::name::NodeName;
 use crate::types::snapshot::{Departure, MemberState};
 use crate::types::time::{Instant, Now};
@@ -31,28 +31,39 @@ fn how_to_be_down(state: MemberState) -> &'static str {
 }
 
 impl Local {
-    pub(crate) fn forget(known: &mut Known, now: Now, name: &NodeName, is_unseen: bool) -> Result<(), ForgetError> {
+    /// Forgets a member on an operator's order. That also ends its `turn`, which is open since this node state.
+    pub(crate) fn forget(
+        known: &mut Known,
+        now: Now,
+        name: &NodeName,
+        is_unseen: bool,
+        turn: Option<Version>,
+    ) -> Result<(), ForgetError> {
         let generation = match known.view.members().get(name) {
-            Some(member) if member.is_gone() && member.holding.is_empty() => return Ok(()),
+            Some(member) if member.is_gone() && member.holding.is_empty() && turn.is_none() => return Ok(()),
             Some(member) if matches!(member.state, MemberState::Down | MemberState::Left) => member.generation,
             Some(member) => return Err(ForgetError::NotDown(name.clone(), member.state)),
             // A member that was not seen since this node started is missed all the same. Other nodes may have heard of
             // its last generation.
-            None if known.is_forgotten(name) => return Ok(()),
+            None if known.is_forgotten(name) && turn.is_none() => return Ok(()),
             None => match known.node_states.get(name) {
                 Some(record) => record.boot.saturating_add(RENEWALS),
-                None if is_unseen => 0,
+                None if is_unseen || turn.is_some() => turn.map_or(0, |(boot, _)| boot.saturating_add(RENEWALS)),
                 None => return Err(ForgetError::Unknown(name.clone())),
             },
         };
-        Self::say_gone(known, now.at, name, generation);
+        let state = Self::gone_state(known, name, generation);
+        let (boot, sequence) =
+            turn.map(|(boot, sequence)| (boot, sequence.saturating_add(1))).unwrap_or_default().max(state.version());
+        known.spread(now.at, NodeState { boot, sequence, turn: None, ..state });
         Ok(())
     }
 
-    /// Forgets the members that have been down or stopped for [`FORGET_AFTER`], if this node sees a majority.
+    /// Forgets the members that have been down or stopped for [`FORGET_AFTER`], if this node sees a majority. Their
+    /// turns stay open.
     pub(crate) fn forget_the_long_gone(known: &mut Known, now: Instant) {
         for (name, generation) in Self::long_gone(known, now) {
-            Self::say_gone(known, now, &name, generation);
+            known.spread(now, Self::gone_state(known, &name, generation));
         }
     }
 
@@ -74,13 +85,13 @@ impl Local {
         }
     }
 
-    fn say_gone(known: &mut Known, now: Instant, name: &NodeName, generation: u64) {
+    fn gone_state(known: &Known, name: &NodeName, generation: u64) -> NodeState {
         let said = known.node_states.get(name).cloned();
         let mut record = said.unwrap_or_else(|| NodeState::nothing(name.clone(), generation));
         record.sequence = record.sequence.saturating_add(1);
         (record.leaving, record.keeps_vote) = (Some(generation), false);
         record.departure = Some(Departure::Forgotten);
         record.holding.clear();
-        known.spread(now, record);
+        record
     }
 }

@@ -59,16 +59,22 @@ impl Local {
         self.out.push(Effect::Announce);
     }
 
-    /// The node state, with the reasons of other owners' `faults`.
-    pub(crate) fn own_state(&self, known: &Known, sequence: u64, faults: &[(ShortDigest, String)]) -> NodeState {
+    /// The node state, with the reasons of other owners' `faults`. Because of a turn, an application may be `withheld`.
+    pub(crate) fn own_state(
+        &self,
+        known: &Known,
+        sequence: u64,
+        faults: &[(ShortDigest, String)],
+        withheld: impl Fn(&AppName) -> Option<AppState>,
+    ) -> NodeState {
         let before = known.node_states.get(&known.settings.name);
         let apps = known.settings.apps.iter().zip(&self.health).map(|(app, health)| {
             let is_maintained = self.draining.is_some() || known.settings.maintained.contains_key(&app.name);
             let publish = known.addresses.published(app);
             let state = match health.state() {
-                _ if is_maintained => AppState::Maintenance,
+                _ if is_maintained || withheld(&app.name) == Some(AppState::Maintenance) => AppState::Maintenance,
                 // The members keep what they publish now, so a restart removes no address.
-                AppState::Up if known.addresses.is_pending(app) => AppState::Unknown,
+                AppState::Up if known.addresses.is_pending(app) || withheld(&app.name).is_some() => AppState::Unknown,
                 AppState::Up if known.addresses.failure(app).is_some() => AppState::Down,
                 state => state,
             };
@@ -93,6 +99,7 @@ impl Local {
             keys: Some(known.settings.keys.fingerprints()).filter(|keys| !keys.primary.is_of_no_key()),
             rollouts: None,
             has_files: false,
+            turn: None,
             local_health: LocalHealth::Working,
             holding: Self::holding_tags(known),
             sees_down: self.sees_down_tags(known),
@@ -119,6 +126,16 @@ impl Local {
     pub(crate) fn check_failure(&self, known: &Known, app: &AppName) -> Option<&str> {
         let (_, health) = known.settings.apps.iter().zip(&self.health).find(|(it, _)| it.name == *app)?;
         (health.state() == AppState::Down).then(|| health.reason()).filter(|reason| !reason.is_empty())
+    }
+
+    /// The verdict on this node's `app`, whether its last check has passed and began after `since`, and the last reason
+    /// for a failure.
+    pub(crate) fn own_health(&self, known: &Known, app: &AppName, since: Instant) -> (AppState, bool, String) {
+        let health = known.settings.apps.iter().zip(&self.health).find(|(it, _)| it.name == *app).map(|(_, it)| it);
+        health.map_or((AppState::Unknown, false, String::new()), |health| {
+            let is_good = health.state() == AppState::Up && health.result_since(since) == Some(true);
+            (health.state(), is_good, health.reason().to_owned())
+        })
     }
 
     /// What the checks have found so far.

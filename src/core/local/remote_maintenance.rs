@@ -99,6 +99,10 @@ impl Local {
         Ok(id)
     }
 
+    pub(crate) fn has_applied(&self, id: u64) -> bool {
+        self.orders.applied.contains(&id)
+    }
+
     /// Applies another node's order, unless it is a copy. Returns whether this node has the application.
     pub(crate) fn on_maintenance_request(
         &mut self,
@@ -107,7 +111,7 @@ impl Local {
         id: u64,
         order: &MaintenanceOrder,
     ) -> bool {
-        if !self.orders.applied.contains(&id) {
+        if !self.has_applied(id) {
             if self.maintain(known, now, order).is_err() {
                 return false;
             }

@@ -14,7 +14,9 @@ use crate::protocol::receipt::{Receipt, Scope};
 use crate::protocol::route::Route;
 use crate::protocol::vote::Out;
 use crate::types::name::{AppName, HandlerName, NodeName};
+use crate::types::status::TurnStatus;
 use crate::types::time::{Instant, Wall};
+use crate::types::value_status::ValueResult;
 
 /// Members that are given up, each with the voters that it does not answer.
 pub(crate) type GivenUp = BTreeMap<ShortDigest, BTreeSet<ShortDigest>>;
@@ -39,10 +41,37 @@ pub(crate) struct Listing {
     pub(crate) is_listed: bool,
     /// Whether it is listed, a failed run may have added it, or a proxy has not confirmed its removal.
     pub(crate) is_possible: bool,
+    /// Whether every record has it, unless the zone's operator has disabled its addresses.
+    pub(crate) is_complete: bool,
     /// The applications for which it is listed, apart from names that the provider refuses.
     pub(crate) writable: BTreeSet<AppName>,
     /// For how long resolvers may use an earlier answer for its applications, if that is known.
     pub(crate) ttl: Option<Duration>,
+}
+
+/// The state of this node's handlers with rolling actions.
+#[derive(Debug)]
+pub(crate) struct Rolling {
+    /// Identifies the values that they read now.
+    pub(crate) job: ShortDigest,
+    /// Whether one of them waits for a turn, or is using it.
+    pub(crate) is_wanted: bool,
+    /// Whether one of them runs with the turn.
+    pub(crate) is_running: bool,
+    /// Whether none runs, and each has run with the current values.
+    pub(crate) is_settled: bool,
+    /// Why the latest run of one has failed.
+    pub(crate) failure: Option<String>,
+}
+
+/// What the dispatcher has to know about turns.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct TurnNews {
+    /// The job for which rolling actions may run now.
+    pub(crate) job: Option<ShortDigest>,
+    /// How far the rolling actions are, while they wait for a turn or have one.
+    pub(crate) result: Option<ValueResult>,
+    pub(crate) holders: BTreeMap<NodeName, TurnStatus>,
 }
 
 /// What the dispatcher has to know about rollouts.
@@ -140,6 +169,9 @@ pub(crate) enum Effect {
     },
     Judged(HandlerName, Judgement),
     Rollouts(RolloutNews),
+    Turns(TurnNews),
+    /// A handler has begun a run that may use this node's turn.
+    ActionStarted,
 
     /// This node leaves now.
     Leave,

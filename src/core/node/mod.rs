@@ -3,7 +3,7 @@
 //! Inputs go in through [`Node::handle`], and time through [`Node::handle_timeout`], due at [`Node::poll_timeout`].
 //! Effects come out of [`Node::poll_output`]. There are no callbacks and no shared state.
 //!
-//! Seven owners share the work. Each is a type that knows none of the others. It gets what the node knows (`Known`) and
+//! Eight owners share the work. Each is a type that knows none of the others. It gets what the node knows (`Known`) and
 //! a few facts, and gives back values and effects (`effect`). `wiring` passes them on.
 //!
 //! | owner | what it does |
@@ -15,6 +15,7 @@
 //! | `dispatcher` | which version of a handler runs where and when, and what is owed |
 //! | `values` | the cluster-wide values and their replication |
 //! | `rollout` | signed orders: their replication, staging and probation |
+//! | `turns` | which nodes may do work that takes them out of service, one at a time |
 //!
 //! A change passes through them in `Node::settle`, in five calls: `look`, `govern`, `deliver`, `dispatch`, and
 //! `on_run_done` when the run has ended.
@@ -31,6 +32,7 @@ mod restart;
 mod rollouts;
 mod settle;
 mod status;
+mod turns;
 mod wiring;
 
 use std::collections::VecDeque;
@@ -49,6 +51,7 @@ use crate::local::Local;
 use crate::peers::Peers;
 use crate::publisher::Publisher;
 use crate::rollout::Rollouts;
+use crate::turns::Turns;
 use crate::types::name::HandlerName;
 use crate::types::time::{Instant, Now, TimerQueue};
 use crate::values::Values;
@@ -62,6 +65,7 @@ pub use crate::local::{
 };
 pub use crate::peers::MAX_REMEMBERED;
 pub use crate::rollout::SubmitError;
+pub use crate::turns::TurnRequest;
 pub use crate::values::ValueError;
 
 /// One node.
@@ -74,6 +78,7 @@ pub struct Node {
     dispatcher: Dispatcher,
     values: Values,
     rollouts: Rollouts,
+    turns: Turns,
     timers: TimerQueue<Tick>,
     outputs: VecDeque<Output>,
     originals: Originals,
@@ -83,7 +88,7 @@ impl Node {
     /// Creates a node that starts to look for its cluster at once.
     pub fn new(now: Now, mut settings: Settings) -> Result<Self, SettingsError> {
         let (letters, notified) = (std::mem::take(&mut settings.letters), std::mem::take(&mut settings.notified));
-        let values = std::mem::take(&mut settings.values);
+        let (values, turns) = (std::mem::take(&mut settings.values), std::mem::take(&mut settings.stored_turns));
         settings.restart_note.take_if(|note| !note.is_for(&settings.name, now.wall));
         let mut seeds = StdRng::from_seed(settings.random);
         let mut rng = || StdRng::from_rng(&mut seeds);
@@ -96,6 +101,7 @@ impl Node {
             dispatcher: Dispatcher::new(notified, rng()),
             values: Values::new(&values, rng()),
             rollouts: Rollouts::new(rng()),
+            turns: Turns::new(&known, turns, rng()),
             timers: TimerQueue::default(),
             outputs: VecDeque::new(),
             originals: Originals::default(),
@@ -203,6 +209,10 @@ impl Node {
                 self.dispatcher(now, |it, known, facts| it.on_targets_changed(known, facts, now, &handler));
             }
             Input::ValuesPersisted { digest, is_saved } => self.values.on_persisted(digest, is_saved),
+            Input::TurnsPersisted { is_saved } => self.turns(now, |it, known, facts| {
+                it.on_persisted(now.at, is_saved);
+                it.advance(known, facts);
+            }),
             Input::Rollout(end) => self.rollouts(now, |it, known, _| it.on_task_end(known, now.at, *end)),
             Input::Stop => {
                 let listing = self.own_listing();
@@ -304,6 +314,7 @@ impl Node {
             dispatcher.poll_timeout(),
             values.poll_timeout(),
             self.rollouts.poll_timeout(),
+            self.turns.poll_timeout(known),
             if dispatcher.is_idle() { None } else { next_delivery() },
         ];
         owners.into_iter().chain([self.timers.next_at(), self.known.membership.poll_timeout()]).flatten().min()

@@ -56,6 +56,7 @@ impl Node {
     /// If this node has no such application.
     pub fn maintain(&mut self, now: Now, order: &MaintenanceOrder) -> Result<Maintenance, NoSuchApp> {
         let apps = self.local(now, |it, known| it.maintain(known, now, order))?;
+        self.free_turn(now, order);
         self.settle(now);
         Ok(Maintenance { kept: self.kept(apps.iter().map(|(app, _)| app)), apps })
     }
@@ -125,7 +126,7 @@ impl Node {
         let unseen = self.peers.unseen().iter().find(|(unseen, _)| unseen == name).map(|(_, address)| *address);
         let address = unseen.or(self.known.view.members().get(name).map(|member| member.address));
         let is_unseen = self.unseen().contains(name);
-        Local::forget(&mut self.known, now, name, is_unseen)?;
+        Local::forget(&mut self.known, now, name, is_unseen, self.turns.open_version(name))?;
         address.into_iter().for_each(|address| self.peers.desert(address));
         self.carry_out(now, Effect::Govern);
         if is_unseen {

@@ -8,7 +8,7 @@
 use super::effect::Effect;
 use super::{Node, SettingsError};
 use crate::cluster::dirty::Dirty;
-use crate::config::{App, GovernorRules, Handler, Seed, TcpCheck, TwoNode};
+use crate::config::{App, GovernorRules, Handler, Seed, TcpCheck, TurnRules, TwoNode};
 use crate::local::{Local, state_fits};
 use crate::protocol::node_state::{AppReport, HandlerTag, NodeState};
 use crate::types::tag::Tags;
@@ -33,6 +33,8 @@ pub struct Reconfiguration {
     pub witness: Option<TcpCheck>,
     /// How careful removals are.
     pub governor: GovernorRules,
+    /// The rules for turns.
+    pub turns: TurnRules,
 }
 
 impl Node {
@@ -45,12 +47,12 @@ impl Node {
         if self.known.is_leaving {
             return Err(SettingsError::Leaving);
         }
-        let Reconfiguration { tags, apps, handlers, seeds, expect, two_node, witness, governor } = new;
+        let Reconfiguration { tags, apps, handlers, seeds, expect, two_node, witness, governor, turns } = new;
         let handler_tags = handlers.iter().map(|handler| HandlerTag::new(handler, None)).collect();
         let apps_said = apps.iter().map(AppReport::new).collect();
         let state = NodeState { tags, apps: apps_said, handlers: handler_tags, ..self.own_state(u64::MAX) };
         state_fits(&state)?;
-        self.known.settings.tags = state.tags;
+        (self.known.settings.tags, self.known.settings.turns) = (state.tags, turns);
         self.local(now, |it, known| it.replace_apps(known, now.at, apps));
         let handlers = self.originals.carry_over(&self.known.settings.handlers, handlers);
         let old = std::mem::replace(&mut self.known.settings.handlers, handlers);

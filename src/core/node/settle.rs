@@ -6,6 +6,7 @@ use crate::cluster::known::{MAX_SETTLE_TIME, PERIOD};
 use crate::local::Local;
 use crate::publisher;
 use crate::publisher::governor::Role;
+use crate::turns::Turns;
 use crate::types::event::Event;
 use crate::types::name::AppName;
 use crate::types::time::Now;
@@ -36,11 +37,18 @@ impl Node {
         if self.rollouts.poll_timeout().is_some_and(|at| at <= now.at) {
             self.advance_rollouts(now);
         }
-        if self.values.take_change() || has_changed {
+        has_changed |= self.values.take_change();
+        if has_changed {
             self.values(now, |it, known| it.pull(known, now.at));
             self.dispatcher(now, |it, known, facts| it.offer_changes(known, facts, now));
         }
-        if has_changed {
+        let may_want_turn = !self.known.settings.turns.rolling.is_empty() && !self.dispatcher.is_idle();
+        if has_changed || may_want_turn || !self.turns.is_idle() {
+            self.turns(now, Turns::advance);
+            // A turn puts this node's applications into maintenance, or takes them out.
+            if self.follow_changes(now) {
+                self.dispatcher(now, |it, known, facts| it.offer_changes(known, facts, now));
+            }
             self.dispatcher(now, |it, known, _| it.ask_proxies(known, now.at));
         }
         if self.dispatcher.has_incident_news(&self.known) {
@@ -64,13 +72,14 @@ impl Node {
             &self.dispatcher.out,
             &self.values.out,
             &self.rollouts.out,
+            &self.turns.out,
         ];
         debug_assert!(outboxes.iter().all(|out| out.is_empty()), "each call of an owner has its effects");
     }
 
     /// Where this node is published.
     pub(super) fn own_listing(&self) -> Listing {
-        self.dispatcher.own_listing(&self.known, &self.dispatcher_facts())
+        self.dispatcher.listing(&self.known, &self.dispatcher_facts(), |_| true)
     }
 
     /// Updates the view and the published sets if that is due, and returns whether it was.

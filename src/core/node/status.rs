@@ -73,6 +73,7 @@ impl Node {
             update_warnings: self.dispatcher.update_warnings(&self.known),
             faults: self.faults(),
             listed: self.dispatcher.listed_status(&self.known, &self.dispatcher_facts()),
+            turns: self.turn_status(),
             absent_handlers: self.known.absent_handlers(),
             problems: self.peers.problem_status().into_iter().chain(self.dispatcher.problems()).collect(),
             // The shell adds these two: only it sees certificates and compilations.

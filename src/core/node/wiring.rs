@@ -161,10 +161,15 @@ impl Node {
             Effect::Outrank(sequence) => self.announce(now.at, sequence),
             Effect::Received(from, sender, message) => self.receive(now, from, sender, message),
             Effect::Heard(member) => self.publisher.record_heard(&member),
-            Effect::Met(member) => self.dispatcher(now, |it, known, facts| {
-                it.send_reports(known, &member.name);
-                it.send_notified(known, facts, &member.name);
-            }),
+            Effect::Met(member) => {
+                self.dispatcher(now, |it, known, facts| {
+                    it.send_reports(known, &member.name);
+                    it.send_notified(known, facts, &member.name);
+                });
+                if let Some(message) = self.turns.absent_turns(&self.known) {
+                    self.carry_out(now, Effect::Tell(member.name, message));
+                }
+            }
             Effect::Written(scope) => self.dispatcher.record_written(&scope),
             Effect::Joined => {
                 self.recall_silences(now.at);
@@ -201,6 +206,8 @@ impl Node {
                 self.dispatcher(now, |it, known, facts| it.on_rollouts(known, facts, now, news));
                 self.known.dirty = Dirty::All;
             }
+            Effect::Turns(news) => self.dispatcher.on_turns(&self.known, now.at, news),
+            Effect::ActionStarted => self.turns.on_action_started(),
             Effect::Leave => {
                 self.election.retire();
                 let introduced = self.peers.introduced_to().map(|(name, address)| (name.clone(), address)).collect();
@@ -229,6 +236,9 @@ impl Node {
             }
             Message::Claims(claims) => self.local(now, |it, known| it.on_claims(known, claims)),
             Message::MaintenanceRequest { id, order } => {
+                if !self.local.has_applied(id) {
+                    self.free_turn(now, &order);
+                }
                 let is_applied = self.local(now, |it, known| it.on_maintenance_request(known, now, id, &order));
                 if is_applied {
                     self.local(now, |it, known| it.confirm_maintenance(known, from, id));
@@ -263,6 +273,11 @@ impl Node {
             Message::FilesResponse { id, listed } => {
                 self.dispatcher(now, |it, _, _| it.on_files_response((from, sender), id, listed));
             }
+            Message::TurnRequest { round, turn } => {
+                self.turns(now, |it, known, facts| it.on_request(known, facts, (from, &sender), round, turn));
+            }
+            Message::TurnResponse(response) => self.turns(now, |it, _, _| it.on_response((from, sender), &response)),
+            Message::AbsentTurns(turns) => self.turns.on_absent_turns(&self.known, &turns),
             Message::ChunkRequest { item, offset } => {
                 self.rollouts(now, |it, known, _| it.on_request(known, from, item, offset));
             }
@@ -294,18 +309,20 @@ impl Node {
 
     /// What this node says of itself.
     pub(super) fn own_state(&self, sequence: u64) -> NodeState {
-        let fault = self.dispatcher.fault_text(&self.known);
-        let faults: Vec<_> =
-            fault.map(|text| (ShortDigest::of_fault(&self.known.settings.name), text)).into_iter().collect();
+        let name = &self.known.settings.name;
+        let turn = self.turns.failure().map(|reason| (ShortDigest::of_turn(name), reason.to_owned()));
+        let fault = self.dispatcher.fault_text(&self.known).map(|text| (ShortDigest::of_fault(name), text));
+        let faults: Vec<_> = turn.into_iter().chain(fault).collect();
         NodeState {
             has_files: self.known.settings.handlers.iter().any(|handler| self.known.mode(handler).maintains_files),
+            turn: self.turns.own_turn(),
             local_health: self.dispatcher.local_health(&self.known),
             ready: self.says_ready(),
             handlers: self.dispatcher.handler_tags(&self.known),
             failing: self.dispatcher.failing_tags(),
             values: Some(self.values.summary()),
             rollouts: self.rollouts.digest(),
-            ..self.local.own_state(&self.known, sequence, &faults)
+            ..self.local.own_state(&self.known, sequence, &faults, |app| self.turns.app_state(app))
         }
     }
 

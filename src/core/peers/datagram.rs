@@ -179,6 +179,9 @@ impl Peers {
             | Message::CheckResponse { .. }
             | Message::FilesRequest { .. }
             | Message::FilesResponse { .. }
+            | Message::TurnRequest { .. }
+            | Message::TurnResponse(_)
+            | Message::AbsentTurns(_)
             | Message::ValuesRequest { .. }
             | Message::ValuesPage(_)
             | Message::ResultRequest(_)

@@ -9,6 +9,7 @@ use crate::protocol::node_state::{ShortDigest, Version};
 use crate::protocol::receipt::Receipt;
 use crate::protocol::reports::{HandlerInfo, Notified, RunReport};
 use crate::protocol::rollout::{Chunk, Item};
+use crate::protocol::turn::{OpenTurn, TurnResponse};
 use crate::protocol::values::Page;
 use crate::protocol::vote::{LeaderUpdate, Stamp, VoteRequest, VoteResponse};
 use crate::protocol::wire::Report;
@@ -215,6 +216,17 @@ pub enum Message {
         /// The member's applications that they may list.
         listed: BTreeSet<ShortDigest>,
     },
+    /// Asks a voter to record the sender's claim of a turn.
+    TurnRequest {
+        /// Identifies the round of requests.
+        round: u64,
+        /// The claim.
+        turn: OpenTurn,
+    },
+    /// The answer.
+    TurnResponse(TurnResponse),
+    /// The open turns of members whose node states the sender lacks.
+    AbsentTurns(Vec<(NodeName, OpenTurn)>),
 }
 
 /// A request for a check that starts after the request has arrived.

@@ -16,6 +16,7 @@ pub mod reports;
 pub mod restart;
 pub mod rollout;
 pub mod route;
+pub mod turn;
 pub mod values;
 pub(crate) mod verdicts;
 pub mod vote;

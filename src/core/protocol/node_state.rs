@@ -16,6 +16,7 @@ use crate::config::Selection;
 use crate::protocol::identity::Identity;
 use crate::protocol::keys::Fingerprints;
 use crate::protocol::reasons::Reasons;
+use crate::protocol::turn::Turn;
 use crate::protocol::values::Summary;
 use crate::protocol::wire::{self, Later};
 use crate::types::address::Family;
@@ -44,8 +45,8 @@ const VALUES_BYTES: usize = 20;
 const KEYS_BYTES: usize = 10;
 /// The maximum size of the digest of a node's report about rollouts.
 const ROLLOUTS_BYTES: usize = 11;
-/// The maximum size of what a node says about its files and actions.
-const LOCAL_BYTES: usize = 2;
+/// The maximum size of what a node says about its departure, files, actions and turn.
+const LOCAL_BYTES: usize = 16;
 /// A process uses at most this many generations above its boot; the boot of the next process is higher.
 pub const RENEWALS: u64 = 1024;
 /// The maximum number of records that a node keeps; a cluster has a few hundred nodes.
@@ -227,6 +228,16 @@ impl ShortDigest {
         Self::of_bytes(&[b"\0fault\0", node.as_str().as_bytes()].concat())
     }
 
+    /// The digest of the turn of a node.
+    pub(crate) fn of_turn(node: &NodeName) -> Self {
+        Self::of_bytes(&[b"\0turn\0", node.as_str().as_bytes()].concat())
+    }
+
+    /// The digest of the description of a turn's work.
+    pub(crate) fn of_job(description: &str) -> Self {
+        Self::of_bytes(description.as_bytes())
+    }
+
     /// The digest of a handler's scope.
     pub fn of_scope(handler: &HandlerName, scope: &str) -> Self {
         // Names have no zero byte, so different parts never give the same text.
@@ -309,6 +320,11 @@ impl Release {
         (self.major, self.minor) >= (0, 2)
     }
 
+    /// Whether nodes of this release record turns, and wait for their own.
+    pub fn has_turns(self) -> bool {
+        (self.major, self.minor) >= (0, 4)
+    }
+
     /// Whether nodes of this release answer requests for a fresh check, and report as observers that a verdict is over.
     pub fn confirms_checks(self) -> bool {
         (self.major, self.minor) >= (0, 4)
@@ -376,6 +392,8 @@ pub struct NodeState {
     pub has_files: bool,
     /// Whether the owner's files and actions work. The text of a fault is among the `reasons`.
     pub local_health: LocalHealth,
+    /// The turn that the owner has or waits for.
+    pub turn: Option<Turn>,
     /// What only a later release can read.
     pub later: Later,
 }
@@ -405,6 +423,7 @@ impl NodeState {
             reasons: Reasons::default(),
             has_files: false,
             local_health: LocalHealth::Working,
+            turn: None,
             later: Later::default(),
         }
     }

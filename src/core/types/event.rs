@@ -177,6 +177,11 @@ impl RunEnd {
         }
     }
 
+    /// Whether the host ended the run because of the cluster's state, so that it says nothing about the handler.
+    pub const fn is_inconclusive(&self) -> bool {
+        matches!(self, Self::Stopped(StopReason::Fenced | StopReason::Busy, _))
+    }
+
     /// An attribute of the outcome of a run that succeeded.
     pub fn attribute(&self, key: &str) -> Option<&str> {
         let Self::Done { attributes, .. } = self else { return None };
@@ -245,6 +250,8 @@ pub enum StopReason {
     Trap,
     /// Wanted to send a request when its view could be out of date: past its deadline, or on a node without a majority.
     Fenced,
+    /// Called a rolling action, and has to wait for this node's turn. That does not count as a try.
+    Busy,
     /// Could not be loaded or instantiated.
     Load,
     /// A fault in the host while running it.
@@ -265,6 +272,7 @@ impl StopReason {
             Self::Limit => "limit",
             Self::Trap => "trap",
             Self::Fenced => "fenced",
+            Self::Busy => "busy",
             Self::Load => "load",
             Self::Host => "host",
         }

@@ -31,6 +31,8 @@ pub enum ResultState {
     Done,
     /// It has not answered, lacks the value, or a handler has not finished.
     Pending,
+    /// A rolling action waits behind a turn that has failed.
+    Blocked,
     /// A handler's latest run failed, or the disk refused the value.
     Failed,
     /// It is down.
@@ -48,6 +50,7 @@ impl ResultState {
             Self::NoHandler => "no-handler",
             Self::Done => "done",
             Self::Pending => "pending",
+            Self::Blocked => "blocked",
             Self::Failed => "failed",
             Self::Unreachable => "unreachable",
             Self::TooOld => "too-old",

@@ -404,6 +404,11 @@ impl Driver {
                     let written = self.state.written();
                     self.start(async move { Input::ValuesPersisted { digest, is_saved: written.await } });
                 }
+                Output::PersistTurns(turns) => {
+                    self.state.persist_turns(&turns);
+                    let written = self.state.written();
+                    self.start(async move { Input::TurnsPersisted { is_saved: written.await } });
+                }
                 Output::Rollout(task) => self.start_task(*task),
                 Output::Keep(letter) => self.kept.keep(&letter),
                 Output::Settled(id) => self.kept.settle(&id),

@@ -273,6 +273,7 @@ pub(super) fn reconfiguration(config: &Config, handlers: Vec<Handler>) -> Reconf
         two_node: config.cluster.two_node,
         witness: config.cluster.witness.clone(),
         governor: config.governor,
+        turns: config.turn_rules(),
     }
 }
 

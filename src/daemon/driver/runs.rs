@@ -28,14 +28,15 @@ impl Runs {
     /// Starts a run that was due at `since`, and returns the report of its start.
     pub(super) fn start(&self, loaded: &Arc<Loaded>, run: Invocation, since: Instant) -> Word {
         let (loaded, version, metrics) = (Arc::clone(loaded), loaded.digest(), self.metrics.clone());
-        let Invocation { delivery, snapshot, queued } = run;
+        let Invocation { delivery, snapshot, queued, has_turn } = run;
         let waited = queued + since.elapsed();
         let word = Word::Started(Box::new(delivery.clone()), waited, version);
         metrics.run_began(delivery.key.handler.as_str(), waited);
         let failures = self.failures.clone();
         report(&self.reports, async move {
             let begun = Instant::now();
-            let (end, failure) = loaded.run_and_record_failure(delivery.event, delivery.attempt, snapshot).await;
+            let (end, failure) =
+                loaded.run_and_record_failure(delivery.event, delivery.attempt, snapshot, has_turn).await;
             let took = begun.elapsed();
             metrics.run_ended(delivery.key.handler.as_str(), took);
             let is_crash = failure.as_ref().is_some_and(Recording::is_crash);

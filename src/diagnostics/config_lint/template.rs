@@ -9,7 +9,7 @@ use std::sync::Arc;
 use picored_core::config::{Config, Content, Handler, Source, TEMPLATE_KEY};
 use picored_core::types::event::Event;
 use picored_core::types::name::{AppName, NodeName, TagKey};
-use picored_core::types::snapshot::{Endpoint, MemberInfo, MemberState, Snapshot, Value};
+use picored_core::types::snapshot::{Endpoint, MemberInfo, MemberState, Snapshot, Unpublished, Value};
 use picored_core::types::tag::{Tags, Text};
 
 use super::scene;
@@ -64,8 +64,8 @@ pub(crate) async fn warning(loaded: &Arc<Loaded>, config: &Config) -> Option<Str
     ))
 }
 
-/// Clusters with and without the optional tags and values, in which the other server is alive or down.
-fn clusters(config: &Config, handler: &Handler) -> Option<(Event, [Snapshot; 3])> {
+/// Clusters with and without the optional tags and values, in which the other server is published, on standby or down.
+fn clusters(config: &Config, handler: &Handler) -> Option<(Event, [Snapshot; 4])> {
     let template = handler.config.get(TEMPLATE_KEY)?;
     let arguments = APP_FUNCTIONS.into_iter().flat_map(|function| quoted_after(template, function));
     let mut named: Vec<AppName> = arguments.filter_map(|word| AppName::new(word).ok()).collect();
@@ -97,6 +97,13 @@ fn clusters(config: &Config, handler: &Handler) -> Option<(Event, [Snapshot; 3])
     with_values.values.extend(handler.values.iter().map(|key| (key.clone(), value.clone())));
     with_values.members.iter_mut().filter(|it| it.name == other).for_each(|it| it.state = MemberState::Down);
 
+    let mut with_standby = with_values.clone();
+    for (snapshot, state) in [(&mut with_values, Unpublished::Failing), (&mut with_standby, Unpublished::Standby)] {
+        for set in snapshot.apps.values_mut() {
+            set.unpublished.extend(set.endpoints.extract_if(.., |it| it.member == other).map(|it| (it, state)));
+        }
+    }
+
     let mut with_tags = Snapshot { values: with_values.values.clone(), ..plain.clone() };
     let fields = template.split(".tags.").skip(1).filter_map(|rest| rest.split(|c: char| !is_field(c)).next());
     let keys = fields.chain(quoted_after(template, "tags[")).filter_map(|key| TagKey::new(key).ok());
@@ -104,7 +111,7 @@ fn clusters(config: &Config, handler: &Handler) -> Option<(Event, [Snapshot; 3])
     for member in with_tags.members.iter_mut().chain([&mut with_tags.node]) {
         member.tags = tags.clone().into_iter().chain(std::mem::take(&mut member.tags)).collect();
     }
-    Some((event, [plain, with_values, with_tags]))
+    Some((event, [plain, with_values, with_standby, with_tags]))
 }
 
 /// The texts in quotes that follow `start`, as in `endpoints("api")` and `tags["lb-pool"]`.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use picored_core::types::event::StopReason;
 use picored_core::types::status::{
     AbsentHandler, CertificateStatus, DeliveryStatus, DnsStatus, FailingStatus, HandlerStatus, MemberStatus,
     MismatchStatus, OperatorHoldStatus, ProblemStatus, Status, UpdateWarning, all,
@@ -23,6 +24,7 @@ pub(crate) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Fin
     found.extend(status.problems.iter().map(|ProblemStatus { since, text, remedy, .. }| {
         (format!("since {}: {text}", moment(since, now)), remedy.clone())
     }));
+    found.extend(super::turns::findings(status));
     found.extend(super::key_rotation::progress(status));
     found.extend(dns_warnings(status));
     found.extend(status.update_warnings.iter().map(update_warning));
@@ -169,7 +171,8 @@ pub(crate) fn failures(status: &Status, deliveries: &Deliveries, all: bool, now:
     let pending = deliveries.pending.iter().filter(|it| all || is_current(it) && !is_taken_over(it));
     let retried = pending.filter_map(|delivery| {
         let DeliveryStatus { handler, scope, attempt, time, state, last, .. } = delivery;
-        let last = last.as_ref()?;
+        // Waiting for a turn is no failure.
+        let last = last.as_ref().filter(|last| last.ended_as != StopReason::Busy.as_str())?;
         let next =
             if state == "running" { "runs again now".into() } else { format!("runs again at {}", moment(time, now)) };
         let text = format!("{handler} failed{}: {}: {}", about(handler, "for", scope), last.ended_as, last.text);

@@ -7,6 +7,7 @@ pub(crate) mod names;
 pub(crate) mod rollouts;
 pub(crate) mod selection;
 pub(crate) mod standing;
+pub(crate) mod turns;
 pub(crate) mod verdict;
 pub(crate) mod when;
 

@@ -58,6 +58,9 @@ pub(crate) struct Standing {
     refused: Option<String>,
     #[serde(skip)]
     is_stopping: bool,
+    /// What it does in its turn, or why it waits for one.
+    #[serde(skip)]
+    turn: Option<String>,
     #[serde(skip)]
     is_missing_voter: bool,
     #[serde(skip)]
@@ -179,6 +182,7 @@ impl Standing {
             is_partly_published: false,
             refused: None,
             is_stopping: member.stopping,
+            turn: status.turns.iter().find(|turn| turn.node == member.name).map(|turn| turn.text.clone()),
             is_missing_voter: status.missing_votes.contains(&member.name),
             updates,
         };
@@ -257,7 +261,10 @@ impl Standing {
             (_, "up") => None,
             (_, "down") => Some(format!("its check fails{reason}")),
             (_, "maintenance") if self.is_stopping => Some("picored is stopping there".into()),
-            (_, "maintenance") => Some(in_maintenance(self.maintenance.as_ref())),
+            (_, "maintenance") => {
+                let turn = self.turn.as_ref().map(|turn| format!(", and {turn}")).unwrap_or_default();
+                Some(in_maintenance(self.maintenance.as_ref()) + &turn)
+            }
             _ => Some("picored has just started there and has not checked it yet".into()),
         }
     }

@@ -79,7 +79,7 @@ impl Capability for KeyValue {
 
     fn start(run: &Run<'_>) -> Self {
         let (stored, expected) = match (run.egress.mode(), &run.authority) {
-            (Mode::Live, Some(authority)) => (authority.stored.clone(), None),
+            (Mode::Live { .. }, Some(authority)) => (authority.stored.clone(), None),
             (Mode::DryRun, Some(authority)) => (Stored::in_memory(authority.stored.entries()), None),
             (Mode::Case(case), _) => {
                 let entries = case.state.iter().map(|(key, value)| (key.clone(), value.as_slice().into()));

@@ -39,13 +39,14 @@ pub(crate) struct Egress {
     lookups: Arc<Semaphore>,
     clock: RunClock,
     denied: OnceLock<String>,
+    busy: OnceLock<String>,
 }
 
 impl Egress {
     /// All runs of a handler share `lookups`, which bounds its concurrent name lookups.
     pub(crate) fn new(mode: Mode, fence: Fence, secrets: Arc<Secrets>, lookups: Arc<Semaphore>) -> Arc<Self> {
         let clock = RunClock::new(fence.until());
-        Arc::new(Self { mode, fence, secrets, lookups, clock, denied: OnceLock::new() })
+        Arc::new(Self { mode, fence, secrets, lookups, clock, denied: OnceLock::new(), busy: OnceLock::new() })
     }
 
     pub(crate) fn mode(&self) -> &Mode {
@@ -77,7 +78,7 @@ impl Egress {
     /// Fails if the run may no longer act.
     pub(crate) fn check_fence(&self) -> Result<(), EgressError> {
         // Only live runs send writes, so the others need no fence.
-        if !matches!(self.mode, Mode::Live) {
+        if !matches!(self.mode, Mode::Live { .. }) {
             return Ok(());
         }
         self.fence.check().map_err(|reason| Kind::Denied.because(format!("fenced: {reason}")))
@@ -98,6 +99,16 @@ impl Egress {
     /// Why the run's first call without a grant was denied, and what would allow it.
     pub(crate) fn denied(&self) -> Option<&str> {
         self.denied.get().map(String::as_str)
+    }
+
+    /// Records that a call has to wait for this server's turn. The run then ends as `busy`, whatever the guest returns.
+    pub(crate) fn record_busy(&self, reason: &str) {
+        self.busy.get_or_init(|| reason.to_owned());
+    }
+
+    /// Which call has to wait for a turn.
+    pub(crate) fn busy(&self) -> Option<&str> {
+        self.busy.get().map(String::as_str)
     }
 
     /// Resolves `host` once and applies the address filter: private addresses pass only if `grant` opens them.
@@ -182,7 +193,7 @@ mod tests {
     #[tokio::test]
     async fn names_wait_for_a_permit_and_addresses_need_none() {
         let fence = Fence::new(Duration::from_secs(3600), Arc::new(Right::forever()));
-        let egress = Egress::new(Mode::Live, fence, Secrets::none(), Arc::new(Semaphore::new(0)));
+        let egress = Egress::new(Mode::Live { has_turn: false }, fence, Secrets::none(), Arc::new(Semaphore::new(0)));
         let resolve = async |url: &str| {
             let target = Target::canonical(url).unwrap();
             egress.resolve(target.host(), target.port(), Duration::from_millis(20)).await

@@ -13,7 +13,10 @@ pub(crate) enum Mode {
     /// The component describes itself. Nothing is granted.
     Describe,
     /// A real delivery.
-    Live,
+    Live {
+        /// Whether the run may use rolling actions.
+        has_turn: bool,
+    },
     /// A test message: requests are sent without the fence, and nothing is stored.
     TestNotice,
     /// Reads are sent, because the writes depend on them. Writes are only recorded.
@@ -40,13 +43,13 @@ impl Mode {
 
     /// Whether the capabilities collect a trace, from which the run can be recorded.
     pub(crate) fn is_traced(&self) -> bool {
-        matches!(self, Self::Live | Self::DryRun)
+        matches!(self, Self::Live { .. } | Self::DryRun)
     }
 
     /// Whether a granted call gets a stubbed reply instead of leaving the daemon.
     pub(crate) fn stubs(&self, is_write: bool) -> bool {
         match self {
-            Self::Live | Self::TestNotice => false,
+            Self::Live { .. } | Self::TestNotice => false,
             Self::DryRun => is_write,
             Self::Describe | Self::Preflight(_) | Self::Case(_) => true,
         }

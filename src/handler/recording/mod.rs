@@ -119,9 +119,11 @@ impl Loaded {
         event: Event,
         attempt: u32,
         snapshot: Arc<Snapshot>,
+        has_turn: bool,
     ) -> (RunEnd, Option<Recording>) {
-        let (end, _, recording) = self.record(Mode::Live, event, attempt, snapshot).await;
-        let is_failure = !matches!(end, RunEnd::Done { .. });
+        let (end, _, recording) = self.record(Mode::Live { has_turn }, event, attempt, snapshot).await;
+        let is_failure =
+            !matches!(end, RunEnd::Done { .. } | RunEnd::Stopped(picored_core::types::event::StopReason::Busy, _));
         (end, recording.filter(|_| is_failure))
     }
 

@@ -69,6 +69,9 @@ fn append_output(end: &mut RunEnd, output: &[(String, String)]) {
 }
 
 fn run_end(result: Result<Result<guest::Outcome, guest::Failure>, Stop>, egress: &Egress) -> Result<RunEnd, Stop> {
+    if let Some(reason) = egress.busy() {
+        return Err(Stop::new(StopReason::Busy, reason));
+    }
     let timed_out = matches!(&result, Err(stop) if stop.reason == StopReason::Timeout);
     if let Some(reason) = egress.fence().struck().or(egress.fence().stood_still().filter(|_| timed_out)) {
         return Err(Stop::new(StopReason::Fenced, reason));

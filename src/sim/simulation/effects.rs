@@ -15,7 +15,7 @@ use crate::measure::Truth;
 use crate::network::{Datagram, Kind};
 use crate::trace::What;
 
-/// How long a disk takes to write the values.
+/// How long a disk takes to write the values or the turns.
 const WRITE_VALUES: Duration = Duration::from_millis(2);
 
 impl Simulation {
@@ -61,6 +61,12 @@ impl Simulation {
                 let is_saved = self.machines[machine].persist(|disk| disk.values = *store);
                 if self.machines[machine].disk.state != DiskState::Stalled {
                     self.schedule_input(machine, WRITE_VALUES, Input::ValuesPersisted { digest, is_saved });
+                }
+            }
+            Output::PersistTurns(turns) => {
+                let is_saved = self.machines[machine].persist(|disk| disk.turns = *turns);
+                if self.machines[machine].disk.state != DiskState::Stalled {
+                    self.schedule_input(machine, WRITE_VALUES, Input::TurnsPersisted { is_saved });
                 }
             }
             Output::Notice(notice) => self.notice(machine, notice),

@@ -73,6 +73,7 @@ impl Simulation {
         self.fault(Some(machine), "loses power");
         self.end(machine, true);
         self.machines[machine].was_rebooted = true;
+        self.machines[machine].boots += 1;
     }
 
     /// SIGSTOP: the program stands still, and what arrives waits while there is room.

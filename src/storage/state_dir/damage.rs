@@ -8,7 +8,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 /// All of the daemon's state files, each with the consequence of losing it.
-pub(super) const FILES: [(&str, &str); 13] = [
+pub(super) const FILES: [(&str, &str); 14] = [
     (
         "generation",
         "the clock decides on this server's generation. If peers refuse this server, its clock is behind: set it right and \
@@ -28,6 +28,7 @@ pub(super) const FILES: [(&str, &str); 13] = [
     ),
     ("receipts", "what was published last is learned from the other servers"),
     ("values", "the cluster-wide values are fetched from the other servers, if one of them has them"),
+    ("turns", "this server has no turn any more, and learns those of other servers from them"),
     ("rollouts", "the config's handlers run until the signed orders are fetched from the other servers"),
     (
         "picored.lock",

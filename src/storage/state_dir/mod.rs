@@ -20,6 +20,7 @@ mod recordings;
 mod restart;
 mod rollouts;
 mod space;
+mod turns;
 mod values;
 mod writer;
 
@@ -126,7 +127,7 @@ pub struct StateDir {
 }
 
 /// The small files that are replaced while the daemon runs, each with its initial content.
-const KEPT: [(&str, &str); 7] = [
+const KEPT: [(&str, &str); 8] = [
     ("members", ""),
     ("maintenance", ""),
     (orders::NOTES, ""),
@@ -134,6 +135,7 @@ const KEPT: [(&str, &str); 7] = [
     ("claimed", ""),
     ("receipts", "[]"),
     (values::FILE, "{}"),
+    (turns::FILE, "{}"),
 ];
 
 impl StateDir {
@@ -176,7 +178,8 @@ impl StateDir {
                 Some(_) if name == components::LOCK => {}
                 Some(reason) => damage::give_up(path, name, &reason),
                 // Releases up to 0.2.0 create none of these, and only the first order creates the last.
-                None if [values::FILE, orders::NOTES, rollouts::FILE].contains(&name) && !inventory.has(name) => {}
+                None if [values::FILE, orders::NOTES, turns::FILE, rollouts::FILE].contains(&name)
+                    && !inventory.has(name) => {}
                 None if is_known => {
                     if let Some(reason) = lost(path, name) {
                         damage::report(path, name, reason, None);

@@ -30,7 +30,7 @@ const ROOM: usize = REMEMBERED * 1536;
 const TEXT: usize = 1024;
 
 /// The kinds that no handler gets, in the order of [`Happening::kind`]'s documentation.
-const OTHER_KINDS: [&str; 37] = [
+const OTHER_KINDS: [&str; 38] = [
     "verdict",
     "refuted",
     "joined",
@@ -68,6 +68,7 @@ const OTHER_KINDS: [&str; 37] = [
     "value-set",
     "value-unset",
     "rollout",
+    "turn",
 ];
 
 /// All kinds.
@@ -247,6 +248,9 @@ impl Happening {
                 let is_down = *state == AppState::Down;
                 let text = is_down.then(|| format!("the witness does not answer: {reason}"));
                 Self { text, ..kind(if is_down { "witness-down" } else { "witness-up" }) }
+            }
+            Notice::Turn { phase, failure } => {
+                Self { state: some(&phase.map_or("over", |it| it.as_str())), text: failure.clone(), ..kind("turn") }
             }
             Notice::Drained { is_out, .. } => {
                 let text = if *is_out { "its addresses are out of DNS" } else { "its addresses may still be in DNS" };

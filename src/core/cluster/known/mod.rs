@@ -24,6 +24,7 @@ use crate::protocol::identity::Identity;
 use crate::protocol::node_state::{NodeState, NodeStates, ShortDigest};
 use crate::protocol::receipt::Receipts;
 use crate::protocol::route::{Connection, Route};
+use crate::protocol::turn::Turn;
 use crate::protocol::verdicts::Verdicts;
 use crate::protocol::wire::Later;
 use crate::types::name::{AppName, NodeName};
@@ -178,6 +179,11 @@ impl Known {
     /// Which files or actions fail on `member`, and why.
     pub(crate) fn fault(&self, member: &NodeName) -> Option<&str> {
         self.node_states.get(member)?.reasons.of(ShortDigest::of_fault(member))
+    }
+
+    /// The turn that `member` has or waits for, according to its node state.
+    pub(crate) fn turn(&self, member: &NodeName) -> Option<Turn> {
+        self.node_states.get(member)?.turn
     }
 
     /// Whether `member` drains in order to stop.

@@ -36,7 +36,7 @@ pub(super) const FILE_KEYS: [&str; 14] = [
     "reload",
     "timeout",
 ];
-pub(super) const ACTION_KEYS: [&str; 6] = ["command", "arguments", "addresses", "user", "env", "timeout"];
+pub(super) const ACTION_KEYS: [&str; 7] = ["command", "arguments", "addresses", "user", "env", "timeout", "rolling"];
 
 /// The maximum number of shapes in `lines` or `arguments`.
 const MAX_SHAPES: usize = 64;
@@ -165,12 +165,14 @@ fn action(table: &Table<'_>, findings: &mut Findings) -> Result<Action, Reported
     let (user, env) = (account(table, "user", findings), environment(table, findings));
     let timeout =
         duration(table, "timeout", Duration::from_secs(60), MIN_TIMEOUT..=Duration::from_secs(3600), findings);
+    let is_rolling = table.truth("rolling", findings);
     Ok(Action {
         command: command?,
         arguments: arguments?,
         addresses: addresses?,
         user: user?,
         env: env?,
+        is_rolling: is_rolling?.unwrap_or(false),
         timeout: timeout?,
     })
 }

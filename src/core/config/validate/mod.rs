@@ -20,6 +20,7 @@ pub(super) mod secret;
 mod selection;
 mod short;
 mod tags;
+mod turns;
 pub(super) mod value;
 
 use std::collections::BTreeMap;
@@ -64,10 +65,11 @@ const MAX_SOCKET_PATH: usize = 107;
 /// Every section of a config with its keys. `app.check` is a table in `[[app]]`; in `secrets` the keys are those of each
 /// secret. The same holds for `file` and `action`. `tags`, `handler.config`, `app.check.headers` and each `env`
 /// take any key and are not listed.
-pub const SECTIONS: [(&str, &[&str]); 20] = [
+pub const SECTIONS: [(&str, &[&str]); 21] = [
     ("node", &NODE_KEYS),
     ("cluster", &CLUSTER_KEYS),
     ("governor", &GOVERNOR_KEYS),
+    ("turns", &turns::KEYS),
     ("app", &app::KEYS),
     ("app.check", &app_check::KEYS),
     ("app.check.auth", &check_options::AUTH_KEYS),
@@ -139,6 +141,7 @@ pub(super) fn config(
     });
     let operator = operator::operator(&root, &defined, findings);
     let governor = governor(&root, findings);
+    let turns = turns::turns(&root, findings);
     let metrics = metrics(&root, findings);
     let web = web(&root, findings);
     let registries = registry::registries(&root, findings);
@@ -150,6 +153,7 @@ pub(super) fn config(
         files: files.read?,
         actions: actions.read?,
         governor: governor?,
+        turns: turns?,
         metrics: metrics?,
         web: web?,
         secrets: secrets.sources?,
@@ -300,7 +304,7 @@ fn node(
     };
     let minute = Duration::from_secs(60);
     let drain_timeout =
-        value::duration(table, "drain_timeout", Duration::from_secs(30), Duration::ZERO..=10 * minute, findings);
+        value::duration(table, "drain_timeout", Drain::default().timeout, Duration::ZERO..=10 * minute, findings);
     let drain_wait = value::duration(table, "drain_wait", minute, Duration::ZERO..=Drain::MAX_WAIT, findings);
     let drain_on_term = table.truth("drain_on_term", findings);
     let leave_on_stop = table.truth("leave_on_stop", findings);

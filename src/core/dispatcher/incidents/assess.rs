@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::condition::{Cause, Condition, Health, Obstacle, lasting_failure};
+use super::turns::is_part_of_turn;
 use super::wording::{self, Attributes};
 use crate::cluster::known::Known;
 use crate::cluster::view::Member;
@@ -134,6 +135,7 @@ impl<'a> Assessment<'a> {
             let Health::Down(cause) = condition.health else { continue };
             let before = self.open.get(&key(condition));
             let is_new = match before {
+                _ if is_part_of_turn(self.known, server, cause) => false,
                 // A server that left long ago is no news.
                 None => !cause.is_planned() || self.recent.contains(server),
                 Some(before) => before.is_planned && !cause.is_planned(),

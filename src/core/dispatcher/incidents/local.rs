@@ -30,7 +30,7 @@ impl Assessment<'_> {
                     open.extend(before.map(|_| server));
                 }
                 (Some(LocalHealth::Working), Some(_)) => over.push(server),
-                (None, Some(_)) if known.is_forgotten(server) => over.push(server),
+                (None, Some(_)) if member.is_gone() => over.push(server),
                 (_, Some(_)) => open.push(server),
                 (_, None) => {}
             }

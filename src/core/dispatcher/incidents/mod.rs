@@ -8,6 +8,7 @@
 mod assess;
 mod condition;
 mod local;
+mod turns;
 mod wording;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -187,10 +188,12 @@ impl Dispatcher {
         {
             first = first.or(assessment.server(server, member));
         }
-        let has_app = |server: &NodeName| known.view.members()[server].apps.keys().any(|app| handler.sees(app));
+        let has_app = |server: &NodeName| {
+            known.view.members().get(server).is_none_or(|it| it.apps.keys().any(|app| handler.sees(app)))
+        };
         let concerns =
             |it: &NodeName| (!is_subject || *it == known.settings.name) && (handler.apps.is_empty() || has_app(it));
-        let first = first.or(assessment.local_work(concerns));
+        let first = first.or(assessment.local_work(concerns)).or_else(|| assessment.turn(&self.turns, concerns));
         let first = first.or_else(|| assessment.rollback(&self.rollouts.failed).filter(|_| !is_subject));
         let waiting = assessment.waiting;
         let has_failure = self.reports.iter().any(|(scope, runs)| runs.failure(known, scope).is_some());
@@ -331,7 +334,7 @@ fn subjects(known: &Known, reports: &super::reports::Reports) -> BTreeSet<ShortD
             .map(Some)
             .chain([None])
             .map(move |app| assess::subject(server, app))
-            .chain([ShortDigest::of_fault(server)])
+            .chain([ShortDigest::of_fault(server), ShortDigest::of_turn(server)])
     });
     let fallbacks = known.view.apps().map(ShortDigest::of_choice);
     servers

@@ -21,7 +21,7 @@ use std::time::Duration;
 use rand::RngExt;
 
 use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
-use crate::types::event::{DeliveryId, Event, EventKind, Outcome, RunEnd};
+use crate::types::event::{DeliveryId, Event, EventKind, Outcome, RunEnd, StopReason};
 use crate::types::name::{AppName, HandlerName};
 use crate::types::time::{Instant, Now, Wall};
 
@@ -32,6 +32,8 @@ const FIRST_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(20);
 /// The pause between the single tries of a scope that has used up its attempts.
 const EXHAUSTED_BACKOFF: Duration = Duration::from_secs(60);
+/// A delivery that waits for a turn runs again after this time, unless [`Ledger::hurry`] starts it before.
+const BUSY_PAUSE: Duration = Duration::from_secs(300);
 /// The longest pause that a handler can ask for.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
 /// The number of dead letters that are kept of each handler, the newest ones.
@@ -83,6 +85,8 @@ pub enum Backoff {
     OfDelivery,
     /// Its scope. A newer event waits for the retry's time, and continues its count.
     OfScope,
+    /// Its scope, which has used up its attempts with it.
+    None,
 }
 
 #[derive(Debug, Default)]
@@ -252,6 +256,11 @@ impl Ledger {
         }
     }
 
+    /// Whether a run is in progress in a scope.
+    pub fn is_running(&self, key: &ScopeKey) -> bool {
+        self.lines.get(key).is_some_and(|line| line.running.is_some())
+    }
+
     /// Whether a scope has used up its attempts.
     pub fn is_exhausted(&self, key: &ScopeKey) -> bool {
         self.lines.get(key).is_some_and(|line| line.failures >= MAX_ATTEMPTS)
@@ -361,8 +370,8 @@ impl Ledger {
         if letter.paused {
             line.paused_until = due;
         }
-        if backoff == Backoff::OfScope {
-            (line.failures, line.retry_at) = (letter.attempt.saturating_sub(1), due);
+        if backoff == Backoff::OfScope && letter.attempt > 1 {
+            (line.failures, line.retry_at) = (letter.attempt - 1, due);
         }
         line.waiting.replace((due, delivery)).map(|(_, old)| old)
     }
@@ -426,12 +435,17 @@ impl Line {
                 self.paused_until = now + wait;
                 wait
             }
+            RunEnd::Stopped(StopReason::Busy, _) => BUSY_PAUSE,
             _ => pause_after(delivery.attempt).mul_f64(rng.random_range(0.8..=1.2)),
         };
-        let is_last = delivery.attempt >= MAX_ATTEMPTS;
-        let counts = backoff == Backoff::OfScope && !self.is_reset;
+        let is_busy = matches!(end, RunEnd::Stopped(StopReason::Busy, _));
+        let is_last = !is_busy && (delivery.attempt >= MAX_ATTEMPTS || backoff == Backoff::None);
+        let counts = backoff != Backoff::OfDelivery && !self.is_reset && !is_busy;
         if counts {
-            (self.failures, self.retry_at) = (delivery.attempt, now + if is_last { EXHAUSTED_BACKOFF } else { wait });
+            (self.failures, self.retry_at) = match is_last {
+                true => (MAX_ATTEMPTS.max(delivery.attempt), now + EXHAUSTED_BACKOFF),
+                false => (delivery.attempt, now + wait),
+            };
         }
         let earliest = self.paused_until.max(self.retry_at);
         if let Some((due, newer)) = &mut self.waiting {
@@ -448,7 +462,10 @@ impl Line {
             (_, None) if self.is_last_try => Outcome::Cancelled,
             (_, None) if is_last => Outcome::Dead,
             (_, None) => {
-                self.waiting = Some((now + wait, Delivery { attempt: delivery.attempt + 1, last, ..delivery.clone() }));
+                self.waiting = Some((
+                    now + wait,
+                    Delivery { attempt: delivery.attempt + u32::from(!is_busy), last, ..delivery.clone() },
+                ));
                 Outcome::Retry
             }
         }

@@ -1,7 +1,6 @@
 //! The rules of the ledger, one by one.
 
 use super::*;
-use crate::types::event::StopReason;
 use crate::types::time::Wall;
 use rand::SeedableRng;
 use rand::rngs::StdRng;

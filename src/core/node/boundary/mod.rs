@@ -24,6 +24,7 @@ use crate::protocol::node_state::AppState;
 use crate::protocol::receipt::Receipt;
 use crate::protocol::reports::Notified;
 use crate::protocol::route::Connection;
+use crate::protocol::turn::StoredTurns;
 use crate::protocol::values::Store;
 use crate::publisher::governor::Gate;
 use crate::types::address::InterfaceAddress;
@@ -34,7 +35,7 @@ use crate::types::rollout::{Task, TaskEnd};
 use crate::types::snapshot::Snapshot;
 use crate::types::status::{
     Evidence, HeldStatus, LeaderStatus, LockStatus, MissingAsk, NameClaimStatus, Phase, PinStatus, ProblemStatus,
-    RenewedStatus,
+    RenewedStatus, TurnPhase,
 };
 use crate::types::tag::Text;
 
@@ -143,6 +144,11 @@ pub enum Input {
     ValuesPersisted {
         /// Their digest.
         digest: u64,
+        /// Whether they are on the disk.
+        is_saved: bool,
+    },
+    /// The disk has taken or refused the turns of an [`Output::PersistTurns`].
+    TurnsPersisted {
         /// Whether they are on the disk.
         is_saved: bool,
     },
@@ -260,6 +266,8 @@ pub enum Output {
         /// The values.
         store: Box<Store>,
     },
+    /// Persist exactly these turns for the next start, and answer with [`Input::TurnsPersisted`].
+    PersistTurns(Box<StoredTurns>),
     /// Do a task for a rollout.
     Rollout(Box<Task>),
     /// Keep this delivery for the next start, in place of what was kept of it before. It must be on the disk before the
@@ -282,6 +290,9 @@ pub struct Invocation {
     pub snapshot: Arc<Snapshot>,
     /// How long the delivery was due before it started.
     pub queued: Duration,
+    /// Whether the run may use rolling actions. If it calls one without this, it must end as
+    /// [`StopReason::Busy`](crate::types::event::StopReason::Busy).
+    pub has_turn: bool,
 }
 
 /// Something that a person may want to know.
@@ -336,6 +347,13 @@ pub enum Notice {
         is_out: bool,
         /// How long it stays for clients with old answers.
         wait: Duration,
+    },
+    /// This node's turn has entered another phase.
+    Turn {
+        /// The phase; `None` if the node no longer has a turn or waits for one.
+        phase: Option<TurnPhase>,
+        /// Why the turn has failed.
+        failure: Option<String>,
     },
     /// Another version of a handler runs from now on.
     Takeover {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use super::OwnedAddresses;
-use crate::config::{AddressSource, App, GovernorRules, Handler, Profile, Seed, TcpCheck, TwoNode};
+use crate::config::{AddressSource, App, GovernorRules, Handler, Profile, Seed, TcpCheck, TurnRules, TwoNode};
 use crate::dispatcher::stored_delivery::StoredDelivery;
 use crate::protocol::identity::Place;
 use crate::protocol::keys::Keyring;
@@ -12,6 +12,7 @@ use crate::protocol::node_state::MAX_NODE_STATE;
 use crate::protocol::receipt::Receipt;
 use crate::protocol::reports::Notified;
 use crate::protocol::restart::RestartNote;
+use crate::protocol::turn::StoredTurns;
 use crate::protocol::values::Store;
 use crate::types::maintenance::Term;
 use crate::types::name::{AppName, ClusterName, HoldName, NodeName};
@@ -54,6 +55,12 @@ pub struct Settings {
     pub witness: Option<TcpCheck>,
     /// How careful removals are.
     pub governor: GovernorRules,
+    /// The rules for turns.
+    pub turns: TurnRules,
+    /// The turns when this node last ran, as [`Output::PersistTurns`](super::Output::PersistTurns) gave them.
+    pub stored_turns: StoredTurns,
+    /// The kernel's boot id, which changes when the machine reboots.
+    pub machine_boot: String,
     /// This node's tags.
     pub tags: Tags,
     /// This node's applications.

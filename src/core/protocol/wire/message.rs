@@ -102,6 +102,9 @@ kinds!(Message {
     37 CheckResponse { id, has_passed },
     38 FilesRequest { id, member },
     39 FilesResponse { id, listed },
+    40 TurnRequest { round, turn },
+    41 TurnResponse(response),
+    42 AbsentTurns(turns),
 });
 
-alone!(Message, 40 kinds);
+alone!(Message, 43 kinds);

@@ -17,6 +17,7 @@ mod maintenance;
 mod message;
 mod node_state;
 mod rollout;
+mod turn;
 mod values;
 mod vote;
 

@@ -17,6 +17,7 @@ use crate::protocol::node_state::{
     AppReport, AppState, HandlerTag, LocalHealth, NodeState, Release, ShortDigest, Version,
 };
 use crate::protocol::reasons::Reasons;
+use crate::protocol::turn::Turn;
 use crate::protocol::values::Summary;
 use crate::types::maintenance::Term;
 use crate::types::name::{AppName, NodeName};
@@ -50,6 +51,7 @@ pub struct Report {
     has_files: bool,
     local_health: LocalHealth,
     departure: Option<Departure>,
+    turn: Option<Turn>,
     later: Later,
 }
 
@@ -79,7 +81,8 @@ struct Description {
 
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
-    optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, departure, has_files, local_health; later
+    optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, departure, has_files, local_health, turn;
+    later
 });
 fields!(growing Description { name, port, publish, observers; optional tags, node_tags, selection, maintenance; later });
 fields!(fixed Selection { priority, min_up, mode, fallback, fallback_after });
@@ -191,6 +194,7 @@ impl From<&NodeState> for Report {
             has_files: record.has_files,
             local_health: record.local_health,
             departure: record.departure,
+            turn: record.turn,
             tags: if record.apps.is_empty() { record.tags.clone() } else { Tags::new() },
             later,
         }
@@ -255,6 +259,7 @@ impl Report {
             has_files: self.has_files,
             local_health: self.local_health,
             departure: self.departure,
+            turn: self.turn,
             tags,
             later,
         })

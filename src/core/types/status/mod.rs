@@ -7,6 +7,7 @@ mod dns;
 mod handler;
 mod rollout;
 mod selection;
+mod turn;
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -22,6 +23,7 @@ pub use self::handler::{
 };
 pub use self::rollout::{NodeProgress, Phase, RejectedOrder, RolloutStatus, SignedStatus, Step};
 pub use self::selection::SelectionStatus;
+pub use self::turn::{TurnPhase, TurnProgress, TurnStatus, TurnStep, TurnWork};
 use crate::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
 use crate::types::tag::Tags;
 use crate::types::value_status::ValueStatus;
@@ -91,6 +93,9 @@ pub struct Status {
     /// ordered here.
     #[serde(default)]
     pub listed: Vec<ListedStatus>,
+    /// The nodes that hold a turn, and then those that wait for one.
+    #[serde(default)]
+    pub turns: Vec<TurnStatus>,
     /// Handlers that other nodes have and this one lacks, except those that manage their own server.
     #[serde(default)]
     pub absent_handlers: Vec<AbsentHandler>,

@@ -53,7 +53,7 @@ impl Capability for Dns {
         match self.egress.mode() {
             Mode::Case(case) => transcript::compare(case, &self.calls, report),
             Mode::DryRun => report.requests.extend(self.calls.iter().map(|call| call.shown(self.egress.secrets()))),
-            Mode::Describe | Mode::Live | Mode::TestNotice | Mode::Preflight(_) => {}
+            Mode::Describe | Mode::Live { .. } | Mode::TestNotice | Mode::Preflight(_) => {}
         }
         if self.egress.mode().is_traced() {
             report.trace.dns = self.calls;

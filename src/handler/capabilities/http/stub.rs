@@ -40,7 +40,7 @@ impl Stub {
         Self(Mutex::new(match mode {
             Mode::DryRun => Transcript::DryRun(Vec::new()),
             Mode::Case(case) => Transcript::Case(case.clone(), Vec::new()),
-            Mode::Describe | Mode::Live | Mode::TestNotice | Mode::Preflight(_) => Transcript::Off,
+            Mode::Describe | Mode::Live { .. } | Mode::TestNotice | Mode::Preflight(_) => Transcript::Off,
         }))
     }
 

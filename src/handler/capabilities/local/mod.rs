@@ -166,7 +166,7 @@ impl Local {
         self.calls += 1;
         let result = self.check_and_make(&call).await;
         match self.egress.mode() {
-            Mode::Live => self.trace(call, &result),
+            Mode::Live { .. } => self.trace(call, &result),
             Mode::DryRun => {
                 self.dry_run.record(&call, &result, self.egress.secrets());
                 self.trace(call, &result);
@@ -201,7 +201,12 @@ impl Local {
         let managed = self.admit(&granted, &snapshot).await?;
         self.count_write(&granted)?;
         match (egress.mode(), granted) {
-            (Mode::Live, granted) => {
+            (Mode::Live { has_turn: false }, Granted::Run(action, _)) if managed.actions[&action].is_rolling => {
+                let reason = format!("action `{action}` waits for this server's turn");
+                egress.record_busy(&reason);
+                Err(Error { kind: "busy".to_owned(), reason })
+            }
+            (Mode::Live { .. }, granted) => {
                 let made = self.make(&managed.client, granted, call).await;
                 if let (Call::Put { file, .. }, Err(error)) = (call, &made)
                     && error.kind == ErrorKind::Check.as_str()
@@ -246,7 +251,7 @@ impl Local {
 
     /// The present text of a file; empty if it cannot be read, or if this run has no access to files.
     async fn read(&self, client: &Client, file: &FileName) -> String {
-        if !matches!(self.egress.mode(), Mode::Live | Mode::DryRun) {
+        if !matches!(self.egress.mode(), Mode::Live { .. } | Mode::DryRun) {
             return String::new();
         }
         let (client, file) = (client.clone(), file.clone());

@@ -28,6 +28,7 @@ fn beating(seed: u64) -> Net {
         two_node: TwoNode::Hold,
         witness: None,
         governor,
+        turns: settings.turns,
     };
     net.reconfigure(0, new).unwrap();
     net

@@ -96,6 +96,7 @@ fn any_record(rng: &mut StdRng) -> Report {
         rollouts: values.map(|values| values.digest),
         is_stopping: false,
         has_files: false,
+        turn: None,
         local_health: Default::default(),
         keeps_vote: false,
         departure: None,

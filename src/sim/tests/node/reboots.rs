@@ -168,3 +168,21 @@ fn a_new_leader_makes_the_recheck_of_the_old_one() {
     net.overwrite_record(&www(), [0]);
     net.run_until("it is corrected", 40_000, |net| net.record() == names(0..3));
 }
+
+#[test]
+fn a_stopped_server_outlasts_its_vote_and_a_restart_of_another_until_it_is_forgotten() {
+    let mut net = Net::settled(1, 4);
+    stop(&mut net, &[3]);
+    net.run(3_700_000);
+    net.kill(0);
+    net.start(0);
+    net.run(20_000);
+    for slot in 0..3 {
+        let status = net.node(slot).status();
+        assert_eq!((status.known_size, status.members[3].shown_state()), (3, "stopped"), "{slot}");
+    }
+    assert_eq!(net.node(1).long_gone(net.now().at + picored_core::membership::FORGET_AFTER), [node_name(3)]);
+    net.forget(0, 3).unwrap();
+    net.run(5000);
+    assert_eq!(net.node(1).status().members[3].shown_state(), "forgotten");
+}

@@ -30,6 +30,7 @@ pub(crate) fn as_started(net: &mut Net, slot: usize) -> Reconfiguration {
         two_node: TwoNode::Hold,
         witness: None,
         governor: GovernorRules::default(),
+        turns: settings.turns,
     }
 }
 

@@ -118,6 +118,7 @@ pub(super) fn action(table: &Table<'_>, findings: &mut Findings) -> Result<Expec
     let (arguments, shapes) = (table.phrases("arguments", findings), argument_shapes(table, "shapes", findings));
     let error = stub_error(table, &ERRORS, findings);
     let rules = shapes?.map(|arguments| Action {
+        is_rolling: false,
         command: Command { program: PathBuf::new(), arguments: Vec::new() },
         arguments,
         addresses: Vec::new(),

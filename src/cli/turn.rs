@@ -1,0 +1,174 @@
+//! `picored maintenance run`: waits for this server's turn, runs a command, and waits until the server is healthy again.
+
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, bail};
+use picored_core::node::TurnRequest;
+use picored_core::types::digest::Digest;
+use picored_core::types::status::{TurnProgress, TurnStep};
+use ring::rand::SystemRandom;
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::process::{Child, Command};
+use tokio::signal::unix::{self, SignalKind};
+
+use crate::admin::Turn;
+use crate::admin::client::{self, ClientError};
+use crate::telemetry::log::printable;
+
+/// How often the daemon is asked. It takes a few seconds of silence for the end of this process.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// For how long the daemon may be away, as when the command upgrades it.
+const MAX_DAEMON_ABSENCE: Duration = Duration::from_secs(120);
+
+/// SIGINT, SIGTERM and SIGHUP. While this value exists, none of them ends the process by itself.
+struct Interrupts([unix::Signal; 3]);
+
+impl Interrupts {
+    fn new() -> std::io::Result<Self> {
+        let [interrupt, terminate, hangup] = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()];
+        Ok(Self([unix::signal(interrupt)?, unix::signal(terminate)?, unix::signal(hangup)?]))
+    }
+
+    async fn next(&mut self) -> Signal {
+        let [interrupt, terminate, hangup] = &mut self.0;
+        tokio::select! {
+            _ = interrupt.recv() => Signal::INT,
+            _ = terminate.recv() => Signal::TERM,
+            _ = hangup.recv() => Signal::HUP,
+        }
+    }
+}
+
+/// The requests of one turn.
+struct Caller {
+    socket: PathBuf,
+    request: TurnRequest,
+    server: String,
+}
+
+impl Caller {
+    async fn send(&self, step: TurnStep) -> Result<TurnProgress, ClientError> {
+        client::send(&self.socket, &Turn(TurnRequest { step, ..self.request.clone() })).await
+    }
+
+    /// Repeats `step` while the turn is pending, and shows what it waits for.
+    async fn wait(&self, step: TurnStep) -> anyhow::Result<()> {
+        let (mut shown, mut answered) = (String::new(), Instant::now());
+        loop {
+            match self.send(step.clone()).await {
+                Ok(TurnProgress::Pending(text)) => {
+                    if text != shown {
+                        super::note(&format!("{} {}\n", self.server, printable(&text)));
+                    }
+                    (shown, answered) = (text, Instant::now());
+                }
+                Ok(TurnProgress::Granted | TurnProgress::Done) => return Ok(()),
+                Ok(TurnProgress::Failed(reason)) => {
+                    bail!("the turn of {} has failed: {}. See `picored status`", self.server, printable(&reason));
+                }
+                Err(ClientError::Refused { status: 404, .. }) => {
+                    bail!("the running daemon has no turns: upgrade and restart it")
+                }
+                Err(error @ ClientError::Refused { status: 400..500, .. }) => return Err(error.into()),
+                Err(error) if answered.elapsed() >= MAX_DAEMON_ABSENCE => return Err(error.into()),
+                Err(_) => {}
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Waits for the command, and passes SIGTERM on to it. A terminal sends its signals to the command itself.
+    async fn supervise(&self, child: &mut Child, interrupts: &mut Interrupts) -> std::io::Result<ExitStatus> {
+        let mut heartbeats = std::pin::pin!(async {
+            loop {
+                // The command may be restarting the daemon.
+                let _ = self.send(TurnStep::Running).await;
+                tokio::time::sleep(POLL_INTERVAL * 4).await;
+            }
+        });
+        loop {
+            tokio::select! {
+                status = child.wait() => return status,
+                signal = interrupts.next() => {
+                    if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)).filter(|_| signal == Signal::TERM) {
+                        // It may have ended just now.
+                        let _ = kill_process(pid, signal);
+                    }
+                }
+                () = &mut heartbeats => {}
+            }
+        }
+    }
+}
+
+/// Runs `command` in a turn of the server behind `socket`, and returns a sentence about the result.
+pub(super) async fn run(socket: PathBuf, command: &[OsString], is_reboot: bool) -> anyhow::Result<String> {
+    let (program, arguments) =
+        command.split_first().context("name the command after `--`, such as `-- systemctl restart nginx`")?;
+    let name = printable(&program.to_string_lossy()).into_owned();
+    if !is_executable(program) {
+        bail!("cannot run {name}: there is no such program, or you may not execute it");
+    }
+    let server = client::status(&socket).await?.status.node;
+    let random = ring::rand::generate(&SystemRandom::new()).ok().context("the system gives no random numbers")?;
+    let request = TurnRequest {
+        caller: u64::from_ne_bytes(random.expose()),
+        job: job(command),
+        is_reboot,
+        step: TurnStep::Request,
+    };
+    let (caller, mut interrupts) = (Caller { socket, request, server: server.clone() }, Interrupts::new()?);
+
+    let child = tokio::select! {
+        biased;
+        _ = interrupts.next() => Err(anyhow::anyhow!("interrupted before {name} was started")),
+        granted = caller.wait(TurnStep::Request) => granted.and_then(|()| {
+            super::note(&format!("{server} has its turn, and runs {name}\n"));
+            Command::new(program).args(arguments).spawn().with_context(|| format!("cannot run {name}"))
+        }),
+    };
+    let mut child = match child {
+        Ok(child) => child,
+        Err(error) => {
+            // Without this request, the daemon withdraws the claim a few seconds later.
+            let _ = caller.send(TurnStep::Cancel).await;
+            return Err(error);
+        }
+    };
+    let status = caller.supervise(&mut child, &mut interrupts).await?;
+    // A shutdown may end the command that asked for it, and the daemon too.
+    if is_reboot && (status.success() || status.signal().is_some()) {
+        let _ = caller.send(TurnStep::Succeeded).await;
+        return Ok(format!("{server} keeps its turn until it has rebooted and is healthy again"));
+    }
+    let result =
+        if status.success() { TurnStep::Succeeded } else { TurnStep::Failed(format!("{name} ended with {status}")) };
+    tokio::select! {
+        biased;
+        ended = caller.wait(result) => ended.map(|()| format!("{server} is healthy again, and its turn is over")),
+        _ = interrupts.next() => bail!("interrupted after {name} had ended; the turn goes on: see `picored status`"),
+    }
+}
+
+/// Identifies a command line without revealing it.
+fn job(command: &[OsString]) -> String {
+    let words: Vec<_> = command.iter().map(|word| word.as_bytes()).collect();
+    let hash = ring::digest::digest(&ring::digest::SHA256, &words.join(&0));
+    Digest::new(hash.as_ref().try_into().expect("SHA-256 has 32 bytes")).to_string()
+}
+
+/// Whether `program` can be started, so that a typing mistake costs no drain.
+fn is_executable(program: &OsStr) -> bool {
+    let may_execute = |path: &Path| path.is_file() && rustix::fs::access(path, rustix::fs::Access::EXEC_OK).is_ok();
+    match std::env::var_os("PATH") {
+        _ if program.as_bytes().contains(&b'/') => may_execute(Path::new(program)),
+        Some(path) => std::env::split_paths(&path).any(|directory| may_execute(&directory.join(program))),
+        // The C library has a default.
+        None => true,
+    }
+}

@@ -1,0 +1,140 @@
+//! Whether a member may have a turn now. The member asks this before it claims one, and the leader before it grants it.
+
+use std::fmt;
+
+use super::{Facts, Turns};
+use crate::cluster::known::Known;
+use crate::protocol::node_state::{AppState, ShortDigest};
+use crate::protocol::turn::MAX_TURNS;
+use crate::types::name::{AppName, NodeName};
+use crate::types::snapshot::MemberState;
+use crate::types::status::{TurnPhase, TurnWork};
+
+/// Why a member has to wait.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Obstacle {
+    NoLeader,
+    /// This member's release knows no turns.
+    OldRelease(NodeName),
+    /// The turn of this member has failed.
+    Failed(NodeName),
+    /// This member has a turn, and there is no room for another.
+    Busy(NodeName),
+    /// Too few voters would be left.
+    Majority,
+    /// This application needs so many healthy servers besides the member.
+    Uncovered(AppName, usize),
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoLeader => write!(f, "waits for a majority of the servers"),
+            Self::OldRelease(member) => {
+                write!(f, "waits until picored on {member} is upgraded: its release has no turns")
+            }
+            Self::Failed(member) => write!(f, "waits because the turn of {member} has failed"),
+            Self::Busy(member) => write!(f, "waits for the turn of {member} to end"),
+            Self::Majority => write!(f, "waits until a majority of the servers would be left without it"),
+            Self::Uncovered(app, 1) => write!(f, "waits until {app} is healthy on another server"),
+            Self::Uncovered(app, count) => write!(f, "waits until {app} is healthy on {count} other servers"),
+        }
+    }
+}
+
+fn answers(known: &Known, member: &NodeName) -> bool {
+    known.view.members().get(member).is_some_and(|it| matches!(it.state, MemberState::Alive | MemberState::Degraded))
+}
+
+/// How many servers besides `member` have `app`, healthy or not.
+pub(super) fn other_servers(known: &Known, facts: &Facts<'_>, member: &NodeName, app: &AppName) -> usize {
+    let members = known.view.members().iter();
+    let seen = members.filter(|(name, it)| *name != member && !it.is_gone() && it.apps.contains_key(app));
+    let has_claimed =
+        |name: &NodeName| known.claims.get(app).into_iter().flatten().any(|(_, it)| it.as_ref() == Some(name));
+    seen.count() + facts.unseen.iter().filter(|name| has_claimed(name)).count()
+}
+
+/// The applications that `member` may be serving, according to its node state.
+pub(super) fn serving<'a>(known: &'a Known, member: &NodeName) -> Vec<&'a AppName> {
+    let apps = known.view.members().get(member).into_iter().flat_map(|it| &it.apps);
+    apps.filter(|(_, app)| matches!(app.state, AppState::Up | AppState::Unknown)).map(|(name, _)| name).collect()
+}
+
+impl Turns {
+    /// Why `member` cannot begin a turn, if it serves `apps`.
+    pub(super) fn obstacle(
+        &self,
+        known: &Known,
+        facts: &Facts<'_>,
+        member: &NodeName,
+        (work, job): (TurnWork, ShortDigest),
+        apps: &[&AppName],
+    ) -> Option<Obstacle> {
+        let old = || {
+            let is_old = |name: &NodeName| known.node_states.get(name).is_some_and(|it| !it.release.has_turns());
+            known.view.members().iter().find(|(name, it)| !it.is_gone() && is_old(name)).map(|(name, _)| name.clone())
+        };
+        self.failed_rival(known, member)
+            .or_else(|| self.rival(known, member, job))
+            .or_else(|| old().map(Obstacle::OldRelease))
+            .or_else(|| self.danger(known, facts, member, work, apps))
+    }
+
+    pub(super) fn failed_rival(&self, known: &Known, member: &NodeName) -> Option<Obstacle> {
+        let failed = self.registry.iter().find(|(holder, record)| *holder != member && record.has_failed(known));
+        failed.map(|(holder, _)| Obstacle::Failed(holder.clone()))
+    }
+
+    /// Several turns may be open only for one job, and after a member has done that job well.
+    fn rival(&self, known: &Known, member: &NodeName, job: ShortDigest) -> Option<Obstacle> {
+        let mut rivals = self.registry.iter().filter(|(holder, _)| *holder != member);
+        let (first, _) = rivals.clone().next()?;
+        let size = known.view.members().values().filter(|it| !it.is_gone()).count();
+        let limit = ((size as f64 * known.settings.turns.together_ratio) as usize).min(MAX_TURNS);
+        let is_proven = || {
+            let mut turns = known.node_states.iter().filter_map(|state| state.turn);
+            turns.any(|turn| turn.phase == TurnPhase::Done && turn.job == job)
+        };
+        let has_room = rivals.clone().count() < limit && rivals.all(|(_, it)| it.turn.job == job) && is_proven();
+        (!has_room).then(|| Obstacle::Busy(first.clone()))
+    }
+
+    /// Why the site or the majority might not survive without `member` and the other holders.
+    pub(super) fn danger(
+        &self,
+        known: &Known,
+        facts: &Facts<'_>,
+        member: &NodeName,
+        work: TurnWork,
+        apps: &[&AppName],
+    ) -> Option<Obstacle> {
+        if facts.leader.is_none() {
+            return Some(Obstacle::NoLeader);
+        }
+        // An action leaves the daemon and its vote in place. Of two servers, the one that stops hands its vote over.
+        let (voters, left) =
+            (facts.voters.len(), facts.voters.iter().filter(|it| self.stays(known, member, it)).count());
+        let needed = if voters <= 2 { voters.saturating_sub(1) } else { voters / 2 + 1 };
+        if facts.is_one_of_two || work != TurnWork::Action && left < needed {
+            return Some(Obstacle::Majority);
+        }
+        apps.iter().find_map(|app| {
+            let selection = known.node_states.get(member).and_then(|state| state.app(app)?.selection.as_deref());
+            let needed = selection.map_or(1, |it| usize::from(it.min_up)).min(other_servers(known, facts, member, app));
+            (self.healthy_others(known, member, app) < needed).then(|| Obstacle::Uncovered((*app).clone(), needed))
+        })
+    }
+
+    /// Whether `other` can be relied on while `member` is away.
+    fn stays(&self, known: &Known, member: &NodeName, other: &NodeName) -> bool {
+        other != member && answers(known, other) && self.registry.get(other).is_none() && !known.is_stopping(other)
+    }
+
+    /// How many servers would serve `app` while `member` is away.
+    pub(super) fn healthy_others(&self, known: &Known, member: &NodeName, app: &AppName) -> usize {
+        let members = known.view.members().iter();
+        let healthy = members.filter(|(_, it)| it.apps.get(app).is_some_and(|app| app.up && app.state == AppState::Up));
+        healthy.filter(|(other, _)| self.stays(known, member, other)).count()
+    }
+}

@@ -1,0 +1,120 @@
+//! Turns: the nodes that hold one or wait for one, and how far they have got.
+
+use serde::{Deserialize, Serialize};
+
+/// What a turn is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum TurnWork {
+    /// A handler runs a rolling action.
+    Action,
+    /// `picored maintenance run`.
+    Command,
+    /// `picored maintenance run --reboot`.
+    Reboot,
+}
+
+impl TurnWork {
+    /// Its name in a sentence.
+    pub const fn noun(self) -> &'static str {
+        match self {
+            Self::Action => "a rolling action",
+            Self::Command => "a command",
+            Self::Reboot => "a reboot",
+        }
+    }
+}
+
+/// The phases of a turn, in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum TurnPhase {
+    /// The node is in the queue.
+    Waiting,
+    /// It asks the leader and the voters.
+    Claiming,
+    /// It leaves DNS and the proxies' files, and waits for its visitors.
+    Draining,
+    /// The work is under way.
+    Working,
+    /// Its checks have to be good for a while.
+    Recovering,
+    /// It is being published again.
+    Returning,
+    /// The work or the checks have failed, and nothing happens until an operator acts.
+    Failed,
+    /// The turn has ended well. Nodes with the same job may now go together.
+    Done,
+}
+
+impl TurnPhase {
+    /// The phase's name in JSON and events.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Waiting => "waiting",
+            Self::Claiming => "claiming",
+            Self::Draining => "draining",
+            Self::Working => "working",
+            Self::Recovering => "recovering",
+            Self::Returning => "returning",
+            Self::Failed => "failed",
+            Self::Done => "done",
+        }
+    }
+
+    /// Whether the turn counts against the limit.
+    pub const fn is_open(self) -> bool {
+        !matches!(self, Self::Waiting | Self::Done)
+    }
+
+    /// Whether the node's applications are in maintenance.
+    pub const fn is_maintenance(self) -> bool {
+        matches!(self, Self::Draining | Self::Working | Self::Recovering | Self::Failed)
+    }
+}
+
+/// A node that holds a turn or waits for one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TurnStatus {
+    /// The node.
+    pub node: String,
+    /// What the turn is for.
+    pub work: TurnWork,
+    /// How far it has got. The turn of a node that is overdue counts as `failed`.
+    pub phase: TurnPhase,
+    /// What the node does or waits for, to follow its name in a sentence.
+    pub text: String,
+    /// Why the turn has failed. This stays set during a repair.
+    pub failure: Option<String>,
+    /// How an operator ends a failed turn.
+    pub remedy: Option<String>,
+}
+
+/// How far the turn of a `picored maintenance run` has got.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", tag = "state", content = "text")]
+pub enum TurnProgress {
+    /// The caller has to ask again. The text follows the server's name in a sentence.
+    Pending(String),
+    /// The command may run.
+    Granted,
+    /// The server is healthy again, or the request is withdrawn.
+    Done,
+    /// The turn has failed, or the caller has none any more.
+    Failed(String),
+}
+
+/// What a `picored maintenance run` reports with each request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TurnStep {
+    /// It waits for a turn.
+    Request,
+    /// It will not start its command.
+    Cancel,
+    /// Its command is running.
+    Running,
+    /// Its command has succeeded.
+    Succeeded,
+    /// Its command has failed, for this reason.
+    Failed(String),
+}
