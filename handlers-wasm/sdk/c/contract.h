@@ -148,7 +148,8 @@ typedef struct {
 typedef struct picored_handler_local_error_t {
   // `denied`: the name is not granted. `shape`: a line or an argument matches none of the allowed shapes. `check`:
   // the file's check command rejected the text. `failed`, `timeout`: the write or a command failed, or took too
-  // long. `limit`: the run has made too many calls. Expect unknown values.
+  // long. `limit`: the run has made too many calls. `busy`: a rolling action waits for this server's turn, and the
+  // handler runs again when that has come, whatever it returns now. Expect unknown values.
   contract_string_t   kind;
   // A human-readable message, with the output of the command that failed.
   contract_string_t   reason;
@@ -381,8 +382,9 @@ typedef struct exports_picored_handler_guest_event_t {
   //   and `dns-reason`, if that is not as it should be.
   // - `message`: the same facts in a few sentences for people. Escape it, because it quotes checks and providers.
   // 
-  // An incident (see `description`) also has `incident`, which is `server/NAME`, `dns` or `rollout/HANDLER` (with
-  // the `cause` `rollout`), and `incident-state`: `open`, `update`, `resolved` or `test`. Ignore unknown attributes.
+  // An incident (see `description`) also has `incident`, which is `server/NAME`, `dns`, `local`, `turn/NAME` or
+  // `rollout/HANDLER` (the last three with the `cause` `local`, `turn` or `rollout`), and `incident-state`: `open`,
+  // `update`, `resolved` or `test`. Ignore unknown attributes.
   contract_list_tuple2_string_string_t   attributes;
 } exports_picored_handler_guest_event_t;
 
