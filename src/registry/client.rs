@@ -205,6 +205,14 @@ impl<'r> Client<'r> {
         self.get(self.url(&format!("blobs/sha256:{digest}")), "blob").await.is_ok()
     }
 
+    /// The origin that a reader of this blob is sent to and may not follow. It is not contacted.
+    pub(super) async fn blob_redirect(&mut self, digest: &Digest) -> Option<String> {
+        match self.get(self.url(&format!("blobs/sha256:{digest}")), "blob").await {
+            Err(RegistryError::Redirect { origin, .. }) if origin.starts_with("https://") => Some(origin),
+            _ => None,
+        }
+    }
+
     /// Uploads a blob in one piece.
     pub(super) async fn put_blob(&mut self, digest: &Digest, bytes: Bytes) -> Result<(), RegistryError> {
         let media_type = "application/octet-stream";
@@ -262,12 +270,18 @@ impl<'r> Client<'r> {
         }
     }
 
-    /// The first message in an error response.
+    /// The first message in an error response, with its detail.
     async fn error_message(&self, answer: Reply) -> String {
         let mut text = Vec::new();
         let read = self.read("the error", answer, MAX_TEXT_BYTES, &mut text).await;
         let body: Option<serde_json::Value> = read.ok().and_then(|_| serde_json::from_slice(&text).ok());
-        sanitize(body.as_ref().and_then(|body| body["errors"][0]["message"].as_str()).unwrap_or("it gives no reason"))
+        let error = body.as_ref().map_or(&serde_json::Value::Null, |body| &body["errors"][0]);
+        let message = sanitize(error["message"].as_str().unwrap_or("it gives no reason"));
+        match &error["detail"] {
+            serde_json::Value::Null => message,
+            serde_json::Value::String(detail) => format!("{message}: {}", sanitize(detail)),
+            detail => format!("{message}: {}", sanitize(&detail.to_string())),
+        }
     }
 
     /// Returns the target of a redirect if the config allows following it.

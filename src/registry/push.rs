@@ -13,9 +13,9 @@ use super::client::Client;
 use super::manifest::{EMPTY_CONFIG, MANIFEST, SCRIPT, WASM, WASM_CONFIG};
 use super::{RegistryError, minisign_tag};
 
-/// The `artifactType` of manifests that have the empty config.
-const SCRIPT_ARTIFACT: &str = "application/vnd.picored.script.v1";
-const SIGNATURE_ARTIFACT: &str = "application/vnd.picored.minisig.v1";
+/// The `artifactType` of manifests that have the empty config. It is the default of `oras`, because some registries accept
+/// only the types that they know. Readers go by the layer's type.
+const ARTIFACT: &str = "application/vnd.unknown.artifact.v1";
 
 /// A handler to push.
 pub(crate) struct Artifact {
@@ -29,6 +29,13 @@ pub(crate) struct Artifact {
     pub(crate) created: String,
     /// The text of its `.minisig` file.
     pub(crate) signature: Option<String>,
+}
+
+/// Where a pushed handler can be fetched.
+pub(crate) struct Pushed {
+    pub(crate) pinned: Reference,
+    /// The origin that has its blob, if the registry sends readers to one that the rules do not allow yet.
+    pub(crate) redirect: Option<String>,
 }
 
 /// What kind of handler the bytes are.
@@ -55,14 +62,14 @@ impl Blob {
     }
 }
 
-/// Pushes `artifact` under the tag of `reference`, and returns the pinned reference. A tag that names other content is
+/// Pushes `artifact` under the tag of `reference`. A tag that names other content is
 /// moved only if `may_move`.
 pub(crate) async fn push(
     reference: &Reference,
     rules: &Registry,
     artifact: Artifact,
     may_move: bool,
-) -> Result<Reference, RegistryError> {
+) -> Result<Pushed, RegistryError> {
     let Artifact { file_name, bytes, content, version, summary, created, signature } = artifact;
     let (mut client, tag) = (Client::new(reference, rules)?, reference.asked());
     let layer = Blob::new(if matches!(content, Content::Script) { SCRIPT } else { WASM }, bytes);
@@ -78,11 +85,15 @@ pub(crate) async fn push(
     };
     if let Some(signature) = signature {
         let (tag, name) = (minisign_tag(&layer.digest), format!("{file_name}.minisig"));
-        let blobs = [Blob::new(EMPTY_CONFIG, "{}"), Blob::new("text/plain", signature)];
-        put(&mut client, &tag, json!({ "artifactType": SIGNATURE_ARTIFACT }), blobs, &name).await?;
+        // The registry may not let the tag be written again.
+        if may_move || !has_signature(&mut client, &tag, &signature).await {
+            let blobs = [Blob::new(EMPTY_CONFIG, "{}"), Blob::new("text/plain", signature)];
+            put(&mut client, &tag, json!({ "artifactType": ARTIFACT }), blobs, &name).await?;
+        }
     }
+    let content_digest = layer.digest;
     if let Some(digest) = existing {
-        return Ok(reference.pinned(digest));
+        return Ok(Pushed { pinned: reference.pinned(digest), redirect: client.blob_redirect(&content_digest).await });
     }
     let mut manifest = json!({ "annotations": {
         "org.opencontainers.image.created": created,
@@ -91,7 +102,7 @@ pub(crate) async fn push(
     }});
     let config = match content {
         Content::Script => {
-            manifest["artifactType"] = SCRIPT_ARTIFACT.into();
+            manifest["artifactType"] = ARTIFACT.into();
             Blob::new(EMPTY_CONFIG, "{}")
         }
         Content::Component { imports, exports } => {
@@ -105,7 +116,17 @@ pub(crate) async fn push(
             Blob::new(WASM_CONFIG, config.to_string())
         }
     };
-    Ok(reference.pinned(put(&mut client, &tag, manifest, [config, layer], &file_name).await?))
+    let pinned = reference.pinned(put(&mut client, &tag, manifest, [config, layer], &file_name).await?);
+    Ok(Pushed { pinned, redirect: client.blob_redirect(&content_digest).await })
+}
+
+/// Whether `tag` has a signature of the same bytes by the same key. Its second line then is the same, as Ed25519 is
+/// deterministic.
+async fn has_signature(client: &mut Client<'_>, tag: &str, signature: &str) -> bool {
+    let Ok((_, manifest)) = client.manifest(tag, None).await else { return false };
+    let Some(layer) = manifest.only_layer() else { return false };
+    let stored = client.text("the signature", layer).await;
+    stored.is_ok_and(|stored| String::from_utf8_lossy(&stored).lines().nth(1) == signature.lines().nth(1))
 }
 
 /// Uploads a config, one layer, and `manifest` completed with both. Returns the manifest's digest.

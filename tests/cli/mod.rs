@@ -12,6 +12,7 @@ mod join_script;
 mod keygen;
 pub(crate) mod node;
 mod project;
+mod publish;
 mod registry;
 mod registry_access;
 mod service;

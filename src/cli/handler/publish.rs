@@ -13,7 +13,7 @@ use super::component::{Component, Folder, unless_interrupted};
 use super::{build, inspect, section, test};
 use crate::cli::signing_key::SigningKey;
 use crate::handler::{Anatomy, Description, anatomy, is_script};
-use crate::registry::{self, Artifact, Content};
+use crate::registry::{self, Artifact, Content, Pushed};
 use crate::storage::config_file;
 use crate::telemetry::log;
 
@@ -102,10 +102,11 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         signature: key.as_ref().map(|key| key.sign(&bytes, &comment)).transpose()?,
         bytes: bytes.into(),
     };
-    let pinned = unless_interrupted(async { Ok(registry::push(reference, &rules, artifact, args.force).await?) })?;
+    let Pushed { pinned, redirect } =
+        unless_interrupted(async { Ok(registry::push(reference, &rules, artifact, args.force).await?) })?;
 
     let public_key = key.as_ref().map(SigningKey::public);
-    let section = sections(&pinned, &description, public_key.as_deref());
+    let section = sections(&pinned, &description, public_key.as_deref(), &access(&rules, redirect));
     let published =
         Published { reference: pinned.to_string(), sha256: component.digest()?.to_string(), public_key, section };
     if args.json {
@@ -135,17 +136,30 @@ fn case_files(args: &Args, handler: &Path) -> anyhow::Result<Vec<PathBuf>> {
     }
 }
 
+/// The lines of `[[registry]]` without which a fetch fails.
+fn access(rules: &Registry, redirect: Option<String>) -> String {
+    let redirects: Vec<_> = rules.redirects.iter().map(ToString::to_string).chain(redirect).collect();
+    let lines = [
+        rules.plain_http.then(|| "plain_http = true\n".to_owned()),
+        rules.ca_file.as_ref().map(|_| "# Add ca_file, with the certificate of the registry's authority.\n".to_owned()),
+        (!redirects.is_empty()).then(|| format!("redirects = {redirects:?}\n")),
+    ];
+    lines.into_iter().flatten().collect()
+}
+
 /// The sections that an operator's config needs for the handler.
-fn sections(pinned: &Reference, description: &Description, public_key: Option<&str>) -> String {
+fn sections(pinned: &Reference, description: &Description, public_key: Option<&str>, access: &str) -> String {
     let last_part = pinned.repository().rsplit('/').next().unwrap_or_default();
     let name = [last_part, &description.name, "handler"].into_iter().find_map(|name| HandlerName::new(name).ok());
     let name = name.expect("`handler` is a valid name");
-    let registry = public_key.map(|key| {
-        let prefix = format!("{}/{}", pinned.registry(), pinned.repository());
-        format!(
+    let prefix = format!("{}/{}", pinned.registry(), pinned.repository());
+    let registry = match public_key {
+        Some(key) => format!(
             "# echo {key} >/etc/picored/{name}.pub\n[[registry]]\nprefix = \"{prefix}\"\nrequire = \"minisign\"\n\
-             keys = [\"/etc/picored/{name}.pub\"]\n\n"
-        )
-    });
-    registry.unwrap_or_default() + &section::granting(&name, &pinned.to_string(), description, &inspect::empty_config())
+             keys = [\"/etc/picored/{name}.pub\"]\n{access}\n"
+        ),
+        None if access.is_empty() => String::new(),
+        None => format!("[[registry]]\nprefix = \"{prefix}\"\n{access}\n"),
+    };
+    registry + &section::granting(&name, &pinned.to_string(), description, &inspect::empty_config())
 }
