@@ -182,7 +182,8 @@ pub async fn run(
     app: Option<&AppName>,
     dry_run: bool,
 ) -> Result<HandlerRun, ClientError> {
-    send(socket, &Run { handler: handler.clone(), event, app: app.cloned(), dry_run, replay: false }).await
+    send(socket, &Run { handler: handler.clone(), event, app: app.cloned(), member: None, dry_run, replay: false })
+        .await
 }
 
 /// Passes each event line to `on_line` until the stream ends or `on_line` breaks. A followed stream ends only when the

@@ -169,9 +169,15 @@ fn commands_encode_to_their_documented_targets_and_parse_back() {
     check(Release { name: "www".parse().unwrap() }, "/v1/release/www");
     check(Forget { member: "web2".parse().unwrap() }, "/v1/members/web2/forget");
     check(Beat { app: app(), fail: true, reason: Some("a&b".into()) }, "/v1/apps/www/beat?fail&reason=a%26b");
-    let run =
-        Run { handler: handler(), event: "app-up".parse().unwrap(), app: Some(app()), dry_run: true, replay: true };
-    check(run, "/v1/handlers/dns/run?event=app-up&app=www&dry-run&replay");
+    let run = Run {
+        handler: handler(),
+        event: "app-up".parse().unwrap(),
+        app: Some(app()),
+        member: "web2".parse().ok(),
+        dry_run: true,
+        replay: true,
+    };
+    check(run, "/v1/handlers/dns/run?event=app-up&app=www&member=web2&dry-run&replay");
     check(Approve { handler: handler(), version: "ab".into() }, "/v1/handlers/dns/approve?version=ab");
     check(Redeliver { delivery: "dns/12".parse().unwrap() }, "/v1/deliveries/dns/12/redeliver");
 }

@@ -59,12 +59,18 @@ impl Daemon {
     pub(in crate::cli) fn socket(&self) -> anyhow::Result<PathBuf> {
         Ok(match (&self.socket, &self.config) {
             (Some(socket), _) => socket.clone(),
-            (None, Some(config)) => config_file::Sources::read(config)?.config_without_templates()?.node.admin_socket,
-            // A user who may ask the node may not be able to read its config. And a node answers while its file is broken.
-            (None, None) => match config_file::usual() {
-                Ok(Some(config)) => config.node.admin_socket,
-                _ => DEFAULT_ADMIN_SOCKET.into(),
-            },
+            (None, Some(config)) => {
+                let sources = config_file::Sources::read(config)?;
+                let socket = sources.admin_socket();
+                // Without a daemon, the mistake is more useful than a guessed path.
+                if !socket.exists() {
+                    sources.config_without_templates()?;
+                }
+                socket
+            }
+            // A user who may ask the node may not be able to read its config.
+            (None, None) => config_file::Sources::read(Path::new(config_file::USUAL))
+                .map_or_else(|_| DEFAULT_ADMIN_SOCKET.into(), |sources| sources.admin_socket()),
         })
     }
 }

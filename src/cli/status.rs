@@ -182,7 +182,7 @@ fn of_handler(handler: &HandlerStatus, status: &Status, now: Wall) -> String {
 }
 
 fn last_run(last: &LastRun, now: Wall) -> String {
-    let LastRun { event, scope, outcome, text, time, attempt, run_ms } = last;
+    let LastRun { event, scope, outcome, text, time, attempt, run_ms, warning: _ } = last;
     let attempt = if *attempt > 1 { format!(", try {attempt}") } else { String::new() };
     format!("last run at {} for {scope} ({event}): {outcome} in {run_ms:.1} ms{attempt}: {text}", moment(time, now))
 }
@@ -225,6 +225,7 @@ mod tests {
         status.operator_holds = vec![OperatorHoldStatus { name: "web4".into(), node: "web1".into(), until: None }];
         status.datagrams = BTreeMap::from([("accepted".into(), 10), ("sent".into(), 12)]);
         let last = LastRun {
+            warning: None,
             event: "reconcile".into(),
             scope: "www".into(),
             outcome: "done".into(),

@@ -1,4 +1,5 @@
 //! Explanations for operators: what is in DNS and why, and which settings of a valid config cannot work.
 
 pub(crate) mod config_lint;
+pub(crate) mod denial;
 pub(crate) mod explain;

@@ -10,7 +10,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
-use picored_core::config::{Config, ConfigErrors, ConfigFile, MAX_CONFIG_VALUE_LEN, MAX_TEXT_LEN, TEMPLATE_KEY};
+use picored_core::config::{
+    Config, ConfigErrors, ConfigFile, DEFAULT_ADMIN_SOCKET, MAX_CONFIG_VALUE_LEN, MAX_TEXT_LEN, TEMPLATE_KEY,
+};
 
 use crate::sys::small_file;
 
@@ -86,6 +88,16 @@ impl Sources {
         }
         ensure!(errors.is_empty(), "the config {} cannot be used\n{}", self.files[0].name, errors.join("\n"));
         Ok(config)
+    }
+
+    /// The admin socket, also if the config has a mistake: the daemon runs on with the last good one.
+    pub(crate) fn admin_socket(&self) -> PathBuf {
+        let written = || self.files.iter().rev().find_map(ConfigFile::admin_socket);
+        self.parse()
+            .map(|config| config.node.admin_socket)
+            .ok()
+            .or_else(written)
+            .unwrap_or_else(|| DEFAULT_ADMIN_SOCKET.into())
     }
 
     /// Like [`Self::parse`], with an error that names the config. For callers that run no handler.

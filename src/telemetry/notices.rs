@@ -223,6 +223,7 @@ fn accusers(evidence: &Evidence) -> String {
 
 fn ended(delivery: &Delivery, outcome: Outcome, end: Option<&RunEnd>, took: Duration) {
     let changed = matches!(end, Some(RunEnd::Done { changed: true, .. }));
+    let warning = end.and_then(|end| end.attribute("warning"));
     macro_rules! line {
         ($level:ident) => {
             tracing::$level!(
@@ -237,12 +238,14 @@ fn ended(delivery: &Delivery, outcome: Outcome, end: Option<&RunEnd>, took: Dura
                 ended_as = end.map(RunEnd::word),
                 changed,
                 text = end.map(RunEnd::text),
+                warning,
                 run_ms = milliseconds(took),
                 "ended"
             )
         };
     }
     match outcome {
+        Outcome::Done if warning.is_some() => line!(warn),
         Outcome::Done | Outcome::Superseded | Outcome::HandedOver | Outcome::Cancelled => line!(info),
         Outcome::Retry if matches!(end, Some(RunEnd::Stopped(StopReason::Busy, _))) => line!(info),
         Outcome::Retry => line!(warn),

@@ -85,6 +85,7 @@ pub(crate) fn status() -> Status {
     };
     let publish = vec!["203.0.113.5".parse().unwrap(), "2001:db8::5".parse().unwrap()];
     let last = LastRun {
+        warning: None,
         event: "app-down".into(),
         scope: "www".into(),
         outcome: "done".into(),

@@ -5,6 +5,7 @@
 //! function or one node are beside their code, in `src`.
 #![cfg(target_os = "linux")]
 
+mod authors;
 mod cache;
 mod certificates;
 mod compilation;

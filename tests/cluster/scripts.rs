@@ -17,7 +17,7 @@ fn saying(text: &str) -> Vec<u8> {
 }
 
 /// A single node whose handler `told` is this script in `hook.js`, with the engine compiled.
-fn setup(site: &Site, script: &[u8], more: &str) -> Setup {
+pub(super) fn setup(site: &Site, script: &[u8], more: &str) -> Setup {
     fs::write(site.path("hook.js"), script).unwrap();
     let setup = site.setup("n1", "127.0.0.1:0").handler("told", &site.path("hook.js"), more);
     warm_cache::create_empty_state_dir(&setup.state_dir);

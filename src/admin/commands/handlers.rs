@@ -5,7 +5,7 @@ use picored_core::dispatcher::ManualEvent;
 use picored_core::types::digest::Digest;
 use picored_core::types::dry_run::{RecordedCall, RecordedRequest};
 use picored_core::types::event::{DeliveryId, EventKind, NoDeliveryId};
-use picored_core::types::name::{AppName, HandlerName};
+use picored_core::types::name::{AppName, HandlerName, NodeName};
 use picored_core::types::status::HeldStatus;
 use serde::{Deserialize, Serialize};
 use url::form_urlencoded;
@@ -30,6 +30,8 @@ pub struct Run {
     pub event: EventKind,
     /// The event's application. May be omitted if there is only one.
     pub app: Option<AppName>,
+    /// The server that the event is about; this one by default.
+    pub member: Option<NodeName>,
     /// Record writes instead of sending them.
     pub dry_run: bool,
     /// Ask the handler to repeat what it remembers as done.
@@ -37,8 +39,8 @@ pub struct Run {
 }
 
 impl Run {
-    pub(crate) const fn manual_event(&self) -> ManualEvent {
-        ManualEvent { kind: self.event, is_replay: self.replay }
+    pub(crate) fn manual_event(&self) -> ManualEvent {
+        ManualEvent { kind: self.event, member: self.member.clone(), is_replay: self.replay }
     }
 }
 
@@ -50,6 +52,7 @@ impl Command for Run {
     fn encode(&self, query: &mut Query) -> Vec<String> {
         query.append_pair("event", &self.event.to_string());
         encode_optional(query, "app", self.app.as_ref());
+        encode_optional(query, "member", self.member.as_ref());
         encode_flag(query, "dry-run", self.dry_run);
         encode_flag(query, "replay", self.replay);
         vec![self.handler.to_string()]
@@ -57,14 +60,20 @@ impl Command for Run {
 
     fn parse(names: &[String], query: &str) -> Result<Self, Refusal> {
         let handler = parse_name("handler", &names[0])?;
-        let mut run = Self { handler, event: EventKind::Reconcile, app: None, dry_run: false, replay: false };
+        let mut run =
+            Self { handler, event: EventKind::Reconcile, app: None, member: None, dry_run: false, replay: false };
         for (key, value) in form_urlencoded::parse(query.as_bytes()) {
             match &*key {
                 "event" => run.event = parse_value(&key, &value)?,
                 "app" => run.app = Some(parse_value(&key, &value)?),
+                "member" => run.member = Some(parse_value(&key, &value)?),
                 "dry-run" => run.dry_run = true,
                 "replay" => run.replay = true,
-                _ => return Err(Refusal::bad_request("valid parameters: `event`, `app`, `dry-run`, `replay`")),
+                _ => {
+                    return Err(Refusal::bad_request(
+                        "valid parameters: `event`, `app`, `member`, `dry-run`, `replay`",
+                    ));
+                }
             }
         }
         Ok(run)
@@ -119,6 +128,12 @@ pub struct HandlerRun {
     /// The files and actions that a dry run would have written and run, in order. Empty for a real run.
     #[serde(default)]
     pub calls: Vec<RecordedCall>,
+    /// What the handler logged and printed, each line after its level.
+    #[serde(default)]
+    pub log: Vec<String>,
+    /// The warning of a run that succeeded.
+    #[serde(default)]
+    pub warning: Option<String>,
     /// The run as a case file, in the response to [`Record`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub case: Option<String>,

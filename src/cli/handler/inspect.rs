@@ -8,6 +8,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, bail};
 use picored_core::config::{Config, Derived, Handler, Source};
+use picored_core::permissions::lock::stated_version;
 use picored_core::permissions::wants;
 use picored_core::types::digest::Digest;
 use picored_core::types::name::HandlerName;
@@ -246,7 +247,8 @@ impl Report {
         rows.extend(self.signer.iter().map(|signer| ("signed by", signer.clone())));
         if let Some(About { name, version, summary }) = &self.description {
             let colon = if summary.is_empty() { "" } else { ": " };
-            rows.push(("says it is", format!("{name} {version}{colon}{summary}")));
+            let version = stated_version(version).map(|version| format!(" {version}")).unwrap_or_default();
+            rows.push(("says it is", format!("{name}{version}{colon}{summary}")));
         }
         let mut text: String = rows.iter().map(|(name, value)| format!("{name:<10}  {}\n", printable(value))).collect();
         if is_component {

@@ -9,10 +9,11 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 use picored_core::types::dry_run::{RecordedCall, RecordedRequest};
 use picored_core::types::event::EventKind;
-use picored_core::types::name::{AppName, HandlerName};
+use picored_core::types::name::{AppName, HandlerName, NodeName};
 
 use crate::admin::{HandlerRun, LastFailure, Record, RecordedFailure, Run};
 use crate::cli::client::Daemon;
+use crate::diagnostics::denial;
 use crate::telemetry::log::printable;
 
 /// Run a handler once, or show what it would write
@@ -29,7 +30,7 @@ use crate::telemetry::log::printable;
 /// --last-failure nothing runs: the case is the handler's last failed run on this server.
 ///
 /// With --json: an object with `handler`, `event`, `scope`, `delivery`, `outcome`, `ended_as`, `changed`, `text`,
-/// `run_ms`, `requests` and `calls`; `case` with --write-case. With --last-failure: `handler` and `case`.
+/// `warning`, `run_ms`, `log`, `requests` and `calls`; `case` with --write-case. With --last-failure: `handler` and `case`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored handler run dns --dry-run\n  picored handler run dns --app www --event \
                         app-down\n  picored handler run dns --last-failure --write-case failure.toml\n\n\
@@ -44,6 +45,9 @@ pub(super) struct Args {
     /// The application; needed only if the handler sees more than one
     #[arg(long, value_name = "NAME")]
     app: Option<AppName>,
+    /// The server that the event is about, unless it is a reconcile [default: this one]
+    #[arg(long, value_name = "NAME")]
+    member: Option<NodeName>,
     /// Print what would be written instead of writing it
     #[arg(long)]
     dry_run: bool,
@@ -54,15 +58,22 @@ pub(super) struct Args {
     #[arg(long, value_name = "FILE", requires = "recorded")]
     write_case: Option<PathBuf>,
     /// Save the last failed run instead of running the handler
-    #[arg(long, requires = "write_case", conflicts_with_all = ["event", "app", "replay"])]
+    #[arg(long, requires = "write_case", conflicts_with_all = ["event", "app", "member", "replay"])]
     last_failure: bool,
     #[command(flatten)]
     daemon: Daemon,
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let Args { name, event, app, dry_run, replay, write_case, last_failure, daemon } = args;
-    let run = Run { handler: name.clone(), event: *event, app: app.clone(), dry_run: *dry_run, replay: *replay };
+    let Args { name, event, app, member, dry_run, replay, write_case, last_failure, daemon } = args;
+    let run = Run {
+        handler: name.clone(),
+        event: *event,
+        app: app.clone(),
+        member: member.clone(),
+        dry_run: *dry_run,
+        replay: *replay,
+    };
     let Some(path) = write_case else { return show(&daemon.send(&run)?, args) };
     let is_stdout = path == Path::new("-");
     if is_stdout && daemon.json {
@@ -118,17 +129,25 @@ fn exit_code(ran: &HandlerRun) -> ExitCode {
 }
 
 fn text(run: &HandlerRun, dry_run: bool) -> String {
-    let mut text: String = run.requests.iter().map(request).chain(run.calls.iter().map(call)).collect();
+    let log = run.log.iter().map(|line| format!("log {}\n", printable(line)));
+    let mut text: String = log.chain(run.requests.iter().map(request)).chain(run.calls.iter().map(call)).collect();
+    let (said, remedy) =
+        denial::split(&run.text).map_or((run.text.as_str(), None), |(said, remedy)| (said, Some(remedy)));
     let line = match (&run.ended_as, &run.outcome) {
         (Some(end), outcome) => {
             let retry = outcome.as_deref() == Some("retry");
             let again = if retry && end != "retry" { ", and will be tried again" } else { "" };
-            format!("{end} in {:.1} ms{again}: {}", run.run_ms, run.text)
+            format!("{end} in {:.1} ms{again}: {said}", run.run_ms)
         }
         (None, outcome) => format!("did not run: {}", outcome.as_deref().unwrap_or("no reason given")),
     };
     let mode = if dry_run { "dry run of " } else { "" };
     text += &format!("{mode}{} for {} ({}): {}\n", run.handler, run.scope, run.event, printable(&line));
+    text.extend(run.warning.iter().map(|warning| format!("warning: {}\n", printable(warning))));
+    if let Some(remedy) = remedy {
+        text += "To allow it, add these lines below the handler's section:\n";
+        text.extend(remedy.lines().map(|line| format!("{}\n", printable(line))));
+    }
     text
 }
 

@@ -25,7 +25,7 @@ use crate::telemetry::log::{self, printable};
 /// With --fields, each field in the servers' answers is also renamed, one at a time. Some case must fail then, unless the
 /// file lists the field as `unread`. This shows that your cases cover every field that the handler reads.
 ///
-/// With --json: an object with `passed`, `failed` and `cases`, each with `file`, `name`, `notes` and `differences`: a
+/// With --json: an object with `passed`, `failed` and `cases`, each with `file`, `name`, `notes`, `log` (if it failed) and `differences`: a
 /// list of objects with `place`, `expected` and `found`, empty if the case passed.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  picored handler test handler.wasm cases.toml\n  picored handler test \
@@ -66,6 +66,7 @@ struct Tried {
     name: String,
     differences: Vec<Difference>,
     notes: Vec<String>,
+    log: Vec<String>,
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
@@ -112,12 +113,25 @@ fn try_cases(source: &Source, files: &[(&PathBuf, Cases)], with_fields: bool) ->
         for (path, cases) in files {
             for case in &cases.cases {
                 tracing::info!(target: "picored::cli::handler::test", "case: {}", case.name);
-                let Verdict { differences, notes } = loaded.judge(case).await;
-                tried.push(Tried { file: path.display().to_string(), name: case.name.clone(), differences, notes });
+                let Verdict { differences, notes, mut log } = loaded.judge(case).await;
+                log.retain(|_| !differences.is_empty());
+                tried.push(Tried {
+                    file: path.display().to_string(),
+                    name: case.name.clone(),
+                    differences,
+                    notes,
+                    log,
+                });
             }
             if with_fields {
                 let (file, name) = (path.display().to_string(), "the fields of the answers".to_owned());
-                tried.push(Tried { file, name, differences: loaded.test_fields(cases).await, notes: Vec::new() });
+                tried.push(Tried {
+                    file,
+                    name,
+                    differences: loaded.test_fields(cases).await,
+                    notes: Vec::new(),
+                    log: Vec::new(),
+                });
             }
         }
         Ok(tried)
@@ -129,13 +143,14 @@ fn try_cases(source: &Source, files: &[(&PathBuf, Cases)], with_fields: bool) ->
 impl Report {
     fn text(&self) -> String {
         let mut text = String::new();
-        for Tried { file, name, differences, notes } in &self.cases {
+        for Tried { file, name, differences, notes, log } in &self.cases {
             if differences.is_empty() && notes.is_empty() {
                 continue;
             }
             let verdict = if differences.is_empty() { "passed" } else { "failed" };
             text += &format!("{verdict}: {} ({})\n", printable(name), printable(file));
             text.extend(notes.iter().map(|note| format!("  note: {}\n", printable(note))));
+            text.extend(log.iter().map(|line| format!("  log {}\n", printable(line))));
             for Difference { place, expected, found } in differences {
                 let [place, expected, found] = [place, expected, found].map(|part| printable(part));
                 text += &format!("  {place}\n    expected  {expected}\n    found     {found}\n");

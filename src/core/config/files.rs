@@ -29,6 +29,15 @@ pub struct ConfigFile {
 }
 
 impl ConfigFile {
+    /// The value of `admin_socket` in a text that may be invalid elsewhere. Each line is read by itself.
+    pub fn admin_socket(&self) -> Option<std::path::PathBuf> {
+        self.text.lines().find_map(|line| {
+            let table = DeTable::parse(line.trim_start().trim_start_matches("node.")).ok()?.into_inner();
+            let (_, value) = table.iter().find(|(key, _)| key.get_ref() == "admin_socket")?;
+            value.get_ref().as_str().map(Into::into)
+        })
+    }
+
     /// The paths of the keys that the file sets, such as `["node", "bind"]`. A section in double brackets is known by its
     /// name, as in `["app", "www", "publish"]`, and those come in the order of the text. Sections without a name are
     /// left out.

@@ -112,6 +112,7 @@ impl Dispatcher {
                     scope: delivery.key.scope().to_owned(),
                     outcome: end.word().to_owned(),
                     text: end.text().to_owned(),
+                    warning: end.attribute("warning").map(str::to_owned),
                     time: now.wall.rfc3339(),
                     attempt: delivery.attempt,
                     run_ms: took.as_secs_f64() * 1000.0,

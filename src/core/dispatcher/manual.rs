@@ -17,17 +17,19 @@ use crate::types::time::Now;
 pub(super) const ID_PREFIX: &str = "manual/";
 
 /// The event that an operator orders.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct ManualEvent {
     /// Its kind.
     pub kind: EventKind,
+    /// The member that it is about; this node by default. A `reconcile` has none.
+    pub member: Option<NodeName>,
     /// Whether the handler is asked to repeat what it remembers as done.
     pub is_replay: bool,
 }
 
 impl From<EventKind> for ManualEvent {
     fn from(kind: EventKind) -> Self {
-        Self { kind, is_replay: false }
+        Self { kind, member: None, is_replay: false }
     }
 }
 
@@ -46,6 +48,12 @@ pub enum ManualError {
     /// The handler sees several applications, so one must be named.
     #[error("the handler sees several applications, say which one: {0}")]
     WhichApp(String),
+    /// The event is about a server that is no member.
+    #[error("no server is named {0}: see `picored members`")]
+    NoMember(NodeName),
+    /// A `reconcile` is about no server.
+    #[error("a reconcile is about no single server: name another event, such as --event app-down")]
+    ReconcileOfMember,
     /// There is nothing to write.
     #[error("{0} was never up since this server started, so there is nothing to publish")]
     NeverUp(AppName),
@@ -75,7 +83,7 @@ impl Dispatcher {
     ) -> Result<DeliveryId, ManualError> {
         let key = Self::manual_scope(known, facts, handler, app)?;
         self.may_run_now(known, facts, &key, None)?;
-        let event = self.manual_event(known, now, event, &key);
+        let event = self.manual_event(known, facts, now, event, &key)?;
         let (id, before) = self.ledger.offer_at_once(now.at, key, event);
         if let Some(before) = before {
             self.supersede(now, before);
@@ -149,7 +157,7 @@ impl Dispatcher {
         app: Option<&AppName>,
     ) -> Result<(Event, Arc<Snapshot>), ManualError> {
         let key = Self::manual_scope(known, facts, handler, app)?;
-        let event = self.manual_event(known, now, event, &key);
+        let event = self.manual_event(known, facts, now, event, &key)?;
         let handler = known.handler(&key).ok_or_else(|| ManualError::NoHandler(handler.clone()))?;
         Ok((event, Arc::new(Self::snapshot(known, facts, handler, key.app.as_ref()))))
     }
@@ -186,10 +194,28 @@ impl Dispatcher {
         }
     }
 
-    fn manual_event(&mut self, known: &Known, now: Now, event: ManualEvent, key: &ScopeKey) -> Event {
+    /// An event with the member and the attributes that a real one of its kind would have.
+    fn manual_event(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        now: Now,
+        order: ManualEvent,
+        key: &ScopeKey,
+    ) -> Result<Event, ManualError> {
+        let member = match (order.kind, order.member) {
+            (EventKind::Reconcile, None) => None,
+            (EventKind::Reconcile, Some(_)) => return Err(ManualError::ReconcileOfMember),
+            (_, Some(member)) if !known.view.members().contains_key(&member) => {
+                return Err(ManualError::NoMember(member));
+            }
+            (_, member) => Some(member.unwrap_or_else(|| known.settings.name.clone())),
+        };
         self.next_local_event += 1;
         let id = format!("{ID_PREFIX}{}/{}", known.settings.name, self.next_local_event);
-        let attributes = event.is_replay.then(|| ("replay".to_owned(), "true".to_owned())).into_iter().collect();
-        Event { attributes, ..Event::new(id, event.kind, key.app.clone(), None, now.wall) }
+        let event = Event::new(id, order.kind, key.app.clone(), member, now.wall);
+        let mut attributes = self.assumed_attributes(known, facts, &event);
+        attributes.extend(order.is_replay.then(|| ("replay".to_owned(), "true".to_owned())));
+        Ok(Event { attributes, ..event })
     }
 }

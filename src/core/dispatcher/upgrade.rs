@@ -62,6 +62,10 @@ impl Dispatcher {
     pub(crate) fn on_version(&mut self, known: &Known, now: Now, handler: &HandlerName, event: Event) {
         let is_loading = |it: &Self| it.lifecycle(handler).is_some_and(Lifecycle::is_loading);
         let was_loading = is_loading(self);
+        if let Some(book) = self.books.get_mut(handler).filter(|_| matches!(event, Event::Request(Request::ReadFile))) {
+            // The file may be back at the version that runs, which has no outcome of its own.
+            book.upgrade.take_if(|last| last.outcome == "refused");
+        }
         self.step(known, now, handler, |it, cx| it.handle(cx, event));
         if was_loading && !is_loading(self) {
             self.load_next(known, now);

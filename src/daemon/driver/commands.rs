@@ -109,7 +109,7 @@ impl Driver {
             return self.dry_run(run, false, reply);
         }
         match self.node.run_now(self.clock.now(), handler, event, app) {
-            Ok(delivery) => drop(self.asked.insert(delivery, reply)),
+            Ok(delivery) => drop(self.asked.insert(delivery, (reply, Vec::new()))),
             Err(error) => drop(reply.send(Err(not_run(&error)))),
         }
     }
@@ -249,13 +249,14 @@ impl Driver {
     /// Tells the caller how the requested delivery ended.
     pub(super) fn answer_asked(&mut self, notice: &Notice) {
         let Notice::Ended { delivery, outcome, end, took } = notice else { return };
-        let Some(reply) = self.asked.remove(&delivery.id) else { return };
+        let Some((reply, log)) = self.asked.remove(&delivery.id) else { return };
         let run = admin::HandlerRun {
             handler: delivery.key.handler.to_string(),
             event: delivery.event.kind.to_string(),
             scope: delivery.key.scope().to_owned(),
             delivery: Some(delivery.id.to_string()),
             outcome: Some(outcome.as_str().to_owned()),
+            log,
             ..run_end(end.as_ref(), *took)
         };
         let _ = reply.send(Ok(run));
@@ -292,6 +293,7 @@ impl Driver {
                 scope,
                 requests: recorded.requests,
                 calls: recorded.calls,
+                log: recorded.log,
                 case,
                 ..run_end(Some(&end), took)
             };
@@ -317,7 +319,9 @@ fn held(done: Result<Vec<Held>, HoldError>) -> Result<Vec<admin::Held>, Refusal>
 
 fn not_run(error: &ManualError) -> Refusal {
     let code = match error {
-        ManualError::NoHandler(_) | ManualError::NoApp(..) | ManualError::NotDead(_) => StatusCode::NOT_FOUND,
+        ManualError::NoHandler(_) | ManualError::NoApp(..) | ManualError::NoMember(_) | ManualError::NotDead(_) => {
+            StatusCode::NOT_FOUND
+        }
         ManualError::WhichApp(_) => StatusCode::BAD_REQUEST,
         _ => StatusCode::CONFLICT,
     };
@@ -330,6 +334,7 @@ fn run_end(end: Option<&RunEnd>, took: Duration) -> admin::HandlerRun {
         ended_as: end.map(|end| end.word().to_owned()),
         changed: matches!(end, Some(RunEnd::Done { changed: true, .. })),
         text: end.map(|end| end.text().to_owned()).unwrap_or_default(),
+        warning: end.and_then(|end| end.attribute("warning")).map(str::to_owned),
         run_ms: notices::milliseconds(took),
         ..admin::HandlerRun::default()
     }

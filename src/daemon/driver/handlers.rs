@@ -299,6 +299,7 @@ impl Driver {
                     tracing::warn!(target: "picored::handler", handler = %name, ask = ask.ask, remedy = ask.remedy, "is not granted");
                 }
                 self.handlers.start_waiting(&name, "");
+                self.handlers.current(&name).iter().for_each(|loaded| self.start_preflight(loaded));
                 self.tell(Input::HandlerAsks { handler: name, missing });
             }
             Task::Stop(reason) => {

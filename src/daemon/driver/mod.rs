@@ -11,6 +11,7 @@ mod handlers;
 mod interfaces;
 mod keys;
 mod maintenance;
+mod preflight;
 mod preview;
 mod reload;
 mod rollout;
@@ -33,7 +34,7 @@ use picored_core::node::{Input, Node, Notice, Output};
 use picored_core::protocol::restart::RestartNote;
 use picored_core::types::event::DeliveryId;
 use picored_core::types::name::HandlerName;
-use picored_core::types::status::ProblemStatus;
+use picored_core::types::status::{MissingAsk, ProblemStatus};
 use picored_core::types::time::{Instant, Now, Wall};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::AbortHandle;
@@ -47,7 +48,7 @@ pub use self::rollout::{Audit, Sections};
 use self::versions::Found;
 use crate::admin::{AnyCall, HandlerRun, Maintained, Reply};
 use crate::checks::Prober;
-use crate::handler::Host;
+use crate::handler::{Host, Loaded};
 use crate::net::gossip::{Socket, Streams};
 use crate::storage::config_file;
 use crate::storage::journal::Journal;
@@ -105,6 +106,10 @@ enum Report {
     Node(Input),
     /// With a version of a handler, if there is a new one.
     Prepared { handler: HandlerName, job: u64, found: Result<Option<Found>, lifecycle::Refusal> },
+    /// With the end of a run, and the guest's log.
+    Ran { id: DeliveryId, input: Input, log: Vec<String> },
+    /// With the requests of a version that its grants would refuse.
+    Preflight { loaded: Arc<Loaded>, denied: Vec<MissingAsk> },
     /// The watched file of this handler has changed.
     FileChanged(HandlerName),
 }
@@ -170,8 +175,8 @@ pub struct Driver {
     restart_note: Option<RestartNote>,
     /// The checks that run, by number.
     checks: HashMap<u64, AbortHandle>,
-    /// Callers that wait for the end of a delivery.
-    asked: HashMap<DeliveryId, Reply<HandlerRun>>,
+    /// Callers that wait for the end of a delivery, each with the log of its run.
+    asked: HashMap<DeliveryId, (Reply<HandlerRun>, Vec<String>)>,
     /// Callers that wait for another node to start or end maintenance.
     ordered: HashMap<u64, Reply<Vec<Maintained>>>,
     /// The task that reports changes of addresses, if the config needs it.
@@ -271,6 +276,11 @@ impl Driver {
                 Some(report) = self.reports.1.recv() => match report {
                     Report::Node(input) => self.tell(input),
                     Report::Prepared { handler, job, found } => self.on_prepared(handler, job, found),
+                    Report::Ran { id, input, log } => {
+                        self.asked.entry(id).and_modify(|(_, lines)| *lines = log);
+                        self.tell(input);
+                    }
+                    Report::Preflight { loaded, denied } => self.on_preflight(&loaded, denied),
                     Report::FileChanged(handler) => self.request_version(handler, lifecycle::Request::ReadFile),
                 },
                 Some(number) = self.kept.more() => {

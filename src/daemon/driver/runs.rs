@@ -35,7 +35,7 @@ impl Runs {
         let failures = self.failures.clone();
         report(&self.reports, async move {
             let begun = Instant::now();
-            let (end, failure) =
+            let (end, log, failure) =
                 loaded.run_and_record_failure(delivery.event, delivery.attempt, snapshot, has_turn).await;
             let took = begun.elapsed();
             metrics.run_ended(delivery.key.handler.as_str(), took);
@@ -43,7 +43,8 @@ impl Runs {
             if let Some(recording) = failure {
                 failures.save(delivery.key.handler, recording);
             }
-            Report::Node(Input::RunDone { id: delivery.id, end, took, version: Some(version), is_crash })
+            let input = Input::RunDone { id: delivery.id.clone(), end, took, version: Some(version), is_crash };
+            Report::Ran { id: delivery.id, input, log }
         });
         word
     }

@@ -13,7 +13,7 @@ use hyper::StatusCode;
 use picored_core::config::{Handler, Source};
 use picored_core::lifecycle::{self, Candidate, Change, Origin, Pinning, Ticket};
 use picored_core::node::{Input, Invocation};
-use picored_core::permissions::lock::{Locked, Pin};
+use picored_core::permissions::lock::{Locked, Pin, stated_version};
 use picored_core::types::digest::Digest;
 use picored_core::types::status::{HeldStatus, LockStatus, PinStatus, RolledBackStatus};
 use tokio::sync::mpsc;
@@ -150,8 +150,8 @@ impl Slot {
     /// runs or waits for approval.
     pub(super) fn lock_status(&self, signed: Option<&Signed>) -> Option<Input> {
         let handler = self.config.name.clone();
-        let semver = self.current.as_ref().map(|loaded| loaded.description().version.clone());
-        let mut lock = Box::new(LockStatus { semver: semver.filter(|it| !it.is_empty()), ..LockStatus::default() });
+        let semver = self.current.as_ref().and_then(|loaded| stated_version(&loaded.description().version));
+        let mut lock = Box::new(LockStatus { semver: semver.map(str::to_owned), ..LockStatus::default() });
         let (pinned, held) = if let Some(signed) = signed {
             (signed.provenance.clone().map(|Provenance { reference, signer }| PinStatus { reference, signer }), None)
         } else {

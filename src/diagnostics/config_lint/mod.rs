@@ -24,6 +24,7 @@ use picored_core::types::event::{Event, EventKind};
 use picored_core::types::name::AppName;
 use picored_core::types::redact::without_passwords;
 use picored_core::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot};
+use picored_core::types::status::MissingAsk;
 use picored_core::types::tag::Tags;
 use picored_core::types::time::Wall;
 
@@ -152,7 +153,8 @@ pub(crate) async fn of_handler(
             "handler {name} does not run until its grants are approved: with this config in force, see `picored handler list`"
         ));
     }
-    for missing in loaded.missing() {
+    let denied = denied_requests(loaded, scenes(config, handler)).await;
+    for missing in loaded.missing().into_iter().chain(denied) {
         let lines = missing.remedy.replace('\n', "\n  ");
         doubts.push(format!(
             "handler {name} asks for `{}`, which its section does not grant: a run that needs it fails. Add to it\n  {lines}",
@@ -186,6 +188,34 @@ pub(crate) async fn of_handler(
         doubts.push(format!("handler {name} would fail each time: {reason}"));
     }
     doubts.iter().map(|doubt| without_passwords(doubt)).collect()
+}
+
+/// For each kind of event that the handler gets, such an event about this node and a cluster for it.
+pub(crate) fn scenes(config: &Config, handler: &Handler) -> Vec<(Event, Arc<Snapshot>)> {
+    let (named, stand_in) = (named(handler), AppName::new("app").expect("the name is valid"));
+    let mut apps: BTreeSet<_> =
+        config.apps.iter().map(|app| &app.name).chain(&named).filter(|app| handler.sees(app)).collect();
+    // Other nodes may have applications.
+    apps.extend(apps.is_empty().then_some(&stand_in));
+    let Some((event, snapshot)) = scene(config, handler, &apps) else { return Vec::new() };
+    let snapshot = Arc::new(snapshot);
+    let of_kind = |kind: &EventKind| {
+        let attributes = vec![("message".to_owned(), "This is a test.".to_owned())];
+        (Event { kind: *kind, attributes, ..event.clone() }, snapshot.clone())
+    };
+    handler.on.iter().map(of_kind).collect()
+}
+
+/// The first requests of the handler in `scenes` that its grants refuse. Later ones depend on answers, and are not found.
+/// Empty if its description already names a missing right.
+pub(crate) async fn denied_requests(loaded: &Arc<Loaded>, scenes: Vec<(Event, Arc<Snapshot>)>) -> Vec<MissingAsk> {
+    let mut denied = Vec::new();
+    let is_explained = !loaded.missing().is_empty();
+    for (event, snapshot) in scenes.into_iter().filter(|_| !is_explained) {
+        let missing = loaded.first_denial(event, snapshot).await.as_deref().and_then(super::denial::missing);
+        denied.extend(missing.filter(|missing| !denied.contains(missing)));
+    }
+    denied
 }
 
 /// Whether a short section would grant the component more than is approved. False if the lock cannot be read.

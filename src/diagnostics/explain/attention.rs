@@ -231,6 +231,26 @@ fn of_handler(handler: &HandlerStatus, status: &Status) -> Vec<Finding> {
     if handler.lock.differs_from_config && held.is_none() {
         found.push(differs_from_config(handler, node));
     }
+    if let Some(refusal) =
+        handler.upgrade.as_ref().filter(|it| handler.watched && it.outcome == "refused" && state == "ready")
+    {
+        let text = format!(
+            "the file of {name} has changed and does not load, so the earlier version runs: {}",
+            refusal.reason
+        );
+        found.push((text, "Correct the file before the daemon restarts.".into()));
+    }
+    let is_fault = |warning: &String| {
+        status
+            .faults
+            .iter()
+            .any(|it| it.node == *node && (it.text.starts_with(name.as_str()) || it.text.contains(warning)))
+    };
+    if let Some((last, warning)) = handler.last.as_ref().and_then(|last| Some((last, last.warning.as_ref()?)))
+        && !is_fault(warning)
+    {
+        found.push((format!("the last run of {name} ({}) has a warning: {warning}", last.event), String::new()));
+    }
     if !missing.is_empty() {
         let text = format!("{name} asks for {} that it is not granted", super::plural(missing.len(), "right"));
         found.push((text, "`picored handler list` shows the lines that grant them.".into()));

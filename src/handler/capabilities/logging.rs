@@ -31,6 +31,8 @@ pub(crate) struct Logging {
     budget: Arc<Budget>,
     pub(crate) stdout: Tail,
     pub(crate) stderr: Tail,
+    /// The lines so far, for an operator who waits for the run. `None` if the run logs nothing at all.
+    lines: Option<Vec<String>>,
 }
 
 impl Capability for Logging {
@@ -50,16 +52,18 @@ impl Capability for Logging {
     fn start(run: &Run<'_>) -> Self {
         let budget = Budget::new(MAX_RUN_BYTES);
         let (stdout, stderr) = (Tail::new(budget.clone()), Tail::new(budget.clone()));
-        Self { handler: run.handler.clone(), secrets: run.egress.secrets().clone(), budget, stdout, stderr }
+        let lines = (!run.egress.mode().is_preflight()).then(Vec::new);
+        Self { handler: run.handler.clone(), secrets: run.egress.secrets().clone(), budget, stdout, stderr, lines }
     }
 
-    async fn finish(self, _: bool, _: &mut Report) {
-        for (stream, tail) in [("stdout", &self.stdout), ("stderr", &self.stderr)] {
-            let text = tail.text(&self.secrets);
+    async fn finish(mut self, _: bool, report: &mut Report) {
+        for (stream, text) in [("stdout", self.stdout.text(&self.secrets)), ("stderr", self.stderr.text(&self.secrets))]
+        {
             if !text.is_empty() {
                 self.write_line(Level::DEBUG, stream, &text);
             }
         }
+        report.log = self.lines.unwrap_or_default();
     }
 }
 
@@ -79,9 +83,11 @@ impl Host for Logging {
 }
 
 impl Logging {
-    fn write_line(&self, level: Level, topic: &str, message: &str) {
+    fn write_line(&mut self, level: Level, topic: &str, message: &str) {
         let (handler, topic) = (self.handler.as_str(), clean(&self.secrets.scrub(topic), MAX_TOPIC_BYTES));
         let message = clean(&self.secrets.scrub(message), MAX_LINE_BYTES);
+        let Some(lines) = &mut self.lines else { return };
+        lines.push(format!("{}: {message}", level.as_str().to_lowercase()));
         // `tracing` needs the level at compile time.
         macro_rules! line {
             ($level:ident) => {

@@ -129,6 +129,8 @@ pub struct Recorded {
     pub requests: Vec<RecordedRequest>,
     /// Its writes of files and its actions, in order.
     pub calls: Vec<RecordedCall>,
+    /// What it logged and printed.
+    pub log: Vec<String>,
 }
 
 /// What the capabilities observed during a run.
@@ -136,6 +138,8 @@ pub struct Recorded {
 pub(crate) struct Report {
     /// What commands printed in a live run, each after the name of its file or action.
     pub(crate) output: Vec<(String, String)>,
+    /// The guest's log lines, and then the end of what it printed.
+    pub(crate) log: Vec<String>,
     /// The requests of a dry run, in order.
     pub(crate) requests: Vec<RecordedRequest>,
     /// The files and actions of a dry run, in order.

@@ -93,7 +93,10 @@ impl Egress {
 
     /// Records why a call had no grant. The first reason of a run is reported to the operator.
     pub(crate) fn record_denial(&self, reason: &str) {
-        self.denied.get_or_init(|| self.secrets.scrub(reason).into_owned());
+        let reason = self.denied.get_or_init(|| self.secrets.scrub(reason).into_owned());
+        if let Mode::Preflight(first_call) = &self.mode {
+            first_call.denial.get_or_init(|| reason.clone());
+        }
     }
 
     /// Why the run's first call without a grant was denied, and what would allow it.

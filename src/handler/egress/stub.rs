@@ -2,7 +2,7 @@
 //!
 //! The decision is made here for all capabilities. Each capability supplies its own stubbed replies.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use picored_core::config::case::Case;
 use tokio::sync::Notify;
@@ -22,17 +22,30 @@ pub(crate) enum Mode {
     /// Reads are sent, because the writes depend on them. Writes are only recorded.
     DryRun,
     /// A trial of the config. The first call notifies the caller, which then ends the run.
-    Preflight(Arc<Notify>),
+    Preflight(Arc<FirstCall>),
     /// A test case supplies every reply.
     Case(Arc<Case>),
+}
+
+/// The first call of a preflight.
+#[derive(Debug, Default)]
+pub(crate) struct FirstCall {
+    pub(crate) attempted: Notify,
+    /// Why it was denied. This is set before the run next yields.
+    pub(crate) denial: OnceLock<String>,
 }
 
 impl Mode {
     /// Call this first whenever the guest attempts a call to the outside, granted or not.
     pub(crate) fn record_attempt(&self) {
         if let Self::Preflight(first_call) = self {
-            first_call.notify_one();
+            first_call.attempted.notify_one();
         }
+    }
+
+    /// Whether the run gets a made-up event, so that nothing that it says belongs in the log.
+    pub(crate) const fn is_preflight(&self) -> bool {
+        matches!(self, Self::Preflight(_))
     }
 
     /// Whether every reply is stubbed, so that waiting advances the run's clock instead of taking time. A dry run

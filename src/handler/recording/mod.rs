@@ -120,11 +120,11 @@ impl Loaded {
         attempt: u32,
         snapshot: Arc<Snapshot>,
         has_turn: bool,
-    ) -> (RunEnd, Option<Recording>) {
-        let (end, _, recording) = self.record(Mode::Live { has_turn }, event, attempt, snapshot).await;
+    ) -> (RunEnd, Vec<String>, Option<Recording>) {
+        let (end, recorded, recording) = self.record(Mode::Live { has_turn }, event, attempt, snapshot).await;
         let is_failure =
             !matches!(end, RunEnd::Done { .. } | RunEnd::Stopped(picored_core::types::event::StopReason::Busy, _));
-        (end, recording.filter(|_| is_failure))
+        (end, recorded.log, recording.filter(|_| is_failure))
     }
 
     /// Like [`Loaded::dry_run`], with the run's recording unless the host was at fault.
@@ -158,6 +158,6 @@ impl Loaded {
             trace: report.trace,
             end: end.clone(),
         });
-        (end, Recorded { requests: report.requests, calls: report.calls }, recording)
+        (end, Recorded { requests: report.requests, calls: report.calls, log: report.log }, recording)
     }
 }

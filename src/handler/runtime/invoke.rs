@@ -43,7 +43,7 @@ pub(super) async fn invoke(
     };
     let result = call(guest, &mut store, &host.ticker, Bounds { wall: timeout, cpu: host.limits.cpu }, handle).await;
     let state = store.into_data();
-    if let Some(reason) = state.egress.denied() {
+    if let Some(reason) = state.egress.denied().filter(|_| !state.egress.mode().is_preflight()) {
         tracing::warn!(target: "picored::handler", %handler, reason, "a call was refused");
     }
     let mut end = run_end(result, &state.egress).unwrap_or_else(RunEnd::from);

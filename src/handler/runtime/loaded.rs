@@ -123,6 +123,11 @@ impl Loaded {
         self.program.digest
     }
 
+    /// Whether it is a script on an engine.
+    pub fn is_script(&self) -> bool {
+        self.program.script.is_some()
+    }
+
     /// Whether its code is mapped right now.
     pub fn is_mapped(&self) -> bool {
         self.code.is_mapped()
@@ -143,7 +148,7 @@ impl Loaded {
     /// a live one.
     pub async fn dry_run(self: &Arc<Self>, event: Event, snapshot: Arc<Snapshot>) -> (RunEnd, Recorded) {
         let (end, report) = self.run_in(Mode::DryRun, self.handler.clone(), event, 1, snapshot).await;
-        (end, Recorded { requests: report.requests, calls: report.calls })
+        (end, Recorded { requests: report.requests, calls: report.calls, log: report.log })
     }
 
     /// Runs a notifier once with a test message. That changes nothing in the cluster, so it needs no leader.

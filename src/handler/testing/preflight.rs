@@ -1,7 +1,7 @@
 //! Tries a handler's config. A handler that fails before its first call to the outside is usually misconfigured.
 //!
 //! Nothing is sent or stored, and a preflight ends at its first request, file or action.
-//! Used by `picored check` and by a reload.
+//! Used by `picored check`, by a reload, and for each script that takes over.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,11 +10,10 @@ use picored_core::config::Handler;
 use picored_core::types::event::{Event, RunEnd, StopReason};
 use picored_core::types::name::FileName;
 use picored_core::types::snapshot::Snapshot;
-use tokio::sync::Notify;
 
 use crate::handler::Loaded;
 use crate::handler::capabilities::local::Call;
-use crate::handler::egress::stub::Mode;
+use crate::handler::egress::stub::{FirstCall, Mode};
 
 /// A failure that takes longer than this is not a mistake in the config.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -34,12 +33,27 @@ impl Loaded {
 
     /// Why the handler fails permanently on this event before any call to the outside; `None` if it gets that far.
     pub async fn preflight(self: &Arc<Self>, event: Event, snapshot: Arc<Snapshot>) -> Option<String> {
-        let first_call = Arc::new(Notify::new());
+        self.run_until_first_call(event, snapshot, &Arc::default()).await
+    }
+
+    /// Why the handler's first call on this event is denied, if it is.
+    pub async fn first_denial(self: &Arc<Self>, event: Event, snapshot: Arc<Snapshot>) -> Option<String> {
+        let first_call = Arc::default();
+        self.run_until_first_call(event, snapshot, &first_call).await;
+        first_call.denial.get().cloned()
+    }
+
+    async fn run_until_first_call(
+        self: &Arc<Self>,
+        event: Event,
+        snapshot: Arc<Snapshot>,
+        first_call: &Arc<FirstCall>,
+    ) -> Option<String> {
         let run =
             self.run_in(Mode::Preflight(first_call.clone()), Arc::new(self.handler().clone()), event, 1, snapshot);
         tokio::select! {
             biased;
-            () = first_call.notified() => None,
+            () = first_call.attempted.notified() => None,
             (end, _) = run => match end {
                 RunEnd::Permanent(reason) => Some(reason),
                 RunEnd::Stopped(reason, text) if !matches!(reason, StopReason::Load | StopReason::Fenced) => Some(text),

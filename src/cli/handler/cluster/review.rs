@@ -6,7 +6,7 @@
 use std::fmt::Write;
 
 use picored_core::config::Handler;
-use picored_core::permissions::lock::is_older;
+use picored_core::permissions::lock::{is_older, stated_version};
 use picored_core::permissions::wants::WantStatus;
 use picored_core::types::event::EventKind;
 use picored_core::types::status::HeldStatus;
@@ -114,7 +114,8 @@ fn describe(goal: &Goal) -> String {
     };
     let component = digest.map_or("built in".into(), |digest| format!("sha256:{digest}"));
     let origin = reference.as_deref().map(|it| format!(", from {}", foreign(it))).unwrap_or_default();
-    format!("version {}, {component}{origin}", foreign(version))
+    let version = stated_version(version).map(|version| format!("version {}, ", foreign(version))).unwrap_or_default();
+    format!("{version}{component}{origin}")
 }
 
 fn author(target: &Target, artifact: Option<&Artifact>) -> String {

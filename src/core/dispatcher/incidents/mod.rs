@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use self::assess::{Assessment, Changes, Notice, Subject};
-use self::condition::{Condition, Health};
+use self::condition::{Cause, Condition, Health};
 use super::records::Records;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
@@ -295,18 +295,40 @@ impl Dispatcher {
 
     /// The attributes of an ordinary event: the condition of its subject now, if that still matches the event.
     pub(super) fn event_attributes(&self, known: &Known, facts: &Facts<'_>, event: &Event) -> Vec<(String, String)> {
+        self.attributes(known, facts, event, None)
+    }
+
+    /// The attributes of a manual event. If its subject is not in the condition that it names, they assume that it is.
+    pub(super) fn assumed_attributes(&self, known: &Known, facts: &Facts<'_>, event: &Event) -> Vec<(String, String)> {
+        let health = match event.kind {
+            EventKind::AppDown => Health::Down(Cause::Check(Some("a test by an operator"))),
+            EventKind::MemberDown => Health::Down(Cause::Unreachable),
+            EventKind::MemberLeft => Health::Down(Cause::Stop),
+            EventKind::AppUp | EventKind::MemberUp | EventKind::Reconcile => Health::Up,
+        };
+        self.attributes(known, facts, event, Some(health))
+    }
+
+    fn attributes(
+        &self,
+        known: &Known,
+        facts: &Facts<'_>,
+        event: &Event,
+        assumed: Option<Health<'_>>,
+    ) -> Vec<(String, String)> {
         let Some(server) = event.member.as_ref().and_then(|name| known.view.members().get_key_value(name)) else {
             return Vec::new();
         };
         let records: Vec<_> = self.records(known).into_iter().flat_map(Records::by_state).collect();
         let app = event.app.as_ref().filter(|app| server.1.apps.contains_key(*app));
-        let condition = Condition::of(known, facts, (&records, &self.incidents.dead), server, app);
+        let mut condition = Condition::of(known, facts, (&records, &self.incidents.dead), server, app);
         let is_current = match event.kind {
             EventKind::AppUp | EventKind::MemberUp => condition.health == Health::Up,
             _ => matches!(condition.health, Health::Down(_)),
         };
         if !is_current {
-            return Vec::new();
+            let Some(assumed) = assumed else { return Vec::new() };
+            condition.health = assumed;
         }
         let mut attributes = wording::attributes(&condition);
         attributes.push(wording::message(&wording::conditions(known, &[&condition])));

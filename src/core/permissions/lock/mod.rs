@@ -105,8 +105,14 @@ pub fn is_older(own: &str, other: &str) -> bool {
     version(own).zip(version(other)).is_some_and(|(own, other)| own.cmp_precedence(&other).is_lt())
 }
 
+/// The version in a description, unless it has none. A script without one reports `0.0.0`.
+pub fn stated_version(text: &str) -> Option<&str> {
+    Some(text).filter(|text| !matches!(*text, "" | "0.0.0"))
+}
+
 /// A semantic version, or the start of one: `1.0` is `1.0.0`.
 fn version(text: &str) -> Option<Version> {
+    let text = stated_version(text)?;
     let (numbers, rest) = text.split_at(text.find(['-', '+']).unwrap_or(text.len()));
     let missing = 2_usize.checked_sub(numbers.matches('.').count())?;
     Version::parse(&format!("{numbers}{}{rest}", ".0".repeat(missing))).ok()

@@ -184,6 +184,9 @@ pub struct LastRun {
     pub outcome: String,
     /// What it said.
     pub text: String,
+    /// Its warning, if it succeeded with one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
     /// When it ended: RFC 3339, UTC.
     pub time: String,
     /// The try, from 1.

@@ -1,0 +1,62 @@
+//! The likeliest mistakes with a first script show before the first outage.
+
+use std::fs;
+
+use super::node::Node;
+use super::scripts::setup;
+use super::site::Site;
+use super::upgrade::{runs, stop};
+
+async fn output(node: &Node<'_>, arguments: &[&str]) -> String {
+    node.told(arguments).await.1
+}
+
+#[tokio::test]
+async fn request_without_a_grant_is_reported_before_any_event() {
+    let site = Site::cold();
+    let script =
+        b"export default (event) => event.kind === 'app-down' && fetch('https://chat.example/h', { method: 'POST' });";
+    let node = site.start(&setup(&site, script, "on = [\"app-up\", \"app-down\"]"));
+    node.shows_handler("told", "the denial", |shown| !shown.missing.is_empty()).await;
+    let list = output(&node, &["handler", "list"]).await;
+    assert!(list.contains("POST https://chat.example:443/h") && list.contains("methods = [\"POST\"]\n"), "{list}");
+    assert!(!list.contains("0.0.0"), "{list}");
+    assert!(output(&node, &["status"]).await.contains("told asks for 1 right that it is not granted"));
+    let run = output(&node, &["handler", "run", "told", "--event", "app-down", "--dry-run"]).await;
+    assert!(run.contains("\n[[handler.http]]\nallow = \"https://chat.example\"\n"), "{run}");
+    stop(node).await;
+}
+
+#[tokio::test]
+async fn manual_event_is_like_a_real_one_and_shows_the_log() {
+    let site = Site::cold();
+    let script = b"export default (event) => { console.log(`${event.member}: ${event.message}`); return { attributes: { warning: 'look' } }; };";
+    let node = site.start(&setup(&site, script, "on = [\"member-down\"]"));
+    runs(&node, script).await;
+    node.shows("a leader", |status| status.quorum.then_some(())).await;
+    for mode in [&[][..], &["--dry-run"]] {
+        let run = output(&node, &[&["handler", "run", "told", "--event", "member-down"], mode].concat()).await;
+        assert!(run.contains("n1: n1 is down: the server is unreachable."), "{run}");
+    }
+    assert!(output(&node, &["status"]).await.contains("the last run of told (member-down) has a warning: look"));
+    let (code, _, error) = node.told(&["handler", "run", "told", "--event", "member-down", "--member", "n9"]).await;
+    assert!(code == Some(1) && error.contains("no server is named n9"), "{error}");
+    stop(node).await;
+}
+
+#[tokio::test]
+async fn watched_script_that_does_not_load_needs_attention_until_it_does() {
+    let (site, script) = (Site::cold(), b"export default () => 'fine';");
+    let node = site.start(&setup(&site, script, "watch = true"));
+    runs(&node, script).await;
+    fs::write(site.path("hook.js"), "export default (").unwrap();
+    node.shows_handler("told", "the refusal", |shown| shown.upgrade.is_some()).await;
+    assert!(output(&node, &["status"]).await.contains("- the file of told has changed and does not load"));
+    fs::write(site.path("hook.js"), script).unwrap();
+    node.shows_handler("told", "no refusal", |shown| shown.upgrade.is_none()).await;
+
+    let config = site.path("broken.toml");
+    fs::write(&config, format!("[node]\nadmin_socket = {:?}\n[[handler\n", node.socket())).unwrap();
+    assert!(crate::cli::said(&["status", "--config", config.to_str().unwrap()]).contains("n1 of cluster"));
+    stop(node).await;
+}
