@@ -1,7 +1,7 @@
 // Blob, File and FormData.
 
 import { encodeUtf8 } from "picored:engine/native";
-import { TextDecoder, concat, viewOf } from "./encoding.js";
+import { TextDecoder, concat, streamOf, viewOf } from "./encoding.js";
 import { EntryList, wellFormed } from "./entry-list.js";
 
 /**
@@ -50,6 +50,10 @@ export class Blob {
 
   async text() {
     return new TextDecoder().decode(this.#bytes);
+  }
+
+  stream() {
+    return streamOf(() => this.#bytes);
   }
 
   get [Symbol.toStringTag]() {

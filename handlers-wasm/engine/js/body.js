@@ -1,7 +1,7 @@
 // The body of a Request or a Response. The host passes bodies whole, so a stream is read to its end before it is sent.
 
 import { decodeUtf8, encodeUtf8, require } from "picored:engine/native";
-import { concat, viewOf } from "./encoding.js";
+import { concat, streamOf, viewOf } from "./encoding.js";
 
 /**
  * @import { Headers } from "./headers.js"
@@ -61,6 +61,12 @@ function decode(bytes) {
 export let peek;
 
 /**
+ * Gives a body a function that produces its bytes when they are first needed.
+ * @type {(body: Body, produce: () => Bytes) => void}
+ */
+export let defer;
+
+/**
  * Uses up a body, and returns its content.
  * @type {(body: Body) => Content}
  */
@@ -68,6 +74,8 @@ export let take;
 
 export class Body {
   #content = /** @type {Content} */ (null);
+  /** @type {(() => Bytes) | undefined} */
+  #produce;
   /** @type {ReadableStream | undefined} */
   #streamOfBytes;
   #isUsed = false;
@@ -86,7 +94,9 @@ export class Body {
   }
 
   static {
+    defer = (body, produce) => (body.#produce = produce);
     peek = (body) => {
+      if (body.#produce) [body.#content, body.#produce] = [body.#produce(), undefined];
       if (!isStream(body.#content) || body.#isUsed) return body.#content;
       const [kept, copy] = body.#content.tee();
       body.#content = kept;
@@ -95,7 +105,7 @@ export class Body {
     take = (body) => {
       if (body.#isUsed) throw new TypeError("the body has already been read");
       body.#isUsed = body.#content !== null;
-      return body.#content;
+      return peek(body);
     };
   }
 
@@ -105,10 +115,8 @@ export class Body {
 
   get body() {
     if (!(this.#content instanceof Uint8Array)) return this.#content;
-    /** @param {ReadableStreamDefaultController<Content>} controller */
-    const pull = (controller) => (controller.enqueue(take(this)), controller.close());
     const cancel = () => void (this.#isUsed = true);
-    return (this.#streamOfBytes ??= new ReadableStream({ pull, cancel }, { highWaterMark: 0 }));
+    return (this.#streamOfBytes ??= streamOf(() => /** @type {Bytes} */ (take(this)), cancel));
   }
 
   get bodyUsed() {
@@ -125,6 +133,11 @@ export class Body {
 
   blob() {
     return this.#read((bytes) => new (blobs().Blob)([bytes], { type: this.#headers.get("content-type") ?? "" }));
+  }
+
+  formData() {
+    const type = this.#headers.get("content-type") ?? "";
+    return this.#read((bytes) => require("picored:engine/form-parser.js").parseForm(bytes, type));
   }
 
   text() {

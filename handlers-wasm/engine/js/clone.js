@@ -1,4 +1,4 @@
-// structuredClone. Nothing can be transferred.
+// structuredClone. Only an ArrayBuffer can be transferred.
 
 /** @type {Record<string, ErrorConstructor>} */
 const ERRORS = { EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError };
@@ -6,9 +6,16 @@ const ERRORS = { EvalError, RangeError, ReferenceError, SyntaxError, TypeError, 
 /**
  * @template T
  * @param {T} value
+ * @param {{ transfer?: Iterable<unknown> } | null} [options]
  * @returns {T}
  */
-export const structuredClone = (value) => clone(value, new Map());
+export function structuredClone(value, options) {
+  const buffers = [...(options?.transfer ?? [])].filter((it) => it instanceof ArrayBuffer);
+  if (buffers.some((buffer) => buffer.detached)) throw refusal("detached ArrayBuffer");
+  const copy = clone(value, new Map());
+  for (const buffer of new Set(buffers)) buffer.transfer(0);
+  return copy;
+}
 
 /**
  * @param {any} value
@@ -65,6 +72,10 @@ function shell(value, copies) {
       return new RegExp(value.source, value.flags);
     case "ArrayBuffer":
       return value.slice(0);
+    case "Blob":
+      return new Blob([value], value);
+    case "File":
+      return new File([value], value.name, value);
     case "Boolean":
     case "Number":
     case "String":

@@ -1,10 +1,23 @@
-// `crypto`: random numbers from the host.
+// `crypto`: random numbers from the host, and `subtle`, which is loaded when a script first uses it.
 
+import { require } from "picored:engine/native";
 import { getRandomBytes } from "wasi:random/random";
 
 const MAX_BYTES = 65536;
 
+/** @type {unknown} */
+let subtle;
+
 export const crypto = {
+  get subtle() {
+    return (subtle ??= new (require("picored:engine/subtle.js").SubtleCrypto)());
+  },
+
+  // A script may bring its own implementation.
+  set subtle(value) {
+    subtle = value;
+  },
+
   /**
    * @template {ArrayBufferView} T
    * @param {T} array

@@ -1,4 +1,4 @@
-// TextEncoder and TextDecoder, for UTF-8 only.
+// TextEncoder and TextDecoder, for UTF-8 only, and the other modules' functions on bytes.
 
 import { decodeUtf8, encodeUtf8 } from "picored:engine/native";
 
@@ -18,6 +18,24 @@ export function concat(parts) {
   const bytes = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
   parts.reduce((offset, part) => (bytes.set(part, offset), offset + part.length), 0);
   return bytes;
+}
+
+/**
+ * A byte stream with one chunk, which is produced at the first read.
+ * @param {() => Uint8Array} produce
+ * @param {() => void} [cancel]
+ * @returns {ReadableStream<Uint8Array<ArrayBuffer>>}
+ */
+export function streamOf(produce, cancel) {
+  /** @param {ReadableByteStreamController} controller */
+  const pull = (controller) => {
+    // The stream takes the chunk's buffer away from its owner.
+    const chunk = produce().slice();
+    if (chunk.length > 0) controller.enqueue(chunk);
+    controller.close();
+    controller.byobRequest?.respond(0);
+  };
+  return new ReadableStream({ type: "bytes", pull, cancel });
 }
 
 /**

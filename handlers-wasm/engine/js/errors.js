@@ -10,6 +10,23 @@ import { origin, position } from "./positions.js";
 /** The host's errors that would be the same in the next try. */
 const PERMANENT_KINDS = ["denied", "invalid", "shape"];
 const NODE_GLOBALS = ["require", "module", "exports", "process", "Buffer", "__dirname", "global", "setImmediate"];
+const NO_BROWSER = "a handler does not run in a browser; use the library's build for workers or edge runtimes";
+const ONLY_FETCH = "a handler reaches the network only with fetch";
+/**
+ * Advice about the web's globals that the engine lacks. They stay undefined, so that libraries can test for them.
+ * @type {Record<string, string>}
+ */
+const MISSING_GLOBALS = {
+  Intl: "the engine has no locales or time zones; use toISOString or toFixed, or bundle a polyfill",
+  WebAssembly: "the engine cannot run it; use a library in plain JavaScript, or write the handler in that language",
+  WebSocket: ONLY_FETCH,
+  EventSource: ONLY_FETCH,
+  XMLHttpRequest: ONLY_FETCH,
+  DOMParser: "the engine has no DOM; bundle a parser for XML or HTML",
+  document: NO_BROWSER,
+  window: NO_BROWSER,
+  localStorage: 'use `storage` from "picored"',
+};
 const NO_CONFIG = "; code outside of the handler also runs without any config, so read the config inside it";
 const NO_LIBRARIES =
   'a script can import only "picored" and the contract\'s interfaces. For libraries and more files, make a project ' +
@@ -163,6 +180,7 @@ function explain(error) {
 /** @param {string} name a variable that is not defined */
 function hintFor(name) {
   if (NODE_GLOBALS.includes(name)) return "; a handler is an ES module with the web's APIs, and has none of Node's";
+  if (Object.hasOwn(MISSING_GLOBALS, name)) return `; ${MISSING_GLOBALS[name]}`;
   if (name === "picored") return '; add `import * as picored from "picored"`';
   return name in sdk ? `; for the SDK's, add \`import { ${name} } from "picored"\`` : "";
 }

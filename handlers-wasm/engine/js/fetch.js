@@ -2,7 +2,7 @@
 // each one that a redirect leads to.
 
 import { require } from "picored:engine/native";
-import { Body, drain, isStream, peek, take } from "./body.js";
+import { Body, defer, drain, isStream, peek, take } from "./body.js";
 import { Headers, TOKEN } from "./headers.js";
 import { startRequest } from "./loop.js";
 import { URL } from "./url.js";
@@ -12,9 +12,11 @@ import { URL } from "./url.js";
 const MAX_REDIRECTS = 20;
 const REDIRECT_STATUSES = [301, 302, 303, 307, 308];
 const EMPTY_STATUSES = [101, 103, 204, 205, 304];
-/** The host sets these itself, and does not decompress. Browsers drop them too. */
+/** The host sets most of these itself, and cannot redact secrets in a compressed body. Browsers drop them too. */
 const DROPPED_HEADERS = ["accept-encoding", "connection", "content-length", "keep-alive", "transfer-encoding"];
 const BODY_HEADERS = ["content-encoding", "content-language", "content-location", "content-type"];
+/** The format of each content coding that is decompressed. */
+const CODINGS = new Map(Object.entries({ gzip: "gzip", "x-gzip": "gzip", deflate: "deflate" }));
 const CREDENTIAL_HEADERS = ["authorization", "cookie", "proxy-authorization"];
 
 /**
@@ -105,6 +107,7 @@ const received = new WeakMap();
 export class Response extends Body {
   #status;
   #statusText;
+  #type = "default";
 
   /**
    * @param {unknown} [body]
@@ -131,6 +134,19 @@ export class Response extends Body {
     return new Response(text, { ...init, headers });
   }
 
+  static error() {
+    const response = new Response();
+    [response.#status, response.#type] = [0, "error"];
+    return response;
+  }
+
+  /** @param {unknown} url */
+  static redirect(url, status = 302) {
+    const location = new URL(url).href;
+    if (!REDIRECT_STATUSES.includes(status)) throw new RangeError(`status ${status} is not a redirect`);
+    return new Response(null, { status, headers: { location } });
+  }
+
   /** @returns {number} */
   get status() {
     return received.get(this)?.status ?? this.#status;
@@ -153,12 +169,13 @@ export class Response extends Body {
   }
 
   get type() {
-    return received.has(this) ? "basic" : "default";
+    return received.has(this) ? "basic" : this.#type;
   }
 
   clone() {
     if (this.bodyUsed) throw new TypeError("the body has already been read");
-    const copy = new Response(peek(this), { status: this.#status, statusText: this.statusText, headers: this.headers });
+    const copy = new Response(peek(this), { statusText: this.statusText, headers: this.headers });
+    [copy.#status, copy.#type] = [this.#status, this.#type];
     const facts = received.get(this);
     if (facts) received.set(copy, facts);
     return copy;
@@ -175,14 +192,30 @@ export class Response extends Body {
  */
 export function exchangeOf(response) {
   const { status, url } = response;
-  const [headers, content] = [[...response.headers], peek(response)];
-  const body = content instanceof Uint8Array ? content : new Uint8Array();
+  const headers = [...response.headers];
+  let body = new Uint8Array();
+  try {
+    const content = peek(response);
+    if (content instanceof Uint8Array) body = content;
+  } catch {
+    // A body that cannot be decompressed must not hide the status.
+  }
   return {
     subject: url ? `${received.get(response)?.method} ${withoutQuery(url)}` : "response",
     status,
     headers,
     body,
   };
+}
+
+/** @param {http.Response} answer */
+function toResponse({ status, headers, body }) {
+  const response = new Response(EMPTY_STATUSES.includes(status) ? null : body, { headers });
+  const format = CODINGS.get(response.headers.get("content-encoding")?.toLowerCase() ?? "");
+  if (format && body.length > 0) {
+    defer(response, () => require("picored:engine/compression.js").decompressBody(body, format));
+  }
+  return response;
 }
 
 /**
@@ -236,9 +269,7 @@ export async function fetch(input, init) {
     const { status } = outcome.val;
     const location = outcome.val.headers.find(([name]) => name === "location")?.[1];
     if (redirect === "manual" || !REDIRECT_STATUSES.includes(status) || location === undefined) {
-      const response = new Response(EMPTY_STATUSES.includes(status) ? null : outcome.val.body, {
-        headers: outcome.val.headers,
-      });
+      const response = toResponse(outcome.val);
       received.set(response, { method, url, status, redirected: redirects > 0 });
       return response;
     }

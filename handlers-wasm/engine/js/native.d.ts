@@ -18,6 +18,16 @@ declare module "picored:engine/native" {
   export function encodeUtf8(text: string): Uint8Array<ArrayBuffer>;
   /** Invalid sequences become U+FFFD, or a TypeError if `fatal`. */
   export function decodeUtf8(bytes: Uint8Array, fatal: boolean): string;
+  /** The SHA-1 or SHA-2 hash that has `size` bytes, or the HMAC with that hash if there is a key. */
+  export function digest(size: number, data: Uint8Array, key?: Uint8Array): Uint8Array<ArrayBuffer>;
+  /** Starts a stream of zlib. `windowBits` also selects the format. */
+  export function openCodec(compresses: boolean, windowBits: number): object;
+  /** Converts input until one chunk of output is full. Throws a TypeError if compressed data is invalid. */
+  export function stepCodec(
+    codec: object,
+    input: Uint8Array,
+    isLast: boolean,
+  ): [consumed: number, output: Uint8Array<ArrayBuffer>, hasEnded: boolean];
   /** Looks up a position in a source map's `mappings`. Everything counts from 0. */
   export function findOrigin(
     mappings: string,
@@ -30,6 +40,7 @@ declare module "picored:engine/native" {
 
 interface Uint8Array {
   toHex(): string;
+  toBase64(options?: { alphabet?: "base64url"; omitPadding?: boolean }): string;
 }
 
 interface Uint8ArrayConstructor {

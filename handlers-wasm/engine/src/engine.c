@@ -6,6 +6,8 @@
 #include <string.h>
 
 #include "abi.h"
+#include "codec.h"
+#include "digest.h"
 #include "modules.h"
 #include "source_map.h"
 #include "system.h"
@@ -107,6 +109,19 @@ NATIVE(decode_utf8) {
     return text;
 }
 
+NATIVE(compute_digest) {
+    uint32_t size;
+    size_t length, key_length = 0;
+    // This conversion can run the script's code, so it comes before any pointer into a buffer is taken.
+    if (JS_ToUint32(ctx, &size, argv[0]) < 0) return JS_EXCEPTION;
+    const uint8_t *data = JS_GetUint8Array(ctx, &length, argv[1]), *key = NULL;
+    if (!data) return JS_EXCEPTION;
+    if (!JS_IsUndefined(argv[2]) && !(key = JS_GetUint8Array(ctx, &key_length, argv[2]))) return JS_EXCEPTION;
+    uint8_t result[MAX_DIGEST_BYTES];
+    if (!digest(size, data, length, key, key_length, result)) return JS_ThrowRangeError(ctx, "no hash has that size");
+    return JS_NewUint8ArrayCopy(ctx, result, size);
+}
+
 NATIVE(find_origin) {
     uint32_t line, column;
     if (JS_ToUint32(ctx, &line, argv[1]) < 0 || JS_ToUint32(ctx, &column, argv[2]) < 0) return JS_EXCEPTION;
@@ -129,6 +144,9 @@ static const JSCFunctionListEntry NATIVE_FUNCTIONS[] = {
     JS_CFUNC_DEF("onRejection", 1, on_rejection),
     JS_CFUNC_DEF("encodeUtf8", 1, encode_utf8),
     JS_CFUNC_DEF("decodeUtf8", 2, decode_utf8),
+    JS_CFUNC_DEF("digest", 3, compute_digest),
+    JS_CFUNC_DEF("openCodec", 2, codec_open),
+    JS_CFUNC_DEF("stepCodec", 3, codec_step),
     JS_CFUNC_DEF("findOrigin", 3, find_origin),
 };
 

@@ -132,6 +132,9 @@ async function bodies() {
   await check(() => new Response("{").json(), "throws SyntaxError");
   await check(() => new Response("a", { status: 204 }), "throws TypeError");
   await check(() => new Response(null, { status: 99 }), "throws RangeError");
+  await check(() => ((it) => [it.status, it.type, it.ok])(Response.error().clone()), [0, "error", false]);
+  await check(() => ((it) => [it.status, ...it.headers])(Response.redirect(URL_TEXT)), [302, ["location", URL_TEXT]]);
+  await check(() => Response.redirect(URL_TEXT, 200), "throws RangeError");
 }
 
 async function streams() {
@@ -176,6 +179,63 @@ async function streams() {
     stream.getReader();
     stream.getReader();
   }, "throws TypeError");
+}
+
+async function pipes() {
+  /** @type {(chunks: unknown[], ...pairs: ReadableWritablePair[]) => Promise<any[]>} */
+  const piped = async (chunks, ...pairs) => {
+    /** @type {unknown[]} */
+    const all = [];
+    const stream = pairs.reduce((source, pair) => source.pipeThrough(pair), ReadableStream.from(chunks));
+    await stream.pipeTo(new WritableStream({ write: (chunk) => all.push(chunk) }));
+    return all;
+  };
+  /** @type {(chunks: Uint8Array[], format: CompressionFormat) => Promise<string>} */
+  const inflated = async (chunks, format) =>
+    (await piped(chunks, new DecompressionStream(format), new TextDecoderStream())).join("");
+  await check(() => piped([1, 2], new TransformStream({ transform: (n, output) => output.enqueue(2 * n) })), [2, 4]);
+  await check(async () => (await piped(["a\ud83c", "\udf0d\ud83c"], new TextEncoderStream())).join(), "97,240,159,140,141,239,191,189");
+  await check(() => piped([bytes(97, 195), bytes(164, 195)], new TextDecoderStream()), ["a", "ä", "\ufffd"]);
+  await check(() => piped([bytes(195)], new TextDecoderStream("utf-8", { fatal: true })), "throws TypeError");
+  const text = Array.from({ length: 20000 }, (_, index) => index).join();
+  for (const format of /** @type {const} */ (["gzip", "deflate", "deflate-raw"])) {
+    const deflated = () => piped([text, text], new TextEncoderStream(), new CompressionStream(format));
+    await check(async () => (await inflated(await deflated(), format)) === text + text, true);
+  }
+  const zlib = [120, 156, 75, 76, 74, 6, 0, 2, 77, 1, 39];
+  await check(() => inflated(zlib.map((byte) => bytes(byte)), "deflate"), "abc");
+  await check(() => inflated([bytes(...zlib.slice(2, -4))], "deflate-raw"), "abc");
+  for (const broken of [zlib.slice(0, -1), zlib.with(-1, 0)]) {
+    await check(() => inflated([bytes(...broken)], "deflate").catch(() => "refused"), "refused");
+  }
+  await check(() => new CompressionStream(untyped("zip")), "throws TypeError");
+  await check(async () => {
+    const blob = new Blob(["abc"]);
+    const reader = blob.stream().getReader({ mode: "byob" });
+    const read = async () => `${(await reader.read(new Uint8Array(2))).value}`;
+    return [await read(), await read(), await blob.text()];
+  }, ["97,98", "99", "abc"]);
+  await check(() => new Response(new Blob().stream()).text(), "");
+}
+
+async function forms() {
+  /** @type {(type: string, body: string) => Promise<unknown>} */
+  const parsed = async (type, body) => [...(await new Response(body, { headers: { "content-type": type } }).formData())];
+  const [type, part] = ['Multipart/Form-Data; boundary="B"', '--B\r\ncontent-disposition: form-data; name="a"\r\n\r\n1\r\n'];
+  await check(() => parsed("application/x-www-form-urlencoded; charset=utf-8", "a=b+%C3%A4"), [["a", "b ä"]]);
+  await check(() => parsed(type, `${part}--B--`), [["a", "1"]]);
+  await check(() => parsed(type, part), "throws TypeError");
+  await check(() => parsed("multipart/form-data", `${part}--B--`), "throws TypeError");
+  await check(() => parsed("text/plain", "a=b"), "throws TypeError");
+  await check(async () => {
+    const form = new FormData();
+    form.append("ä", "\r\n--");
+    form.append("empty", "");
+    form.append("f", new Blob([bytes(0, 255, 13, 10)], { type: "a/b" }), "a; name=b");
+    const copy = await new Response(form).formData();
+    const file = /** @type {File} */ (copy.get("f"));
+    return [copy.get("ä"), copy.get("empty"), file.name, file.type, ...new Uint8Array(await file.arrayBuffer())];
+  }, ["\r\n--", "", "a; name=b", "a/b", 0, 255, 13, 10]);
 }
 
 async function searchParams() {
@@ -290,6 +350,11 @@ async function clones() {
     return [copy instanceof RangeError, copy.message, copy.cause];
   }, [true, "a", [1]]);
   await check(() => Object.keys(structuredClone(JSON.parse('{"__proto__": 1}'))), ["__proto__"]);
+  await check(() => {
+    const { buffer } = Uint8Array.of(1, 2);
+    return [...new Uint8Array(structuredClone(buffer, { transfer: [buffer] })), buffer.byteLength];
+  }, [1, 2, 0]);
+  await check(() => structuredClone(new Blob(["a"])).text(), "a");
   await check(() => structuredClone({ f() {} }), "throws DataCloneError");
   await check(() => structuredClone(Promise.resolve()), "throws DataCloneError");
 }
@@ -307,7 +372,7 @@ async function random() {
 }
 
 export default async function () {
-  for (const group of [encoding, headers, bodies, streams, searchParams, timers, signals, clones, random])
+  for (const group of [encoding, headers, bodies, streams, pipes, forms, searchParams, timers, signals, clones, random])
     await group();
   if (failures.length > 0) throw new Error(failures.join("\n"));
   return `${count} checks pass`;

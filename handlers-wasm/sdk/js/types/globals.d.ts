@@ -14,7 +14,7 @@ declare function queueMicrotask(callback: () => void): void;
 
 declare function atob(base64: string): string;
 declare function btoa(latin1: string): string;
-declare function structuredClone<T>(value: T): T;
+declare function structuredClone<T>(value: T, options?: { transfer?: ArrayBuffer[] }): T;
 
 /** Writes to the daemon's log. A run that logs more than 64 KiB is stopped. */
 declare var console: Console;
@@ -35,10 +35,78 @@ interface Console {
   timeEnd(label?: string): void;
 }
 
-declare var crypto: {
+declare var crypto: Crypto;
+interface Crypto {
+  readonly subtle: SubtleCrypto;
   getRandomValues<T extends ArrayBufferView>(array: T): T;
   randomUUID(): string;
-};
+}
+
+/** `SHA-1`, `SHA-256`, `SHA-384` or `SHA-512`. */
+type HashAlgorithmIdentifier = string | { name: string };
+
+interface SignatureAlgorithm {
+  /** `HMAC`, `RSASSA-PKCS1-v1_5`, `RSA-PSS`, `ECDSA` or `Ed25519`. */
+  name: string;
+  /** For a key of HMAC or RSA, and for a signature with ECDSA. */
+  hash?: HashAlgorithmIdentifier;
+  /** For a key of ECDSA: `P-256`, `P-384` or `P-521`. */
+  namedCurve?: string;
+  /** For a key of HMAC, in bits. */
+  length?: number;
+  /** For a signature with RSA-PSS, in bytes. */
+  saltLength?: number;
+}
+
+type AlgorithmIdentifier = string | SignatureAlgorithm;
+type KeyFormat = "raw" | "pkcs8" | "spki" | "jwk";
+type KeyUsage = "sign" | "verify";
+
+interface JsonWebKey extends Partial<Record<"k" | "n" | "e" | "d" | "p" | "q" | "dp" | "dq" | "qi" | "x" | "y", string>> {
+  kty?: string;
+  crv?: string;
+  alg?: string;
+  use?: string;
+  key_ops?: string[];
+  ext?: boolean;
+}
+
+declare class CryptoKey {
+  private constructor();
+  readonly type: "secret" | "private" | "public";
+  readonly algorithm: SignatureAlgorithm & { hash?: { name: string }; modulusLength?: number };
+  readonly extractable: boolean;
+  readonly usages: KeyUsage[];
+}
+
+interface CryptoKeyPair {
+  publicKey: CryptoKey;
+  privateKey: CryptoKey;
+}
+
+/** Digests and signatures. There is no encryption and no key derivation. */
+declare class SubtleCrypto {
+  private constructor();
+  digest(algorithm: HashAlgorithmIdentifier, data: BufferSource): Promise<ArrayBuffer>;
+  sign(algorithm: AlgorithmIdentifier, key: CryptoKey, data: BufferSource): Promise<ArrayBuffer>;
+  verify(algorithm: AlgorithmIdentifier, key: CryptoKey, signature: BufferSource, data: BufferSource): Promise<boolean>;
+  importKey(
+    format: KeyFormat,
+    data: BufferSource | JsonWebKey,
+    algorithm: AlgorithmIdentifier,
+    extractable: boolean,
+    usages: Iterable<KeyUsage>,
+  ): Promise<CryptoKey>;
+  exportKey(format: "jwk", key: CryptoKey): Promise<JsonWebKey>;
+  exportKey(format: Exclude<KeyFormat, "jwk">, key: CryptoKey): Promise<ArrayBuffer>;
+  /** RSA keys can only be imported. */
+  generateKey(
+    algorithm: SignatureAlgorithm & { name: "HMAC" },
+    extractable: boolean,
+    usages: Iterable<KeyUsage>,
+  ): Promise<CryptoKey>;
+  generateKey(algorithm: AlgorithmIdentifier, extractable: boolean, usages: Iterable<KeyUsage>): Promise<CryptoKeyPair>;
+}
 
 declare class DOMException extends Error {
   constructor(message?: string, name?: string);
@@ -151,6 +219,7 @@ declare class Blob {
   readonly size: number;
   readonly type: string;
   slice(start?: number, end?: number, type?: string): Blob;
+  stream(): ReadableStream<Uint8Array<ArrayBuffer>>;
   arrayBuffer(): Promise<ArrayBuffer>;
   bytes(): Promise<Uint8Array<ArrayBuffer>>;
   text(): Promise<string>;
@@ -183,6 +252,23 @@ declare class Headers {
   delete(name: string): void;
 }
 
+interface QueuingStrategy<T = any> {
+  highWaterMark?: number;
+  size?(chunk: T): number;
+}
+
+declare class CountQueuingStrategy {
+  constructor(init: { highWaterMark: number });
+  readonly highWaterMark: number;
+  size(): 1;
+}
+
+declare class ByteLengthQueuingStrategy {
+  constructor(init: { highWaterMark: number });
+  readonly highWaterMark: number;
+  size(chunk: ArrayBufferView): number;
+}
+
 type ReadableStreamReadResult<T> = { done: false; value: T } | { done: true; value: undefined };
 
 interface ReadableStreamDefaultController<T = any> {
@@ -192,6 +278,16 @@ interface ReadableStreamDefaultController<T = any> {
   error(reason?: unknown): void;
 }
 
+interface ReadableStreamBYOBRequest {
+  readonly view: ArrayBufferView | null;
+  respond(bytesWritten: number): void;
+  respondWithNewView(view: ArrayBufferView): void;
+}
+
+interface ReadableByteStreamController extends ReadableStreamDefaultController<ArrayBufferView> {
+  readonly byobRequest: ReadableStreamBYOBRequest | null;
+}
+
 interface ReadableStreamDefaultReader<T = any> {
   readonly closed: Promise<void>;
   read(): Promise<ReadableStreamReadResult<T>>;
@@ -199,23 +295,125 @@ interface ReadableStreamDefaultReader<T = any> {
   releaseLock(): void;
 }
 
-/** It cannot be piped. */
+interface ReadableStreamBYOBReader extends Omit<ReadableStreamDefaultReader, "read"> {
+  read<T extends ArrayBufferView>(
+    view: T,
+    options?: { min?: number },
+  ): Promise<{ done: false; value: T } | { done: true; value: T | undefined }>;
+}
+
+interface UnderlyingSource<T = any, Controller = ReadableStreamDefaultController<T>> {
+  start?(controller: Controller): unknown;
+  pull?(controller: Controller): unknown;
+  cancel?(reason: unknown): unknown;
+}
+
+interface UnderlyingByteSource extends UnderlyingSource<Uint8Array, ReadableByteStreamController> {
+  type: "bytes";
+  autoAllocateChunkSize?: number;
+}
+
+interface StreamPipeOptions {
+  preventAbort?: boolean;
+  preventCancel?: boolean;
+  preventClose?: boolean;
+  signal?: AbortSignal;
+}
+
+interface ReadableWritablePair<Output = any, Input = any> {
+  readonly readable: ReadableStream<Output>;
+  readonly writable: WritableStream<Input>;
+}
+
 declare class ReadableStream<T = any> {
-  constructor(
-    source?: {
-      start?(controller: ReadableStreamDefaultController<T>): unknown;
-      pull?(controller: ReadableStreamDefaultController<T>): unknown;
-      cancel?(reason: unknown): unknown;
-    },
-    strategy?: { highWaterMark?: number },
-  );
+  constructor(source?: UnderlyingSource<T> & { type?: undefined }, strategy?: QueuingStrategy<T>);
+  constructor(source: UnderlyingByteSource, strategy?: { highWaterMark?: number });
   static from<T>(iterable: Iterable<T> | AsyncIterable<T>): ReadableStream<T>;
   readonly locked: boolean;
   cancel(reason?: unknown): Promise<void>;
+  getReader(options: { mode: "byob" }): ReadableStreamBYOBReader;
   getReader(): ReadableStreamDefaultReader<T>;
+  pipeThrough<Output>(pair: ReadableWritablePair<Output, T>, options?: StreamPipeOptions): ReadableStream<Output>;
+  pipeTo(destination: WritableStream<T>, options?: StreamPipeOptions): Promise<void>;
   tee(): [ReadableStream<T>, ReadableStream<T>];
   values(options?: { preventCancel?: boolean }): AsyncIterableIterator<T>;
   [Symbol.asyncIterator](): AsyncIterableIterator<T>;
+}
+
+interface WritableStreamDefaultController {
+  readonly signal: AbortSignal;
+  error(reason?: unknown): void;
+}
+
+interface WritableStreamDefaultWriter<T = any> {
+  readonly closed: Promise<void>;
+  readonly desiredSize: number | null;
+  readonly ready: Promise<void>;
+  write(chunk: T): Promise<void>;
+  close(): Promise<void>;
+  abort(reason?: unknown): Promise<void>;
+  releaseLock(): void;
+}
+
+interface UnderlyingSink<T = any> {
+  start?(controller: WritableStreamDefaultController): unknown;
+  write?(chunk: T, controller: WritableStreamDefaultController): unknown;
+  close?(): unknown;
+  abort?(reason: unknown): unknown;
+}
+
+declare class WritableStream<T = any> {
+  constructor(sink?: UnderlyingSink<T>, strategy?: QueuingStrategy<T>);
+  readonly locked: boolean;
+  getWriter(): WritableStreamDefaultWriter<T>;
+  close(): Promise<void>;
+  abort(reason?: unknown): Promise<void>;
+}
+
+interface TransformStreamDefaultController<T = any> {
+  readonly desiredSize: number | null;
+  enqueue(chunk: T): void;
+  error(reason?: unknown): void;
+  terminate(): void;
+}
+
+interface Transformer<Input = any, Output = any> {
+  start?(controller: TransformStreamDefaultController<Output>): unknown;
+  transform?(chunk: Input, controller: TransformStreamDefaultController<Output>): unknown;
+  flush?(controller: TransformStreamDefaultController<Output>): unknown;
+  cancel?(reason: unknown): unknown;
+}
+
+interface TransformStream<Input = any, Output = any> extends ReadableWritablePair<Output, Input> {}
+declare class TransformStream<Input = any, Output = any> {
+  constructor(
+    transformer?: Transformer<Input, Output>,
+    writableStrategy?: QueuingStrategy<Input>,
+    readableStrategy?: QueuingStrategy<Output>,
+  );
+}
+
+interface TextEncoderStream extends ReadableWritablePair<Uint8Array<ArrayBuffer>, string> {}
+declare class TextEncoderStream {
+  readonly encoding: "utf-8";
+}
+
+interface TextDecoderStream extends ReadableWritablePair<string, BufferSource>, Omit<TextDecoder, "decode"> {}
+/** Supports only UTF-8. */
+declare class TextDecoderStream {
+  constructor(label?: string, options?: { fatal?: boolean; ignoreBOM?: boolean });
+}
+
+type CompressionFormat = "gzip" | "deflate" | "deflate-raw";
+
+interface CompressionStream extends ReadableWritablePair<Uint8Array<ArrayBuffer>, BufferSource> {}
+declare class CompressionStream {
+  constructor(format: CompressionFormat);
+}
+
+interface DecompressionStream extends ReadableWritablePair<Uint8Array<ArrayBuffer>, BufferSource> {}
+declare class DecompressionStream {
+  constructor(format: CompressionFormat);
 }
 
 type BodyInit = string | BufferSource | Blob | FormData | URLSearchParams | ReadableStream<Uint8Array>;
@@ -228,6 +426,7 @@ interface Body {
   arrayBuffer(): Promise<ArrayBuffer>;
   blob(): Promise<Blob>;
   bytes(): Promise<Uint8Array<ArrayBuffer>>;
+  formData(): Promise<FormData>;
   json(): Promise<any>;
   text(): Promise<string>;
 }
@@ -263,13 +462,15 @@ interface Response extends Body {}
 declare class Response {
   constructor(body?: BodyInit | null, init?: ResponseInit);
   static json(data: unknown, init?: ResponseInit): Response;
+  static error(): Response;
+  static redirect(url: string | URL, status?: number): Response;
   readonly ok: boolean;
   readonly status: number;
-  /** Empty in a response from a server. */
+  /** In a response from a server, the standard phrase for its status. */
   readonly statusText: string;
   readonly url: string;
   readonly redirected: boolean;
-  readonly type: "basic" | "default";
+  readonly type: "basic" | "default" | "error";
   clone(): Response;
 }
 

@@ -1,0 +1,1 @@
+export { DER } from "@noble/curves/abstract/der.js";
