@@ -1,6 +1,7 @@
 // The body of a Request or a Response. The host passes bodies whole, so a stream is read to its end before it is sent.
 
 import { decodeUtf8, encodeUtf8, require } from "picored:engine/native";
+import { uncheckedFailures } from "./effects.js";
 import { concat, streamOf, viewOf } from "./encoding.js";
 
 /**
@@ -103,6 +104,7 @@ export class Body {
       return copy;
     };
     take = (body) => {
+      uncheckedFailures.delete(body);
       if (body.#isUsed) throw new TypeError("the body has already been read");
       body.#isUsed = body.#content !== null;
       return peek(body);
@@ -110,6 +112,7 @@ export class Body {
   }
 
   get headers() {
+    uncheckedFailures.delete(this);
     return this.#headers;
   }
 

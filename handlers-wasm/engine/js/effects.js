@@ -1,10 +1,17 @@
-// Notices whether a run has changed anything outside the handler, for outcomes that do not say so themselves.
+// Notices whether a run has changed anything outside the handler, for outcomes that do not say so themselves, and
+// holds the attempts that failed unnoticed.
 //
 // It wraps the host's functions before anything imports them, so it sees the SDK, `fetch` and direct calls alike.
 
 import { hostInterface } from "picored:engine/native";
 
-const SAFE_METHODS = ["GET", "HEAD", "OPTIONS"];
+export const SAFE_METHODS = ["GET", "HEAD", "OPTIONS"];
+
+/**
+ * The error responses to writing requests that the script has not looked at. `origin` has the stack of the request.
+ * @type {Map<object, { origin: Error, subject: string, status: number }>}
+ */
+export const uncheckedFailures = new Map();
 
 let changed = false;
 

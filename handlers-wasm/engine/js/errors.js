@@ -34,6 +34,8 @@ const NO_LIBRARIES =
 const MAX_CAUSES = 5;
 /** The host shows this many bytes of a reason, and stops a run whose reason is far longer. */
 const MAX_REASON = 1024;
+/** The contract's limit for the attribute `warning`. */
+const MAX_WARNING_BYTES = 200;
 const MAX_U32 = 0xffffffff;
 
 /** The failures that `misuse` has made. */
@@ -75,6 +77,18 @@ export function describeResults(results) {
 function describeResponse(response) {
   const { subject, status } = require("picored:engine/fetch.js").exchangeOf(ensureOk(response));
   return `${subject}: status ${status}`;
+}
+
+/**
+ * The warning for writing requests that failed unnoticed. It names the first one.
+ * @param {{ origin: Error, subject: string, status: number }[]} failures
+ */
+export function uncheckedWarning([{ origin, subject, status }, ...others]) {
+  const more = others.length > 0 ? ` (and ${others.length} more)` : "";
+  const end = `: status ${status} was not checked${more}; return the response, or pass it to ensureOk`;
+  const start = `${place([origin])}: ${subject}`;
+  const { read } = new TextEncoder().encodeInto(start, new Uint8Array(MAX_WARNING_BYTES - end.length));
+  return start.slice(0, read) + end;
 }
 
 /**

@@ -3,6 +3,7 @@
 
 import { require } from "picored:engine/native";
 import { Body, defer, drain, isStream, peek, take } from "./body.js";
+import { SAFE_METHODS, uncheckedFailures } from "./effects.js";
 import { Headers, TOKEN } from "./headers.js";
 import { startRequest } from "./loop.js";
 import { URL } from "./url.js";
@@ -149,6 +150,7 @@ export class Response extends Body {
 
   /** @returns {number} */
   get status() {
+    uncheckedFailures.delete(this);
     return received.get(this)?.status ?? this.#status;
   }
 
@@ -271,6 +273,9 @@ export async function fetch(input, init) {
     if (redirect === "manual" || !REDIRECT_STATUSES.includes(status) || location === undefined) {
       const response = toResponse(outcome.val);
       received.set(response, { method, url, status, redirected: redirects > 0 });
+      if (status >= 400 && !SAFE_METHODS.includes(method)) {
+        uncheckedFailures.set(response, { origin: error, subject: `${method} ${withoutQuery(url)}`, status });
+      }
       return response;
     }
 

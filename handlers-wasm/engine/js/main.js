@@ -1,7 +1,7 @@
 // The handler's two functions. They run the script, and translate what it returns or throws for the host.
 
 import { evaluateScript, require, scriptExports, scriptName } from "picored:engine/native";
-import { hasChanged } from "./effects.js";
+import { hasChanged, uncheckedFailures } from "./effects.js";
 import "./globals.js";
 import { runUntil } from "./loop.js";
 
@@ -53,7 +53,11 @@ export function describe() {
 export function handle(event) {
   try {
     const { holder, handler } = load();
-    return { tag: "ok", val: toOutcome(runUntil(handler.call(holder, { ...event, message: messageOf(event) }))) };
+    const outcome = toOutcome(runUntil(handler.call(holder, { ...event, message: messageOf(event) })));
+    if (uncheckedFailures.size > 0 && !outcome.attributes.some(([key]) => key === "warning")) {
+      outcome.attributes.unshift(["warning", errors().uncheckedWarning([...uncheckedFailures.values()])]);
+    }
+    return { tag: "ok", val: outcome };
   } catch (thrown) {
     return { tag: "err", val: errors().toFailure(thrown) };
   }
