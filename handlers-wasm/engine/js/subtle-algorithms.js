@@ -24,7 +24,7 @@ import { digest } from "picored:engine/native";
 
 /** @type {Record<string, number>} */
 const HASH_BYTES = { "SHA-1": 20, "SHA-256": 32, "SHA-384": 48, "SHA-512": 64 };
-const ADVICE = "bundle a library that has it, or build with jco (see docs/languages/javascript.md)";
+const ADVICE = "bundle a library that has it in plain JavaScript";
 
 /** @param {string} subject */
 export const unsupported = (subject) => new DOMException(`${subject} is not supported: ${ADVICE}`, "NotSupportedError");

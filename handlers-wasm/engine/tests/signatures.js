@@ -71,7 +71,8 @@ const PROBES = {
         const found = await exported(format, key);
         // Node 20 has the older name for the `alg` of Ed25519.
         const same = { key_ops: [], ...(algorithm.name === "Ed25519" && { alg: "" }) };
-        results.push(format === "jwk" ? sorted({ ...found, ...same }) === sorted({ ...expected, ...same }) : found === expected);
+        const [a, b] = [found, expected].map((it) => (format === "jwk" ? sorted({ ...it, ...same }) : it));
+        results.push(a === b);
         if (index === 0) results.push(key.type, key.usages, sorted(key.algorithm));
       }
     }

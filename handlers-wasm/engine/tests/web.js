@@ -194,7 +194,8 @@ async function pipes() {
   const inflated = async (chunks, format) =>
     (await piped(chunks, new DecompressionStream(format), new TextDecoderStream())).join("");
   await check(() => piped([1, 2], new TransformStream({ transform: (n, output) => output.enqueue(2 * n) })), [2, 4]);
-  await check(async () => (await piped(["a\ud83c", "\udf0d\ud83c"], new TextEncoderStream())).join(), "97,240,159,140,141,239,191,189");
+  const halves = ["a\ud83c", "\udf0d\ud83c"];
+  await check(async () => (await piped(halves, new TextEncoderStream())).join(), "97,240,159,140,141,239,191,189");
   await check(() => piped([bytes(97, 195), bytes(164, 195)], new TextDecoderStream()), ["a", "ä", "\ufffd"]);
   await check(() => piped([bytes(195)], new TextDecoderStream("utf-8", { fatal: true })), "throws TypeError");
   const text = Array.from({ length: 20000 }, (_, index) => index).join();
