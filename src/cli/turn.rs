@@ -20,7 +20,7 @@ use crate::admin::Turn;
 use crate::admin::client::{self, ClientError};
 use crate::telemetry::log::printable;
 
-/// How often the daemon is asked. It takes a few seconds of silence for the end of this process.
+/// How often the daemon is asked. After a few seconds without a request, it assumes that this process has ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// For how long the daemon may be away, as when the command upgrades it.
 const MAX_DAEMON_ABSENCE: Duration = Duration::from_secs(120);
@@ -56,16 +56,18 @@ impl Caller {
         client::send(&self.socket, &Turn(TurnRequest { step, ..self.request.clone() })).await
     }
 
-    /// Repeats `step` while the turn is pending, and shows what it waits for.
+    /// Repeats `step` while the turn is pending, and shows what it waits for. A state that lasts for only one answer is
+    /// not shown.
     async fn wait(&self, step: TurnStep) -> anyhow::Result<()> {
-        let (mut shown, mut answered) = (String::new(), Instant::now());
+        let (mut shown, mut previous, mut answered) = (String::new(), String::new(), Instant::now());
         loop {
             match self.send(step.clone()).await {
                 Ok(TurnProgress::Pending(text)) => {
-                    if text != shown {
+                    if text == previous && text != shown {
                         super::note(&format!("{} {}\n", self.server, printable(&text)));
+                        shown.clone_from(&text);
                     }
-                    (shown, answered) = (text, Instant::now());
+                    (previous, answered) = (text, Instant::now());
                 }
                 Ok(TurnProgress::Granted | TurnProgress::Done) => return Ok(()),
                 Ok(TurnProgress::Failed(reason)) => {
@@ -146,8 +148,11 @@ pub(super) async fn run(socket: PathBuf, command: &[OsString], is_reboot: bool) 
         let _ = caller.send(TurnStep::Succeeded).await;
         return Ok(format!("{server} keeps its turn until it has rebooted and is healthy again"));
     }
-    let result =
-        if status.success() { TurnStep::Succeeded } else { TurnStep::Failed(format!("{name} ended with {status}")) };
+    let result = match (status.code(), status.signal()) {
+        (Some(0), _) => TurnStep::Succeeded,
+        (Some(code), _) => TurnStep::Failed(format!("{name} exited with status {code}")),
+        (None, signal) => TurnStep::Failed(format!("{name} was killed by signal {}", signal.unwrap_or_default())),
+    };
     tokio::select! {
         biased;
         ended = caller.wait(result) => ended.map(|()| format!("{server} is healthy again, and its turn is over")),

@@ -177,9 +177,8 @@ fn report(server: &Server, daemon: &Daemon, write: &ValueStatus, wait: &Wait) ->
             break results;
         }
         if started.elapsed() >= QUIET_TIME {
-            let lines = progress(&results);
-            lines.iter().filter(|line| !shown.contains(*line)).for_each(|line| super::note(line));
-            shown = lines;
+            super::note(&progress(&results.results, &shown));
+            shown = results.results;
         }
         pause(POLL_INTERVAL)?;
     };
@@ -208,10 +207,11 @@ fn report(server: &Server, daemon: &Daemon, write: &ValueStatus, wait: &Wait) ->
         .map_or(Ok(ExitCode::SUCCESS), |failure| Err(anyhow::anyhow!(failure)))
 }
 
-/// One line for each state that servers are in.
-fn progress(results: &ValueResults) -> Vec<String> {
+/// One line for each state that servers have entered since the results that were `shown`.
+fn progress(results: &[NodeResult], shown: &[NodeResult]) -> String {
+    let is_news = |it: &&NodeResult| it.result.state != ResultState::NoHandler && !shown.contains(it);
     let mut servers: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for NodeResult { node, result } in results.results.iter().filter(|it| it.result.state != ResultState::NoHandler) {
+    for NodeResult { node, result } in results.iter().filter(is_news) {
         servers.entry(&result.text).or_default().push(node.as_str());
     }
     servers.into_iter().map(|(text, names)| format!("{}: {}\n", list(&names, 3), printable(text))).collect()
@@ -254,7 +254,7 @@ fn failure(results: &ValueResults, timeout: Duration) -> Option<String> {
     let late = format!("not finished within {} on", Spoken(timeout));
     let reasons = [
         (ResultState::Failed, "failed on"),
-        (ResultState::Blocked, "a failed turn has stopped it before"),
+        (ResultState::Blocked, "a failed turn blocks"),
         (ResultState::Unreachable, "cannot reach"),
         (ResultState::Pending, late.as_str()),
     ];
@@ -298,6 +298,18 @@ mod tests {
         let text = "no running server has a handler for release: did you mean releases?";
         assert_eq!(unread(&results(&[NoHandler, Stopped])).unwrap(), text);
         assert_eq!(unread(&results(&[NoHandler, Done])), None);
+    }
+
+    #[test]
+    fn progress_names_only_the_servers_whose_state_has_changed() {
+        let with_texts = |texts: [&str; 3]| {
+            let mut results = results(&[ResultState::Pending; 3]).results;
+            results.iter_mut().zip(texts).for_each(|(it, text)| it.result.text = text.into());
+            results
+        };
+        let before = with_texts(["done", "waits", "waits"]);
+        assert_eq!(progress(&before, &[]), "web1: done\nweb2 and web3: waits\n");
+        assert_eq!(progress(&with_texts(["done", "done", "waits"]), &before), "web2: done\n");
     }
 
     #[test]

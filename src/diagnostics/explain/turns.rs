@@ -15,7 +15,11 @@ pub(crate) fn lines(status: &Status) -> Vec<String> {
     for turn in waiting {
         reasons.entry(&turn.text).or_default().push(&turn.node);
     }
-    let holders = holders.into_iter().map(|turn| format!("{}: {} (for {})", turn.node, turn.text, turn.work.noun()));
+    let holders = holders.into_iter().map(|turn| match turn.phase {
+        // The text already names the work.
+        TurnPhase::Working => format!("{}: {}", turn.node, turn.text),
+        _ => format!("{}: {} (for {})", turn.node, turn.text, turn.work.noun()),
+    });
     holders.chain(reasons.into_iter().map(|(text, nodes)| format!("{}: {text}", list(&nodes, MAX_NAMES)))).collect()
 }
 
