@@ -7,6 +7,7 @@
 
 mod cache;
 mod certificates;
+mod chat;
 mod compilation;
 mod components;
 mod connections;
@@ -40,10 +41,12 @@ mod rollouts;
 mod scripts;
 mod secrets;
 mod site;
+mod stale_proxy;
 mod status;
 mod swaps;
 mod sync;
 mod three_nodes;
+mod turns;
 mod upgrade;
 mod values;
 mod warm_cache;

@@ -151,10 +151,17 @@ impl<'s> Node<'s> {
         (code, output, errors.collect())
     }
 
+    /// `picored` with these arguments, for this node.
+    pub(crate) fn command(&self, arguments: &[&str]) -> tokio::process::Command {
+        let (own, rest) = arguments.split_at(arguments.iter().position(|it| *it == "--").unwrap_or(arguments.len()));
+        let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_picored"));
+        command.args(own).arg("--socket").arg(&self.socket).args(rest).stdin(Stdio::null()).kill_on_drop(true);
+        command
+    }
+
     /// The result of `picored` with these arguments: exit code, standard output, standard error.
     pub(crate) async fn told(&self, arguments: &[&str]) -> (Option<i32>, String, String) {
-        let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_picored"));
-        command.args(arguments).arg("--socket").arg(&self.socket).stdin(Stdio::null()).kill_on_drop(true);
+        let mut command = self.command(arguments);
         let said = self.site.until(&format!("picored {arguments:?} ends"), command.output()).await.unwrap();
         let text = |bytes| String::from_utf8(bytes).unwrap();
         (said.status.code(), text(said.stdout), text(said.stderr))

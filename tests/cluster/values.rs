@@ -69,3 +69,21 @@ async fn values_and_tags_reach_every_server_and_survive_restarts() {
     assert!(code == Some(1) && error.contains("release is not set"), "{error}");
     assert_eq!(web1.told(&["set", "release", "a;b"]).await.0, Some(2));
 }
+
+#[tokio::test]
+async fn strict_turns_the_warning_about_a_key_without_a_handler_into_an_error() {
+    let site = Site::new();
+    let node = site.start(&site.setup("web1", "127.0.0.1:0").handler("deploy", &fixture("ok"), READS_RELEASE));
+    node.shows_handler("deploy", "that it is ready", |handler| handler.state == "ready").await;
+    node.joined().await;
+    let text = "no running server has a handler for relaese: did you mean release?\n";
+    for (arguments, expected) in [
+        (&["relaese", "v1", "--wait"][..], (Some(0), format!("warning: {text}"))),
+        (&["relaese", "v1", "--wait", "--strict"], (Some(1), format!("error: {text}"))),
+    ] {
+        let (code, _, error) = node.told(&[&["set"], arguments].concat()).await;
+        assert_eq!((code, error), expected);
+    }
+    assert_eq!(node.told(&["set", "release", "v1", "--wait", "--strict"]).await.0, Some(0));
+    assert_eq!(node.told(&["set", "release", "v1", "--strict"]).await.0, Some(2));
+}

@@ -212,3 +212,23 @@ async fn a_case_grants_no_file_that_describe_does_not_ask_for() {
     let differences = loaded.test(&Cases::parse(text).unwrap().cases[0]).await;
     assert_eq!(differences[0].found, "backends, which `describe` does not ask for");
 }
+
+#[tokio::test]
+async fn a_rolling_action_without_a_turn_ends_the_run_as_busy_whatever_the_guest_returns() {
+    // `local` fails with the error, and `inject` ignores all errors.
+    for (guest, rolling, expected) in [("local", true, "busy"), ("inject", true, "busy"), ("inject", false, "done")] {
+        let lines = format!(
+            r#"actions = ["deploy"]
+            config = {{ action = "deploy", arguments = "v1", endpoint = "192.0.2.1:80" }}
+            [action.deploy]
+            command = ["/bin/sh", "-c", "touch FOLDER/ran"]
+            arguments = ["{{word}}"]
+            rolling = {rolling}"#
+        );
+        let scene = Scene::of(fixture(guest), &lines).await;
+        let end = run(&scene.loaded).await;
+        let is_busy = matches!(end, RunEnd::Stopped(StopReason::Busy, _));
+        let found = (if is_busy { "busy" } else { end.word() }, scene.path("ran").exists());
+        assert_eq!(found, (expected, !rolling), "{guest}: {end:?}");
+    }
+}

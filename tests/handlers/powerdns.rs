@@ -100,6 +100,12 @@ impl Server {
         format!("http://{}", self.address)
     }
 
+    /// Where Debian's server answers queries: at the port after that of its API.
+    #[allow(dead_code, reason = "only tests/external has a resolver")]
+    pub(crate) fn dns_address(&self) -> SocketAddr {
+        SocketAddr::new(self.address.ip(), self.address.port() + 1)
+    }
+
     /// Replaces the records of one type of the name. A record is its content, and whether it is disabled.
     pub(crate) async fn put(&self, kind: &str, ttl: u32, records: &[(&str, bool)]) {
         self.put_at(NAME, kind, ttl, records).await;
