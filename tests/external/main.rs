@@ -30,6 +30,8 @@ mod trio;
 // Helpers of the target `all`, which uses the parts that are dead code here.
 #[path = "../handlers/cases.rs"]
 mod cases;
+#[path = "../cluster/chat.rs"]
+mod chat;
 #[allow(dead_code)]
 #[path = "../cluster/components.rs"]
 mod components;

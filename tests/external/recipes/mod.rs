@@ -8,6 +8,7 @@ mod proxies;
 mod server;
 mod services;
 mod states;
+mod turns;
 
 use std::io;
 use std::process::Command;

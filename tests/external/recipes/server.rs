@@ -12,15 +12,15 @@ use picored::storage::state_dir::create_key_file;
 use super::programs::Program;
 use crate::components::version;
 use crate::executable::write_script;
-use crate::node::{Node, is};
+use crate::node::{Line, Node, is};
 use crate::site::{Setup, Site};
 use crate::support::{guest, handler, host_with};
 
 const NODE_KEY: [u8; 32] = [9; 32];
 
-/// Records a reload, and sends the signal of Debian's `ExecReload`. It succeeds while the service is stopped.
+/// Records a reload, and sends the signal of Debian's `ExecReload`. A stopped service counts as started.
 const SYSTEMCTL: &str = r#"#!/bin/sh -e
-[ "$1" = try-reload-or-restart ]
+[ "$1" = reload-or-restart ]
 [ -e "/run/$2.main" ] || exit 0
 echo reload >> "/run/$2.reloads"
 case $2 in haproxy) signal=USR2 ;; *) signal=HUP ;; esac
@@ -96,8 +96,13 @@ impl<'s> Server<'s> {
         self.start_nginx("backend", "/etc/backend.conf", "master_process off;", &server)
     }
 
-    /// Starts nginx with a config at `path` that has these directives at its top and in `http`.
+    /// Starts nginx with the config of [`Self::install_nginx`].
     pub(super) fn start_nginx(&self, name: &str, path: &str, main: &str, http: &str) -> Program {
+        self.start(name, Command::new("/usr/sbin/nginx").arg("-c").arg(self.install_nginx(name, path, main, http)))
+    }
+
+    /// Writes a config for nginx at `path` that has these directives at its top and in `http`.
+    pub(super) fn install_nginx(&self, name: &str, path: &str, main: &str, http: &str) -> PathBuf {
         let temporary =
             ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|it| format!("{it}_temp_path /run/{it};"));
         let config = format!(
@@ -105,7 +110,7 @@ impl<'s> Server<'s> {
              events {{}}\nhttp {{ access_log off; {}\n{http}\n}}\n",
             temporary.concat()
         );
-        self.start(name, Command::new("/usr/sbin/nginx").arg("-c").arg(self.install(path, &config)))
+        self.install(path, &config)
     }
 
     /// A config with `sections`, each once. The state directory has the compiled stock handlers.
@@ -128,9 +133,13 @@ impl<'s> Server<'s> {
 /// Asserts that no run of a handler has failed.
 pub(super) fn assert_no_failed_run(node: &Node<'_>) {
     let ended = node.logged(|line| is(line, "picored::delivery", "ended"));
-    let failed: Vec<_> =
-        ended.iter().filter(|line| line["outcome"] != "done" && line["outcome"] != "superseded").collect();
+    let is_fine = |line: &Line| line["outcome"] == "done" || line["outcome"] == "superseded" || waits_for_turn(line);
+    let failed: Vec<_> = ended.iter().filter(|line| !is_fine(line)).collect();
     assert!(!ended.is_empty() && failed.is_empty(), "{failed:#?}");
+}
+
+fn waits_for_turn(line: &Line) -> bool {
+    line["text"].as_str().is_some_and(|text| text.ends_with("waits for this server's turn"))
 }
 
 fn repository(path: &str) -> String {
@@ -153,7 +162,7 @@ pub(super) fn block(recipe: &str, language: &str) -> String {
     code.lines().map(|line| format!("{}\n", line.strip_prefix("   ").unwrap_or(line))).collect()
 }
 
-/// The cache entries of the two handlers. They are compiled once for all tests and servers.
+/// The cache entries of the stock handlers. They are compiled once for all tests and servers.
 fn compiled() -> &'static [PathBuf] {
     static ENTRIES: OnceLock<Vec<PathBuf>> = OnceLock::new();
     // On another thread, because the test's thread already has a runtime.
@@ -165,7 +174,7 @@ async fn compile() -> Vec<PathBuf> {
     let cache = Path::new(env!("CARGO_TARGET_TMPDIR")).join("recipes-code");
     let host = host_with(&cache, Path::new(env!("CARGO_BIN_EXE_picored")), NODE_KEY, Limits::default());
     let mut entries = Vec::new();
-    for component in ["template", "on-change"].map(guest) {
+    for component in ["template", "on-change", "dns-powerdns", "notify"].map(guest) {
         let prefix = version(&fs::read(&component).unwrap());
         host.load(&handler(component)).await.unwrap();
         let listing = fs::read_dir(&cache).unwrap().map(Result::unwrap);

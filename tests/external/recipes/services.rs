@@ -142,6 +142,12 @@ fn install_deploy(server: &Server<'_>) {
     output(Command::new("chown").arg("www-data").arg(server.path("/srv/www")));
 }
 
+fn with_short_turns(mut sections: Vec<String>) -> Vec<String> {
+    sections.iter_mut().filter(|it| it.starts_with("[[app]]")).for_each(|app| app.push_str("interval = \"500ms\"\n"));
+    sections.push("[turns]\nhealthy_for = \"0s\"\n".to_owned());
+    sections
+}
+
 fn release(server: &Server<'_>) -> String {
     server.read("/srv/www/current/version")
 }
@@ -158,11 +164,11 @@ async fn services_follow_a_server_that_dies_misses_a_deploy_and_leaves() {
     let site = Site::cold();
     let servers = [1, 2, 3].map(|number| Server::new(&site, number));
     let [web1, web2, web3] = &servers;
-    let others = [sections(&["nsd"])[..1].to_vec(), sections(&["deploy"])].concat();
-    let all = sections(&["nsd", "deploy", "nftables", "hosts", "prometheus"]);
+    let others = with_short_turns(sections(&["deploy"]));
+    let all = with_short_turns(sections(&["nsd", "deploy", "nftables", "hosts", "prometheus"]));
     let mut setups = [web1.setup(&all), web2.setup(&others), web3.setup(&others)];
     setups[1].node = "tags = { zone = \"ams\" }\n".to_owned();
-    setups[2].node = "drain_wait = \"0s\"\n".to_owned();
+    setups.iter_mut().for_each(|setup| setup.node += "drain_wait = \"0s\"\n");
     servers.iter().for_each(install_deploy);
     let services = Services::start(&site, web1).await;
     let _backends = servers.each_ref().map(Server::start_backend);
