@@ -1,4 +1,5 @@
-//! `picored demo`: a website of three servers on this machine that survives a failed web server and a dead node.
+//! `picored demo`: a website of three servers on this machine that survives a failed web server, a dead node and a bad
+//! release.
 //!
 //! [`testbed`] sets it up, [`scenario`] runs the steps, [`report`] prints them. Everything is on loopback addresses and in
 //! a temporary directory; nothing needs root, and nothing is left behind. `picored demo dns` and `picored demo web` run
@@ -7,6 +8,7 @@
 pub mod api;
 pub mod client;
 pub mod compilers;
+mod deploy;
 pub mod dns;
 pub mod logs;
 mod ports;
@@ -22,7 +24,7 @@ pub mod zone;
 
 use std::io::{self, Write};
 use std::net::{IpAddr, SocketAddr};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Instant;
@@ -82,6 +84,9 @@ struct WebArgs {
     /// The name that its pages show
     #[arg(long)]
     name: String,
+    /// The file to which the demo deploys releases
+    #[arg(long, hide = true)]
+    release_file: Option<PathBuf>,
 }
 
 /// Runs the demo, or the part of it that was asked for.
@@ -237,12 +242,12 @@ async fn dns_alone(args: DnsArgs, interrupts: &mut Interrupts) -> anyhow::Result
 }
 
 async fn web_alone(args: WebArgs, interrupts: &mut Interrupts) -> anyhow::Result<ExitCode> {
-    let WebArgs { listen, name } = args;
+    let WebArgs { listen, name, release_file } = args;
     loopback_only("--listen", listen)?;
     let listener = TcpListener::bind(listen).await.with_context(|| format!("--listen {listen}"))?;
     print_line(&format!("{name} on http://{}", listener.local_addr()?))?;
     tokio::select! {
-        result = web::serve(listener, &name) => result.context("the web server ended").map(|()| ExitCode::FAILURE),
+        result = web::serve(listener, &name, release_file) => result.context("the web server ended").map(|()| ExitCode::FAILURE),
         _ = interrupts.next() => Ok(ExitCode::SUCCESS),
     }
 }

@@ -42,6 +42,9 @@ pub struct Step {
     /// The evidence that a request was refused.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     pub denial: Option<Denial>,
+    /// What a deploy did on each server.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub results: Vec<String>,
     /// Why the step failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
@@ -175,6 +178,7 @@ impl Step {
             detail(denial.split(';').next().unwrap_or_default().into());
             detail(format!("the server there saw {connections} connections"));
         }
+        self.results.iter().cloned().for_each(&mut detail);
         if let Some(error) = &self.error {
             detail(error.clone());
         }

@@ -15,6 +15,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use super::client::{Tally, Visit, visit_repeatedly};
 use super::compilers::Compilers;
+use super::deploy::Deploy;
 use super::report::{Split, Step, Timeline};
 use super::sandbox::Alert;
 use super::testbed::{RECORD, Testbed};
@@ -145,6 +146,17 @@ async fn run_steps(
         let step = alert.request_without_grant().await?;
         alert.remove().await?;
         Ok(step)
+    })
+    .await?;
+
+    let mut deploy = None;
+    step(timeline, "bad-release", "a bad release stopped at one server, and the others stayed in DNS", async {
+        deploy.insert(Deploy::install(testbed).await?).deploy_bad_release().await
+    })
+    .await?;
+
+    step(timeline, "rolled-back", "the old release repaired that server", async {
+        deploy.context("the handler is not installed")?.roll_back().await
     })
     .await?;
 

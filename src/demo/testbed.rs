@@ -129,9 +129,11 @@ impl Testbed {
     /// If it cannot be started.
     pub fn start_web(&mut self, site: usize) -> anyhow::Result<()> {
         let listen = SocketAddr::from((self.sites[site].address, self.web_port)).to_string();
+        let release_file = self.release_path(site).into_os_string();
         let site = &mut self.sites[site];
+        let arguments = ["demo", "web", "--listen", &listen, "--name", site.name, "--release-file"].map(Into::into);
         let name = format!("{} web server", site.name);
-        site.web = Some(Process::start(&name, ["demo", "web", "--listen", &listen, "--name", site.name], &self.logs)?);
+        site.web = Some(Process::start(&name, arguments.into_iter().chain([release_file]), &self.logs)?);
         Ok(())
     }
 
@@ -143,6 +145,11 @@ impl Testbed {
     /// The admin socket of the node of `site`.
     pub fn socket_path(&self, site: usize) -> PathBuf {
         self.scratch.path().join(format!("{}.sock", self.sites[site].name))
+    }
+
+    /// The file with the release that the website of `site` serves. It does not exist before the first deploy.
+    pub fn release_path(&self, site: usize) -> PathBuf {
+        self.scratch.path().join(format!("{}.release", self.sites[site].name))
     }
 
     /// Subscribes to the zone's contents.
@@ -260,6 +267,7 @@ name = "{name}"
 bind = "{gossip}"
 state_dir = {state_dir}
 admin_socket = {socket}
+drain_wait = "0s"    # no resolver caches the demo's record
 
 [cluster]
 name = "demo"
@@ -311,6 +319,6 @@ auth = {{ header = "X-API-Key", secret = "api" }}
 }
 
 /// `text` as a TOML string. TOML's basic strings support all of JSON's escapes.
-fn quoted(text: &str) -> String {
+pub(super) fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }

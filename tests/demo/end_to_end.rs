@@ -17,9 +17,9 @@ use tempfile::TempDir;
 use crate::cluster::node::isolate;
 use crate::wait;
 
-/// The longest wait in these tests. A demo takes less than half a minute.
+/// The longest wait in these tests. A demo takes less than a minute.
 const TIMEOUT: Duration = Duration::from_secs(420);
-const STEPS: [&str; 9] = [
+const STEPS: [&str; 11] = [
     "nodes-joined",
     "three-addresses",
     "web-stopped",
@@ -28,6 +28,8 @@ const STEPS: [&str; 9] = [
     "node-back",
     "handler-replaced",
     "request-denied",
+    "bad-release",
+    "rolled-back",
     "client",
 ];
 
@@ -152,6 +154,15 @@ fn assert_request_was_denied(step: &Value) {
     assert_eq!(step["connections"], 0, "{step}");
 }
 
+fn assert_bad_release_stopped(step: &Value, rollback: &Value) {
+    let count = |step: &Value, words: &str| step["results"].to_string().matches(words).count();
+    let node = step["node"].as_str().unwrap();
+    assert_eq!(count(step, &format!("{node}: deploy: www is not healthy after 2s: status 500")), 1, "{step}");
+    assert_eq!(count(step, &format!("waits because the turn of {node} has failed")), 2, "{step}");
+    assert_eq!(count(rollback, &format!("{node}: deploy: ran `deploy v1`")), 1, "{rollback}");
+    assert_eq!([step, rollback].map(|it| it["addresses"].as_array().unwrap().len()), [2, 3], "{step}\n{rollback}");
+}
+
 #[test]
 fn two_demos_at_once_complete_and_clean_up() {
     let _lock = serialize_demos();
@@ -180,7 +191,8 @@ fn two_demos_at_once_complete_and_clean_up() {
         assert_ne!(killed["node"], steps[2]["node"], "two sites were lost");
         assert_handler_was_replaced(&steps[6]);
         assert_request_was_denied(&steps[7]);
-        let client = &steps[8];
+        assert_bad_release_stopped(&steps[8], &steps[9]);
+        let client = &steps[10];
         let [requests, failures] = ["requests", "failures"].map(|key| client[key].as_u64().unwrap());
         assert!(requests > failures, "{client}");
         assert_eq!(seconds(client, "longest_outage_seconds") > 0.0, failures > 0, "{client}");
@@ -270,6 +282,7 @@ fn a_kept_demo_runs_until_a_signal() {
     };
     assert_eq!(ask(&["handler", "list"]).as_array().unwrap().len(), 1, "only the DNS handler remains");
     assert!(!ask(&["deliveries", "--dead"]).to_string().contains("alert"), "the denied run left a dead letter");
+    assert!(!ask(&["deliveries", "--dead"]).to_string().contains("deploy"), "the deploy left a dead letter");
     assert!(demo.child.try_wait().unwrap().is_none(), "the demo keeps running");
     until("all processes run", || demo.processes().len() >= 7);
     demo.signal(Signal::INT);

@@ -401,7 +401,7 @@ async fn a_visitor_finds_the_site_by_its_name_and_only_while_it_is_up() {
     let mut fixture = Fixture::new().await;
     let listener = TcpListener::bind(("127.0.0.1", crate::ports::free_port())).await.unwrap();
     let address = listener.local_addr().unwrap();
-    let site = fixture.servers.spawn(async move { panic!("{:?}", web::serve(listener, "web1").await) });
+    let site = fixture.servers.spawn(async move { panic!("{:?}", web::serve(listener, "web1", None).await) });
     fixture.set("www.example.org.", "A", &["127.0.0.1"]);
     let name = Name::from_ascii("www.example.org.").unwrap();
     assert_eq!(resolve(fixture.dns, &name).await.unwrap(), [address.ip()]);
@@ -418,7 +418,7 @@ async fn a_visitor_finds_the_site_by_its_name_and_only_while_it_is_up() {
 
     // The same port can be had again at once, as a restart needs it.
     let again = TcpListener::bind(address).await.unwrap();
-    fixture.servers.spawn(async move { panic!("{:?}", web::serve(again, "web1").await) });
+    fixture.servers.spawn(async move { panic!("{:?}", web::serve(again, "web1", None).await) });
     assert_eq!(visit_once(&visit).await.unwrap(), "Hello from web1\n");
 }
 

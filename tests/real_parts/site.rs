@@ -475,6 +475,6 @@ pub(crate) fn web(name: &str) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let listener = tokio::net::TcpListener::bind((Ipv4Addr::UNSPECIFIED, 80)).await?;
-        Ok(picored::demo::web::serve(listener, name).await?)
+        Ok(picored::demo::web::serve(listener, name, None).await?)
     })
 }
