@@ -9,7 +9,7 @@ use anyhow::ensure;
 use hickory_proto::op::{Message, Query};
 use hickory_proto::rr::RecordType;
 use tokio::net::UdpSocket;
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::{interval, timeout};
 
 use crate::powerdns::NAME;
 use crate::recipes::programs::get;
@@ -53,7 +53,6 @@ pub(super) async fn during<T>(work: impl Future<Output = T>) -> (T, Visits) {
     let visits = RefCell::new(Visits::default());
     let visitor = async {
         let mut ticks = interval(INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         for number in 0.. {
             ticks.tick().await;
             let page = visit(number).await;
