@@ -29,11 +29,15 @@ pub enum Safeguard {
     Exchange,
     /// No handler reads the values while newer ones are being fetched.
     ValueCatchUp,
+    /// The record of a turn outlasts the node state of its holder.
+    TurnRecords,
+    /// A turn waits until other servers have taken over its applications.
+    TurnCover,
 }
 
 impl Safeguard {
     /// All defences.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 13] = [
         Self::DownNoticeFilter,
         Self::BuddyNotice,
         Self::Confirmations,
@@ -45,6 +49,8 @@ impl Safeguard {
         Self::Greeting,
         Self::Exchange,
         Self::ValueCatchUp,
+        Self::TurnRecords,
+        Self::TurnCover,
     ];
 }
 

@@ -75,6 +75,8 @@ pub struct StoredTurns {
     pub open: BTreeMap<NodeName, OpenTurn>,
     /// Whether this node owes a rolling action.
     pub is_behind: bool,
+    /// Whether it stays out of DNS for that reason.
+    pub is_withheld: bool,
     /// The caller whose turn ended well last.
     pub succeeded: Option<u64>,
 }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Facts, Turns};
+use super::{Facts, Turns, policy};
 use crate::cluster::known::Known;
 use crate::protocol::node_state::{AppState, ShortDigest};
 use crate::protocol::turn::StoredTurns;
@@ -34,8 +34,8 @@ impl Arrival {
     pub(super) fn new(known: &Known, stored: &StoredTurns) -> Self {
         let settings = &known.settings;
         let has_rolling = settings.handlers.iter().any(|handler| settings.turns.is_rolling(handler));
-        // After a quick restart the node is still published.
-        if has_rolling && settings.restart_note.is_none() && stored.own.is_none() {
+        // A quick restart changes nothing: the node is still published, or still stays out.
+        if has_rolling && (settings.restart_note.is_none() || stored.is_withheld) && stored.own.is_none() {
             Self::Comparing { job: None, is_behind: stored.is_behind, has_values: false }
         } else {
             Self::Over
@@ -80,7 +80,8 @@ impl Turns {
             let has_caught_up = facts.rolling.is_settled && !facts.rolling.is_wanted;
             let is_covered = |app: &&AppName| self.healthy_others(known, own, app) > 0;
             let apps: BTreeSet<_> = apps.iter().filter(is_covered).cloned().collect();
-            let is_over = has_caught_up || apps.is_empty() || self.failed_rival(known, own).is_some();
+            let has_stopped = self.failed_rival(known, own).is_some() || policy::old_release(known).is_some();
+            let is_over = has_caught_up || apps.is_empty() || has_stopped;
             self.arrival = if is_over { Arrival::Over } else { Arrival::Behind(apps) };
         }
     }

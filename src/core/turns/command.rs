@@ -58,6 +58,10 @@ impl Turns {
     }
 
     pub(super) fn expire_caller(&mut self, known: &Known) {
+        // The silence may be this node's own, as when the machine was frozen.
+        if known.seen.at.since(std::mem::replace(&mut self.advanced, known.seen.at)) >= RUNNING_TIMEOUT / 2 {
+            self.caller.iter_mut().filter(|it| it.job.is_none()).for_each(|it| it.heard = known.seen.at);
+        }
         self.caller.take_if(|caller| {
             known.seen.at.since(caller.heard) >= if caller.job.is_some() { WAITING_TIMEOUT } else { RUNNING_TIMEOUT }
         });

@@ -72,6 +72,8 @@ pub(crate) struct Turns {
     own: Option<phases::Own>,
     registry: registry::Registry,
     caller: Option<command::Caller>,
+    /// When turns were last advanced.
+    advanced: Instant,
     /// The caller whose turn ended well last.
     succeeded: Option<u64>,
     arrival: arrival::Arrival,
@@ -96,6 +98,7 @@ impl Turns {
             arrival: arrival::Arrival::new(known, &stored),
             own,
             registry: registry::Registry::new(&stored.open),
+            advanced: known.started,
             succeeded: stored.succeeded,
             durable: stored,
             writing: None,
@@ -176,12 +179,18 @@ impl Turns {
             own: self.own.as_ref().and_then(phases::Own::stored),
             open: self.registry.stored(),
             is_behind: facts.rolling.is_wanted || self.arrival.is_behind(),
+            is_withheld: self.arrival.is_behind(),
             succeeded: self.succeeded,
         };
         if stored != self.durable || self.write_at.is_some() {
             self.out.output(Output::PersistTurns(Box::new(stored.clone())));
             self.writing = Some(stored);
         }
+    }
+
+    /// Whether no write is under way or has failed. A claim cannot succeed otherwise, and would only delay others.
+    const fn is_disk_current(&self) -> bool {
+        self.writing.is_none() && self.write_at.is_none()
     }
 
     /// The disk has accepted or refused the last [`Output::PersistTurns`].

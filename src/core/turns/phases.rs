@@ -159,6 +159,11 @@ fn is_wanted(known: &Known, facts: &Facts<'_>, app: &AppName) -> bool {
     facts.governor.published(app).any(|member| *member == known.settings.name)
 }
 
+/// Whether another server has `app`. The only server of an application stays published.
+fn can_leave(known: &Known, facts: &Facts<'_>, app: &AppName) -> bool {
+    policy::other_servers(known, facts, &known.settings.name, app) > 0
+}
+
 /// This node's applications that may be serving visitors, or would when needed.
 fn serving<'a>(known: &Known, facts: &Facts<'a>) -> Vec<&'a AppName> {
     let announced = policy::serving(known, &known.settings.name);
@@ -228,9 +233,12 @@ impl Turns {
             // The work is no longer wanted, or has changed. Another job has to queue, as it must be tried alone.
             (_, wanted) if wanted != Some(own.job()) && own.has_worked => own.abandon_repair(known),
             (_, wanted) if wanted != Some(own.job()) => return None,
+            // An action needs less than a command, so it must not wait behind one.
+            (TurnPhase::Waiting, _) if own.turn.work != TurnWork::Action && facts.rolling.is_wanted => return None,
             (TurnPhase::Waiting, _) => {
-                let is_free =
-                    own.since + own.drain_pause <= known.seen.at && self.own_obstacle(known, facts, &own).is_none();
+                let is_free = own.since + own.drain_pause <= known.seen.at
+                    && self.is_disk_current()
+                    && self.own_obstacle(known, facts, &own).is_none();
                 if own.has_held(known, is_free, QUEUE_STEP * (1 + place_in_queue(known, own.turn.ticket))) {
                     own.enter(known, TurnPhase::Claiming);
                 }
@@ -250,17 +258,34 @@ impl Turns {
     }
 
     fn begin_drain(&self, known: &Known, facts: &Facts<'_>, own: &mut Own) {
-        let can_leave = |app: &&AppName| policy::other_servers(known, facts, &known.settings.name, app) > 0;
-        own.must_leave = serving(known, facts).into_iter().filter(can_leave).cloned().collect();
+        own.must_leave =
+            serving(known, facts).into_iter().filter(|app| can_leave(known, facts, app)).cloned().collect();
         own.caller = self.caller_id().filter(|_| own.turn.work != TurnWork::Action);
         own.enter(known, TurnPhase::Draining);
     }
 
+    /// Adds the applications that have come to matter since the drain began: they are published after all, or have
+    /// recovered while no other server is healthy.
+    fn update_must_leave(&self, known: &Known, facts: &Facts<'_>, own: &mut Own) {
+        for (app, _) in facts.apps.iter().filter(|(app, it)| it.state != AppState::Down && can_leave(known, facts, app))
+        {
+            let is_last = !own.has_worked
+                && !known.settings.maintained.contains_key(*app)
+                && self.healthy_others(known, &known.settings.name, app) == 0;
+            if is_last || is_wanted(known, facts, app) {
+                own.must_leave.insert((*app).clone());
+            }
+        }
+    }
+
     /// Waits until the visitors are gone. The conditions are checked until the work has started.
     fn drain(&self, known: &Known, facts: &Facts<'_>, own: &mut Own) {
+        self.update_must_leave(known, facts, own);
         let obstacle = self.own_obstacle(known, facts, own);
         let is_out = obstacle.is_none() && own.is_out(known, facts);
-        let is_late = !is_out && known.seen.at.since(own.since) >= known.settings.turns.drain.timeout;
+        // Work that does not start, for example because the disk is full, must not block the other servers either.
+        let is_stuck = !is_out || own.turn.phase == TurnPhase::Working;
+        let is_late = is_stuck && known.seen.at.since(own.since) >= known.settings.turns.drain.timeout;
         // An election is no reason to start over.
         if !own.has_worked && (is_late || obstacle.is_some_and(|it| it != Obstacle::NoLeader)) {
             own.drain_pause =

@@ -4,6 +4,7 @@ use std::fmt;
 
 use super::{Facts, Turns};
 use crate::cluster::known::Known;
+use crate::membership::ablation::Safeguard;
 use crate::protocol::node_state::{AppState, ShortDigest};
 use crate::protocol::turn::MAX_TURNS;
 use crate::types::name::{AppName, NodeName};
@@ -48,6 +49,9 @@ fn answers(known: &Known, member: &NodeName) -> bool {
 
 /// How many servers besides `member` have `app`, healthy or not.
 pub(super) fn other_servers(known: &Known, facts: &Facts<'_>, member: &NodeName, app: &AppName) -> usize {
+    if !known.safeguards.has(Safeguard::TurnCover) {
+        return 0;
+    }
     let members = known.view.members().iter();
     let seen = members.filter(|(name, it)| *name != member && !it.is_gone() && it.apps.contains_key(app));
     let has_claimed =
@@ -61,6 +65,23 @@ pub(super) fn serving<'a>(known: &'a Known, member: &NodeName) -> Vec<&'a AppNam
     apps.filter(|(_, app)| matches!(app.state, AppState::Up | AppState::Unknown)).map(|(name, _)| name).collect()
 }
 
+/// A member whose release knows no turns.
+pub(super) fn old_release(known: &Known) -> Option<&NodeName> {
+    let is_old = |name: &NodeName| known.node_states.get(name).is_some_and(|it| !it.release.has_turns());
+    known.view.members().iter().find(|(name, it)| !it.is_gone() && is_old(name)).map(|(name, _)| name)
+}
+
+/// Whether a running member has done `job` well, and is healthy with all applications of `member`. A server without
+/// them, such as a proxy, says nothing about a release.
+fn is_proven(known: &Known, member: &NodeName, job: ShortDigest) -> bool {
+    let apps = || known.node_states.get(member).into_iter().flat_map(|state| &state.apps);
+    known.node_states.iter().any(|state| {
+        state.turn.is_some_and(|turn| turn.phase == TurnPhase::Done && turn.job == job)
+            && answers(known, &state.node)
+            && apps().all(|app| state.app(&app.name).is_some_and(|it| it.state == AppState::Up))
+    })
+}
+
 impl Turns {
     /// Why `member` cannot begin a turn, if it serves `apps`.
     pub(super) fn obstacle(
@@ -71,13 +92,9 @@ impl Turns {
         (work, job): (TurnWork, ShortDigest),
         apps: &[&AppName],
     ) -> Option<Obstacle> {
-        let old = || {
-            let is_old = |name: &NodeName| known.node_states.get(name).is_some_and(|it| !it.release.has_turns());
-            known.view.members().iter().find(|(name, it)| !it.is_gone() && is_old(name)).map(|(name, _)| name.clone())
-        };
         self.failed_rival(known, member)
             .or_else(|| self.rival(known, member, job))
-            .or_else(|| old().map(Obstacle::OldRelease))
+            .or_else(|| old_release(known).cloned().map(Obstacle::OldRelease))
             .or_else(|| self.danger(known, facts, member, work, apps))
     }
 
@@ -92,11 +109,8 @@ impl Turns {
         let (first, _) = rivals.clone().next()?;
         let size = known.view.members().values().filter(|it| !it.is_gone()).count();
         let limit = ((size as f64 * known.settings.turns.together_ratio) as usize).min(MAX_TURNS);
-        let is_proven = || {
-            let mut turns = known.node_states.iter().filter_map(|state| state.turn);
-            turns.any(|turn| turn.phase == TurnPhase::Done && turn.job == job)
-        };
-        let has_room = rivals.clone().count() < limit && rivals.all(|(_, it)| it.turn.job == job) && is_proven();
+        let has_room =
+            rivals.clone().count() < limit && rivals.all(|(_, it)| it.turn.job == job) && is_proven(known, member, job);
         (!has_room).then(|| Obstacle::Busy(first.clone()))
     }
 

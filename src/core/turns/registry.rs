@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Turns;
 use crate::cluster::known::Known;
+use crate::membership::ablation::Safeguard;
 use crate::protocol::message::Message;
 use crate::protocol::node_state::{NodeState, Version};
 use crate::protocol::turn::{MAX_ABSENT, OpenTurn};
@@ -77,8 +78,9 @@ impl Registry {
     /// Follows the node states.
     pub(super) fn update(&mut self, known: &Known) {
         for (member, turn) in known.node_states.iter().filter_map(|state| Some((&state.node, open_turn(state)?))) {
-            // A new version alone is not worth a write to the disk.
-            if self.get(member).is_none_or(|it| it.turn != OpenTurn { version: it.turn.version, ..turn }) {
+            // A new sequence number alone is not worth a write to the disk.
+            let with_sequence = |(_, sequence): Version| OpenTurn { version: (turn.version.0, sequence), ..turn };
+            if self.get(member).is_none_or(|it| it.turn != with_sequence(it.turn.version)) {
                 self.insert(known, member, turn);
             }
         }
@@ -86,7 +88,8 @@ impl Registry {
             let is_there = known.view.members().get(member).is_some_and(|it| it.state.is_active());
             let is_absent = known.is_joined() && !is_there;
             record.absent_since = is_absent.then(|| record.absent_since.unwrap_or(known.seen.at));
-            !has_ended(known, member, &record.turn)
+            let is_known = known.safeguards.has(Safeguard::TurnRecords) || known.node_states.get(member).is_some();
+            is_known && !has_ended(known, member, &record.turn)
         });
     }
 }
@@ -97,9 +100,11 @@ impl Turns {
         self.registry.get(member).map(|record| record.turn.version)
     }
 
-    /// The turns that no node state shows any more, because all nodes have restarted without their holders.
+    /// The turns that no node state shows: all nodes have restarted without the holder, or it has died while it claimed.
     pub(crate) fn absent_turns(&self, known: &Known) -> Option<Message> {
-        let absent = self.registry.iter().filter(|(member, _)| known.node_states.get(member).is_none());
+        let absent = self.registry.iter().filter(|(member, record)| {
+            known.node_states.get(member).is_none_or(|state| state.version() < record.turn.version)
+        });
         let absent: Vec<_> = absent.take(MAX_ABSENT).map(|(member, record)| (member.clone(), record.turn)).collect();
         (!absent.is_empty()).then_some(Message::AbsentTurns(absent))
     }

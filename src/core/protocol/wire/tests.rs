@@ -8,8 +8,8 @@ use crate::protocol::message::{Digest, DigestLine, Entry, Message, Part, Rest, S
 use crate::protocol::name_state::NameState;
 use crate::protocol::node_state::tests::record;
 use crate::protocol::node_state::{
-    AppState, HandlerTag, MAX_BROADCAST, MAX_FAILING, MAX_HOLDING, MAX_NODE_STATE, MAX_SEES_DOWN, NodeState,
-    ROOM_FOR_APPS, Release,
+    AppState, HandlerTag, LocalHealth, MAX_BROADCAST, MAX_FAILING, MAX_HOLDING, MAX_NODE_STATE, MAX_SEES_DOWN,
+    NodeState, ROOM_FOR_APPS, Release,
 };
 use crate::protocol::reasons::Reasons;
 use crate::protocol::receipt::Members;
@@ -17,12 +17,14 @@ use crate::protocol::reports::{
     HandlerInfo, MAX_HANDLER_INFOS, MAX_OPEN_INCIDENTS, MAX_REASON, MAX_UNUSABLE, Notified, Reported, RunFailure,
     RunReport, StateOfNames,
 };
+use crate::protocol::turn::{MAX_ABSENT, MAX_TURNS, OpenTurn, Turn, TurnResponse};
 use crate::protocol::vote::{
     Agreed, Ballot, LATEST, LeaderUpdate, MAX_AGREED, MAX_OUT, MAX_VOTERS, Out, Phase, State, VoteRequest,
     VoteResponse, Voters,
 };
 use crate::types::dns_report::DnsReport;
 use crate::types::snapshot::Departure;
+use crate::types::status::{TurnPhase, TurnWork};
 
 /// One message of each kind, in the order of the format.
 fn one_of_each() -> Vec<Message> {
@@ -273,6 +275,8 @@ fn the_largest_config_fits() {
     let mut largest = NodeState { sequence: 1 << 28, leaving: Some(1 << 48), boot: 1 << 48, ..large(MAX_APPS) };
     largest.node = NodeName::new(&longest).unwrap();
     largest.keys = Some(two_keys());
+    (largest.has_files, largest.local_health, largest.turn) = (true, LocalHealth::Failing, Some(largest_turn()));
+    largest.departure = Some(Departure::Forgotten);
     let tag = ShortDigest::new(&[1; 32]);
     largest.handlers = vec![largest.handlers[0]; MAX_HANDLERS];
     (largest.failing, largest.holding, largest.sees_down) =
@@ -309,6 +313,36 @@ fn departure_follows_the_released_bytes() {
         let (released, bytes) = (bytes(&Report::from(&plain)), bytes(&Report::from(&said)));
         assert!(bytes[1..].starts_with(&released[1..]));
         assert_eq!(Report::read(&mut &bytes[..]).unwrap().complete(None), Some(said));
+    }
+}
+
+fn largest_turn() -> Turn {
+    let job = ShortDigest::new(&[255; 32]);
+    Turn { work: TurnWork::Reboot, job, phase: TurnPhase::Failed, ticket: u16::MAX, has_failed: true }
+}
+
+#[test]
+fn files_local_health_and_turn_follow_the_released_bytes() {
+    let plain = NodeState { keys: Some(two_keys()), keeps_vote: true, ..record("web1", 1, 7, AppState::Up) };
+    let with_files = NodeState { has_files: true, ..plain.clone() };
+    let with_fault = NodeState { local_health: LocalHealth::Failing, ..with_files.clone() };
+    let with_all = NodeState { turn: Some(largest_turn()), ..with_fault.clone() };
+    let with_turn = NodeState { turn: Some(largest_turn()), ..plain.clone() };
+    for said in [with_files, with_fault, with_turn, with_all] {
+        let (released, bytes) = (bytes(&Report::from(&plain)), bytes(&Report::from(&said)));
+        assert!(bytes[1..].starts_with(&released[1..]) && bytes.len() > released.len());
+        assert_eq!(Report::read(&mut &bytes[..]).unwrap().complete(None), Some(said));
+    }
+}
+
+#[test]
+fn the_largest_messages_about_turns_fit_into_a_datagram() {
+    let (name, job) = (NodeName::new(&"x".repeat(63)).unwrap(), largest_turn().job);
+    let turn = OpenTurn { version: (u64::MAX, u64::MAX), work: TurnWork::Reboot, job, has_failed: true };
+    let response = TurnResponse { round: u64::MAX, is_granted: true, open: vec![job; MAX_TURNS + 1] };
+    let room = crate::protocol::envelope::MAX_DATAGRAM - crate::protocol::envelope::overhead(&name);
+    for message in [Message::TurnResponse(response), Message::AbsentTurns(vec![(name, turn); MAX_ABSENT])] {
+        assert!(size(&message) <= room, "{}", size(&message));
     }
 }
 
