@@ -47,10 +47,10 @@ async fn becomes(site: &Site, what: &str, expected: &str, mut look: impl AsyncFn
 }
 
 /// Two more handlers whose application, tag and value exist only on other servers.
-const FOREIGN: &str = r#"
+const FOREIGN: &str = r##"
 [file.valid]
 path = "/etc/valid.conf"
-lines = ["{word}"]
+lines = ["# {word}", "server {endpoint} weight={number};"]
 
 [[handler]]
 name = "valid"
@@ -76,7 +76,7 @@ config.template = """
 {% for e in endpoints("db") %}
 server {{ e.address + e.port }};
 {% endfor %}"""
-"#;
+"##;
 
 #[test]
 fn check_accepts_all_examples_and_names_the_line_of_a_mistake() {
