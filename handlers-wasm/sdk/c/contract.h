@@ -411,10 +411,10 @@ typedef struct exports_picored_handler_guest_outcome_t {
   // - `unusable-member`: the name of a member that it cannot publish. Repeat it for each. A run that names a
   //   member of the published set counts as a failed update. Any other successful run replaces the list.
   // 
-  // A handler with files or actions may set:
+  // Any handler may set the first of these, and one with files or actions both:
   // 
   // - `warning`: one line of at most 200 bytes about a lasting problem, with the server or application that causes
-  //   it and the remedy. It opens an incident. Set it in every run while the problem lasts.
+  //   it and the remedy. With files or actions it opens an incident. Set it in every run while the problem lasts.
   // - `stale` = `true`, beside `warning`: the run has left its file or service as it is, although it is out of date.
   // 
   // Other keys that start with `dns-` are reserved. The rest is free for the handler; the host ignores unknown keys.

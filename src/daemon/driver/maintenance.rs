@@ -1,11 +1,13 @@
 //! Executes `picored maintenance`, for this node or another one. Part of the driver.
 
 use hyper::StatusCode;
-use picored_core::node::{Maintenance, RemoteMaintenanceError};
+use picored_core::node::{Maintenance, RemoteMaintenanceError, TurnRequest};
 use picored_core::protocol::message::MaintenanceOrder;
+use picored_core::types::status::{TurnProgress, TurnStep};
 
 use super::Driver;
 use crate::admin::{self, Refusal, Reply};
+use crate::sys::uptime::boot_id;
 
 impl Driver {
     pub(super) fn maintain(&mut self, args: admin::Maintenance, reply: Reply<Vec<admin::Maintained>>) {
@@ -20,6 +22,15 @@ impl Driver {
         }
         let done = self.node.maintain(now, &order).map(response);
         self.reply_when_persisted(done.map_err(|error| Refusal::new(StatusCode::NOT_FOUND, error.to_string())), reply);
+    }
+
+    pub(super) fn request_turn(&mut self, request: &TurnRequest) -> Result<TurnProgress, Refusal> {
+        if request.is_reboot && request.step == TurnStep::Request && boot_id().is_empty() {
+            let reason = "the daemon cannot read the kernel's boot id, so it would not notice the reboot: add \
+                          Environment=PICORED_BOOT_ID=%b with `systemctl edit picored`, and restart it";
+            return Err(Refusal::new(StatusCode::CONFLICT, reason));
+        }
+        Ok(self.node.request_turn(self.clock.now(), request))
     }
 
     /// Replies to an order for another node.

@@ -18,13 +18,17 @@ use crate::support::{guest, handler, host_with};
 
 const NODE_KEY: [u8; 32] = [9; 32];
 
-/// Records a reload, and sends the signal of Debian's `ExecReload`. A stopped service counts as started.
+/// Records a reload, and sends the signal of Debian's `ExecReload`. A stopped service counts as started. HAProxy
+/// loses a signal that arrives during a reload, so its reload ends only when it has reported the result.
 const SYSTEMCTL: &str = r#"#!/bin/sh -e
 [ "$1" = reload-or-restart ]
 [ -e "/run/$2.main" ] || exit 0
 echo reload >> "/run/$2.reloads"
-case $2 in haproxy) signal=USR2 ;; *) signal=HUP ;; esac
-kill -s $signal "$(cat "/run/$2.main")"
+[ "$2" = haproxy ] || { kill -s HUP "$(cat "/run/$2.main")"; exit; }
+loadings() { grep -c 'Loading ' "/run/haproxy.log" || true; }
+before=$(loadings)
+kill -s USR2 "$(cat "/run/haproxy.main")"
+while [ "$(loadings)" = "$before" ]; do sleep 0.05; done
 "#;
 
 /// The server `webN` at 10.0.0.N.
