@@ -139,6 +139,30 @@ async fn requests_without_a_grant_are_denied() {
 }
 
 #[tokio::test]
+async fn encoded_slash_is_sent_only_if_the_grant_allows_it() {
+    let server = Server::start("").await;
+    let url = format!("{}/echo/group%2fproject", server.origin());
+    refused(&ask(&[("url", &url)], &all_of(&server)).await, "denied", "");
+    assert_eq!(server.seen(), Vec::<String>::new());
+    let grants = [Grant { allow_encoded_slash: true, ..all_of(&server).remove(0) }];
+    for said in ask(&[("url", &url)], &grants).await {
+        assert!(said.ends_with("body /echo/group%2Fproject"), "{said}");
+    }
+}
+
+#[tokio::test]
+async fn only_a_listed_host_header_is_sent() {
+    let server = Server::start("").await;
+    let grants = [Grant { host_headers: vec!["www.example.org".parse().unwrap()], ..all_of(&server).remove(0) }];
+    let url = format!("{}/", server.origin());
+    for headers in ["Host: admin.example.org", "Host: www.example.org\nHost: admin.example.org"] {
+        refused(&ask(&[("url", &url), ("headers", headers)], &grants).await, "invalid", "the host's to set");
+    }
+    ask(&[("url", &url), ("headers", "Host: WWW.example.org")], &grants).await;
+    assert_eq!(server.seen(), ["GET / HTTP/1.1\r\nhost: www.example.org\r\n\r\n"; 2]);
+}
+
+#[tokio::test]
 async fn ambiguous_urls_are_refused() {
     let server = Server::start("").await;
     let (grants, port) = (all_of(&server), server.address.port());

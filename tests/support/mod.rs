@@ -115,6 +115,8 @@ pub(crate) fn grant(origin: &str, methods: &[&str], paths: &[&str], private: &[&
         origin: origin.parse().unwrap(),
         methods: methods.iter().map(|method| method.parse().unwrap()).collect(),
         paths: paths.iter().map(|path| path.parse().unwrap()).collect(),
+        allow_encoded_slash: false,
+        host_headers: Vec::new(),
         auth: None,
         proxy: None,
         ca_file: None,

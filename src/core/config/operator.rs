@@ -49,7 +49,8 @@ pub enum NotDelegated {
     /// A grant uses a secret.
     #[error(
         "the secret `{secret}` is not delegated for {origin}: the config needs an [[operator.http]] with the same \
-         `allow` and `auth` that covers the grant's methods, paths and `allow_private`"
+         `allow` and `auth` that covers the grant's methods, paths and `allow_private`, and any `host_headers` and \
+         `allow_encoded_slash`"
     )]
     Secret {
         /// The secret.
@@ -193,6 +194,27 @@ mod tests {
             r#"allow = "https://chat.example", paths = ["/botMINE/{secret}"], auth = { scheme = "path", secret = "chat" }"#.into(),
         ] {
             assert!(matches!(grant(&keys), Err(NotDelegated::Secret { .. })), "{keys}");
+        }
+    }
+
+    #[test]
+    fn encoded_slashes_and_host_headers_go_with_a_secret_only_if_delegated() {
+        let section = |line: &str| {
+            format!("[[handler]]\nname = \"h\"\nsource = \"builtin:a\"\nhttp = [{{ {DNS}, {KEY}, {line} }}]")
+        };
+        let wide = CONFIG.replacen(
+            "methods = [",
+            "allow_encoded_slash = true\nhost_headers = [\"a.example\"]\nmethods = [",
+            1,
+        );
+        for (line, shown) in
+            [("allow_encoded_slash = true", "%2F"), ("host_headers = [\"a.example\"]", "Host a.example")]
+        {
+            let admit =
+                |config| Config::parse(config).unwrap().operator.admit(Handler::parse_section(&section(line)).unwrap());
+            assert!(matches!(admit(CONFIG), Err(NotDelegated::Secret { .. })), "{line}");
+            let summary = admit(&wide).unwrap().http[0].summary();
+            assert!(summary[0].contains(shown), "{summary:?}");
         }
     }
 

@@ -128,6 +128,7 @@ mod tests {
                 { allow = "https://a.example", paths = ["/bot{secret}"], auth = { scheme = "path", secret = "s" } },
                 { allow = "https://d.example", auth = { scheme = "query", parameter = "Key", secret = "s" } },
                 { allow = "https://e.example", auth = { scheme = "json", field = "Key", secret = "s" } },
+                { allow = "https://g.example", paths = ["/a%2Fb"], allow_encoded_slash = true, host_headers = ["a.example:80", "[::1]"] },
                 { allow = "https://f.example", auth = { scheme = "ovh", secret = "s" } },
                 { allow = "https://b.example", auth = { scheme = "hmac-sha256-header", header = "X-Sig", secret = "s" } },
                 { allow = "https://c.example", auth = { scheme = "sigv4", access_key_id = "A", region = "r", service = "v", secret = "s" } },

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use picored_core::config::Config;
 use picored_core::permissions::policy::{
-    Cidr, Grant, Host, Method, Origin, PathPrefix, RefusalKind, Target, allowed_addresses, check, closed_range,
-    forbidden_request_header, path_with_secret, same_header,
+    Cidr, Grant, Host, Method, Origin, PathPrefix, RefusalKind, Target, allowed_addresses, check, check_with_host,
+    closed_range, forbidden_request_header, path_with_secret, same_header,
 };
 
 fn grant(origin: &str, methods: &[&str], paths: &[&str], allow_private: &[&str]) -> Grant {
@@ -14,6 +14,8 @@ fn grant(origin: &str, methods: &[&str], paths: &[&str], allow_private: &[&str])
         origin: origin.parse().expect("a sound grant"),
         methods: methods.iter().map(|text| text.parse().expect("a sound grant")).collect(),
         paths: paths.iter().map(|text| text.parse().expect("a sound grant")).collect(),
+        allow_encoded_slash: false,
+        host_headers: Vec::new(),
         auth: None,
         proxy: None,
         ca_file: None,
@@ -42,6 +44,46 @@ fn a_domain_in_the_config_is_allowed_in_each_spelling() {
     }
     assert!(!allows("/zones/example.org", "example.com", "/zones/example.org."), "the config has another zone");
     assert!(!allows("/files/a", "a", "/files/A"), "only names of two labels or more have several spellings");
+}
+
+#[test]
+fn encoded_slash_needs_its_key_and_is_no_separator() {
+    let plain = grant("https://a.example", &["GET"], &["/projects", "/queues/%2F"], &[]);
+    let open = Grant { allow_encoded_slash: true, ..plain.clone() };
+    let verdict = |grant: &Grant, path: &str| {
+        let target = Target::canonical(&format!("https://a.example{path}")).unwrap();
+        check(std::slice::from_ref(grant), "GET", &target).map(drop).map_err(|refusal| refusal.reason)
+    };
+    for path in ["/projects/group%2fname/issues", "/queues/%2F/jobs"] {
+        assert_eq!(verdict(&open, path), Ok(()));
+        let reason = verdict(&plain, path).unwrap_err();
+        assert!(reason.ends_with("add allow_encoded_slash = true to the grant for https://a.example"), "{reason}");
+    }
+    assert_eq!(verdict(&plain, "/projects?path=a%2Fb"), Ok(()));
+    for path in ["/projects%2Fa", "/queues/%2Fother", "/%2Fprojects"] {
+        let reason = verdict(&open, path).unwrap_err();
+        assert!(reason.contains("[[handler.http]]") && reason.contains("allow_encoded_slash = true"), "{reason}");
+    }
+}
+
+#[test]
+fn host_header_must_be_listed_in_a_grant_that_allows_the_request() {
+    let listing = |path, hosts: &[&str]| Grant {
+        host_headers: hosts.iter().map(|host| host.parse().unwrap()).collect(),
+        ..grant("http://192.0.2.1", &["PURGE"], &[path], &[])
+    };
+    let grants =
+        [listing("/", &[]), listing("/a", &["www.example.org", "b.example:80"]), listing("/b", &["c.example"])];
+    let target = Target::canonical("http://192.0.2.1/a").unwrap();
+    let verdict = |value| check_with_host(&grants, "PURGE", &target, value).map(|(it, host)| (it, host.to_string()));
+    assert_eq!(verdict("WWW.example.org"), Ok((&grants[1], "www.example.org".into())));
+    assert_eq!(verdict("b.example:80"), Ok((&grants[1], "b.example:80".into())));
+    for value in ["c.example", "b.example", "www.example.org:81"] {
+        assert!(verdict(value).unwrap_err().reason.contains(&format!("host_headers = [\"{value}\"]")), "{value}");
+    }
+    for value in ["", "www.example.org/", "a@www.example.org", "www.example.org\r\nx: y", "*.example.org"] {
+        assert!(verdict(value).unwrap_err().reason.contains("is not the value of a Host header"), "{value:?}");
+    }
 }
 
 #[test]
@@ -199,7 +241,7 @@ fn parts_of_grants_that_cannot_match_are_errors_with_a_remedy() {
         ("/%61", "write \"/a\""),
         ("/a%3ab", "write \"/a%3Ab\""),
         ("/ä", "write \"/%C3%A4\""),
-        ("/a%2fb", "encoded slashes"),
+        ("/a%2F..", "dots next to `%2F`"),
         ("/a//b", "//"),
         ("/a b", "white space"),
     ];

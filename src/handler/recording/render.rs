@@ -325,7 +325,13 @@ impl Writer<'_> {
             let headers: BTreeMap<String, String> = request.headers.iter().map(header).collect();
             let pair = |(name, value): (&String, &String)| format!("[{}, {}]", string(name), string(value));
             self.set("sends_headers", list(headers.iter().map(pair)));
-        } else if !body.is_empty() {
+            return;
+        }
+        // A case grants only the `Host` headers that it expects.
+        if let Some((_, host)) = request.headers.iter().find(|(name, _)| name.eq_ignore_ascii_case("host")) {
+            self.set("sends_headers", format!("{{ host = {} }}", self.string(host)));
+        }
+        if !body.is_empty() {
             match self.is_failure {
                 true => self.comment(&format!("It sent: {body}")),
                 false => self.set("sends", toml::block(&body)),

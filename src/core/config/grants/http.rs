@@ -13,12 +13,23 @@ use crate::config::validate::secret::{Secrets, auth, proxy_login};
 use crate::config::validate::value::path;
 use crate::config::{Handler, MAX_GRANTS, NotDelegated, Operator, advice};
 use crate::permissions::policy::{
-    Auth, AuthScheme, Cidr, Grant, GrantError, Host, HostPattern, Method, Origin, Proxy, Scheme, Target, closed_range,
+    Auth, AuthScheme, Cidr, Grant, GrantError, Host, HostHeader, HostPattern, Method, Origin, PathPrefix, Proxy,
+    Scheme, Target, closed_range,
 };
 use crate::permissions::wants::{self, WantStatus};
 
-pub(in crate::config) const KEYS: [&str; 8] =
-    ["allow", "methods", "paths", "allow_private", "auth", "ca_file", "proxy", "proxy_auth"];
+pub(in crate::config) const KEYS: [&str; 10] = [
+    "allow",
+    "methods",
+    "paths",
+    "allow_encoded_slash",
+    "host_headers",
+    "allow_private",
+    "auth",
+    "ca_file",
+    "proxy",
+    "proxy_auth",
+];
 
 pub(super) struct Http;
 
@@ -62,7 +73,17 @@ impl Kind for Http {
 
     fn admit(grant: &Grant, delegated: &[Grant]) -> Result<Grant, NotDelegated> {
         // Destructured without `..`, so that a new key of grants cannot be forgotten here.
-        let Grant { origin, methods: _, paths: _, allow_private, auth, proxy, ca_file } = grant;
+        let Grant {
+            origin,
+            methods: _,
+            paths: _,
+            allow_encoded_slash: _,
+            host_headers: _,
+            allow_private,
+            auth,
+            proxy,
+            ca_file,
+        } = grant;
         for (key, is_set) in [("proxy", proxy.is_some()), ("ca_file", ca_file.is_some())] {
             if is_set {
                 return Err(NotDelegated::LocalKey { key, origin: origin.clone() });
@@ -93,7 +114,10 @@ impl Kind for Http {
         let requests: Vec<Target> = case.http.iter().map(|exchange| exchange.target.clone()).collect();
         // A want that is malformed, or that needs a value which this config lacks, grants nothing.
         let wanted = wanted.iter().filter_map(|value| wants::granted(value, section, &requests).ok());
-        wanted.chain(case.grants.iter().cloned()).collect()
+        // A case grants the `Host` headers that it expects.
+        let headers = case.http.iter().flat_map(|exchange| &exchange.headers).filter(|(name, _)| name == "host");
+        let hosts: Vec<HostHeader> = headers.filter_map(|(_, value)| value.parse().ok()).collect();
+        wanted.chain(case.grants.iter().cloned()).map(|grant| Grant { host_headers: hosts.clone(), ..grant }).collect()
     }
 
     fn writes(grant: &Grant) -> Writes {
@@ -118,6 +142,8 @@ impl Grant {
         self.origin.covers(&grant.origin)
             && (self.methods.is_empty() || grant.methods.iter().all(|method| self.methods.contains(method)))
             && grant.paths.iter().all(|path| self.paths.iter().any(|prefix| prefix.matches(path.as_str())))
+            && (self.allow_encoded_slash || !grant.allow_encoded_slash)
+            && grant.host_headers.iter().all(|header| self.host_headers.contains(header))
             && grant.allow_private.iter().all(|range| self.allow_private.iter().any(|own| own.covers(range)))
             && (grant.auth.is_none() || grant.auth == self.auth)
     }
@@ -128,7 +154,12 @@ impl Grant {
         let methods = if methods.is_empty() { "any method".into() } else { methods.join(", ") };
         let secret = self.auth.as_ref().map(|auth| format!(" with the secret {}", auth.secret)).unwrap_or_default();
         let private: String = self.allow_private.iter().map(|range| format!(", also at {range}")).collect();
-        self.paths.iter().map(|path| format!("{methods} {}{path}{secret}{private}", self.origin)).collect()
+        let slash = if self.allow_encoded_slash { ", with %2F in paths" } else { "" };
+        let hosts: String = self.host_headers.iter().map(|header| format!(", also as Host {header}")).collect();
+        self.paths
+            .iter()
+            .map(|path| format!("{methods} {}{path}{secret}{private}{slash}{hosts}", self.origin))
+            .collect()
     }
 }
 
@@ -137,7 +168,9 @@ fn parse_grant(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings
         .required("allow", "\"https://api.example.org\"", findings)
         .and_then(|text| part("allow", &text, findings));
     let methods = parts(table, "methods", &["GET"], findings);
+    let allow_encoded_slash = table.truth("allow_encoded_slash", findings).map(Option::unwrap_or_default);
     let paths = parts(table, "paths", &["/"], findings);
+    let host_headers = parts(table, "host_headers", &[], findings);
     let allow_private = parts(table, "allow_private", &[], findings);
     let proxy =
         table.text("proxy", findings).and_then(|text| text.map(|text| part("proxy", &text, findings)).transpose());
@@ -154,11 +187,21 @@ fn parse_grant(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings
         origin,
         methods: methods?,
         paths,
+        allow_encoded_slash: allow_encoded_slash?,
+        host_headers: host_headers?,
         allow_private: allow_private?,
         auth: auth?,
         ca_file: ca_file?,
         proxy: proxy.map(|proxy: Proxy| proxy.with_login(login)),
     };
+    if !grant.allow_encoded_slash && grant.paths.iter().any(PathPrefix::has_encoded_slash) {
+        let help = "add allow_encoded_slash = true to this grant";
+        return Err(findings.report(table.place_of("paths"), "a path with `%2F` can never match", help));
+    }
+    if grant.proxy.is_some() && grant.origin.scheme == Scheme::Http && !grant.host_headers.is_empty() {
+        let message = "`host_headers` has no effect with `proxy` and http://, because the proxy replaces the header";
+        return Err(findings.report(table.place_of("host_headers"), message, "use https://, or leave `proxy` out"));
+    }
     if grant.proxy.is_some()
         && let Origin { scheme: Scheme::Http, host: HostPattern::Below(name), .. } = &grant.origin
     {
@@ -200,9 +243,14 @@ fn parts<T: FromStr<Err = GrantError>>(
 }
 
 fn print_grant(parent: &str, grant: &Grant) -> String {
-    let Grant { origin, methods, paths, allow_private, auth, proxy: _, ca_file: _ } = grant;
+    let Grant { origin, methods, paths, allow_encoded_slash, host_headers, allow_private, auth, proxy: _, ca_file: _ } =
+        grant;
     let mut text = format!("\n[[{parent}.http]]\nallow = {}\n", string(origin));
     text.extend([list("methods", methods), list("paths", paths), list("allow_private", allow_private)]);
+    text += &list("host_headers", host_headers);
+    if *allow_encoded_slash {
+        text += "allow_encoded_slash = true\n";
+    }
     let Some(Auth { scheme, secret }) = auth else { return text };
     let details = match scheme {
         AuthScheme::Bearer | AuthScheme::Token | AuthScheme::Path | AuthScheme::Ovh => Vec::new(),

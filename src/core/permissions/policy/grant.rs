@@ -10,10 +10,10 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use super::address_syntax::url_help;
-use super::target::split_scheme;
+use super::target::{ENCODED_SLASH, split_scheme};
 use super::{
-    Auth, CANONICAL_PLACEHOLDER, Cidr, Host, MAX_QUOTED, PLACEHOLDER, Proxy, Scheme, Target, closed_range, domain,
-    quoted,
+    Auth, CANONICAL_PLACEHOLDER, Cidr, Host, HostHeader, MAX_QUOTED, PLACEHOLDER, Proxy, Scheme, Target, closed_range,
+    domain, quoted,
 };
 
 use crate::types::name::SecretName;
@@ -43,6 +43,10 @@ pub struct Grant {
     pub methods: Vec<Method>,
     /// The allowed paths. Empty: no request.
     pub paths: Vec<PathPrefix>,
+    /// Whether a path may have `%2F`.
+    pub allow_encoded_slash: bool,
+    /// The values that a handler may give the `Host` header.
+    pub host_headers: Vec<HostHeader>,
     /// Address ranges that this grant opens although they are [closed](closed_range) to others.
     pub allow_private: Vec<Cidr>,
     /// The secret that is sent with these requests.
@@ -60,6 +64,8 @@ impl Grant {
             origin: Origin::of(target),
             methods: vec![method],
             paths: vec![PathPrefix::of(target)],
+            allow_encoded_slash: target.has_encoded_slash(),
+            host_headers: Vec::new(),
             allow_private: Self::private_ranges(target.host()),
             auth: None,
             proxy: None,
@@ -92,6 +98,9 @@ impl Grant {
             format!("methods = [{}]", list(&self.methods)),
             format!("paths = [{}]", list(&self.paths)),
         ];
+        if self.allow_encoded_slash {
+            entries.push("allow_encoded_slash = true".to_owned());
+        }
         if !self.allow_private.is_empty() {
             entries.push(format!("allow_private = [{}]", list(&self.allow_private)));
         }
@@ -105,6 +114,11 @@ impl Grant {
 
     /// Whether it allows `method` on `target`, without a look at the addresses.
     pub fn allows(&self, method: &Method, target: &Target) -> bool {
+        self.covers(method, target) && (self.allow_encoded_slash || !target.has_encoded_slash())
+    }
+
+    /// Whether it has the origin, the method and the path.
+    pub(super) fn covers(&self, method: &Method, target: &Target) -> bool {
         self.origin.matches(target)
             && self.methods.contains(method)
             && self.paths.iter().any(|prefix| prefix.matches(target.path()))
@@ -355,6 +369,11 @@ impl PathPrefix {
         ]
     }
 
+    /// Whether it has `%2F`.
+    pub fn has_encoded_slash(&self) -> bool {
+        self.0.contains(ENCODED_SLASH)
+    }
+
     /// The number of [placeholders](PLACEHOLDER) in it.
     pub fn placeholders(&self) -> usize {
         self.0.matches(CANONICAL_PLACEHOLDER).count()
@@ -395,7 +414,7 @@ impl FromStr for PathPrefix {
             ),
             Err(_) => wrong(
                 "can never match: requests with such a path are refused",
-                "leave out `//`, backslashes, white space and encoded slashes, dots or control characters".into(),
+                "leave out `//`, backslashes, white space, encoded control characters, and dots next to `%2F`".into(),
             ),
         }
     }

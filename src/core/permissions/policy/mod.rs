@@ -19,6 +19,7 @@ mod auth;
 mod dns;
 pub mod domain;
 mod grant;
+mod host_header;
 mod proxy;
 mod target;
 
@@ -31,6 +32,7 @@ pub(crate) use auth::CANONICAL_PLACEHOLDER;
 pub use auth::{Auth, AuthScheme, PLACEHOLDER, path_with_secret, same_header};
 pub use dns::{DnsGrant, DnsName, DnsServer, MAX_DNS_NAMES, check_dns};
 pub use grant::{Grant, GrantError, HostPattern, Method, Origin, PathPrefix};
+pub use host_header::{HostHeader, check_with_host};
 pub use proxy::{Login, Proxy};
 pub(crate) use target::host_name_problem;
 pub use target::{Host, MAX_URL_LEN, Scheme, Target};
@@ -94,7 +96,10 @@ pub fn check<'g>(grants: &'g [Grant], method: &str, target: &Target) -> Result<&
     grants.iter().find(|grant| grant.allows(&method, target)).ok_or_else(|| {
         let (scheme, host, port) = (target.scheme(), target.host(), target.port());
         let path = quoted(target.path());
-        let grant = Grant::for_request(method.clone(), target).in_one_line();
+        let grant = match grants.iter().find(|grant| grant.covers(&method, target)) {
+            Some(near) => format!("allow_encoded_slash = true to the grant for {}", near.origin),
+            None => Grant::for_request(method.clone(), target).in_one_line(),
+        };
         Refusal {
             kind: RefusalKind::Denied,
             reason: format!("no grant allows {method} {scheme}://{host}:{port}{path}; to allow it add {grant}"),

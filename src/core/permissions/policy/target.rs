@@ -1,8 +1,9 @@
 //! A request's URL in the only form that is matched and sent.
 //!
 //! A check of a URL is useless if the server reads the URL differently. So URLs with more than one reading are refused:
-//! encoded slashes, odd IPv4 notations, user information. All others are rewritten to one form. The component's own
-//! text is never used after that.
+//! double encodings, odd IPv4 notations, user information. All others are rewritten to one form. The component's own
+//! text is never used after that. An encoded slash passes only if both of its readings stay below the same prefixes, and
+//! then needs a grant that allows it.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -13,6 +14,8 @@ use super::{Refusal, quoted};
 
 /// The maximum length of a URL, in bytes.
 pub const MAX_URL_LEN: usize = 8192;
+/// An encoded slash in a canonical path.
+pub(super) const ENCODED_SLASH: &str = "%2F";
 
 /// The scheme of a URL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -158,6 +161,11 @@ impl Target {
         &self.path_and_query[..self.path_len]
     }
 
+    /// Whether its path has `%2F`, which some servers read as a separator and others as a part of a segment.
+    pub fn has_encoded_slash(&self) -> bool {
+        self.path().contains(ENCODED_SLASH)
+    }
+
     /// The path and the query, as in the request line.
     pub fn path_and_query(&self) -> &str {
         &self.path_and_query
@@ -194,14 +202,14 @@ pub(super) fn split_scheme(url: &str) -> Option<(Scheme, &str)> {
 fn push_path(url: &mut String, path: &str) -> Result<(), &'static str> {
     const BROKEN: &str = "its path has a `%` without two hexadecimal digits";
     let mut decoded = Vec::with_capacity(path.len());
-    let mut rest = path;
+    let (start, mut rest) = (url.len(), path);
     while let Some(at) = rest.find('%') {
         url.push_str(&rest[..at]);
         decoded.extend_from_slice(&rest.as_bytes()[..at]);
         let digits = rest.get(at + 1..at + 3).filter(|digits| digits.bytes().all(|byte| byte.is_ascii_hexdigit()));
         let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok()).ok_or(BROKEN)?;
         match byte {
-            b'/' | b'\\' => return Err("its path has an encoded slash or backslash"),
+            b'\\' => return Err("its path has an encoded backslash"),
             b'%' => return Err("its path has an encoded `%`, as in a double encoding"),
             b'-' | b'.' | b'_' | b'~' => url.push(char::from(byte)),
             _ if byte.is_ascii_alphanumeric() => url.push(char::from(byte)),
@@ -223,6 +231,12 @@ fn push_path(url: &mut String, path: &str) -> Result<(), &'static str> {
     }
     if decoded.split('/').filter_map(|segment| segment.split_once(';')).any(|(name, _)| matches!(name, "." | "..")) {
         return Err("its path has a dot segment with a parameter (`..;`)");
+    }
+    // The URL parser does not resolve these, but a server that decodes the slash would leave the granted path.
+    let is_dots = |piece: &str| matches!(piece, "." | "..");
+    let mut joined = url[start..].split('/').filter(|segment| segment.contains(ENCODED_SLASH));
+    if joined.any(|segment| segment.split(ENCODED_SLASH).any(is_dots)) {
+        return Err("its path has a dot segment next to an encoded slash");
     }
     Ok(())
 }

@@ -186,7 +186,7 @@ pub fn http(value: &str, handler: &Handler) -> WantStatus {
 
 fn try_http(value: &str, handler: &Handler) -> Result<WantStatus, WantStatus> {
     let asked = Asked::read(value, handler)?;
-    let grants = handler.http.iter();
+    let grants = handler.http.iter().filter(|grant| grant.allow_encoded_slash || !asked.target.has_encoded_slash());
     let grants = grants.filter(|grant| grant.origin.covers(&asked.origin) && grant.methods.contains(&asked.method));
     let mut paths = grants.flat_map(|grant| grant.for_config(&handler.config).paths);
     if paths.any(|prefix| covers(&prefix, asked.target.path())) {
@@ -237,6 +237,8 @@ impl Asked {
         Grant {
             origin: self.origin,
             methods: vec![self.method],
+            allow_encoded_slash: paths.iter().any(PathPrefix::has_encoded_slash),
+            host_headers: Vec::new(),
             paths,
             allow_private,
             auth: None,
@@ -463,9 +465,13 @@ auth = { scheme = \"bearer\", secret = \"token\" }";
     #[test]
     fn the_suggested_lines_grant_the_ask() {
         let handler = config(HANDLER);
-        for value in
-            ["PATCH {api}/api/v1/servers/a/zones/{zone}", "GET {api}/", "POST https://*.org/", "GET http://[::1]/a/"]
-        {
+        for value in [
+            "PATCH {api}/api/v1/servers/a/zones/{zone}",
+            "GET {api}/",
+            "POST https://*.org/",
+            "GET http://[::1]/a/",
+            "GET {api}/list/a%2Fb",
+        ] {
             let WantStatus::Missing(lines) = standing("http", value, &handler) else { panic!("{value} is missing") };
             assert_eq!(
                 standing("http", value, &config(&format!("{HANDLER}\n{lines}"))),

@@ -20,7 +20,7 @@ use hyper::client::conn::http1;
 use hyper::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderName, HeaderValue};
 use hyper::{Method, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
-use picored_core::permissions::policy::{self, Grant, Host, Origin, RefusalKind, Scheme, Target};
+use picored_core::permissions::policy::{self, Grant, Host, HostHeader, Origin, RefusalKind, Scheme, Target};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -120,6 +120,11 @@ impl Client {
         &self.egress
     }
 
+    /// Whether any grant lets the guest set `Host`.
+    pub(super) fn allows_host_header(&self) -> bool {
+        self.grants.iter().any(|grant| !grant.host_headers.is_empty())
+    }
+
     /// Counts a request before it is validated.
     pub(super) fn admit(&self) -> Result<Ticket, EgressError> {
         self.count_error(self.queue.admit(self.egress.clock().simulated()))
@@ -162,14 +167,11 @@ impl Client {
     }
 
     /// A stubbed reply comes at once, and sets `simulated_delay` to the time that it would have taken.
-    async fn check_and_send(&self, index: usize, request: Request, simulated_delay: &mut Duration) -> Outcome {
+    async fn check_and_send(&self, index: usize, mut request: Request, simulated_delay: &mut Duration) -> Outcome {
         let target = Target::canonical(&request.url)?;
-        let grant = policy::check(&self.grants, &request.method, &target).inspect_err(|refusal| {
-            if refusal.kind == RefusalKind::Denied {
-                self.egress.record_denial(&refusal.reason);
-            }
-        })?;
-        let (message, host) = self.message(request, &target, grant)?;
+        let (grant, site) = self.grant(&mut request, &target)?;
+        let (message, host) = (self.message(request, &target, site.as_ref(), grant)?, target.authority());
+        let tls_name = site.as_ref().map_or(target.host(), HostHeader::host);
         let late = || Kind::Timeout.because(format!("{host} did not answer within {:?}", self.limits.total));
         let out_of_time = || {
             let text =
@@ -196,13 +198,12 @@ impl Client {
             match target.scheme() {
                 Scheme::Http => self.exchange(stream, message).await,
                 Scheme::Https => {
-                    let handshake = self.tls.handshake_by(grant.ca_file.as_deref(), target.host(), stream);
+                    let handshake = self.tls.handshake_by(grant.ca_file.as_deref(), tls_name, stream);
                     let stream = timeout(self.limits.connect, handshake).await.map_err(|_| {
                         Kind::Timeout.because(format!("no TLS with {host} within {:?}", self.limits.connect))
                     })?;
                     let stream = stream.map_err(|error| Kind::Tls.because(error))?;
-                    let (user, server) =
-                        (Section::Handler(self.metrics.handler().to_owned()), target.host().to_string());
+                    let (user, server) = (Section::Handler(self.metrics.handler().to_owned()), tls_name.to_string());
                     self.tls.expiring.note(user, server, tls::end_if_soon(&stream, log::now()));
                     self.exchange(stream, message).await
                 }
@@ -218,13 +219,33 @@ impl Client {
         result
     }
 
+    /// The grant for `request`, and its `Host` header if the guest has set one, which is removed from `request`.
+    fn grant(&self, request: &mut Request, target: &Target) -> Result<(&Grant, Option<HostHeader>), EgressError> {
+        // A second one stays, and is refused like any header that is the host's to set.
+        let position = request.headers.iter().position(|(name, _)| name.eq_ignore_ascii_case(HOST.as_str()));
+        let checked = match position.map(|position| request.headers.remove(position)) {
+            None => policy::check(&self.grants, &request.method, target).map(|grant| (grant, None)),
+            Some((_, value)) => {
+                let value = String::from_utf8_lossy(&value[..value.len().min(policy::MAX_URL_LEN)]);
+                policy::check_with_host(&self.grants, &request.method, target, &value)
+                    .map(|(it, host)| (it, Some(host)))
+            }
+        };
+        Ok(checked.inspect_err(|refusal| {
+            if refusal.kind == RefusalKind::Denied {
+                self.egress.record_denial(&refusal.reason);
+            }
+        })?)
+    }
+
     /// The message to send: the guest's headers, checked, the host's own, and the secret of the grant.
     fn message(
         &self,
         request: Request,
         target: &Target,
+        site: Option<&HostHeader>,
         grant: &Grant,
-    ) -> Result<(hyper::Request<Full<Bytes>>, String), EgressError> {
+    ) -> Result<hyper::Request<Full<Bytes>>, EgressError> {
         let invalid = |reason: String| Kind::Invalid.because(reason);
         let limits = &self.limits;
         if request.body.len() > limits.request_body_bytes {
@@ -238,7 +259,7 @@ impl Client {
                 Kind::TooLarge.because(format!("the request's headers have {bytes} bytes, the limit is {limit}"))
             );
         }
-        let host = target.authority();
+        let host = site.map_or_else(|| target.authority(), HostHeader::to_string);
         let uri: Uri =
             target.path_and_query().parse().map_err(|_| invalid("the URL has no path that can be sent".into()))?;
         let method: Method = request.method.parse().map_err(|_| invalid("the method is malformed".into()))?;
@@ -269,13 +290,13 @@ impl Client {
         if let Some(proxy) = &grant.proxy
             && target.scheme() == Scheme::Http
         {
-            let whole = format!("http://{host}{}", message.uri());
+            let whole = format!("http://{}{}", target.authority(), message.uri());
             *message.uri_mut() = whole.parse().map_err(|_| invalid("the URL cannot be sent to a proxy".into()))?;
             if let Some(login) = proxy.login() {
                 auth::attach_login(&auth::login(self.egress.secrets(), login)?, &mut message)?;
             }
         }
-        Ok((message, host))
+        Ok(message)
     }
 
     /// The connection for a request that `grant` allows: to the server, or to the grant's proxy, which passes it on.

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
-use hyper::header::{CONTENT_LENGTH, HeaderMap, HeaderName};
+use hyper::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderName};
 use picored_core::permissions::policy::{MAX_URL_LEN, forbidden_request_header};
 use tokio::sync::watch;
 use wasmtime::StoreContextMut;
@@ -66,7 +66,10 @@ type Sent = Box<dyn Future<Output = Result<(hyper::Response<WasiBody>, Done), Er
 impl WasiHttpHooks for Hooks {
     fn forbidden_header_filter(&mut self) -> ForbiddenHeaderFilter {
         // Libraries set a length by themselves. It passes here, and `send` compares it with the body.
-        Arc::new(|name: &HeaderName| *name != CONTENT_LENGTH && forbidden_request_header(name.as_str()))
+        let allows_host = self.client.allows_host_header();
+        Arc::new(move |name: &HeaderName| {
+            *name != CONTENT_LENGTH && !(allows_host && *name == HOST) && forbidden_request_header(name.as_str())
+        })
     }
 
     fn set_host_header(&mut self) -> bool {
@@ -189,7 +192,10 @@ async fn send(
     let body = body.freeze();
     let mut headers = parts.headers;
     strip_content_length(&mut headers, &body).map_err(error_code)?;
-    let headers = headers.iter().map(|(name, value)| (name.to_string(), value.as_bytes().to_vec())).collect();
+    // Libraries repeat the URL's host in the header, which needs no grant.
+    let authority = parts.uri.authority().map_or("", |authority| authority.as_str());
+    let headers = headers.iter().filter(|(name, value)| *name != HOST || *value != authority);
+    let headers = headers.map(|(name, value)| (name.to_string(), value.as_bytes().to_vec())).collect();
     let request = Request { method: parts.method.to_string(), url: parts.uri.to_string(), headers, body };
     let ended = client.send_in_task(slot, request).await;
     arrivals.times().push(Reverse(ended.at));
