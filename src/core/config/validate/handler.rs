@@ -5,6 +5,9 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
+use toml::Spanned;
+use toml::de::DeValue;
+
 use super::super::advice::{self, all_meant, did_you_mean, literal};
 use super::super::described::DEFAULT_TIMEOUT;
 use super::super::error::{Findings, Reported, all};
@@ -86,7 +89,9 @@ pub(super) fn handler(table: &Table<'_>, defined: &Defined<'_>, findings: &mut F
     let limits = Duration::from_millis(100)..=seconds(600);
     let stock_timeout = source.as_ref().ok().and_then(Defaults::of_stock).and_then(|defaults| defaults.timeout);
     let timeout = duration(table, "timeout", stock_timeout.unwrap_or(DEFAULT_TIMEOUT), limits, findings);
-    let config = pairs(table, "config", "[handler.config]", findings);
+    // No stock handler reads a list, so one is a mistake there.
+    let lists = if matches!(source, Ok(Source::Builtin(_))) { Lists::Refused } else { Lists::AsJson };
+    let config = pairs(table, "config", "[handler.config]", lists, findings);
     let template_file = template_file(table, config.as_ref().ok(), findings);
     Ok(Handler {
         name: name?,
@@ -254,11 +259,32 @@ fn run_on(table: &Table<'_>, default: RunOn, on: &[EventKind], findings: &mut Fi
     Ok(run_on)
 }
 
-/// The section at `key`, called `title` in messages: any keys, each with a single value, as text.
+/// What [`pairs`] does with a list.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lists {
+    Refused,
+    /// It becomes the text of a JSON array of strings.
+    AsJson,
+}
+
+/// `None` if an item is a list or a table.
+fn json_array(items: &[Spanned<DeValue<'_>>]) -> Option<String> {
+    let escaped = |c: char| match c {
+        '"' | '\\' => format!("\\{c}"),
+        '\0'..' ' => format!("\\u{:04x}", u32::from(c)),
+        _ => c.to_string(),
+    };
+    let string = |text: String| format!("\"{}\"", text.chars().map(escaped).collect::<String>());
+    let items: Option<Vec<String>> = items.iter().map(|item| as_scalar(item.get_ref()).map(string)).collect();
+    Some(format!("[{}]", items?.join(",")))
+}
+
+/// The section at `key`, called `title` in messages: any keys, each with its value as text.
 pub(super) fn pairs(
     table: &Table<'_>,
     key: &str,
     title: &'static str,
+    lists: Lists,
     findings: &mut Findings,
 ) -> Result<BTreeMap<String, String>, Reported> {
     let Some(table) = table.table(key, title, None, findings)? else { return Ok(BTreeMap::new()) };
@@ -273,7 +299,14 @@ pub(super) fn pairs(
             let message = format!("a key of {} has {} bytes", table.title(), name.len());
             return Err(findings.report(key.span(), message, format!("keys have 1 to {MAX_CONFIG_KEY_LEN} bytes")));
         }
-        let text = if name == "record" { record::names(value, findings)? } else { as_scalar(value.get_ref()) };
+        let text = match value.get_ref().as_array() {
+            _ if name == "record" => record::names(value, findings)?,
+            Some(items) if lists == Lists::AsJson => Some(json_array(items).ok_or_else(|| {
+                let message = format!("`{}` has a list or a table in its list", quoted(name));
+                findings.report(value.span(), message, "list single values, or write the whole value as a JSON text")
+            })?),
+            _ => as_scalar(value.get_ref()),
+        };
         let Some(text) = text else {
             let setting = |text: &str| format!("write {} = {}", advice::key(&quoted(name)), literal(text));
             let help = match all_meant(value.get_ref()).as_deref() {
@@ -301,4 +334,30 @@ pub(in crate::config) fn part<T: FromStr<Err = GrantError>>(
     text.get_ref().parse().map_err(|error: GrantError| {
         findings.report(text.span(), error.message, remedy::grant_part(key, text.get_ref()).unwrap_or(error.help))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::Handler;
+    use crate::config::case::Cases;
+
+    fn setting(value: &str) -> Result<String, String> {
+        let text = format!("[[handler]]\nname = \"a\"\nsource = \"file:/a.js\"\nconfig.urls = {value}");
+        Handler::parse_section(&text).map(|handler| handler.config["urls"].clone()).map_err(|it| it.to_string())
+    }
+
+    #[test]
+    fn list_becomes_a_json_array_of_strings() {
+        assert_eq!(setting(r#"["/a b", 80, true, "\"ä\\\n"]"#).unwrap(), r#"["/a b","80","true","\"ä\\\u000a"]"#);
+        assert_eq!(setting("[]").unwrap(), "[]");
+        assert!(setting("[[1]]").unwrap_err().contains("`urls` has a list or a table in its list"));
+        assert!(setting(&format!("{:?}", ["x"; 3000])).unwrap_err().contains("the limit is 8192"));
+    }
+
+    #[test]
+    fn case_has_lists_like_a_config() {
+        let text = "config.a = [1]\n[[case]]\nname = \"x\"\nconfig.b = [2]\nexpect.retry = \"\"";
+        let config = Cases::parse(text).unwrap().cases.remove(0).config;
+        assert_eq!(config.values().collect::<Vec<_>>(), [r#"["1"]"#, r#"["2"]"#]);
+    }
 }

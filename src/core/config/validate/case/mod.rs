@@ -17,7 +17,7 @@ use super::super::case::{
 use super::super::error::{Findings, Reported, all};
 use super::super::raw::{Table, Text, as_text, document};
 use super::app_check::headers;
-use super::handler::pairs;
+use super::handler::{Lists, pairs};
 use super::{one_of, unique, value};
 use crate::permissions::policy::{Grant, Method, Target, quoted};
 use crate::permissions::wants;
@@ -109,7 +109,7 @@ pub(in crate::config) fn cases(
 ) -> Result<Cases, Reported> {
     let document = document(text, findings)?;
     let root = Table::root("the case file", &document, &ROOT_KEYS, findings);
-    let config = pairs(&root, "config", "[config]", findings);
+    let config = pairs(&root, "config", "[config]", Lists::AsJson, findings);
     let unread = root.texts("unread", findings).map(Option::unwrap_or_default);
     let tables = root.tables("case", "[[case]]", &CASE_KEYS, findings)?;
     if tables.is_empty() {
@@ -136,7 +136,7 @@ fn case(
     let name = table.required("name", "\"a server that is down leaves the record\"", findings);
     let event = event(table, findings);
     let mut config = shared.clone();
-    let own = pairs(table, "config", "[case.config]", findings).map(|own| config.extend(own));
+    let own = pairs(table, "config", "[case.config]", Lists::AsJson, findings).map(|own| config.extend(own));
     let wanted = addresses(table, "wanted", findings);
     let claimed = addresses(table, "claimed", findings);
     let apps = local::names(table, "apps", findings);
@@ -220,7 +220,7 @@ fn event(case: &Table<'_>, findings: &mut Findings) -> Result<(Event, u32), Repo
     let app = optional_name(&table, "app", findings);
     let member = optional_name(&table, "member", findings);
     let attributes = data::pair_list(&table, "attributes", findings)
-        .unwrap_or_else(|| pairs(&table, "attributes", "`attributes`", findings).map(Vec::from_iter));
+        .unwrap_or_else(|| pairs(&table, "attributes", "`attributes`", Lists::Refused, findings).map(Vec::from_iter));
     let id = table.text("id", findings).map(|id| id.map_or(default.id, |id| id.into_inner().to_owned()));
     let time = table.text("time", findings).and_then(|text| match text {
         Some(text) => Wall::from_rfc3339(text.get_ref()).ok_or_else(|| {
@@ -359,7 +359,7 @@ fn request_line(
 type Expected = (Option<RunEnd>, BTreeMap<String, Vec<String>>, Option<BTreeMap<String, String>>);
 
 fn expected(table: &Table<'_>, findings: &mut Findings) -> Result<Expected, Reported> {
-    let state = table.get("state").map(|_| pairs(table, "state", "`state`", findings)).transpose();
+    let state = table.get("state").map(|_| pairs(table, "state", "`state`", Lists::Refused, findings)).transpose();
     let end = end(table, findings);
     let attributes = attributes(table, findings);
     Ok((Some(end?), attributes?, state?))
