@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use picored_core::config::Config;
+use picored_core::permissions::policy::PLACEHOLDER;
 use picored_core::permissions::wants::{Named, WantStatus, auth_lines, is_bare_key};
 use picored_core::types::event::EventKind;
 use picored_core::types::name::HandlerName;
@@ -61,7 +62,8 @@ pub(super) fn granting(name: &HandlerName, source: &str, said: &Description, con
         if let WantStatus::Missing(lines) = want_status(&want.kind, &want.value, &handler) {
             // A path with braces is none: what stands for a value that may be left out is written large.
             let lines = in_capitals(&lines);
-            if want.is_optional() {
+            // The operator has to name the secret of a path first.
+            if want.is_optional() || lines.contains(PLACEHOLDER) {
                 let _ = writeln!(text, "\n# {}", printable(&want.reason));
                 text.extend(lines.lines().map(|line| format!("# {line}\n")));
             } else {
@@ -123,12 +125,13 @@ fn closed(text: &str) -> String {
     text.replace("\nallow_private =", &format!("\n{warned}"))
 }
 
-/// The lines, with `KEY` for each `{key}`.
+/// The lines, with `KEY` for each `{key}`. The placeholder of a secret and inline tables stay as they are.
 fn in_capitals(lines: &str) -> String {
     let mut parts = lines.split('{');
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |text, part| match part.split_once('}') {
-        Some((key, rest)) => text + &key.to_uppercase() + rest,
+        Some((key, rest)) if key != "secret" && !key.starts_with(' ') => text + &key.to_uppercase() + rest,
+        Some(_) => text + "{" + part,
         None => text + part,
     })
 }
@@ -160,6 +163,14 @@ mod tests {
     fn section(said: &Description) -> String {
         let config = format!("node = {{ name = \"a\", bind = \"127.0.0.1:0\" }}\ncluster = {{ name = \"a\" }}{REBOOT}");
         granting(&"dns".parse().unwrap(), "oci://a.example/dns:1", said, &Config::parse(&config).unwrap())
+    }
+
+    #[test]
+    fn secret_in_a_path_stays_a_placeholder() {
+        let wants = [("http", "POST https://a.example/bot{secret}", "Sends"), ("http", "GET https://b.example/c", "x")];
+        let text = section(&description(&wants));
+        assert!(text.contains("# paths = [\"/bot{secret}\"]\n# auth = { scheme = \"path\", secret = "), "{text}");
+        assert!(text.contains("\nallow = \"https://b.example\"") && !text.contains("replace"), "{text}");
     }
 
     #[test]

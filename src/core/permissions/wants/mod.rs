@@ -14,7 +14,9 @@ pub(crate) use self::need::Condition;
 pub use self::need::{Need, Want};
 
 use crate::config::Handler;
-use crate::permissions::policy::{Grant, GrantError, HostPattern, Method, Origin, PathPrefix, Target, domain, quoted};
+use crate::permissions::policy::{
+    Grant, GrantError, HostPattern, Method, Origin, PLACEHOLDER, PathPrefix, Target, domain, quoted,
+};
 use crate::types::event::EventKind;
 
 /// Whether an ask is granted.
@@ -194,10 +196,10 @@ fn try_http(value: &str, handler: &Handler) -> Result<WantStatus, WantStatus> {
     }
     let narrowest = vec![PathPrefix::of(&asked.target)];
     let lines = asked.grant(narrowest).to_string().replace(OPEN, "{").replace(CLOSE, "}");
-    Ok(WantStatus::Missing(match unfilled(&lines) {
-        Some(key) => format!("{lines}\n# replace {{{key}}} with its value"),
-        None => lines,
-    }))
+    let open = unfilled(&lines.replace(PLACEHOLDER, "")).map(|key| format!("\n# replace {{{key}}} with its value"));
+    let auth = "\nauth = { scheme = \"path\", secret = \"NAME\" } # NAME is a name in [secrets]";
+    let auth = if lines.contains(PLACEHOLDER) { auth } else { "" };
+    Ok(WantStatus::Missing(format!("{lines}{auth}{}", open.unwrap_or_default())))
 }
 
 /// An ask of the kind `http`: `METHOD URL`, where the URL is a prefix.
@@ -460,6 +462,16 @@ auth = { scheme = \"bearer\", secret = \"token\" }";
             let handler = config(&format!("[[handler.http]]\nallow = \"https://api.example.org\"\n{lines}"));
             assert_eq!(standing("secret", scheme, &handler), WantStatus::Granted, "{lines}");
         }
+    }
+
+    #[test]
+    fn advice_leaves_the_placeholder_of_a_secret_in_place() {
+        let value = "POST https://chat.example/bot{secret}/send";
+        let status = standing("http", value, &config(""));
+        assert!(!status.remedy().contains("replace"), "{status:?}");
+        assert_eq!(standing("http", value, &config(status.remedy())), WantStatus::Granted);
+        let status = standing("http", "POST https://chat.example/{secret}/{room}", &config(""));
+        assert!(status.remedy().ends_with("\n# replace {room} with its value"), "{status:?}");
     }
 
     #[test]
