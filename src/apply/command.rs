@@ -214,6 +214,12 @@ impl Output {
     fn finish(mut self) -> String {
         self.collect(Duration::ZERO);
         let text = String::from_utf8_lossy(&self.tail);
+        // The cut may be inside a secret, whose rest could not be redacted. No secret has a line break.
+        let text = match text.split_once('\n') {
+            _ if !self.is_truncated => &*text,
+            Some((_, rest)) if !rest.trim().is_empty() => rest,
+            _ => "(the last line is too long to show)",
+        };
         let lines: Vec<_> = text.trim().lines().map(printable).collect();
         format!("{}{}", if self.is_truncated { "..." } else { "" }, lines.join("\n"))
     }

@@ -14,7 +14,8 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
-use crate::support::{done, event, fixture, guest, handler, host, host_of, run, run_in, snapshot};
+use crate::script_engine;
+use crate::support::{done, event, fixture, guest, handler, host, run, run_in, snapshot};
 
 /// The fixture `local`, or another component, as the only handler of a config.
 struct Scene {
@@ -40,7 +41,9 @@ impl Scene {
         let (path, config) = (folder.path().join("picored.toml"), Config::parse(&text).unwrap());
         fs::write(&path, text).unwrap();
         fs::write(folder.path().join("token"), "s3cr3t-t0ken-0123456789").unwrap();
-        let host = host_of(Secrets::read(&config.secrets, &config.handlers).unwrap());
+        let is_script = component.extension().is_some_and(|extension| extension == "js");
+        let host = if is_script { script_engine::host(Limits::default()) } else { host(Limits::default()) };
+        host.replace_secrets(Secrets::read(&config.secrets, &config.handlers).unwrap());
         let client = Client::new(path, folder.path().to_owned()).with_program(env!("CARGO_BIN_EXE_picored").into());
         host.replace_managed(Managed::of(&config, client));
         let loaded = host.load(&config.handlers[0]).await.unwrap();
@@ -122,6 +125,37 @@ async fn the_output_of_a_command_is_reported_once_printable_and_redacted() {
         assert!(end.word() == word && text.starts_with(start) && text.ends_with("[2J[secret]"), "{end:?}");
         assert!(text.matches("[secret]").count() == 1 && !text.contains(char::is_control), "{end:?}");
     }
+}
+
+const WITH_SECRET: &str = r#"actions = ["a"]
+    http = [{ allow = "https://api.example.org", auth = { scheme = "bearer", secret = "t" } }]
+    [secrets]
+    t = { file = "FOLDER/token" }
+    [action.a]"#;
+
+#[tokio::test]
+async fn output_that_is_cut_inside_a_secret_shows_none_of_it() {
+    for (rest, expected) in [("echo; seq 1000 1815", "...1000"), ("printf %4080s x", "too long to show")] {
+        let command = format!("command = [\"/bin/sh\", \"-c\", \"cat FOLDER/token; {rest}; false\"]");
+        let end = run(&Scene::new(&format!("config.action = \"a\"\n{WITH_SECRET}\n{command}")).await.loaded).await;
+        assert!(end.text().contains(expected) && !end.text().contains("456789"), "{end:?}");
+    }
+}
+
+#[tokio::test]
+async fn errors_do_not_confirm_a_guess_at_a_secret() {
+    let script = r#"import { put, run } from "picored";
+        const reason = (call) => { try { call(); } catch (error) { return error.val; } };
+        const guess = "s3cr3t-t0ken-0123456789";
+        const calls = [() => put(guess, ""), () => run("a", [`${guess} !`]), () => run("a", [guess])];
+        export default () => calls.map((call) => reason(call).includes("[secret]")).join();"#;
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("guess.js");
+    fs::write(&path, script).unwrap();
+    let action = "command = [\"/bin/sh\", \"-c\", \"echo no $0; false\"]\narguments = [\"{word}\"]";
+    let scene = Scene::of(path, &format!("{WITH_SECRET}\n{action}")).await;
+    let text = done(run(&scene.loaded).await);
+    assert!(text.starts_with("false,false,false") && text.ends_with("no [secret]"), "{text}");
 }
 
 #[tokio::test]

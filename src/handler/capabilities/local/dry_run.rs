@@ -71,7 +71,7 @@ impl Transcript {
             name: shown(name),
             diff: std::mem::take(&mut self.diff),
             arguments,
-            error: result.as_ref().err().map(|Error { kind, reason }| format!("{kind}: {reason}")),
+            error: result.as_ref().err().map(|Error { kind, reason }| format!("{kind}: {}", secrets.scrub(reason))),
         });
     }
 

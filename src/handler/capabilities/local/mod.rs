@@ -187,11 +187,11 @@ impl Local {
 
     async fn check_and_make(&mut self, call: &Call) -> Result<bool, Error> {
         let Some((section, snapshot)) = self.authority.clone() else {
-            return Err(self.error(ErrorKind::Denied, "`describe` is granted nothing"));
+            return Err(error(ErrorKind::Denied, "`describe` is granted nothing"));
         };
         let granted = grant(call, &section).map_err(|reason| {
             self.egress.record_denial(&reason);
-            self.error(ErrorKind::Denied, &reason)
+            error(ErrorKind::Denied, &reason)
         })?;
         let egress = self.egress.clone();
         if let Mode::Case(case) = egress.mode() {
@@ -218,7 +218,7 @@ impl Local {
             }
             (Mode::DryRun, Granted::Put(file, text)) => {
                 let compared = egress.excluding_time(self.dry_run.compare(&managed.client, file, text, &egress)).await;
-                compared.map_err(|error| self.error(error.kind, &error.reason))
+                compared.map_err(|error| self.failure(call, &error))
             }
             _ => Ok(true),
         }
@@ -227,7 +227,7 @@ impl Local {
     /// Checks the call against the shapes of its section.
     async fn admit(&self, granted: &Granted<'_>, snapshot: &Snapshot) -> Result<Arc<Managed>, Error> {
         // A run keeps its handler's grants while a reload may remove the section.
-        let undefined = || self.error(ErrorKind::Denied, "the config in force has no section of this name");
+        let undefined = || error(ErrorKind::Denied, "the config in force has no section of this name");
         let (managed, members) = (self.managed.clone().ok_or_else(undefined)?, members(snapshot, granted));
         let admitted = match granted {
             Granted::Put(file, text) => {
@@ -245,7 +245,7 @@ impl Local {
                 managed.actions.get(action).ok_or_else(undefined)?.admit(arguments, Some(&members))
             }
         };
-        admitted.map_err(|error| self.error(ErrorKind::Shape, &error.to_string()))?;
+        admitted.map_err(|refusal| error(ErrorKind::Shape, &refusal.to_string()))?;
         Ok(managed)
     }
 
@@ -270,10 +270,7 @@ impl Local {
 
     /// Hands an admitted call to the privileged part, and logs its result.
     async fn make(&mut self, client: &Client, granted: Granted<'_>, call: &Call) -> Result<bool, Error> {
-        self.egress
-            .fence()
-            .check_runner()
-            .map_err(|reason| self.error(ErrorKind::Denied, &format!("fenced: {reason}")))?;
+        self.egress.fence().check_runner().map_err(|reason| error(ErrorKind::Denied, &format!("fenced: {reason}")))?;
         let client = client.clone();
         let work = async move {
             match granted {
@@ -289,10 +286,8 @@ impl Local {
         };
         let made = self.egress.excluding_time(work).await;
         let printed = made.as_ref().map_or_else(|error| &error.reason, |(_, output)| output);
-        // The privileged part keeps only the end of a long output, which may start inside a secret.
-        let printed = String::from_utf8_lossy(&self.egress.secrets().scrub_end(printed.as_bytes())).into_owned();
         let (handler, (named, name)) = (self.handler.as_str(), call.subject());
-        let (kind, output) = (named.as_str(), clean(&printed, usize::MAX));
+        let (kind, output) = (named.as_str(), clean(&self.egress.secrets().scrub(printed), usize::MAX));
         match &made {
             Ok((false, _)) => {}
             Ok((true, _)) => tracing::info!(target: "picored::handler", handler, kind, name, output, "applied"),
@@ -301,14 +296,24 @@ impl Local {
         if !output.is_empty() {
             self.output.push((format!("{kind} `{name}`"), abridge(&output, MAX_REASON_BYTES)));
         }
-        made.map(|(is_changed, _)| is_changed).map_err(|error| self.error(error.kind, &output))
+        made.map(|(is_changed, _)| is_changed).map_err(|error| self.failure(call, &error))
     }
 
-    /// An error for the guest: redacted, on one line and short.
-    fn error(&self, kind: ErrorKind, reason: &str) -> Error {
-        let reason = clean(&self.egress.secrets().scrub(reason), usize::MAX);
-        Error { kind: kind.as_str().to_owned(), reason: abridge(&reason, MAX_REASON_BYTES) }
+    /// An error of the privileged part, for the guest. It may quote a command or a file, and so any secret.
+    fn failure(&self, call: &Call, apply::Error { kind, reason }: &apply::Error) -> Error {
+        let input = match call {
+            Call::Put { text, .. } => vec![text.clone()],
+            Call::Run { arguments, .. } => vec![arguments.join(" "), arguments.concat()],
+        };
+        let input: Vec<&[u8]> = input.iter().map(String::as_bytes).collect();
+        error(*kind, &self.egress.secrets().absent_from(&input).scrub(reason))
     }
+}
+
+/// An error for the guest, on one line and short. It is not redacted here: a refusal quotes the guest's own text, and a
+/// marker in it would confirm a guess at a secret.
+fn error(kind: ErrorKind, reason: &str) -> Error {
+    Error { kind: kind.as_str().to_owned(), reason: abridge(&clean(reason, usize::MAX), MAX_REASON_BYTES) }
 }
 
 /// `text` with an empty line in place of each line that `present` has, so that errors have the right line numbers.

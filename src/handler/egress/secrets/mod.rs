@@ -178,6 +178,12 @@ impl Secrets {
         redact::without(rest, &needles).unwrap_or_else(|| rest.to_vec())
     }
 
+    /// The secrets to redact from what a command prints for a guest that gave it `input`. Those in the input are left
+    /// out: a command may echo it, and a marker in its place would confirm a guess.
+    pub(crate) fn absent_from(&self, input: &[&[u8]]) -> Known {
+        Known(vec![Arc::new(redact::absent_from(input, &self.known(|_| true).0))])
+    }
+
     /// Returns the secrets that `grants` send to `target`, which its responses could echo.
     pub(crate) fn sent_to(&self, target: &Target, grants: &[Grant]) -> Known {
         let sent = grants.iter().filter(|grant| grant.origin.matches(target));

@@ -1,29 +1,39 @@
 //! Redacts secrets from text. Finds them verbatim, fully or partly percent-encoded, JSON-escaped, in hexadecimal, and
-//! in base64 at any alignment, ignoring case.
+//! in base64 at any alignment, ignoring case. Escapes may be nested, as in a URL inside a URL.
 //!
 //! Other encodings and partial secrets are not detected. Each input byte is read only a few times, whatever the input,
 //! so a server cannot stall the daemon with a crafted response. Applied to every response before a guest sees it, and
 //! to all guest output before it is shown.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
+use std::ptr;
 use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
+use percent_encoding::{AsciiSet, percent_encode};
 use zeroize::Zeroizing;
+
+use super::sigv4::IN_QUERY;
 
 /// The replacement for a secret.
 pub(crate) const MARK: &[u8] = b"[secret]";
+/// What the scheme `path` encodes.
+const IN_SEGMENT: &AsciiSet = &IN_QUERY.remove(b':');
 /// The shortest remainder of a truncated secret that is detected.
 const MIN_FRAGMENT_BYTES: usize = 4;
 /// The length of the needle prefix that is matched first: as many bytes as fit in a `u64`. No encoding of a secret is
 /// shorter.
 const HEAD: usize = 8;
 const _: () = assert!(HEAD <= super::MIN_SECRET_BYTES);
+/// How many layers of escapes are undone: the daemon's own, and two of a server.
+const MAX_ESCAPE_DEPTH: usize = 3;
 
 /// The search patterns for one value, one per encoding.
 pub(super) struct Needles(Vec<Needle>);
 
+#[derive(Clone)]
 struct Needle {
     /// Normalized with [`folded`].
     bytes: Zeroizing<Vec<u8>>,
@@ -40,20 +50,46 @@ impl Needles {
         Self([plain(secret.to_vec()), plain(hex)].into_iter().chain(encoded).collect())
     }
 
-    /// The patterns for all `parts` of one secret.
+    /// The patterns for all `parts` of one secret, and for each form in which a request carries them: a server may
+    /// put a whole URL, body or header into base64 or hexadecimal.
     pub(super) fn of_parts<'p>(parts: impl IntoIterator<Item = &'p [u8]>) -> Self {
-        Self(parts.into_iter().flat_map(|part| Self::new(part).0).collect())
+        let mut needles = Vec::new();
+        for part in parts {
+            let json = Zeroizing::new(serde_json::to_vec(&String::from_utf8_lossy(part)).unwrap_or_default());
+            let percent = |set| percent_encode(part, set).flat_map(str::bytes).collect();
+            let json = json.get(1..json.len().saturating_sub(1)).unwrap_or(part).to_vec();
+            let mut forms = Zeroizing::new(vec![part.to_vec(), percent(IN_QUERY), percent(IN_SEGMENT), json]);
+            forms.dedup();
+            needles.extend(forms.iter().flat_map(|form| Self::new(form).0));
+            // Inside the base64 of `Authorization: Basic`.
+            needles.extend((0..3).flat_map(|before| Self::new(&base64_core(part, before)).0.into_iter().skip(1)));
+        }
+        Self(needles)
     }
 }
 
-/// Returns the base64 characters that depend only on the secret when `before` bytes precede it.
+/// Those patterns of `needles` that none of `texts` contains.
+pub(super) fn absent_from(texts: &[&[u8]], needles: &[Arc<Needles>]) -> Needles {
+    let mut present = BTreeSet::new();
+    for text in texts {
+        depths(text)
+            .for_each(|depth| scan(text, needles, depth, |needle, _| _ = present.insert(ptr::from_ref(needle))));
+    }
+    let all = needles.iter().flat_map(|needles| &needles.0);
+    Needles(all.filter(|needle| !present.contains(&ptr::from_ref(*needle))).cloned().collect())
+}
+
 fn in_base64(secret: &[u8], before: usize) -> Needle {
+    Needle::new(base64_core(secret, before), (!before.is_multiple_of(3), !(before + secret.len()).is_multiple_of(3)))
+}
+
+/// Returns the base64 characters that depend only on the secret when `before` bytes precede it.
+fn base64_core(secret: &[u8], before: usize) -> Zeroizing<Vec<u8>> {
     let mut whole = Zeroizing::new(vec![0; before]);
     whole.extend_from_slice(secret);
     let text = Zeroizing::new(STANDARD_NO_PAD.encode(&*whole));
     let (start, end) = (8 * before, 8 * whole.len());
-    let bytes = Zeroizing::new(text.as_bytes()[start.div_ceil(6)..end / 6].to_vec());
-    Needle::new(bytes, (start % 6 != 0, end % 6 != 0))
+    Zeroizing::new(text.as_bytes()[start.div_ceil(6)..end / 6].to_vec())
 }
 
 impl Needle {
@@ -78,18 +114,15 @@ impl Needle {
 
 /// Replaces each secret in `text` with the marker. Returns `None` if there are none.
 pub(super) fn without(text: &[u8], needles: &[Arc<Needles>]) -> Option<Vec<u8>> {
-    let mut places = find(text, needles, decoded);
-    // A `%` or `\` in the secret may appear literally or encoded, so search the whole text both ways.
-    if text.iter().any(|byte| matches!(byte, b'%' | b'\\')) {
-        places.extend(find(text, needles, plain));
-        places.sort_unstable_by_key(|place| place.start);
-    }
+    // A `%` or `\` in the secret may appear literally or encoded, so search the whole text at each depth.
+    let mut places: Vec<_> = depths(text).flat_map(|depth| find(text, needles, depth)).collect();
+    places.sort_unstable_by_key(|place| place.start);
     if places.is_empty() {
         return None;
     }
     let (mut clean, mut kept) = (Vec::new(), 0);
     for Range { start, end } in places {
-        // Both searches may have found the same match.
+        // Several searches may have found the same match.
         if start >= kept {
             clean.extend_from_slice(&text[kept..start]);
             clean.extend_from_slice(MARK);
@@ -102,8 +135,8 @@ pub(super) fn without(text: &[u8], needles: &[Arc<Needles>]) -> Option<Vec<u8>> 
 
 /// Returns how many bytes at the start of `text` are the remainder of a truncated secret.
 pub(super) fn cut_at_start(text: &[u8], needles: &[Arc<Needles>]) -> usize {
-    let ends = [decoded, plain].map(|read: Read| {
-        let (bytes, places): (Vec<u8>, Vec<Range<usize>>) = units(text, read).unzip();
+    let ends = depths(text).map(|depth| {
+        let (bytes, places): (Vec<u8>, Vec<Range<usize>>) = units(text, depth).unzip();
         let borders = borders(&bytes);
         let needles = needles.iter().flat_map(|needles| &needles.0);
         // The longest prefix of the text that is a proper suffix of each needle.
@@ -112,7 +145,7 @@ pub(super) fn cut_at_start(text: &[u8], needles: &[Arc<Needles>]) -> usize {
         });
         matched.max().filter(|matched| *matched >= MIN_FRAGMENT_BYTES).map(|matched| places[matched - 1].end)
     });
-    ends.into_iter().flatten().max().unwrap_or(0)
+    ends.flatten().max().unwrap_or(0)
 }
 
 /// The search state for one needle.
@@ -124,8 +157,21 @@ struct Search<'n> {
     matched: usize,
 }
 
-/// Finds all needles in `text` as decoded by `read`. Returns the matches in order, with overlapping ones merged.
-fn find(text: &[u8], needles: &[Arc<Needles>], read: Read) -> Vec<Range<usize>> {
+/// Finds all needles in `text` with `depth` layers of escapes undone. Returns the matches in order, with overlapping ones merged.
+fn find(text: &[u8], needles: &[Arc<Needles>], depth: usize) -> Vec<Range<usize>> {
+    let mut found: Vec<Range<usize>> = Vec::new();
+    scan(text, needles, depth, |needle, place| {
+        let mut place = needle.widened(text, place);
+        while let Some(before) = found.pop_if(|before| before.end > place.start) {
+            place = before.start.min(place.start)..before.end.max(place.end);
+        }
+        found.push(place);
+    });
+    found
+}
+
+/// Reports each match, in the order of their ends.
+fn scan(text: &[u8], needles: &[Arc<Needles>], depth: usize, mut report: impl FnMut(&Needle, Range<usize>)) {
     let needles = needles.iter().flat_map(|needles| &needles.0);
     let mut searches: Vec<Search<'_>> =
         needles.map(|needle| Search { needle, borders: Vec::new(), matched: 0 }).collect();
@@ -135,9 +181,9 @@ fn find(text: &[u8], needles: &[Arc<Needles>], read: Read) -> Vec<Range<usize>> 
     // A ring buffer with the text offsets of the most recent decoded bytes.
     let mut starts = vec![0; longest.next_power_of_two()];
     let last_place = starts.len() - 1;
-    let (mut found, mut begun): (Vec<Range<usize>>, Vec<usize>) = (Vec::new(), Vec::new());
+    let mut begun: Vec<usize> = Vec::new();
     let mut last_bytes = 0;
-    for (number, (byte, place)) in units(text, read).enumerate() {
+    for (number, (byte, place)) in units(text, depth).enumerate() {
         starts[number & last_place] = place.start;
         begun.retain(|index| {
             let Search { needle, borders, matched } = &mut searches[*index];
@@ -158,16 +204,10 @@ fn find(text: &[u8], needles: &[Arc<Needles>], read: Read) -> Vec<Range<usize>> 
         }
         for Search { needle, matched, .. } in begun.iter().map(|index| &searches[*index]) {
             if *matched == needle.bytes.len() {
-                let start = starts[(number + 1 - matched) & last_place];
-                let mut place = needle.widened(text, start..place.end);
-                while let Some(before) = found.pop_if(|before| before.end > place.start) {
-                    place = before.start.min(place.start)..before.end.max(place.end);
-                }
-                found.push(place);
+                report(needle, starts[(number + 1 - matched) & last_place]..place.end);
             }
         }
     }
-    found
 }
 
 fn shifted(last_bytes: u64, byte: u8) -> u64 {
@@ -196,14 +236,18 @@ fn borders(pattern: &[u8]) -> Vec<usize> {
     borders
 }
 
-/// Decodes the next byte, if any, and returns it with the number of input bytes consumed.
-type Read = fn(&[u8]) -> Option<(u8, usize)>;
+/// The depths at which `text` reads differently: each layer of escapes makes it shorter.
+fn depths(text: &[u8]) -> impl Iterator<Item = usize> {
+    let has_escapes = text.iter().any(|byte| matches!(byte, b'%' | b'\\'));
+    let length = move |depth| units(text, depth).count();
+    (0..=MAX_ESCAPE_DEPTH).take_while(move |depth| *depth == 0 || (has_escapes && length(*depth) < length(depth - 1)))
+}
 
 /// Yields the decoded and normalized bytes of a text, each with its range in the input.
-fn units(text: &[u8], read: Read) -> impl Iterator<Item = (u8, Range<usize>)> {
+fn units(text: &[u8], depth: usize) -> impl Iterator<Item = (u8, Range<usize>)> {
     let mut end = 0;
     let units = std::iter::from_fn(move || {
-        let (byte, length) = read(&text[end..])?;
+        let (byte, length) = decoded(&text[end..], depth)?;
         end += length;
         Some((folded(byte), end - length..end))
     });
@@ -211,22 +255,30 @@ fn units(text: &[u8], read: Read) -> impl Iterator<Item = (u8, Range<usize>)> {
     units.filter(|(byte, _)| !matches!(byte, b'\r' | b'\n'))
 }
 
-fn plain(text: &[u8]) -> Option<(u8, usize)> {
-    text.first().map(|byte| (*byte, 1))
-}
-
-fn decoded(text: &[u8]) -> Option<(u8, usize)> {
-    let hex = |digits: Option<&[u8]>| {
-        let digits = digits.filter(|digits| digits.iter().all(u8::is_ascii_hexdigit))?;
-        u8::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
-    };
-    let found = match text {
-        [b'%', ..] => hex(text.get(1..3)).map(|byte| (byte, 3)),
-        [b'\\', b'u', b'0', b'0', ..] => hex(text.get(4..6)).map(|byte| (byte, 6)),
-        [b'\\', escaped @ (b'"' | b'\\' | b'/' | b'\''), ..] => Some((*escaped, 2)),
+/// Undoes `depth` layers of escapes on the next byte, if any. Returns it with the number of input bytes consumed.
+fn decoded(text: &[u8], depth: usize) -> Option<(u8, usize)> {
+    let first = *text.first()?;
+    if depth == 0 || !matches!(first, b'%' | b'\\') {
+        return Some((first, 1));
+    }
+    let (first, start) = decoded(text, depth - 1)?;
+    let mut end = start;
+    let mut next = || decoded(&text[end..], depth - 1).inspect(|(_, length)| end += length).map(|(byte, _)| byte);
+    let found = match first {
+        b'%' => hex_byte(&mut next),
+        b'\\' => match next() {
+            Some(b'u') => hex_byte(&mut next).filter(|high| *high == 0).and_then(|_| hex_byte(&mut next)),
+            escaped => escaped.filter(|byte| b"\"\\/'".contains(byte)),
+        },
         _ => None,
     };
-    found.or_else(|| plain(text))
+    Some(found.map_or((first, start), |byte| (byte, end)))
+}
+
+/// Reads two hexadecimal digits.
+fn hex_byte(next: &mut impl FnMut() -> Option<u8>) -> Option<u8> {
+    let mut digit = || char::from(next()?).to_digit(16);
+    u8::try_from(digit()? * 16 + digit()?).ok()
 }
 
 /// Maps equivalent bytes to one value: upper and lower case, the two base64 alphabets, and the two ways that form
@@ -272,6 +324,23 @@ mod tests {
         for form in forms {
             assert_eq!(scrubbed(&format!("a {form} b {form}")), "a [secret] b [secret]", "{form}");
             assert_eq!(scrubbed(&form), "[secret]");
+        }
+    }
+
+    #[test]
+    fn sent_form_is_found_when_it_is_encoded_again() {
+        let needles = [Arc::new(Needles::of_parts([SECRET.as_bytes()]))];
+        let encodings: [fn(&str) -> String; 4] = [
+            |text| percent_encode(text.as_bytes(), IN_QUERY).to_string(),
+            |text| serde_json::to_string(text).unwrap(),
+            |text| STANDARD.encode(format!("a:{text}")),
+            |text| text.bytes().map(|byte| format!("{byte:02x}")).collect(),
+        ];
+        let [percent, json, ..] = encodings;
+        let twice = encodings[..3].iter().flat_map(|sent| encodings.map(|again| again(&sent(SECRET))));
+        for form in twice.chain([percent(&percent(&percent(SECRET))), json(&percent(&json(SECRET)))]) {
+            let clean = without(form.as_bytes(), &needles).unwrap_or_else(|| panic!("{form} is not redacted"));
+            assert!(clean.len() <= MARK.len() + 16, "{form}: {}", String::from_utf8_lossy(&clean));
         }
     }
 
