@@ -315,6 +315,7 @@ impl Host {
 
     /// Replaces the secrets for runs that start from now on.
     pub fn replace_secrets(&self, secrets: Arc<Secrets>) {
+        secrets.inherit_tokens(&self.shared.secrets());
         *self.shared.secrets.lock().unwrap_or_else(PoisonError::into_inner) = secrets;
     }
 

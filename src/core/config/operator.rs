@@ -219,6 +219,24 @@ mod tests {
     }
 
     #[test]
+    fn secret_is_exchanged_only_at_the_delegated_token_endpoint() {
+        let auth =
+            r#"auth = { scheme = "oauth2-jwt", token_url = "https://id.example/t", scope = "dns", secret = "dns" }"#;
+        let operator = Config::parse(&CONFIG.replace(r#"auth = { header = "X-API-Key", secret = "dns" }"#, auth))
+            .unwrap()
+            .operator;
+        let admit = |auth: &str| {
+            let section = format!("[[handler]]\nname = \"h\"\nsource = \"builtin:a\"\nhttp = [{{ {DNS}, {auth} }}]");
+            operator.admit(Handler::parse_section(&section).unwrap())
+        };
+        let summary = admit(auth).unwrap().http[0].summary();
+        assert!(summary[0].contains("the secret dns (exchanged at https://id.example/t for dns)"), "{summary:?}");
+        for (from, to) in [("id.example", "else.example"), ("/t", "/u"), ("scope = \"dns", "scope = \"all")] {
+            assert!(matches!(admit(&auth.replace(from, to)), Err(NotDelegated::Secret { .. })), "{to}");
+        }
+    }
+
+    #[test]
     fn tsig_key_is_used_only_for_delegated_names() {
         let keys = r#"server = "ns.example", zone = "shop.example", names = ["www"], secret = "other""#;
         let admit = |keys: &str| admit(&format!("dns = [{{ {keys} }}]"));

@@ -129,6 +129,8 @@ mod tests {
                 { allow = "https://d.example", auth = { scheme = "query", parameter = "Key", secret = "s" } },
                 { allow = "https://e.example", auth = { scheme = "json", field = "Key", secret = "s" } },
                 { allow = "https://g.example", paths = ["/a%2Fb"], allow_encoded_slash = true, host_headers = ["a.example:80", "[::1]"] },
+                { allow = "https://h.example", auth = { scheme = "oauth2", token_url = "http://i.example/t?a=b", client_id = "c", client_auth = "form", secret = "s", allow_plaintext = true } },
+                { allow = "https://h.example", auth = { scheme = "oauth2-jwt", token_url = "https://i.example/t", scope = "a b", secret = "s" } },
                 { allow = "https://f.example", auth = { scheme = "ovh", secret = "s" } },
                 { allow = "https://b.example", auth = { scheme = "hmac-sha256-header", header = "X-Sig", secret = "s" } },
                 { allow = "https://c.example", auth = { scheme = "sigv4", access_key_id = "A", region = "r", service = "v", secret = "s" } },

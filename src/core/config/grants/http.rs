@@ -14,7 +14,7 @@ use crate::config::validate::value::path;
 use crate::config::{Handler, MAX_GRANTS, NotDelegated, Operator, advice};
 use crate::permissions::policy::{
     Auth, AuthScheme, Cidr, Grant, GrantError, Host, HostHeader, HostPattern, Method, Origin, PathPrefix, Proxy,
-    Scheme, Target, closed_range,
+    Scheme, Target, TokenEndpoint, closed_range,
 };
 use crate::permissions::wants::{self, WantStatus};
 
@@ -153,6 +153,11 @@ impl Grant {
         let methods: Vec<_> = self.methods.iter().map(ToString::to_string).collect();
         let methods = if methods.is_empty() { "any method".into() } else { methods.join(", ") };
         let secret = self.auth.as_ref().map(|auth| format!(" with the secret {}", auth.secret)).unwrap_or_default();
+        let issuer = self.token_endpoint().map(|endpoint| {
+            let scope = endpoint.scope.as_ref().map(|scope| format!(" for {scope}")).unwrap_or_default();
+            format!(" (exchanged at {}{scope})", endpoint.url())
+        });
+        let secret = secret + &issuer.unwrap_or_default();
         let private: String = self.allow_private.iter().map(|range| format!(", also at {range}")).collect();
         let slash = if self.allow_encoded_slash { ", with %2F in paths" } else { "" };
         let hosts: String = self.host_headers.iter().map(|header| format!(", also as Host {header}")).collect();
@@ -209,16 +214,18 @@ fn parse_grant(table: &Table<'_>, secrets: &Secrets<'_>, findings: &mut Findings
         let help = format!("name one host in `allow`, or write https://*.{name}");
         return Err(findings.report(table.place_of("proxy"), message, help));
     }
-    if let HostPattern::Exact(Host::Address(address)) = grant.origin.host
-        && let Some(range) = closed_range(address)
-        && !grant.opens(address)
-    {
-        let message = format!("this grant can never match: {address} ({range}) is closed to handlers");
-        let ranges: Vec<String> =
-            grant.allow_private.iter().chain([&Cidr::single(address)]).map(Cidr::to_string).collect();
-        let help =
-            format!("open it for this grant: allow_private = {}", advice::list(ranges.iter().map(String::as_str)));
-        return Err(findings.report(table.place_of("allow"), message, help));
+    for (origin, key) in grant.origins().zip(["allow", "auth"]) {
+        if let HostPattern::Exact(Host::Address(address)) = origin.host
+            && let Some(range) = closed_range(address)
+            && !grant.opens(address)
+        {
+            let message = format!("this grant can never match: {address} ({range}) is closed to handlers");
+            let ranges: Vec<String> =
+                grant.allow_private.iter().chain([&Cidr::single(address)]).map(Cidr::to_string).collect();
+            let help =
+                format!("open it for this grant: allow_private = {}", advice::list(ranges.iter().map(String::as_str)));
+            return Err(findings.report(table.place_of(key), message, help));
+        }
     }
     Ok(grant)
 }
@@ -252,8 +259,10 @@ fn print_grant(parent: &str, grant: &Grant) -> String {
         text += "allow_encoded_slash = true\n";
     }
     let Some(Auth { scheme, secret }) = auth else { return text };
-    let details = match scheme {
-        AuthScheme::Bearer | AuthScheme::Token | AuthScheme::Path | AuthScheme::Ovh => Vec::new(),
+    let mut details: Vec<(&str, &str)> = match scheme {
+        AuthScheme::Bearer | AuthScheme::Token | AuthScheme::Path | AuthScheme::Ovh | AuthScheme::OAuth2Jwt { .. } => {
+            Vec::new()
+        }
         AuthScheme::Query { parameter } => vec![("parameter", parameter)],
         AuthScheme::Json { field } => vec![("field", field)],
         AuthScheme::Basic { user } => vec![("user", user)],
@@ -261,9 +270,15 @@ fn print_grant(parent: &str, grant: &Grant) -> String {
         AuthScheme::SigV4 { access_key_id, region, service } => {
             vec![("access_key_id", access_key_id), ("region", region), ("service", service)]
         }
+        AuthScheme::OAuth2 { client_id, client_auth, .. } => {
+            vec![("client_id", client_id), ("client_auth", client_auth.as_str())]
+        }
     };
+    let token_url = scheme.token_endpoint().map(TokenEndpoint::url);
+    details.extend(token_url.as_deref().map(|url| ("token_url", url)));
+    details.extend(scheme.token_endpoint().and_then(|endpoint| Some(("scope", endpoint.scope.as_deref()?))));
     let details: String = details.into_iter().map(|(key, value)| format!(", {key} = {}", string(value))).collect();
-    let is_plaintext = origin.scheme == Scheme::Http && scheme.discloses() && !origin.host.is_loopback();
+    let is_plaintext = scheme.discloses() && grant.origins().any(|origin| origin.is_exposed());
     let plaintext = if is_plaintext { ", allow_plaintext = true" } else { "" };
     text + &format!("auth = {{ scheme = {}{details}, secret = {}{plaintext} }}\n", string(scheme), string(secret))
 }

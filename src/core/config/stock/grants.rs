@@ -239,6 +239,11 @@ fn auth<'t>(
 ) -> Result<Value<'t>, Reported> {
     let (scheme, details) = scheme_keys(token.scheme);
     let place = section.place_of(origin_key);
+    // Only the operator may say where a secret is exchanged, and the short form has no key for that.
+    if scheme.starts_with("oauth2") {
+        let help = "write the section with `source` and [[handler.http]], whose `auth` has the `token_url`";
+        return Err(findings.report(place, "a handler that needs OAuth has no short form", help));
+    }
     if scheme == "path" && !target.path().contains("%7Bsecret%7D") {
         let help = format!("move the URL's last part into the token's file, and write {PLACEHOLDER} in its place");
         return Err(findings.report_secret(place, format!("`{origin_key}` has no {PLACEHOLDER}"), help));

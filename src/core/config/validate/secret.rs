@@ -12,13 +12,14 @@ use super::super::{MAX_SECRETS, SecretSource};
 use super::at_most;
 use super::value::{self, parse_name};
 use crate::permissions::policy::{
-    Auth, AuthScheme, HostPattern, Login, Origin, PLACEHOLDER, PathPrefix, Scheme, forbidden_request_header, quoted,
+    Auth, AuthScheme, ClientAuth, HostPattern, Login, Origin, PLACEHOLDER, PathPrefix, Target, TokenEndpoint,
+    forbidden_request_header, quoted,
 };
 use crate::types::name::SecretName;
 
 /// The keys of a secret, which has exactly one of them.
 pub(super) const SOURCE_KEYS: [&str; 3] = ["file", "env", "credential"];
-pub(super) const AUTH_KEYS: [&str; 10] = [
+pub(super) const AUTH_KEYS: [&str; 14] = [
     "scheme",
     "header",
     "user",
@@ -27,11 +28,15 @@ pub(super) const AUTH_KEYS: [&str; 10] = [
     "access_key_id",
     "region",
     "service",
+    "token_url",
+    "scope",
+    "client_id",
+    "client_auth",
     "secret",
     "allow_plaintext",
 ];
 /// The keys that only some schemes have, with these schemes.
-const SCHEMES_OF_KEYS: [(&str, &[&str]); 7] = [
+const SCHEMES_OF_KEYS: [(&str, &[&str]); 11] = [
     ("header", &["header", "hmac-sha256-header"]),
     ("user", &["basic"]),
     ("parameter", &["query"]),
@@ -39,10 +44,16 @@ const SCHEMES_OF_KEYS: [(&str, &[&str]); 7] = [
     ("access_key_id", &["sigv4"]),
     ("region", &["sigv4"]),
     ("service", &["sigv4"]),
+    ("token_url", &["oauth2", "oauth2-jwt"]),
+    ("scope", &["oauth2", "oauth2-jwt"]),
+    ("client_id", &["oauth2"]),
+    ("client_auth", &["oauth2"]),
 ];
 
 /// The maximum length of a user's name for `basic`, in bytes.
 const MAX_USER_LEN: usize = 255;
+/// The maximum length of `scope`, in bytes.
+const MAX_SCOPE_LEN: usize = 2048;
 /// The maximum length of an environment variable's or a credential's name, in bytes.
 const MAX_SOURCE_LEN: usize = 255;
 
@@ -169,7 +180,11 @@ pub(in crate::config) fn auth(
         let message = format!("this `auth` would give the secret to every host below {name}");
         return Err(findings.report(table.place(), message, "grant the hosts one by one, by their whole names"));
     }
-    if origin.scheme == Scheme::Http && scheme.discloses() && !origin.host.is_loopback() && !allow_plaintext {
+    let issuer = scheme.token_endpoint().map(|endpoint| Origin::of(&endpoint.target));
+    if let Some(origin) = [origin].into_iter().chain(&issuer).find(|origin| origin.is_exposed())
+        && scheme.discloses()
+        && !allow_plaintext
+    {
         let message = format!("the secret would go to {origin} unencrypted, so others on the network could read it");
         let help =
             "use https://. If a VPN or the like protects the connection, add allow_plaintext = true inside this `auth`";
@@ -228,6 +243,13 @@ fn scheme(table: &Table<'_>, findings: &mut Findings) -> Result<AuthScheme, Repo
         "query" => member_name(table, "parameter", findings).map(|parameter| AuthScheme::Query { parameter }),
         "json" => member_name(table, "field", findings).map(|field| AuthScheme::Json { field }),
         "ovh" => Ok(AuthScheme::Ovh),
+        "oauth2" => {
+            let (endpoint, client_auth) = (token_endpoint(table, findings), client_auth(table, findings));
+            let text = table.required("client_id", "\"ID\"", findings)?;
+            let client_id = plain("client_id", &text, |c| !c.is_control(), "write the client's id", findings)?;
+            Ok(AuthScheme::OAuth2 { endpoint: endpoint?, client_id, client_auth: client_auth? })
+        }
+        "oauth2-jwt" => token_endpoint(table, findings).map(|endpoint| AuthScheme::OAuth2Jwt { endpoint }),
         "sigv4" => {
             let mut part = |key: &str, example: &str| {
                 let text = table.required(key, &format!("\"{example}\""), findings)?;
@@ -251,6 +273,30 @@ fn scheme(table: &Table<'_>, findings: &mut Findings) -> Result<AuthScheme, Repo
             Ok(if signed { AuthScheme::HmacSha256Header { header } } else { AuthScheme::Header { header } })
         }
     }
+}
+
+fn token_endpoint(table: &Table<'_>, findings: &mut Findings) -> Result<TokenEndpoint, Reported> {
+    let url = table.required("token_url", "\"https://login.example.org/token\"", findings)?;
+    let target = Target::canonical(url.get_ref()).map_err(|_| {
+        let help = "start it with https://, and leave out a user name, a password and spaces";
+        findings.report_secret(url.span(), "`token_url` is not a URL that requests can be sent to".into(), help.into())
+    })?;
+    let scope = table.text("scope", findings)?.map(|text| *text.get_ref());
+    let fits =
+        |scope: &str| (1..=MAX_SCOPE_LEN).contains(&scope.len()) && scope.bytes().all(|it| matches!(it, b' '..=b'~'));
+    if scope.is_some_and(|scope| !fits(scope)) {
+        let message = format!("`scope` must have 1 to {MAX_SCOPE_LEN} printable ASCII characters");
+        return Err(findings.report(table.place_of("scope"), message, "separate scopes by spaces: \"read write\""));
+    }
+    Ok(TokenEndpoint { target, scope: scope.map(str::to_owned) })
+}
+
+fn client_auth(table: &Table<'_>, findings: &mut Findings) -> Result<ClientAuth, Reported> {
+    let Some(text) = table.text("client_auth", findings)? else { return Ok(ClientAuth::Basic) };
+    ClientAuth::ALL.into_iter().find(|known| known.as_str() == *text.get_ref()).ok_or_else(|| {
+        let message = format!("there is no `client_auth` \"{}\"", quoted(text.get_ref()));
+        findings.report(text.span(), message, did_you_mean(text.get_ref(), &ClientAuth::ALL.map(ClientAuth::as_str)))
+    })
 }
 
 /// The name of a query parameter or a JSON field. It needs no escaping in either.

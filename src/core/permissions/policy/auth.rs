@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use super::{Refusal, Target};
+use super::{Origin, Refusal, Target};
 use crate::types::name::SecretName;
 
 /// The text in a component's URL, and in a grant's `paths`, that the secret replaces.
@@ -71,12 +71,77 @@ pub enum AuthScheme {
         /// The service's name in signatures.
         service: String,
     },
+    /// `Authorization: Bearer` with an access token for client credentials (RFC 6749, section 4.4). The secret is the
+    /// client secret.
+    OAuth2 {
+        /// Where the token comes from.
+        endpoint: TokenEndpoint,
+        /// The client's id.
+        client_id: String,
+        /// How the id and the secret are sent to the endpoint.
+        client_auth: ClientAuth,
+    },
+    /// `Authorization: Bearer` with an access token for a signed JWT (RFC 7523). The secret is a service account's key.
+    OAuth2Jwt {
+        /// Where the token comes from.
+        endpoint: TokenEndpoint,
+    },
+}
+
+/// The server that issues access tokens. Only the handler host sends requests to it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TokenEndpoint {
+    /// Its URL.
+    pub target: Target,
+    /// The scopes to ask for, separated by spaces.
+    pub scope: Option<String>,
+}
+
+impl TokenEndpoint {
+    /// Its URL without a default port, as servers compare it with a JWT's audience.
+    pub fn url(&self) -> String {
+        format!("{}{}", Origin::of(&self.target), self.target.path_and_query())
+    }
+}
+
+/// How a client authenticates to a token endpoint.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientAuth {
+    /// With `Authorization: Basic`.
+    Basic,
+    /// With fields of the form.
+    Form,
+}
+
+impl ClientAuth {
+    /// All methods.
+    pub const ALL: [Self; 2] = [Self::Basic, Self::Form];
+
+    /// The method as the config writes it.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Basic => "basic",
+            Self::Form => "form",
+        }
+    }
 }
 
 impl AuthScheme {
     /// The schemes as the config writes them.
-    pub const NAMES: [&'static str; 10] =
-        ["bearer", "token", "basic", "header", "path", "query", "json", "ovh", "hmac-sha256-header", "sigv4"];
+    pub const NAMES: [&'static str; 12] = [
+        "bearer",
+        "token",
+        "basic",
+        "header",
+        "path",
+        "query",
+        "json",
+        "ovh",
+        "hmac-sha256-header",
+        "sigv4",
+        "oauth2",
+        "oauth2-jwt",
+    ];
 
     /// The scheme as the config writes it.
     pub const fn as_str(&self) -> &'static str {
@@ -91,20 +156,35 @@ impl AuthScheme {
             Self::Ovh => "ovh",
             Self::HmacSha256Header { .. } => "hmac-sha256-header",
             Self::SigV4 { .. } => "sigv4",
+            Self::OAuth2 { .. } => "oauth2",
+            Self::OAuth2Jwt { .. } => "oauth2-jwt",
+        }
+    }
+
+    /// Where the secret is exchanged for an access token.
+    pub const fn token_endpoint(&self) -> Option<&TokenEndpoint> {
+        match self {
+            Self::OAuth2 { endpoint, .. } | Self::OAuth2Jwt { endpoint } => Some(endpoint),
+            _ => None,
         }
     }
 
     /// The header that it sets, in lower case.
     pub fn header(&self) -> Option<&str> {
         match self {
-            Self::Bearer | Self::Token | Self::Basic { .. } | Self::SigV4 { .. } => Some("authorization"),
+            Self::Bearer
+            | Self::Token
+            | Self::Basic { .. }
+            | Self::SigV4 { .. }
+            | Self::OAuth2 { .. }
+            | Self::OAuth2Jwt { .. } => Some("authorization"),
             Self::Header { header } | Self::HmacSha256Header { header } => Some(header),
             Self::Ovh => Some("x-ovh-signature"),
             Self::Path | Self::Query { .. } | Self::Json { .. } => None,
         }
     }
 
-    /// Whether a reader of the request learns the secret or a part of it, or could compute it.
+    /// Whether a reader of the request learns the secret, a part of it or a token for it, or could compute it.
     pub const fn discloses(&self) -> bool {
         !matches!(self, Self::HmacSha256Header { .. } | Self::SigV4 { .. })
     }

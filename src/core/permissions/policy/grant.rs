@@ -12,8 +12,8 @@ use std::str::FromStr;
 use super::address_syntax::url_help;
 use super::target::{ENCODED_SLASH, split_scheme};
 use super::{
-    Auth, CANONICAL_PLACEHOLDER, Cidr, Host, HostHeader, MAX_QUOTED, PLACEHOLDER, Proxy, Scheme, Target, closed_range,
-    domain, quoted,
+    Auth, CANONICAL_PLACEHOLDER, Cidr, Host, HostHeader, MAX_QUOTED, PLACEHOLDER, Proxy, Scheme, Target, TokenEndpoint,
+    closed_range, domain, quoted,
 };
 
 use crate::types::name::SecretName;
@@ -86,6 +86,16 @@ impl Grant {
     pub fn secrets(&self) -> impl Iterator<Item = &SecretName> {
         let login = self.proxy.as_ref().and_then(Proxy::login).map(|login| &login.secret);
         self.auth.as_ref().map(|auth| &auth.secret).into_iter().chain(login)
+    }
+
+    /// The server from which its access tokens come.
+    pub fn token_endpoint(&self) -> Option<&TokenEndpoint> {
+        self.auth.as_ref()?.scheme.token_endpoint()
+    }
+
+    /// The origins that its secrets go to: its own, and that of its token endpoint.
+    pub fn origins(&self) -> impl Iterator<Item = Origin> {
+        [self.origin.clone()].into_iter().chain(self.token_endpoint().map(|endpoint| Origin::of(&endpoint.target)))
     }
 
     /// The grant's keys and values as the config writes them, in order.
@@ -190,6 +200,11 @@ impl Origin {
     /// The origin of `target`, with exactly its host.
     pub fn of(target: &Target) -> Self {
         Self { scheme: target.scheme(), host: HostPattern::Exact(target.host().clone()), port: target.port() }
+    }
+
+    /// Whether others on the network can read requests to it.
+    pub fn is_exposed(&self) -> bool {
+        self.scheme == Scheme::Http && !self.host.is_loopback()
     }
 
     /// Whether this origin matches all targets of `other`.

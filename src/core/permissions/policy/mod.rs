@@ -29,7 +29,7 @@ use std::net::IpAddr;
 pub use self::address_syntax::{Slip, port_slip, url_help};
 pub use address::{Cidr, closed_range};
 pub(crate) use auth::CANONICAL_PLACEHOLDER;
-pub use auth::{Auth, AuthScheme, PLACEHOLDER, path_with_secret, same_header};
+pub use auth::{Auth, AuthScheme, ClientAuth, PLACEHOLDER, TokenEndpoint, path_with_secret, same_header};
 pub use dns::{DnsGrant, DnsName, DnsServer, MAX_DNS_NAMES, check_dns};
 pub use grant::{Grant, GrantError, HostPattern, Method, Origin, PathPrefix};
 pub use host_header::{HostHeader, check_with_host};

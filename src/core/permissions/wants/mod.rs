@@ -111,6 +111,8 @@ pub fn auth_lines(value: &str) -> Option<String> {
         "sigv4" => &[("access_key_id", "AKIAIOSFODNN7EXAMPLE"), ("region", "us-east-1"), ("service", "route53")],
         "query" => &[("parameter", "api_key")],
         "json" => &[("field", "api_key")],
+        "oauth2" => &[("token_url", "https://login.example.org/token"), ("client_id", "ID")],
+        "oauth2-jwt" => &[("token_url", "https://login.example.org/token"), ("scope", "SCOPE")],
         _ => return None,
     };
     let entry = |(key, example): &(&str, &str)| {

@@ -1,7 +1,7 @@
 //! The HTTP client of one run. Every request of a guest leaves through it, from `picored:handler/http` and from
 //! `wasi:http`.
 //!
-//! The order is fixed: count, queue, canonical URL and grant, stub, write lock, resolve once, address filter, fence, dial
+//! The order is fixed: count, queue, canonical URL and grant, stub, token, write lock, resolve once, address filter, fence, dial
 //! exactly those addresses, TLS, fence, send, read within limits, redact. If the grant names a proxy, the proxy is dialled
 //! and resolves the name. A grant's secret is added after the grant is found, and is redacted from the response before the
 //! guest sees it. Redirects are not followed, and connections are not shared. [`picored_core::permissions::policy`] has
@@ -54,6 +54,20 @@ impl Request {
         let headers = self.headers.iter().map(|header| size_of_val(header) + header.0.len() + header.1.len());
         self.method.len() + self.url.len() + headers.sum::<usize>() + self.body.len()
     }
+}
+
+/// A request that is ready to be sent.
+pub(super) type Message = hyper::Request<Full<Bytes>>;
+
+/// Where and how a message is sent.
+#[derive(Clone, Copy)]
+pub(super) struct Route<'a> {
+    pub(super) grant: &'a Grant,
+    pub(super) target: &'a Target,
+    /// The name that the server's certificate must have.
+    pub(super) tls_name: &'a Host,
+    /// Whether it waits for the writes of other handlers.
+    pub(super) is_write: bool,
 }
 
 /// A whole response.
@@ -170,31 +184,49 @@ impl Client {
     async fn check_and_send(&self, index: usize, mut request: Request, simulated_delay: &mut Duration) -> Outcome {
         let target = Target::canonical(&request.url)?;
         let (grant, site) = self.grant(&mut request, &target)?;
-        let (message, host) = (self.message(request, &target, site.as_ref(), grant)?, target.authority());
+        let message = self.message(request, &target, site.as_ref(), grant)?;
         let tls_name = site.as_ref().map_or(target.host(), HostHeader::host);
-        let late = || Kind::Timeout.because(format!("{host} did not answer within {:?}", self.limits.total));
-        let out_of_time = || {
-            let text =
-                "did not answer before the run's time was over: if it is slow, raise `timeout` in this [[handler]]";
-            Kind::Timeout.because(format!("{host} {text}"))
-        };
         let is_write = !matches!(*message.method(), Method::GET | Method::HEAD | Method::OPTIONS);
         if self.egress.mode().stubs(is_write) {
             let (delay, reply) = self.stub.reply(index);
             *simulated_delay = delay.min(self.limits.total);
             if delay > self.limits.total {
-                return Err(late());
+                return Err(self.late(&target));
             }
             return self.read_body(reply?.map(|body| body.map_err(|never| match never {}))).await;
         }
 
         self.stub.record_sent(index);
+        let route = Route { grant, target: &target, tls_name, is_write };
+        match grant.auth.as_ref().zip(grant.token_endpoint()) {
+            // Boxed, so that other requests do not pay for the size of this future.
+            Some(issuer) => Box::pin(self.transmit_with_token(route, issuer, message)).await,
+            None => self.transmit(route, message).await,
+        }
+    }
+
+    fn late(&self, target: &Target) -> EgressError {
+        Kind::Timeout.because(format!("{} did not answer within {:?}", target.authority(), self.limits.total))
+    }
+
+    /// Connects, sends `message`, and reads the response, which is not redacted yet.
+    pub(super) async fn transmit(
+        &self,
+        Route { grant, target, tls_name, is_write }: Route<'_>,
+        message: Message,
+    ) -> Outcome {
+        let host = target.authority();
+        let out_of_time = || {
+            let text =
+                "did not answer before the run's time was over: if it is slow, raise `timeout` in this [[handler]]";
+            Kind::Timeout.because(format!("{host} {text}"))
+        };
         let until = self.egress.fence().until();
-        let _lock = if is_write { Some(self.write_locks.acquire(Origin::of(&target), until).await) } else { None };
+        let _lock = if is_write { Some(self.write_locks.acquire(Origin::of(target), until).await) } else { None };
         let limit = Instant::now() + self.limits.total;
         let deadline = until.min(limit);
         let work = async {
-            let stream = self.connection(&target, grant).await?;
+            let stream = self.connection(target, grant).await?;
             match target.scheme() {
                 Scheme::Http => self.exchange(stream, message).await,
                 Scheme::Https => {
@@ -214,7 +246,7 @@ impl Client {
             if self.egress.fence().stood_still().is_some() {
                 self.egress.check_fence()?;
             }
-            return Err(if deadline < limit { out_of_time() } else { late() });
+            return Err(if deadline < limit { out_of_time() } else { self.late(target) });
         };
         result
     }
@@ -245,7 +277,7 @@ impl Client {
         target: &Target,
         site: Option<&HostHeader>,
         grant: &Grant,
-    ) -> Result<hyper::Request<Full<Bytes>>, EgressError> {
+    ) -> Result<Message, EgressError> {
         let invalid = |reason: String| Kind::Invalid.because(reason);
         let limits = &self.limits;
         if request.body.len() > limits.request_body_bytes {
@@ -286,17 +318,28 @@ impl Client {
         if let Some(auth) = &grant.auth {
             auth::attach(self.egress.secrets(), auth, target, &request.body, &mut message)?;
         }
-        // A proxy needs the absolute URL. For https it only tunnels.
+        self.address_to_proxy(&mut message, target, grant)?;
+        Ok(message)
+    }
+
+    /// A proxy needs the absolute URL. For https it only tunnels.
+    pub(super) fn address_to_proxy(
+        &self,
+        message: &mut Message,
+        target: &Target,
+        grant: &Grant,
+    ) -> Result<(), EgressError> {
         if let Some(proxy) = &grant.proxy
             && target.scheme() == Scheme::Http
         {
             let whole = format!("http://{}{}", target.authority(), message.uri());
-            *message.uri_mut() = whole.parse().map_err(|_| invalid("the URL cannot be sent to a proxy".into()))?;
+            *message.uri_mut() =
+                whole.parse().map_err(|_| Kind::Invalid.because("the URL cannot be sent to a proxy"))?;
             if let Some(login) = proxy.login() {
-                auth::attach_login(&auth::login(self.egress.secrets(), login)?, &mut message)?;
+                auth::attach_login(&auth::login(self.egress.secrets(), login)?, message)?;
             }
         }
-        Ok(message)
+        Ok(())
     }
 
     /// The connection for a request that `grant` allows: to the server, or to the grant's proxy, which passes it on.
@@ -332,7 +375,7 @@ impl Client {
     }
 
     /// Sends one request, reads its response, and closes the connection.
-    async fn exchange<S>(&self, stream: S, message: hyper::Request<Full<Bytes>>) -> Result<Response, EgressError>
+    async fn exchange<S>(&self, stream: S, message: Message) -> Result<Response, EgressError>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {

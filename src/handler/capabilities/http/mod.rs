@@ -2,11 +2,13 @@
 //!
 //! Both interfaces end in `client`. `stub` has the replies and records of dry runs, and `case` those of test cases.
 //! `queue` limits the requests in flight, `started` and `simulated` hold those of `http.start`, and `write_lock` keeps
-//! the writes of different handlers apart. `trace` keeps the requests and answers for a recording.
+//! the writes of different handlers apart. `trace` keeps the requests and answers for a recording. `oauth` adds access
+//! tokens.
 
 mod case;
 mod client;
 pub(crate) mod limits;
+mod oauth;
 mod queue;
 mod simulated;
 mod started;

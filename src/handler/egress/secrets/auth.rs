@@ -59,6 +59,8 @@ pub(crate) fn attach(
             replace(headers, "x-ovh-timestamp", timestamp.as_bytes())?;
             set(headers, &auth.scheme, signature.as_bytes())
         }
+        // The client adds the token once it is certain that the request leaves the daemon.
+        AuthScheme::OAuth2 { .. } | AuthScheme::OAuth2Jwt { .. } => Ok(()),
         AuthScheme::Bearer => set(message.headers_mut(), &auth.scheme, &[b"Bearer ", secret].concat()),
         AuthScheme::Token => set(message.headers_mut(), &auth.scheme, &[b"Token ", secret].concat()),
         AuthScheme::Basic { user } => {
@@ -92,12 +94,12 @@ pub(crate) fn attach_login(login: &str, message: &mut Request<Full<Bytes>>) -> R
     Ok(())
 }
 
-fn value(secrets: &Secrets, name: &SecretName) -> Result<Arc<Value>, EgressError> {
+pub(super) fn value(secrets: &Secrets, name: &SecretName) -> Result<Arc<Value>, EgressError> {
     secrets.value(name).ok_or_else(|| Kind::Denied.because(format!("the secret {name} is not there")))
 }
 
 /// `user:password` in base64.
-fn pair(user: &str, password: &[u8]) -> Zeroizing<String> {
+pub(super) fn pair(user: &str, password: &[u8]) -> Zeroizing<String> {
     let pair = Zeroizing::new([user.as_bytes(), b":", password].concat());
     Zeroizing::new(STANDARD.encode(&*pair))
 }
@@ -123,7 +125,7 @@ fn set(headers: &mut HeaderMap, scheme: &AuthScheme, value: &[u8]) -> Result<(),
 }
 
 /// Sets `header` in place of the guest's.
-fn replace(headers: &mut HeaderMap, header: &str, value: &[u8]) -> Result<(), EgressError> {
+pub(super) fn replace(headers: &mut HeaderMap, header: &str, value: &[u8]) -> Result<(), EgressError> {
     let wrong = || Kind::Invalid.because(format!("the secret cannot be in the header {header:?}"));
     let name: HeaderName = header.parse().map_err(|_| wrong())?;
     let mut value = HeaderValue::from_bytes(value).map_err(|_| wrong())?;

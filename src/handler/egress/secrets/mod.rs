@@ -6,9 +6,12 @@
 
 pub(crate) mod auth;
 mod insert;
+pub(crate) mod oauth;
 mod ovh;
 mod redact;
+mod service_key;
 mod sigv4;
+mod tokens;
 pub(crate) mod tsig;
 mod value;
 
@@ -31,8 +34,10 @@ use zeroize::Zeroizing;
 pub use self::value::{MAX_SECRET_BYTES, MIN_SECRET_BYTES, SecretError};
 
 pub(crate) use self::redact::MARK;
+pub(crate) use self::tokens::Token;
 
 use self::redact::Needles;
+use self::tokens::Tokens;
 use self::value::{Format, Value};
 use crate::handler::egress::blocking;
 use crate::sys::file_stamp::Stamp;
@@ -65,6 +70,8 @@ struct Entry {
     stamp: Option<Stamp>,
     /// The patterns to redact, those of the current value first.
     needles: Vec<Arc<Needles>>,
+    /// The access tokens that it was exchanged for.
+    tokens: Arc<Tokens>,
     last_warning: Option<Instant>,
 }
 
@@ -155,6 +162,18 @@ impl Secrets {
         Some(entry.value.clone())
     }
 
+    fn tokens(&self, name: &SecretName) -> Arc<Tokens> {
+        self.entries.get(name).map(|entry| lock(entry).tokens.clone()).unwrap_or_default()
+    }
+
+    /// Shares the access tokens of the `previous` config, which stay valid after a reload and so must stay redacted.
+    pub(crate) fn inherit_tokens(&self, previous: &Self) {
+        for (name, entry) in &self.entries {
+            let tokens = previous.tokens(name);
+            lock(entry).tokens = tokens;
+        }
+    }
+
     /// The current value of a secret, for a header of a health check.
     pub(crate) fn expose(&self, name: &SecretName) -> Option<Zeroizing<Vec<u8>>> {
         Some(self.value(name)?.bytes().to_vec().into())
@@ -186,7 +205,7 @@ impl Secrets {
 
     /// Returns the secrets that `grants` send to `target`, which its responses could echo.
     pub(crate) fn sent_to(&self, target: &Target, grants: &[Grant]) -> Known {
-        let sent = grants.iter().filter(|grant| grant.origin.matches(target));
+        let sent = grants.iter().filter(|grant| grant.origins().any(|origin| origin.matches(target)));
         let sent: BTreeSet<_> = sent.flat_map(Grant::secrets).collect();
         self.known(|name| sent.contains(name))
     }
@@ -208,8 +227,12 @@ impl Secrets {
     }
 
     fn known(&self, include: impl Fn(&SecretName) -> bool) -> Known {
-        let entries = self.entries.iter().filter(|(name, _)| include(name));
-        Known(entries.flat_map(|(_, entry)| lock(entry).needles.clone()).collect())
+        let mut needles = Vec::new();
+        for entry in self.entries.iter().filter(|(name, _)| include(name)).map(|(_, entry)| lock(entry)) {
+            needles.extend_from_slice(&entry.needles);
+            entry.tokens.add_needles(&mut needles);
+        }
+        Known(needles)
     }
 }
 
@@ -235,12 +258,16 @@ impl Known {
 fn formats(handlers: &[Handler]) -> BTreeMap<&SecretName, Format> {
     let grants = || handlers.iter().flat_map(Handler::routes);
     let plain = grants().flat_map(Grant::secrets).map(|name| (name, Format::Plain));
-    let ovh = grants().filter_map(|grant| grant.auth.as_ref()).filter(|auth| auth.scheme == AuthScheme::Ovh);
+    let structured = grants().filter_map(|grant| grant.auth.as_ref()).filter_map(|auth| match auth.scheme {
+        AuthScheme::Ovh => Some((&auth.secret, Format::Ovh)),
+        AuthScheme::OAuth2Jwt { .. } => Some((&auth.secret, Format::ServiceKey)),
+        _ => None,
+    });
     let tsig = handlers.iter().flat_map(|handler| &handler.dns).filter_map(|grant| grant.secret.as_ref());
     let deferred = handlers.iter().filter_map(|handler| handler.derived.deferred.as_ref()?.route.auth.as_ref());
     // A later entry replaces an earlier one.
     let plain = plain.chain(deferred.map(|auth| (&auth.secret, Format::Any)));
-    plain.chain(ovh.map(|auth| (&auth.secret, Format::Ovh))).chain(tsig.map(|name| (name, Format::Tsig))).collect()
+    plain.chain(structured).chain(tsig.map(|name| (name, Format::Tsig))).collect()
 }
 
 fn lock(entry: &Mutex<Entry>) -> MutexGuard<'_, Entry> {
@@ -259,7 +286,7 @@ impl Entry {
             Place::Env(variable) => (value::from_environment(name, variable, format)?, None),
         };
         let needles = vec![Arc::new(value.needles())];
-        Ok(Self { place, format, value: Arc::new(value), stamp, needles, last_warning: None })
+        Ok(Self { place, format, value: Arc::new(value), stamp, needles, tokens: Arc::default(), last_warning: None })
     }
 
     /// Reloads the value if the file has changed and is valid.

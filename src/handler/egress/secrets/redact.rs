@@ -50,6 +50,11 @@ impl Needles {
         Self([plain(secret.to_vec()), plain(hex)].into_iter().chain(encoded).collect())
     }
 
+    /// The patterns for several values.
+    pub(super) fn of_each<'v>(values: impl IntoIterator<Item = &'v [u8]>) -> Self {
+        Self(values.into_iter().flat_map(|value| Self::new(value).0).collect())
+    }
+
     /// The patterns for all `parts` of one secret, and for each form in which a request carries them: a server may
     /// put a whole URL, body or header into base64 or hexadecimal.
     pub(super) fn of_parts<'p>(parts: impl IntoIterator<Item = &'p [u8]>) -> Self {

@@ -13,7 +13,7 @@ use picored_core::types::name::SecretName;
 use zeroize::Zeroizing;
 
 use super::redact::Needles;
-use super::{ovh, tsig};
+use super::{ovh, service_key, tsig};
 use crate::sys::file_stamp::Stamp;
 use crate::sys::small_file;
 
@@ -100,7 +100,9 @@ pub(super) enum Format {
     Ovh,
     /// A TSIG key with its name and algorithm.
     Tsig,
-    /// Whichever of these the content has. For a token whose handler is not loaded yet.
+    /// A service account's key in JSON.
+    ServiceKey,
+    /// A line, OVH's keys or a TSIG key, whichever the content has. For a token whose handler is not loaded yet.
     Any,
 }
 
@@ -116,14 +118,18 @@ fn remedy(error: &io::Error) -> &'static str {
 pub(super) struct Value(Zeroizing<Vec<u8>>, Format);
 
 impl Value {
-    fn new(name: &SecretName, place: String, bytes: &[u8], format: Format) -> Result<Self, SecretError> {
+    pub(super) fn new(name: &SecretName, place: String, bytes: &[u8], format: Format) -> Result<Self, SecretError> {
         let unusable = |advice: String| SecretError::Format { name: name.clone(), place: place.clone(), advice };
         let format = match format {
             Format::Any if tsig::normalize(bytes).is_ok() => Format::Tsig,
             Format::Any if ovh::Keys::parse(bytes.trim_ascii()).is_some() => Format::Ovh,
             format => format,
         };
-        let key = (format == Format::Tsig).then(|| tsig::normalize(bytes)).transpose();
+        let key = match format {
+            Format::Tsig => tsig::normalize(bytes).map(Some),
+            Format::ServiceKey => service_key::normalize(bytes).map(Some),
+            Format::Plain | Format::Ovh | Format::Any => Ok(None),
+        };
         let key = key.map_err(|advice| unusable(advice.to_owned()))?;
         let value = key.as_ref().map_or(bytes.trim_ascii(), |line| line.as_bytes());
         if format == Format::Ovh && ovh::Keys::parse(value).is_none() {
@@ -151,6 +157,7 @@ impl Value {
             Format::Plain | Format::Any => 0,
             Format::Tsig => 1,
             Format::Ovh => 2,
+            Format::ServiceKey => return Needles::of_each(service_key::pem_lines(self.bytes())),
         };
         Needles::of_parts(parts.take(confidential).chain([self.bytes()]))
     }

@@ -1,0 +1,108 @@
+//! A service account's key as a secret, and the JWT assertions (RFC 7523) that it signs.
+//!
+//! The key is the JSON file that Google issues. Its `token_uri` is ignored, because the grant says where an assertion
+//! goes. This module reads no clock and sends nothing, and its errors never quote the key.
+
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use picored_core::permissions::policy::TokenEndpoint;
+use ring::rand::SystemRandom;
+use ring::signature::{RSA_PKCS1_SHA256, RsaKeyPair};
+use serde::Deserialize;
+use serde_json::json;
+use zeroize::Zeroizing;
+
+use super::MIN_SECRET_BYTES;
+
+const FORM: &str =
+    "the scheme oauth2-jwt needs a service account's key: a JSON file with `client_email` and `private_key`";
+const KEY_FORM: &str =
+    "its `private_key` must be an RSA key of 2048 to 4096 bits without a password, which starts with BEGIN PRIVATE KEY";
+/// How long an assertion is valid. It is used at once, so this only allows for a clock that is behind.
+const ASSERTION_SECONDS: u64 = 600;
+const PEM_LINE_BYTES: usize = 64;
+
+#[derive(Deserialize)]
+struct KeyFile {
+    client_email: String,
+    private_key: String,
+    #[serde(default)]
+    private_key_id: String,
+}
+
+/// Validates a key file, and returns it as the line `ISSUER KEY_ID BASE64`.
+pub(super) fn normalize(file: &[u8]) -> Result<Zeroizing<String>, &'static str> {
+    let KeyFile { client_email, private_key, private_key_id } = serde_json::from_slice(file).map_err(|_| FORM)?;
+    let pem = Zeroizing::new(private_key);
+    if client_email.is_empty() || client_email.contains(' ') || private_key_id.contains(' ') {
+        return Err(FORM);
+    }
+    let body = pem.trim().strip_prefix("-----BEGIN PRIVATE KEY-----");
+    let body = body.and_then(|rest| rest.strip_suffix("-----END PRIVATE KEY-----")).ok_or(KEY_FORM)?;
+    // Allocated once, because a reallocation would leave a copy of the key in memory.
+    let mut line = Zeroizing::new(String::with_capacity(file.len()));
+    line.extend([&client_email, " ", &private_key_id, " "].into_iter().chain(body.split_whitespace()));
+    Key::parse(line.as_bytes())?;
+    Ok(line)
+}
+
+/// The lines of the private key in a normalized secret, as its file has them.
+pub(super) fn pem_lines(line: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let body = line.rsplit(|byte| *byte == b' ').next().unwrap_or_default();
+    body.chunks(PEM_LINE_BYTES).filter(|chunk| chunk.len() >= MIN_SECRET_BYTES)
+}
+
+/// A key that is ready for use.
+pub(super) struct Key<'a> {
+    issuer: &'a str,
+    id: &'a str,
+    pair: RsaKeyPair,
+}
+
+impl<'a> Key<'a> {
+    /// Reads the result of [`normalize`].
+    pub(super) fn parse(line: &'a [u8]) -> Result<Self, &'static str> {
+        let parts: Vec<&str> = str::from_utf8(line).map_err(|_| FORM)?.split(' ').collect();
+        let [issuer, id, body] = parts[..] else { return Err(FORM) };
+        let der = Zeroizing::new(STANDARD.decode(body).map_err(|_| KEY_FORM)?);
+        Ok(Self { issuer, id, pair: RsaKeyPair::from_pkcs8(&der).map_err(|_| KEY_FORM)? })
+    }
+
+    /// An assertion for `endpoint`, issued at `now` in seconds since 1970.
+    pub(super) fn assertion(&self, endpoint: &TokenEndpoint, now: u64) -> Result<Zeroizing<String>, &'static str> {
+        let mut header = json!({ "alg": "RS256", "typ": "JWT" });
+        if !self.id.is_empty() {
+            header["kid"] = self.id.into();
+        }
+        let mut claims =
+            json!({ "iss": self.issuer, "aud": endpoint.url(), "iat": now, "exp": now + ASSERTION_SECONDS });
+        // Google reads the scope here, and not from the form.
+        if let Some(scope) = &endpoint.scope {
+            claims["scope"] = scope.as_str().into();
+        }
+        let signed = [header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+        let mut signature = Zeroizing::new(vec![0; self.pair.public().modulus_len()]);
+        self.pair
+            .sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), signed.as_bytes(), &mut signature)
+            .map_err(|_| KEY_FORM)?;
+        Ok(Zeroizing::new(format!("{signed}.{}", URL_SAFE_NO_PAD.encode(&*signature))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unusable_key_files_get_advice() {
+        let file = |key: &str| json!({ "client_email": "a@example.org", "private_key": key }).to_string();
+        for (text, advice) in [
+            ("a client secret".to_owned(), FORM),
+            (r#"{ "installed": { "client_secret": "x" } }"#.to_owned(), FORM),
+            (file("AAAA"), KEY_FORM),
+            (file("-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n"), KEY_FORM),
+        ] {
+            assert_eq!(normalize(text.as_bytes()).err(), Some(advice), "{text}");
+        }
+    }
+}
