@@ -24,6 +24,7 @@ mod keys;
 mod laptop;
 mod lock;
 pub(crate) mod node;
+mod oauth;
 mod observe;
 mod operator;
 mod operator_key;

@@ -15,6 +15,7 @@ mod init;
 mod maintenance;
 mod namespaces;
 mod notices;
+mod oauth;
 mod page;
 mod publish;
 mod publish_and_roll_out;

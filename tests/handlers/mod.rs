@@ -13,6 +13,7 @@ mod hostile;
 mod http;
 mod load;
 mod local;
+pub(crate) mod oauth;
 mod parallel;
 #[allow(dead_code, reason = "only tests/external starts Debian's server")]
 mod powerdns;
