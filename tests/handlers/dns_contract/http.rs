@@ -1,6 +1,7 @@
 //! Serves an imitated HTTP API on loopback, and checks a stock handler against it.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
 use percent_encoding::percent_decode_str;
@@ -13,6 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 use super::zone::{Provider, Refused, Zone};
 use super::{CONFIG, Writes, check, check_duplicates};
 use crate::handlers::server::read;
+use crate::script_engine;
 use crate::support::{grant, guest, handler, host};
 
 /// Records on a page, few enough that every listing has several.
@@ -83,7 +85,7 @@ pub(super) fn items(value: &Value) -> impl Iterator<Item = &Value> {
 /// An imitation of an API.
 type Api = fn(&mut Zone, &Request) -> Answer;
 
-/// Checks the contract for the handler `name`, which has `more` config.
+/// Checks the contract for the handler `name`, which has `more` config. A script's name is its path in the repository.
 pub(super) async fn fulfils(name: &str, more: &[(&str, &str)], writes: Writes, api: Api) {
     against(name, more, api, async |loaded, provider| check(loaded, provider, writes).await).await;
 }
@@ -104,7 +106,11 @@ async fn against(name: &str, more: &[(&str, &str)], api: Api, test: impl AsyncFn
     let config = CONFIG.iter().chain(more).copied().chain([("api", origin.as_str())]);
     let config = config.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
     let http = vec![grant(&origin, &["GET", "POST", "PUT", "PATCH", "DELETE"], &["/"], &["127.0.0.1/32"])];
-    let loaded = host(Limits::default()).load(&Handler { config, http, ..handler(guest(name)) }).await.unwrap();
+    let (host, source) = match name.ends_with(".js") {
+        true => (script_engine::host(Limits::default()), Path::new(env!("CARGO_MANIFEST_DIR")).join(name)),
+        false => (host(Limits::default()), guest(name)),
+    };
+    let loaded = host.load(&Handler { config, http, ..handler(source) }).await.unwrap();
     let server = async {
         loop {
             serve(listener.accept().await.unwrap().0, &provider, api).await;

@@ -53,6 +53,41 @@ async fn gandi() {
     .await;
 }
 
+/// A change is atomic, and a deletion must repeat the set exactly. A page has one set.
+#[tokio::test]
+async fn google() {
+    let config = [("project", "p1"), ("managed_zone", "example-org")];
+    fulfils("examples/dns-google/handler.js", &config, OneForAll, |zone, request| {
+        match (request.method.as_str(), &request.below("/dns/v1/projects/p1/managedZones/example-org")[..]) {
+            ("GET", ["rrsets"]) => {
+                let name = request.query("name").unwrap();
+                let sets = zone.sets(relative(name));
+                let index = request.query("pageToken").map_or(0, |token| token.parse().unwrap());
+                let page = sets
+                    .get(index)
+                    .map(|(kind, ttl, values)| json!([{ "name": name, "type": kind, "ttl": ttl, "rrdatas": values }]));
+                let next = (index + 1 < sets.len()).then(|| (index + 1).to_string());
+                Ok(json!({ "rrsets": page, "nextPageToken": next }))
+            }
+            ("POST", ["changes"]) => {
+                for (key, is_deletion) in [("deletions", true), ("additions", false)] {
+                    for sent in items(&request.json[key]) {
+                        let (name, kind) = (relative(text(&sent["name"])), text(&sent["type"]));
+                        let (ttl, values): (_, Vec<_>) =
+                            (seconds(&sent["ttl"]).unwrap(), items(&sent["rrdatas"]).map(text).collect());
+                        let whole = (ttl, values.iter().map(ToString::to_string).collect());
+                        assert_eq!(set(zone, name, kind), is_deletion.then_some(whole), "{sent}");
+                        zone.replace(name, kind, ttl, if is_deletion { &[] } else { &values })?;
+                    }
+                }
+                Ok(json!({ "status": "pending" }))
+            }
+            _ => request.unknown(),
+        }
+    })
+    .await;
+}
+
 /// Its actions finish at once. It does not decode the name in a path.
 #[tokio::test]
 async fn hetzner() {
