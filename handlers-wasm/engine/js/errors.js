@@ -10,6 +10,23 @@ import { origin, position } from "./positions.js";
 /** The host's errors that would be the same in the next try. */
 const PERMANENT_KINDS = ["denied", "invalid", "shape"];
 const NODE_GLOBALS = ["require", "module", "exports", "process", "Buffer", "__dirname", "global", "setImmediate"];
+const NO_BROWSER = "a handler does not run in a browser; use the library's build for workers or edge runtimes";
+const ONLY_FETCH = "a handler reaches the network only with fetch";
+/**
+ * Advice about the web's globals that the engine lacks. They stay undefined, so that libraries can test for them.
+ * @type {Record<string, string>}
+ */
+const MISSING_GLOBALS = {
+  Intl: "the engine has no locales or time zones; use toISOString or toFixed, or bundle a polyfill",
+  WebAssembly: "the engine cannot run it; use a library in plain JavaScript, or write the handler in that language",
+  WebSocket: ONLY_FETCH,
+  EventSource: ONLY_FETCH,
+  XMLHttpRequest: ONLY_FETCH,
+  DOMParser: "the engine has no DOM; bundle a parser for XML or HTML",
+  document: NO_BROWSER,
+  window: NO_BROWSER,
+  localStorage: 'use `storage` from "picored"',
+};
 const NO_CONFIG = "; code outside of the handler also runs without any config, so read the config inside it";
 const NO_LIBRARIES =
   'a script can import only "picored" and the contract\'s interfaces. For libraries and more files, make a project ' +
@@ -17,6 +34,8 @@ const NO_LIBRARIES =
 const MAX_CAUSES = 5;
 /** The host shows this many bytes of a reason, and stops a run whose reason is far longer. */
 const MAX_REASON = 1024;
+/** The contract's limit for the attribute `warning`. */
+const MAX_WARNING_BYTES = 200;
 const MAX_U32 = 0xffffffff;
 
 /** The failures that `misuse` has made. */
@@ -58,6 +77,18 @@ export function describeResults(results) {
 function describeResponse(response) {
   const { subject, status } = require("picored:engine/fetch.js").exchangeOf(ensureOk(response));
   return `${subject}: status ${status}`;
+}
+
+/**
+ * The warning for writing requests that failed unnoticed. It names the first one.
+ * @param {{ origin: Error, subject: string, status: number }[]} failures
+ */
+export function uncheckedWarning([{ origin, subject, status }, ...others]) {
+  const more = others.length > 0 ? ` (and ${others.length} more)` : "";
+  const end = `: status ${status} was not checked${more}; return the response, or pass it to ensureOk`;
+  const start = `${place([origin])}: ${subject}`;
+  const { read } = new TextEncoder().encodeInto(start, new Uint8Array(MAX_WARNING_BYTES - end.length));
+  return start.slice(0, read) + end;
 }
 
 /**
@@ -163,6 +194,7 @@ function explain(error) {
 /** @param {string} name a variable that is not defined */
 function hintFor(name) {
   if (NODE_GLOBALS.includes(name)) return "; a handler is an ES module with the web's APIs, and has none of Node's";
+  if (Object.hasOwn(MISSING_GLOBALS, name)) return `; ${MISSING_GLOBALS[name]}`;
   if (name === "picored") return '; add `import * as picored from "picored"`';
   return name in sdk ? `; for the SDK's, add \`import { ${name} } from "picored"\`` : "";
 }
