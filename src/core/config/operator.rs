@@ -49,7 +49,8 @@ pub enum NotDelegated {
     /// A grant uses a secret.
     #[error(
         "the secret `{secret}` is not delegated for {origin}: the config needs an [[operator.http]] with the same \
-         `allow` and `auth` that covers the grant's methods, paths and `allow_private`"
+         `allow` and `auth` that covers the grant's methods, paths and `allow_private`, and any `host_headers` and \
+         `allow_encoded_slash`"
     )]
     Secret {
         /// The secret.
@@ -193,6 +194,45 @@ mod tests {
             r#"allow = "https://chat.example", paths = ["/botMINE/{secret}"], auth = { scheme = "path", secret = "chat" }"#.into(),
         ] {
             assert!(matches!(grant(&keys), Err(NotDelegated::Secret { .. })), "{keys}");
+        }
+    }
+
+    #[test]
+    fn encoded_slashes_and_host_headers_go_with_a_secret_only_if_delegated() {
+        let section = |line: &str| {
+            format!("[[handler]]\nname = \"h\"\nsource = \"builtin:a\"\nhttp = [{{ {DNS}, {KEY}, {line} }}]")
+        };
+        let wide = CONFIG.replacen(
+            "methods = [",
+            "allow_encoded_slash = true\nhost_headers = [\"a.example\"]\nmethods = [",
+            1,
+        );
+        for (line, shown) in
+            [("allow_encoded_slash = true", "%2F"), ("host_headers = [\"a.example\"]", "Host a.example")]
+        {
+            let admit =
+                |config| Config::parse(config).unwrap().operator.admit(Handler::parse_section(&section(line)).unwrap());
+            assert!(matches!(admit(CONFIG), Err(NotDelegated::Secret { .. })), "{line}");
+            let summary = admit(&wide).unwrap().http[0].summary();
+            assert!(summary[0].contains(shown), "{summary:?}");
+        }
+    }
+
+    #[test]
+    fn secret_is_exchanged_only_at_the_delegated_token_endpoint() {
+        let auth =
+            r#"auth = { scheme = "oauth2-jwt", token_url = "https://id.example/t", scope = "dns", secret = "dns" }"#;
+        let operator = Config::parse(&CONFIG.replace(r#"auth = { header = "X-API-Key", secret = "dns" }"#, auth))
+            .unwrap()
+            .operator;
+        let admit = |auth: &str| {
+            let section = format!("[[handler]]\nname = \"h\"\nsource = \"builtin:a\"\nhttp = [{{ {DNS}, {auth} }}]");
+            operator.admit(Handler::parse_section(&section).unwrap())
+        };
+        let summary = admit(auth).unwrap().http[0].summary();
+        assert!(summary[0].contains("the secret dns (exchanged at https://id.example/t for dns)"), "{summary:?}");
+        for (from, to) in [("id.example", "else.example"), ("/t", "/u"), ("scope = \"dns", "scope = \"all")] {
+            assert!(matches!(admit(&auth.replace(from, to)), Err(NotDelegated::Secret { .. })), "{to}");
         }
     }
 

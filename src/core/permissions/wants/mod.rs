@@ -14,7 +14,9 @@ pub(crate) use self::need::Condition;
 pub use self::need::{Need, Want};
 
 use crate::config::Handler;
-use crate::permissions::policy::{Grant, GrantError, HostPattern, Method, Origin, PathPrefix, Target, domain, quoted};
+use crate::permissions::policy::{
+    Grant, GrantError, HostPattern, Method, Origin, PLACEHOLDER, PathPrefix, Target, domain, quoted,
+};
 use crate::types::event::EventKind;
 
 /// Whether an ask is granted.
@@ -109,6 +111,8 @@ pub fn auth_lines(value: &str) -> Option<String> {
         "sigv4" => &[("access_key_id", "AKIAIOSFODNN7EXAMPLE"), ("region", "us-east-1"), ("service", "route53")],
         "query" => &[("parameter", "api_key")],
         "json" => &[("field", "api_key")],
+        "oauth2" => &[("token_url", "https://login.example.org/token"), ("client_id", "ID")],
+        "oauth2-jwt" => &[("token_url", "https://login.example.org/token"), ("scope", "SCOPE")],
         _ => return None,
     };
     let entry = |(key, example): &(&str, &str)| {
@@ -186,7 +190,7 @@ pub fn http(value: &str, handler: &Handler) -> WantStatus {
 
 fn try_http(value: &str, handler: &Handler) -> Result<WantStatus, WantStatus> {
     let asked = Asked::read(value, handler)?;
-    let grants = handler.http.iter();
+    let grants = handler.http.iter().filter(|grant| grant.allow_encoded_slash || !asked.target.has_encoded_slash());
     let grants = grants.filter(|grant| grant.origin.covers(&asked.origin) && grant.methods.contains(&asked.method));
     let mut paths = grants.flat_map(|grant| grant.for_config(&handler.config).paths);
     if paths.any(|prefix| covers(&prefix, asked.target.path())) {
@@ -194,10 +198,10 @@ fn try_http(value: &str, handler: &Handler) -> Result<WantStatus, WantStatus> {
     }
     let narrowest = vec![PathPrefix::of(&asked.target)];
     let lines = asked.grant(narrowest).to_string().replace(OPEN, "{").replace(CLOSE, "}");
-    Ok(WantStatus::Missing(match unfilled(&lines) {
-        Some(key) => format!("{lines}\n# replace {{{key}}} with its value"),
-        None => lines,
-    }))
+    let open = unfilled(&lines.replace(PLACEHOLDER, "")).map(|key| format!("\n# replace {{{key}}} with its value"));
+    let auth = "\nauth = { scheme = \"path\", secret = \"NAME\" } # NAME is a name in [secrets]";
+    let auth = if lines.contains(PLACEHOLDER) { auth } else { "" };
+    Ok(WantStatus::Missing(format!("{lines}{auth}{}", open.unwrap_or_default())))
 }
 
 /// An ask of the kind `http`: `METHOD URL`, where the URL is a prefix.
@@ -237,6 +241,8 @@ impl Asked {
         Grant {
             origin: self.origin,
             methods: vec![self.method],
+            allow_encoded_slash: paths.iter().any(PathPrefix::has_encoded_slash),
+            host_headers: Vec::new(),
             paths,
             allow_private,
             auth: None,
@@ -461,11 +467,25 @@ auth = { scheme = \"bearer\", secret = \"token\" }";
     }
 
     #[test]
+    fn advice_leaves_the_placeholder_of_a_secret_in_place() {
+        let value = "POST https://chat.example/bot{secret}/send";
+        let status = standing("http", value, &config(""));
+        assert!(!status.remedy().contains("replace"), "{status:?}");
+        assert_eq!(standing("http", value, &config(status.remedy())), WantStatus::Granted);
+        let status = standing("http", "POST https://chat.example/{secret}/{room}", &config(""));
+        assert!(status.remedy().ends_with("\n# replace {room} with its value"), "{status:?}");
+    }
+
+    #[test]
     fn the_suggested_lines_grant_the_ask() {
         let handler = config(HANDLER);
-        for value in
-            ["PATCH {api}/api/v1/servers/a/zones/{zone}", "GET {api}/", "POST https://*.org/", "GET http://[::1]/a/"]
-        {
+        for value in [
+            "PATCH {api}/api/v1/servers/a/zones/{zone}",
+            "GET {api}/",
+            "POST https://*.org/",
+            "GET http://[::1]/a/",
+            "GET {api}/list/a%2Fb",
+        ] {
             let WantStatus::Missing(lines) = standing("http", value, &handler) else { panic!("{value} is missing") };
             assert_eq!(
                 standing("http", value, &config(&format!("{HANDLER}\n{lines}"))),
