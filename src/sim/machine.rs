@@ -15,7 +15,7 @@ use crate::disk::{Disk, DiskState};
 use crate::network::{Datagram, GRACE, TOLERATED_OUTAGE, UNNOTICED};
 use crate::program::Program;
 use crate::provider::Asked;
-use crate::simulation::{EPOCH_MS, Run, Turn};
+use crate::simulation::{CallerStep, EPOCH_MS, Run, Turn};
 use crate::template::{address, node_name};
 
 /// How many datagrams wait for a program that stands still, as in a socket's buffer.
@@ -59,6 +59,8 @@ pub(crate) enum Arrival {
         life: u32,
         store: Store,
     },
+    /// The next step of a `picored maintenance run`.
+    Caller(usize, CallerStep),
     /// The provider carries out what a run requested, even though that run has ended.
     Late(Asked),
 }
@@ -74,6 +76,8 @@ pub(crate) struct Machine {
     pub(crate) disk: Disk,
     /// The writes that the disk has refused. The program repeats them until they work.
     pub(crate) refused: Vec<Write>,
+    /// The answers to the writes that a stalled disk has not finished.
+    pub(crate) stalled: Vec<Input>,
     /// When the disk has written the orders that it was given so far.
     pub(crate) writes_until: Instant,
     /// Its cluster keys, if they are no longer the template's.
@@ -102,12 +106,19 @@ pub(crate) struct Machine {
     pub(crate) held: Option<Vec<Arrival>>,
     /// Whether its applications answer.
     pub(crate) app_answers: bool,
+    /// Whether a rolling action or the command of a turn is restarting them.
+    pub(crate) runs_action: bool,
+    pub(crate) runs_command: bool,
+    /// Whether the last such work has broken them.
+    pub(crate) is_broken: bool,
     /// Whether its applications are out of reach for all others.
     pub(crate) is_hidden: bool,
     /// Whether its last verdict on its own applications was `down`, even if that was before a restart.
     pub(crate) calls_app_down: bool,
     /// Whether it was stopped, told to leave or forgotten, and has not been started since.
     pub(crate) leaves: bool,
+    /// The same without a stop.
+    pub(crate) is_removed: bool,
     /// When it was last started after that.
     pub(crate) returned: Option<Instant>,
     /// Until when it counts for the size of the cluster, even if it is down.
@@ -134,6 +145,7 @@ impl Machine {
             life: 0,
             disk: Disk::default(),
             refused: Vec::new(),
+            stalled: Vec::new(),
             writes_until: Instant::default(),
             keys: None,
             apps: Vec::new(),
@@ -149,9 +161,13 @@ impl Machine {
             unread: Vec::new(),
             held: None,
             app_answers: true,
+            runs_action: false,
+            runs_command: false,
+            is_broken: false,
             is_hidden: false,
             calls_app_down: false,
             leaves: false,
+            is_removed: false,
             returned: None,
             counts_until: Instant::default(),
             since: Instant::default(),
@@ -192,9 +208,14 @@ impl Machine {
         self.apps.iter().flat_map(|app| self.addresses_of(app)).any(|own| own == *address)
     }
 
+    /// Whether its applications answer their own checks.
+    pub(crate) const fn serves(&self) -> bool {
+        self.app_answers && !self.runs_action && !self.runs_command && !self.is_broken
+    }
+
     /// Whether other nodes can reach its applications.
     pub(crate) fn is_reached(&self) -> bool {
-        self.is_up() && self.app_answers && !self.is_hidden
+        self.is_up() && self.serves() && !self.is_hidden
     }
 
     /// Whether a program runs on it, even if it stands still.

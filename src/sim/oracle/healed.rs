@@ -34,6 +34,8 @@ impl Oracle {
             let stored = disk.values.live().filter_map(|(key, write)| Some((key.clone(), write.text.clone()?)));
             judge(Invariant::CurrentDisk, values == stored.collect(), "has other values on its disk");
             judge(Invariant::CurrentDisk, disk.orders == node.orders(), "has other orders on its disk");
+            let turns = node.status().turns;
+            judge(Invariant::TurnsEnded, turns.is_empty(), &format!("shows {turns:?}"));
             let is_over = machine.maintained_until.is_some_and(|until| until < truth.now);
             let own = node.status().members.into_iter().find(|member| member.name == machine.name.as_str());
             let is_maintained = own.is_some_and(|own| own.apps.iter().any(|app| app.state == "maintenance"));

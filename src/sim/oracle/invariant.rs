@@ -29,11 +29,19 @@ pub enum Invariant {
     TimedMaintenance,
     /// After healing, each disk has its node's values and orders.
     CurrentDisk,
+    /// No work starts in a turn while another turn is open. A share may go together after the job has succeeded once.
+    TurnLimit,
+    /// No work starts on the last healthy server of an application that other servers have too.
+    TurnCover,
+    /// No work starts on a healthy server that is in DNS, unless no other server has the application.
+    TurnDrained,
+    /// After healing, no node shows a turn that is open or waits.
+    TurnsEnded,
 }
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 16] = [
         Self::OneVersion,
         Self::RolloutMajority,
         Self::OneValue,
@@ -46,6 +54,10 @@ impl Invariant {
         Self::OneCluster,
         Self::TimedMaintenance,
         Self::CurrentDisk,
+        Self::TurnLimit,
+        Self::TurnCover,
+        Self::TurnDrained,
+        Self::TurnsEnded,
     ];
 
     pub(crate) fn broken(self, text: impl Into<String>) -> Violation {

@@ -14,6 +14,7 @@ mod history;
 mod incidents;
 mod invariant;
 mod stranding;
+mod turns;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -30,6 +31,7 @@ use self::incidents::Incidents;
 pub use self::invariant::{Invariant, Violation};
 pub use self::stranding::SETTLE_TIME;
 use self::stranding::Stranding;
+use self::turns::Turns;
 use crate::measure::Truth;
 use crate::network::UNNOTICED;
 use crate::provider::Sets;
@@ -47,7 +49,7 @@ const fn max_lease(profile: Profile) -> Duration {
 /// A documented reason to remove a server from DNS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
-    /// It was stopped, put into maintenance, told to leave, or forgotten. A stop is a cause only until the others can
+    /// It was stopped, put into maintenance, drained for a turn, told to leave, or forgotten. A stop is a cause only until the others can
     /// know that the server is back.
     Order,
     /// A majority that reached each other could not reach it for more than three seconds.
@@ -116,6 +118,7 @@ pub(crate) struct Oracle {
     stranded_records: u64,
     pub(crate) actions: Actions,
     pub(crate) incidents: Incidents,
+    pub(crate) turns: Turns,
     /// The phases that any node has reported, by handler and sequence number.
     phases: BTreeSet<(HandlerName, u64, Phase)>,
 }
@@ -134,6 +137,7 @@ impl Oracle {
             stranded_records: 0,
             actions: Actions::default(),
             incidents: Incidents::default(),
+            turns: Turns::default(),
             phases: BTreeSet::new(),
         }
     }
@@ -176,6 +180,9 @@ impl Oracle {
         let Some(app) = self.template.app(app) else { return };
         let checks = self.checks.entry((app.name.clone(), subject)).or_default();
         checks.entry(checker).or_default().record(now, app, is_good);
+        if checker == subject {
+            self.turns.on_check(now, subject, app, is_good);
+        }
     }
 
     /// Judges a phase of a rollout that `machine` reports, if no node has reported it before.
@@ -235,7 +242,7 @@ impl Oracle {
             checks.filter(|(_, checks)| is_recent(checks.down_until)).partition(|(checker, _)| **checker == subject);
         let machine = &truth.machines[subject];
         let heard_since = self.history.in_touch_since(subject, self.scaled(UNNOTICED), truth.now);
-        let is_maintained = is_recent(machine.maintained_until);
+        let is_maintained = is_recent(machine.maintained_until) || is_recent(self.turns.out_until(subject));
         (machine.leaves || is_maintained || machine.returned.is_some_and(|returned| returned >= heard_since))
             .then_some(Cause::Order)
             .or_else(|| self.history.was_lost(subject, since, truth.now))

@@ -39,9 +39,8 @@ pub struct Checks {
 impl Simulation {
     pub(super) fn check(&mut self, machine: usize, number: u64, app: &App) {
         *self.checks.started.entry(machine).or_default() += 1;
-        let answers = &mut self.machines[machine].app_answers;
-        *answers ^= self.checks.flapping.contains(&machine);
-        let is_good = *answers && !self.checks.failing.contains(&(machine, app.name.clone()));
+        self.machines[machine].app_answers ^= self.checks.flapping.contains(&machine);
+        let is_good = self.machines[machine].serves() && !self.checks.failing.contains(&(machine, app.name.clone()));
         self.oracle.on_check(self.now, (machine, machine), &app.name, is_good);
         self.answer_check(machine, number, app, is_good);
     }

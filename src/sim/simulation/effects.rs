@@ -58,16 +58,15 @@ impl Simulation {
             }
             Output::Settled(id) => self.persist(machine, move |disk| drop(disk.deliveries.remove(&id))),
             Output::PersistValues { digest, store } => {
-                let is_saved = self.machines[machine].persist(|disk| disk.values = *store);
-                if self.machines[machine].disk.state != DiskState::Stalled {
-                    self.schedule_input(machine, WRITE_VALUES, Input::ValuesPersisted { digest, is_saved });
-                }
+                self.persist(machine, |disk| disk.values = *store);
+                self.answer_write(machine, |is_saved| Input::ValuesPersisted { digest, is_saved });
             }
             Output::PersistTurns(turns) => {
-                let is_saved = self.machines[machine].persist(|disk| disk.turns = *turns);
-                if self.machines[machine].disk.state != DiskState::Stalled {
-                    self.schedule_input(machine, WRITE_VALUES, Input::TurnsPersisted { is_saved });
+                // The node repeats this write itself.
+                if self.machines[machine].disk.state != DiskState::Full {
+                    self.persist(machine, |disk| disk.turns = *turns);
                 }
+                self.answer_write(machine, |is_saved| Input::TurnsPersisted { is_saved });
             }
             Output::Notice(notice) => self.notice(machine, notice),
             Output::Left => {
@@ -81,6 +80,14 @@ impl Simulation {
     /// Writes to a disk without telling the node whether that worked.
     fn persist(&mut self, machine: usize, change: impl FnOnce(&mut Disk) + 'static) {
         self.machines[machine].persist(change);
+    }
+
+    /// Reports whether a write has worked. A stalled disk answers when it works again.
+    fn answer_write(&mut self, machine: usize, answer: impl FnOnce(bool) -> Input) {
+        match self.machines[machine].disk.state {
+            DiskState::Stalled => self.machines[machine].stalled.push(answer(true)),
+            state => self.schedule_input(machine, WRITE_VALUES, answer(state == DiskState::Working)),
+        }
     }
 
     /// Lets a dead letter run after newer deliveries, and end once more.
@@ -132,6 +139,7 @@ impl Simulation {
                     mistake = Some(What::Wrong(format!("{} ends for the second time", delivery.id)));
                 }
             }
+            Notice::Turn { phase, .. } => self.oracle.on_turn_phase(&truth, machine, *phase),
             Notice::Rollout { handler, sequence, phase, .. } => {
                 mistake = self.oracle.on_phase(&truth, machine, (handler.clone(), *sequence, *phase)).map(What::Broken);
             }

@@ -36,6 +36,10 @@ impl Simulation {
         state.life += 1;
         state.unread.clear();
         state.refused.clear();
+        state.stalled.clear();
+        if std::mem::take(&mut state.runs_action) {
+            self.oracle.turns.on_work_done(self.now, machine);
+        }
         self.rewake(machine);
         self.end_streams(machine);
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
@@ -56,15 +60,21 @@ impl Simulation {
         self.fault(Some(machine), "loses its disk");
         let disk = &mut self.machines[machine].disk;
         *disk = Disk { generation: disk.generation, ..Disk::default() };
+        self.oracle.turns.free(machine);
     }
 
     /// Sets how the disk of a machine treats writes.
     pub fn set_disk(&mut self, machine: usize, state: DiskState) {
         self.fault(Some(machine), format!("its disk is {state:?}"));
-        let machine = &mut self.machines[machine];
-        machine.disk.state = state;
-        for write in std::mem::take(&mut machine.refused) {
-            machine.persist(write);
+        let host = &mut self.machines[machine];
+        host.disk.state = state;
+        for write in std::mem::take(&mut host.refused) {
+            host.persist(write);
+        }
+        if state == DiskState::Working {
+            for answer in std::mem::take(&mut host.stalled) {
+                self.schedule_input(machine, Duration::ZERO, answer);
+            }
         }
     }
 
@@ -74,6 +84,8 @@ impl Simulation {
         self.end(machine, true);
         self.machines[machine].was_rebooted = true;
         self.machines[machine].boots += 1;
+        self.machines[machine].runs_command = false;
+        self.oracle.turns.on_reboot(self.now, machine);
     }
 
     /// SIGSTOP: the program stands still, and what arrives waits while there is room.

@@ -11,6 +11,7 @@ mod rollouts;
 mod runs;
 mod state;
 mod stream;
+mod turns;
 mod versions;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -39,6 +40,8 @@ pub use self::checks::Checks;
 pub use self::rollouts::{Order, Rollouts, component};
 pub(crate) use self::runs::Run;
 pub(crate) use self::stream::Turn;
+pub(crate) use self::turns::CallerStep;
+pub use self::turns::{Caller, Command, Turns};
 
 /// The wall clock time at the start of the simulation, in milliseconds since the Unix epoch.
 pub const EPOCH_MS: u64 = 1_700_000_000_000;
@@ -87,6 +90,8 @@ pub struct Simulation {
     pub handlers: Handlers,
     /// How rollouts go.
     pub rollouts: Rollouts,
+    /// The work that turns are for.
+    pub turns: Turns,
     /// The results of the orders that put another node into maintenance.
     pub remote_maintenance: Vec<Result<Maintenance, RemoteMaintenanceError>>,
     /// The nodes that led when the last one was elected.
@@ -150,6 +155,7 @@ impl Simulation {
             checks: Checks::default(),
             handlers: Handlers::default(),
             rollouts: Rollouts::default(),
+            turns: Turns::default(),
             remote_maintenance: Vec::new(),
             leaders: Vec::new(),
             has_separate_clusters: false,
@@ -321,6 +327,7 @@ impl Simulation {
             | Arrival::OrdersWritten { machine, life, .. }
             | Arrival::RunDone { machine, life, .. } => (*machine, *life),
             Arrival::Stream { id, turn } => return self.on_turn(*id, *turn),
+            Arrival::Caller(caller, step) => return self.advance_caller(*caller, step),
             Arrival::Late(asked) => {
                 self.write(None, asked, 1.0, true);
                 return;
@@ -352,7 +359,7 @@ impl Simulation {
             Arrival::OrdersWritten { store, .. } => self.end_persist_orders(machine, store),
             Arrival::Told { input, .. } => self.tell(machine, *input),
             // These were handled above, as they need no program.
-            Arrival::Stream { .. } | Arrival::Late(_) => {}
+            Arrival::Stream { .. } | Arrival::Caller(..) | Arrival::Late(_) => {}
             Arrival::RunDone { run, .. } => self.end_run(machine, &run),
         }
     }

@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use picored_core::node::{
-    ForgetError, Input, Maintenance, NoSuchApp, Reconfiguration, Settings, SettingsError, ValueError,
+    ForgetError, Input, Maintenance, NoSuchApp, Reconfiguration, RemoteMaintenanceError, Settings, SettingsError,
+    ValueError,
 };
 use picored_core::protocol::keys::Keyring;
 use picored_core::protocol::message::MaintenanceOrder;
@@ -108,13 +109,13 @@ impl Simulation {
             state.returned = Some(self.now);
         }
         (state.held, state.disk.restart_note) = (None, None);
-        (state.leaves, state.has_left, state.was_rebooted) = (false, false, false);
+        (state.leaves, state.is_removed, state.has_left, state.was_rebooted) = (false, false, false, false);
         state.program = Some(Program::start(self.system, state.clock(self.now), settings, self.size));
         self.prepare_node(machine);
         self.measures.on_start(self.now, machine);
-        self.oracle
-            .actions
-            .on_boot(&Truth { now: self.now, machines: &self.machines, network: &self.network }, machine);
+        let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
+        self.oracle.actions.on_boot(&truth, machine);
+        self.oracle.on_turn_start(&truth, machine);
         self.record_change();
         self.flush(machine);
         self.announce_addresses(machine);
@@ -169,7 +170,9 @@ impl Simulation {
     /// The node's refusal.
     pub fn set_value(&mut self, machine: usize, key: &ValueKey, text: Option<Text>) -> Result<(), ValueError> {
         self.fault(Some(machine), format!("is told to set {key} to {text:?}"));
-        self.with_node(machine, |node, now| node.write_value(now, key, text)).map(drop)
+        self.with_node(machine, |node, now| node.write_value(now, key, text))?;
+        self.oracle.on_set(&Truth { now: self.now, machines: &self.machines, network: &self.network });
+        Ok(())
     }
 
     /// `picored maintenance`, for the machine's own applications.
@@ -181,7 +184,21 @@ impl Simulation {
         let end = order.limit.map_or(super::FOREVER, |limit| self.now + limit);
         let state = &mut self.machines[machine];
         state.maintained_until = if order.on { Some(end) } else { state.maintained_until.map(|it| it.min(self.now)) };
+        if !order.on && order.app.is_none() {
+            self.oracle.turns.free(machine);
+        }
         self.with_node(machine, |node, now| node.maintain(now, order))
+    }
+
+    /// `picored maintenance off --server`, typed on `machine`.
+    ///
+    /// # Errors
+    /// The node's refusal.
+    pub fn end_maintenance_of(&mut self, machine: usize, server: usize) -> Result<(), RemoteMaintenanceError> {
+        let (name, order) = (self.machines[server].name.clone(), MaintenanceOrder { on: false, ..Default::default() });
+        self.fault(Some(machine), format!("is told to end the maintenance of {name}"));
+        self.oracle.turns.free(server);
+        self.with_node(machine, |node, now| node.order_maintenance(now, &name, order)).map(drop)
     }
 
     /// SIGUSR1: the program ends without leaving, as it is about to be started again.
@@ -206,6 +223,7 @@ impl Simulation {
     /// `picored leave --now`: the node leaves the cluster for good.
     pub fn leave(&mut self, machine: usize) {
         self.fault(Some(machine), "is told to leave");
+        self.machines[machine].is_removed = true;
         self.depart(machine, Duration::ZERO);
         self.tell(machine, Input::Leave);
     }
@@ -227,6 +245,8 @@ impl Simulation {
         if self.node(machine).is_some() {
             self.node_mut(machine).forget(now, &name)?;
             if gone < self.len() {
+                self.machines[gone].is_removed = true;
+                self.oracle.turns.free(gone);
                 self.depart(gone, Duration::ZERO);
             }
             self.flush(machine);

@@ -9,6 +9,7 @@ use picored_core::types::event::{RunEnd, StopReason};
 use picored_core::types::time::Instant;
 
 use super::Simulation;
+use super::turns::WORK_TAKES;
 use crate::disk::{DiskState, NO_SPACE};
 use crate::handlers::{ChatMessage, Role, SLOW_RUN, attribute};
 use crate::machine::Arrival;
@@ -24,6 +25,8 @@ pub(crate) struct Run {
     version: Option<Digest>,
     began: Instant,
     answer: Answer,
+    /// Whether it calls a rolling action.
+    needs_turn: bool,
 }
 
 impl Simulation {
@@ -37,18 +40,24 @@ impl Simulation {
         assert!(is_in_order, "deliveries of a scope run in order, one at a time: {id}");
         self.open.insert((machine, life, id));
         let takes = if self.handlers.slow.contains(&machine) { SLOW_RUN } else { self.run_takes };
+        let needs_turn = self.calls_rolling_action(machine, &handler, &invocation);
         let answer = match Role::of(&handler) {
             Role::Dns => self.ask_provider(machine, &invocation, takes),
             Role::Action => {
                 for violation in self.oracle.actions.on_start(self.now, machine, &invocation) {
                     self.note(Some(machine), What::Broken(violation));
                 }
-                Answer::good(takes)
+                if needs_turn && invocation.has_turn {
+                    self.start_rolling_action(machine, &invocation);
+                    Answer::good(WORK_TAKES)
+                } else {
+                    Answer::good(takes)
+                }
             }
             Role::Notifier | Role::Webhook | Role::File => Answer::good(takes),
         };
         let (end, version) = (self.now + answer.takes, self.handlers.running(machine, &handler.name));
-        let run = Box::new(Run { invocation, handler, version, began: self.now, answer });
+        let run = Box::new(Run { invocation, handler, version, began: self.now, answer, needs_turn });
         self.arrivals.push(end, Arrival::RunDone { machine, life, run });
     }
 
@@ -86,7 +95,15 @@ impl Simulation {
             Role::Dns => {
                 self.oracle.on_fault(&Truth { now: self.now, machines: &self.machines, network: &self.network });
             }
-            Role::Action => self.oracle.actions.on_end(self.now, machine, &run.invocation, is_done),
+            Role::Action if end.is_inconclusive() => {}
+            Role::Action => {
+                self.oracle.actions.on_end(self.now, machine, &run.invocation, is_done);
+                if run.needs_turn {
+                    self.end_rolling_action(machine, &run.invocation, &end);
+                }
+                self.oracle
+                    .on_action_end(&Truth { now: self.now, machines: &self.machines, network: &self.network }, machine);
+            }
             Role::Notifier | Role::Webhook | Role::File => {}
         }
         self.runs.insert((machine, self.machines[machine].life, delivery.key.clone()), (delivery.id.clone(), false));
@@ -114,7 +131,11 @@ impl Simulation {
         if role == Role::Notifier {
             return handlers.chat_end.clone();
         }
-        if role == Role::Action && handlers.failing_actions.contains(&machine) {
+        if run.needs_turn && !run.invocation.has_turn {
+            return Some(RunEnd::Stopped(StopReason::Busy, "it waits for this server's turn".into()));
+        }
+        let calls_action = role == Role::Action && (run.needs_turn || !self.template.turns.is_rolling(&run.handler));
+        if calls_action && handlers.failing_actions.contains(&machine) {
             return Some(RunEnd::Retry("exit status 1".into()));
         }
         let is_affected = handlers.fails_only_on.is_none_or(|kind| kind == run.invocation.delivery.event.kind);
@@ -123,7 +144,8 @@ impl Simulation {
     }
 
     /// Does what the run's handler does, and returns its result.
-    fn apply(&mut self, machine: usize, Run { invocation, handler, answer, .. }: &Run, role: Role) -> RunEnd {
+    fn apply(&mut self, machine: usize, run: &Run, role: Role) -> RunEnd {
+        let Run { invocation, handler, answer, .. } = run;
         let done = |changed, attributes| RunEnd::Done { changed, text: String::new(), attributes };
         match role {
             Role::Dns => {
@@ -149,7 +171,7 @@ impl Simulation {
                     done(false, Vec::new())
                 } else if role == Role::Action || disk.state == DiskState::Working {
                     disk.applied.insert(handler.name.clone(), snapshot.clone());
-                    done(true, Vec::new())
+                    done(run.needs_turn || !self.template.turns.is_rolling(handler), Vec::new())
                 } else {
                     RunEnd::Retry(NO_SPACE.into())
                 }

@@ -78,7 +78,7 @@ impl Simulation {
 
     /// Whether the applications of a machine answer.
     pub fn apps_answer(&self, machine: usize) -> bool {
-        self.machines[machine].app_answers
+        self.machines[machine].serves()
     }
 
     /// Whether the last program on the machine ended by itself, after a stop or a leave.

@@ -8,20 +8,25 @@ use picored_core::protocol::message::MaintenanceOrder;
 use picored_core::types::rollout::{Probation, Task};
 use picored_core::types::snapshot::Snapshot;
 use picored_core::types::status::Phase;
-use picored_sim::{Invariant, Order, Simulation, System, Template};
+use picored_sim::{Command, Invariant, Order, Simulation, System, Template};
 
 use crate::mixed::{dns, keys_after, release, with_all_handlers, with_interface};
 use crate::setting::{secs, settled};
+use crate::turns::with_turns;
 
-fn site() -> Simulation {
-    settled(1, System::Picored, with_all_handlers(with_interface(Template::website())), 3)
+/// The site on which `invariant` is tried.
+fn site(invariant: Invariant) -> Simulation {
+    use Invariant::{TurnCover, TurnDrained, TurnLimit, TurnsEnded};
+    let has_turns = matches!(invariant, TurnLimit | TurnCover | TurnDrained | TurnsEnded);
+    let with_handlers = if has_turns { with_turns } else { with_all_handlers };
+    settled(1, System::Picored, with_handlers(with_interface(Template::website())), 3)
 }
 
 /// Asserts that no invariant fails in `history`, and that this one does if `history` is told to add its bug.
 #[track_caller]
 fn control(invariant: Invariant, history: impl Fn(&mut Simulation, bool)) {
     for has_bug in [false, true] {
-        let mut simulation = site();
+        let mut simulation = site(invariant);
         history(&mut simulation, has_bug);
         simulation.run(secs(40));
         simulation.judge_healed();
@@ -222,6 +227,67 @@ fn a_disk_that_misses_a_value_is_noticed() {
             });
         }
         set(simulation, "v1");
+    });
+}
+
+/// Restarts these machines, with one safeguard missing if there is to be a bug.
+fn restart(simulation: &mut Simulation, machines: std::ops::Range<usize>, safeguards: Option<Safeguards>) {
+    simulation.safeguards = safeguards.unwrap_or_default();
+    machines.clone().for_each(|machine| simulation.kill(machine));
+    machines.for_each(|machine| simulation.start(machine));
+    simulation.run(secs(60));
+}
+
+#[test]
+fn without_records_a_restart_of_all_grants_a_second_turn() {
+    control(Invariant::TurnLimit, |simulation, has_bug| {
+        simulation.run_in_turn(2, Command::Halt);
+        simulation.run(secs(30));
+        restart(simulation, 0..2, has_bug.then_some(Safeguards::without(Safeguard::TurnRecords)));
+        set(simulation, "v1");
+        simulation.run(secs(60));
+        simulation.start(2);
+        simulation.run(secs(90));
+    });
+}
+
+#[test]
+fn without_cover_a_turn_takes_the_last_healthy_server() {
+    control(Invariant::TurnCover, |simulation, has_bug| {
+        restart(simulation, 0..3, has_bug.then_some(Safeguards::without(Safeguard::TurnCover)));
+        (1..3).for_each(|machine| simulation.set_apps(machine, false));
+        simulation.run(secs(60));
+        simulation.run_in_turn(0, Command::Restart);
+        simulation.run(secs(90));
+        (1..3).for_each(|machine| simulation.set_apps(machine, true));
+        simulation.run(secs(60));
+    });
+}
+
+#[test]
+fn an_action_that_ignores_its_turn_runs_in_dns() {
+    control(Invariant::TurnDrained, |simulation, has_bug| {
+        if has_bug {
+            simulation.bug = Some(|mut output| {
+                if let Output::Invoke(run) = &mut output {
+                    run.has_turn = true;
+                }
+                vec![output]
+            });
+        }
+        set(simulation, "v1");
+        simulation.run(secs(90));
+    });
+}
+
+#[test]
+fn a_turn_that_never_ends_is_noticed() {
+    control(Invariant::TurnsEnded, |simulation, has_bug| {
+        simulation.run_in_turn(0, Command::Restart);
+        simulation.run_until(secs(30), |it| !it.turns.started.is_empty()).unwrap();
+        if has_bug {
+            simulation.bug = Some(|it| unless(matches!(it, Output::PersistTurns(_)), it));
+        }
     });
 }
 

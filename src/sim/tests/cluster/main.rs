@@ -27,5 +27,6 @@ mod setting;
 mod standby;
 mod takeover;
 mod troubles;
+mod turns;
 mod two;
 mod world;

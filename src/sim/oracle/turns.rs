@@ -1,0 +1,208 @@
+//! Judges the start of each turn's work, and says when a turn is a cause for a removal.
+//!
+//! A server counts as holding a turn from the start of its work until that has succeeded, its check has passed, and
+//! `healthy_for` is over. Before that, only an operator or the loss of its disk ends the turn.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use picored_core::config::App;
+use picored_core::types::name::AppName;
+use picored_core::types::status::TurnPhase;
+use picored_core::types::time::Instant;
+
+use super::Oracle;
+use super::invariant::{Invariant, Violation};
+use crate::machine::Machine;
+use crate::measure::Truth;
+use crate::provider::Sets;
+use crate::template::Template;
+
+/// For how long after its last request a node may still serve a caller.
+const CALLER_LINGERS: Duration = Duration::from_secs(4);
+const FOREVER: Instant = Instant::from_origin(Duration::MAX);
+
+struct Holder {
+    job: String,
+    is_reboot: bool,
+    /// When the work succeeded.
+    done: Option<Instant>,
+    /// Whether a check has passed since.
+    has_passed: bool,
+}
+
+/// The checks of an application by its own server.
+#[derive(Default)]
+struct Health {
+    /// How many of the latest ones have passed, or have failed.
+    passes: u32,
+    failures: u32,
+    /// The last one after which the server could still call it up.
+    up_at: Option<Instant>,
+}
+
+#[derive(Default)]
+pub(crate) struct Turns {
+    holders: BTreeMap<usize, Holder>,
+    /// The jobs with which a turn has ended well.
+    proven: BTreeSet<String>,
+    health: BTreeMap<(usize, AppName), Health>,
+    requested: BTreeMap<usize, Instant>,
+    /// The machines that have started with a turn on their disk, and have been out of service since.
+    resumed: BTreeSet<usize>,
+    /// Until when each machine is drained for work that was asked for.
+    drained: BTreeMap<usize, Instant>,
+    /// Until when each machine lacks a deploy that it may have missed while it was off.
+    behind: BTreeMap<usize, Instant>,
+}
+
+/// Whether a rolling action of `machine` has not run with the values that any machine has.
+fn owes_action(template: &Template, truth: &Truth<'_>, machine: &Machine) -> bool {
+    machine.handlers.iter().filter(|handler| template.turns.is_rolling(handler)).any(|handler| {
+        handler.values.iter().any(|key| {
+            let applied = machine.disk.applied.get(&handler.name).and_then(|snapshot| snapshot.values.get(key));
+            let current = |it: &Machine| Some(it.program.as_ref()?.node()?.status().values);
+            let stored = truth.machines.iter().filter_map(|it| it.disk.values.value(key)).map(|it| it.revision);
+            let running = truth.machines.iter().filter_map(current).flatten().filter(|it| it.key == *key);
+            let mut revisions = stored.chain(running.map(|it| it.revision));
+            revisions.any(|revision| applied.is_none_or(|it| it.revision != revision))
+        })
+    })
+}
+
+fn end(times: &mut BTreeMap<usize, Instant>, machine: usize, now: Instant) {
+    times.entry(machine).and_modify(|until| *until = now.min(*until));
+}
+
+impl Turns {
+    pub(crate) fn on_request(&mut self, now: Instant, machine: usize) {
+        self.requested.insert(machine, now);
+    }
+
+    pub(crate) fn on_work_done(&mut self, now: Instant, machine: usize) {
+        self.holders.entry(machine).and_modify(|holder| (holder.done, holder.has_passed) = (Some(now), false));
+    }
+
+    pub(crate) fn on_reboot(&mut self, now: Instant, machine: usize) {
+        if self.holders.get(&machine).is_some_and(|holder| holder.is_reboot) {
+            self.on_work_done(now, machine);
+        }
+    }
+
+    /// Records that an operator has freed the turn of `machine`, or that its disk is lost.
+    pub(crate) fn free(&mut self, machine: usize) {
+        self.holders.remove(&machine);
+    }
+
+    pub(super) fn on_check(&mut self, now: Instant, machine: usize, app: &App, is_good: bool) {
+        let health = self.health.entry((machine, app.name.clone())).or_default();
+        (health.passes, health.failures) = if is_good { (health.passes + 1, 0) } else { (0, health.failures + 1) };
+        health.up_at = if health.failures < app.fall { Some(now) } else { health.up_at };
+        self.holders.entry(machine).and_modify(|holder| holder.has_passed |= is_good);
+    }
+
+    /// Until when a turn, or a missed deploy, is a reason to remove `machine`.
+    pub(super) fn out_until(&self, machine: usize) -> Option<Instant> {
+        self.drained.get(&machine).max(self.behind.get(&machine)).copied()
+    }
+}
+
+impl Oracle {
+    /// Records that a program starts on `machine`.
+    pub(crate) fn on_turn_start(&mut self, truth: &Truth<'_>, machine: usize) {
+        if truth.machines[machine].disk.turns.own.is_some() {
+            self.turns.drained.insert(machine, FOREVER);
+            self.turns.resumed.insert(machine);
+        } else {
+            self.turns.resumed.remove(&machine);
+            end(&mut self.turns.drained, machine, truth.now);
+        }
+        if owes_action(&self.template, truth, &truth.machines[machine]) {
+            self.turns.behind.insert(machine, FOREVER);
+        }
+    }
+
+    /// Records that a value was set. The nodes without a leader may still be arriving.
+    pub(crate) fn on_set(&mut self, truth: &Truth<'_>) {
+        for (number, machine) in truth.machines.iter().enumerate() {
+            let node = machine.program.as_ref().and_then(|program| program.node());
+            let has_arrived = node.is_some_and(|node| node.is_ready() && node.has_quorum(truth.now));
+            if !has_arrived && owes_action(&self.template, truth, machine) {
+                self.turns.behind.insert(number, FOREVER);
+            }
+        }
+    }
+
+    /// Records that a run of an action has ended.
+    pub(crate) fn on_action_end(&mut self, truth: &Truth<'_>, machine: usize) {
+        if self.turns.behind.get(&machine) == Some(&FOREVER)
+            && !owes_action(&self.template, truth, &truth.machines[machine])
+        {
+            end(&mut self.turns.behind, machine, truth.now);
+        }
+    }
+
+    /// Records the phase that a node reports. A drain is a cause only if some work asks for it.
+    pub(crate) fn on_turn_phase(&mut self, truth: &Truth<'_>, machine: usize, phase: Option<TurnPhase>) {
+        let has_caller = self.turns.requested.get(&machine).is_some_and(|at| truth.now.since(*at) <= CALLER_LINGERS);
+        if !phase.is_some_and(TurnPhase::is_maintenance) {
+            self.turns.resumed.remove(&machine);
+            end(&mut self.turns.drained, machine, truth.now);
+        } else if phase == Some(TurnPhase::Failed)
+            || has_caller
+            || owes_action(&self.template, truth, &truth.machines[machine])
+        {
+            self.turns.drained.insert(machine, FOREVER);
+        }
+    }
+
+    /// Judges an action or a command that starts now.
+    pub(crate) fn on_work(
+        &mut self,
+        truth: &Truth<'_>,
+        records: &Sets,
+        machine: usize,
+        (job, is_reboot): (&str, bool),
+    ) -> Vec<Violation> {
+        let (rules, window, own) = (&self.template.turns, self.window(), &truth.machines[machine]);
+        let Turns { holders, proven, health, resumed, .. } = &mut self.turns;
+        let is_over = |number: &usize, it: &mut Holder| {
+            let is_healthy = it.has_passed || truth.machines[*number].apps.is_empty();
+            is_healthy && it.done.is_some_and(|done| truth.now.since(done) >= rules.healthy_for)
+        };
+        proven.extend(holders.extract_if(.., is_over).map(|(_, holder)| holder.job));
+        let is_repair = holders.remove(&machine).is_some();
+        let mut violations = Vec::new();
+        let share = (truth.machines.len() as f64 * rules.together_ratio) as usize;
+        if !is_repair && holders.len() >= if proven.contains(job) { share.max(1) } else { 1 } {
+            let others: Vec<_> = holders.keys().map(|other| truth.machines[*other].name.as_str()).collect();
+            violations.push(Invariant::TurnLimit.broken(format!("{} starts {job} beside {others:?}", own.name)));
+        }
+        for app in &own.apps {
+            let health = |machine: usize| health.get(&(machine, app.name.clone()));
+            let has_app = |(other, it): &(usize, &Machine)| {
+                *other != machine && !it.is_removed && it.apps.iter().any(|it| it.name == app.name)
+            };
+            let others: Vec<_> = truth.machines.iter().enumerate().filter(has_app).map(|(other, _)| other).collect();
+            // The result of the latest check may not have reached the node.
+            if others.is_empty() || health(machine).is_none_or(|it| it.passes <= app.rise) {
+                continue;
+            }
+            let is_published = records.get(&app.name).is_some_and(|record| record.contains(&own.name));
+            if is_published {
+                violations.push(Invariant::TurnDrained.broken(format!("{} starts {job} in DNS", own.name)));
+            }
+            let may_be_up = |other: &usize| {
+                let up_at = health(*other).and_then(|it| it.up_at);
+                !holders.contains_key(other) && up_at.is_some_and(|at| truth.now.since(at) <= app.interval + window)
+            };
+            // A server that waits for its repair, or has restarted in its turn, is out of service already.
+            if (is_published || !is_repair && !resumed.contains(&machine)) && !others.iter().any(may_be_up) {
+                let text = format!("{} starts {job} as the last healthy server of {}", own.name, app.name);
+                violations.push(Invariant::TurnCover.broken(text));
+            }
+        }
+        holders.insert(machine, Holder { job: job.into(), is_reboot, done: None, has_passed: false });
+        violations
+    }
+}

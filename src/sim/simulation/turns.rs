@@ -1,0 +1,224 @@
+//! The shell's part in turns: rolling actions, and the callers of `picored maintenance run`.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use picored_core::config::Handler;
+use picored_core::node::{Invocation, TurnRequest};
+use picored_core::types::event::RunEnd;
+use picored_core::types::status::{TurnProgress, TurnStep};
+use picored_core::types::tag::Text;
+use picored_core::types::time::Instant;
+
+use super::Simulation;
+use crate::machine::Arrival;
+use crate::measure::Truth;
+use crate::trace::What;
+
+/// How often a caller asks the daemon.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// A caller gives up when the daemon has been away for this long.
+const MAX_DAEMON_ABSENCE: Duration = Duration::from_secs(120);
+/// How long a rolling action or a command takes. The applications do not answer meanwhile.
+pub(super) const WORK_TAKES: Duration = Duration::from_secs(4);
+/// How long a machine takes from the command that reboots it until it is up again.
+const REBOOT_TAKES: Duration = Duration::from_secs(40);
+
+/// What the command of a `picored maintenance run` does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Command {
+    /// It restarts the applications, which also repairs them.
+    Restart,
+    /// It exits with an error.
+    Fail,
+    /// It succeeds, but the applications no longer answer.
+    Break,
+    /// With `--reboot`: it stops the daemon, and the machine boots again.
+    Reboot,
+    /// The same without stopping the daemon first.
+    Reset,
+    /// With `--reboot`: the machine goes down and stays down.
+    Halt,
+    /// With `--reboot`: it succeeds, but nothing happens.
+    SkipReboot,
+}
+
+impl Command {
+    const fn is_reboot(self) -> bool {
+        !matches!(self, Self::Restart | Self::Fail | Self::Break)
+    }
+}
+
+/// One `picored maintenance run`.
+#[derive(Debug)]
+pub struct Caller {
+    /// The machine that it runs on.
+    pub machine: usize,
+    command: Command,
+    /// The boot of the machine that it belongs to.
+    boots: u64,
+    step: TurnStep,
+    answered: Instant,
+    /// When its command started.
+    pub started: Option<Instant>,
+    /// What it last said that it waits for.
+    pub shown: String,
+    /// How it has ended.
+    pub exit: Option<Result<(), String>>,
+}
+
+/// The work that turns are for.
+#[derive(Debug, Default)]
+pub struct Turns {
+    /// The values with which a rolling action succeeds, but breaks the applications.
+    pub bad_releases: BTreeSet<Text>,
+    /// The callers so far.
+    pub callers: Vec<Caller>,
+    /// The machine and the job of each action or command that has started: the values, or the name of the command.
+    pub started: Vec<(usize, String)>,
+}
+
+/// The next step of a caller or of its command.
+pub(crate) enum CallerStep {
+    Poll,
+    EndCommand,
+    Boot,
+}
+
+impl Simulation {
+    /// Starts `picored maintenance run`. Returns its index in [`Turns::callers`].
+    pub fn run_in_turn(&mut self, machine: usize, command: Command) -> usize {
+        self.fault(Some(machine), format!("is told to run {command:?} in a turn"));
+        let (caller, boots) = (self.turns.callers.len(), self.machines[machine].boots);
+        let (step, answered, shown) = (TurnStep::Request, self.now, String::new());
+        self.turns.callers.push(Caller { machine, command, boots, step, answered, started: None, shown, exit: None });
+        self.poll(caller);
+        caller
+    }
+
+    /// SIGKILL for a caller. Its command goes on.
+    pub fn kill_caller(&mut self, caller: usize) {
+        self.fault(Some(self.turns.callers[caller].machine), format!("caller {caller} is killed"));
+        self.turns.callers[caller].exit.get_or_insert(Err("killed".into()));
+    }
+
+    /// SIGINT for a caller. One that has not started its command withdraws its request.
+    pub fn interrupt_caller(&mut self, caller: usize) {
+        self.fault(Some(self.turns.callers[caller].machine), format!("caller {caller} is interrupted"));
+        if self.turns.callers[caller].exit.is_none() && self.turns.callers[caller].started.is_none() {
+            self.request_turn(caller, TurnStep::Cancel);
+        }
+        self.turns.callers[caller].exit.get_or_insert(Err("interrupted".into()));
+    }
+
+    pub(super) fn advance_caller(&mut self, caller: usize, step: &CallerStep) {
+        let Caller { machine, boots, .. } = self.turns.callers[caller];
+        let has_rebooted = boots != self.machines[machine].boots;
+        match step {
+            CallerStep::Boot if !self.runs(machine) => self.start(machine),
+            CallerStep::Boot => {}
+            _ if has_rebooted => drop(self.turns.callers[caller].exit.get_or_insert(Err("rebooted".into()))),
+            CallerStep::Poll => self.poll(caller),
+            CallerStep::EndCommand => self.end_command(caller),
+        }
+    }
+
+    /// Sends one request. There is no answer while the daemon is down or stands still.
+    fn request_turn(&mut self, caller: usize, step: TurnStep) -> Option<TurnProgress> {
+        let Caller { machine, command, .. } = self.turns.callers[caller];
+        let request =
+            TurnRequest { caller: caller as u64, job: format!("{command:?}"), is_reboot: command.is_reboot(), step };
+        self.oracle.turns.on_request(self.now, machine);
+        self.goes_on(machine).then(|| self.with_node(machine, |node, now| node.request_turn(now, &request)))
+    }
+
+    fn poll(&mut self, index: usize) {
+        if self.turns.callers[index].exit.is_some() {
+            return;
+        }
+        let progress = self.request_turn(index, self.turns.callers[index].step.clone());
+        let caller = &mut self.turns.callers[index];
+        caller.answered = if progress.is_some() { self.now } else { caller.answered };
+        match progress {
+            _ if caller.step == TurnStep::Running => {}
+            _ if caller.step == TurnStep::Succeeded && caller.command.is_reboot() => caller.exit = Some(Ok(())),
+            Some(TurnProgress::Pending(text)) => caller.shown = text,
+            Some(TurnProgress::Granted | TurnProgress::Done) if caller.started.is_none() => self.start_command(index),
+            Some(TurnProgress::Granted | TurnProgress::Done) => caller.exit = Some(Ok(())),
+            Some(TurnProgress::Failed(reason)) => caller.exit = Some(Err(reason)),
+            None if self.now.since(caller.answered) >= MAX_DAEMON_ABSENCE => {
+                caller.exit = Some(Err("no daemon".into()))
+            }
+            None => {}
+        }
+        self.arrivals.push(self.now + POLL_INTERVAL, Arrival::Caller(index, CallerStep::Poll));
+    }
+
+    fn start_command(&mut self, index: usize) {
+        let caller = &mut self.turns.callers[index];
+        (caller.started, caller.step) = (Some(self.now), TurnStep::Running);
+        let (machine, command) = (caller.machine, caller.command);
+        self.start_work(machine, format!("{command:?}"), command.is_reboot());
+        self.machines[machine].runs_command = true;
+        self.arrivals.push(self.now + WORK_TAKES, Arrival::Caller(index, CallerStep::EndCommand));
+        if matches!(command, Command::Reboot | Command::Halt) && self.goes_on(machine) {
+            self.turns.callers[index].step = TurnStep::Succeeded;
+            self.poll(index);
+            self.stop(machine);
+        }
+    }
+
+    fn end_command(&mut self, index: usize) {
+        let Caller { machine, command, .. } = self.turns.callers[index];
+        self.fault(Some(machine), format!("{command:?} ends"));
+        self.turns.callers[index].step =
+            if command == Command::Fail { TurnStep::Failed("exit status 1".into()) } else { TurnStep::Succeeded };
+        let state = &mut self.machines[machine];
+        state.runs_command = false;
+        match command {
+            Command::Restart | Command::Break => {
+                state.is_broken = command == Command::Break;
+                self.oracle.turns.on_work_done(self.now, machine);
+            }
+            Command::Fail | Command::SkipReboot => {}
+            Command::Halt => self.power_off(machine),
+            Command::Reboot | Command::Reset => {
+                self.power_off(machine);
+                self.arrivals.push(self.now + REBOOT_TAKES, Arrival::Caller(index, CallerStep::Boot));
+            }
+        }
+    }
+
+    fn start_work(&mut self, machine: usize, job: String, is_reboot: bool) {
+        let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
+        let records = self.measures.records();
+        let violations = self.oracle.on_work(&truth, records, machine, (&job, is_reboot));
+        self.fault(Some(machine), format!("starts {job} in its turn"));
+        violations.into_iter().for_each(|violation| self.note(Some(machine), What::Broken(violation)));
+        self.turns.started.push((machine, job));
+    }
+
+    /// Whether this run calls a rolling action. Like `on-change`, it does so once for each write of a value.
+    pub(super) fn calls_rolling_action(&self, machine: usize, handler: &Handler, run: &Invocation) -> bool {
+        let applied = self.machines[machine].disk.applied.get(&handler.name);
+        self.template.turns.is_rolling(handler)
+            && !run.snapshot.values.is_empty()
+            && applied.is_none_or(|before| before.values != run.snapshot.values)
+    }
+
+    pub(super) fn start_rolling_action(&mut self, machine: usize, run: &Invocation) {
+        let values: Vec<_> = run.snapshot.values.values().map(|value| value.text.to_string()).collect();
+        self.start_work(machine, values.join(" "), false);
+        self.machines[machine].runs_action = true;
+    }
+
+    pub(super) fn end_rolling_action(&mut self, machine: usize, run: &Invocation, end: &RunEnd) {
+        self.fault(Some(machine), format!("its rolling action ends: {}", end.word()));
+        let state = &mut self.machines[machine];
+        state.runs_action = false;
+        if matches!(end, RunEnd::Done { .. }) {
+            state.is_broken = run.snapshot.values.values().any(|it| self.turns.bad_releases.contains(&it.text));
+            self.oracle.turns.on_work_done(self.now, machine);
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Storms on a site whose servers take turns for deploys, commands and reboots.
+
+use std::time::Duration;
+
+use picored_core::protocol::message::MaintenanceOrder;
+use picored_core::types::status::{TurnPhase, TurnStatus};
+use picored_sim::{Command, DiskState, Simulation, System, Template, node_name};
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
+
+use crate::known::storms;
+use crate::mixed::{release, with_all_handlers};
+use crate::setting::{perhaps_with_backups, secs, settled, with_observers, without_holds};
+use crate::troubles::{Troubles, is_right, publishes, were_judged};
+
+/// How long all turns may take after healing, with the longest hold by `flap` and the longest pause between drains.
+const MAX_RECOVERY: Duration = secs(2400);
+/// The commands, each as often as it is to be drawn.
+const COMMANDS: [Command; 10] = {
+    use Command::{Break, Fail, Reboot, Reset, Restart, SkipReboot};
+    [Restart, Restart, Restart, Restart, Reboot, Reboot, Reset, Fail, Break, SkipReboot]
+};
+
+/// Makes the deploy a rolling action. Turns are short, so that a storm has many of them.
+pub(crate) fn with_turns(template: Template) -> Template {
+    let mut template = Template { has_operator_key: false, ..with_all_handlers(template) };
+    let turns = &mut template.turns;
+    turns.rolling.insert("deploy".parse().unwrap());
+    (turns.healthy_for, turns.recover_within, turns.reboot_within) = (secs(5), secs(30), secs(90));
+    turns.drain.wait = Some(secs(2));
+    template
+}
+
+fn template(seed: u64) -> Template {
+    let mut rng = StdRng::seed_from_u64(seed.rotate_left(8));
+    let mut template = if rng.random() { with_observers() } else { Template::website() };
+    if rng.random() {
+        template.governor = without_holds().governor;
+    }
+    with_turns(perhaps_with_backups(seed, template))
+}
+
+/// The turns that a running node shows.
+fn turns_on(simulation: &Simulation, machine: usize) -> Vec<TurnStatus> {
+    simulation.node(machine).map(|node| node.status().turns).unwrap_or_default()
+}
+
+/// Types `picored maintenance off` on each server that shows its own turn as failed.
+fn free_failed_turns(simulation: &mut Simulation) {
+    for machine in 0..simulation.len() {
+        let is_own = |turn: &TurnStatus| turn.node == node_name(machine).as_str() && turn.phase == TurnPhase::Failed;
+        if simulation.goes_on(machine) && turns_on(simulation, machine).iter().any(is_own) {
+            simulation.maintain(machine, &MaintenanceOrder { on: false, ..Default::default() }).unwrap();
+        }
+    }
+}
+
+/// What operators and timers do, and the faults that only turns meet.
+#[derive(Default)]
+struct Operator {
+    releases: u32,
+}
+
+impl Operator {
+    fn deploy(&mut self, simulation: &mut Simulation, machine: usize, is_bad: bool) {
+        self.releases += 1;
+        let text = format!("v{}", self.releases).parse().unwrap();
+        simulation.turns.bad_releases.extend(is_bad.then(|| Clone::clone(&text)));
+        simulation.set_value(machine, &release(), Some(text)).ok();
+    }
+
+    fn stir(&mut self, simulation: &mut Simulation) {
+        let count = simulation.len();
+        let (machine, is_rare) = (simulation.rng().random_range(0..count), simulation.rng().random_ratio(1, 4));
+        let command = *COMMANDS.choose(simulation.rng()).unwrap();
+        let caller = simulation.turns.callers.iter().position(|it| it.machine == machine && it.exit.is_none());
+        match (simulation.rng().random_range(0..14), caller) {
+            (0..3, _) if simulation.goes_on(machine) => self.deploy(simulation, machine, is_rare),
+            (3 | 4, _) => _ = simulation.run_in_turn(machine, command),
+            (5, _) => (0..count).for_each(|machine| _ = simulation.run_in_turn(machine, command)),
+            (6, Some(caller)) => simulation.kill_caller(caller),
+            (7, Some(caller)) => simulation.interrupt_caller(caller),
+            (8, _) if is_rare => simulation.set_disk(machine, DiskState::Full),
+            (9, _) if is_rare => simulation.set_disk(machine, DiskState::Stalled),
+            (8 | 9, _) => (0..count).for_each(|machine| simulation.set_disk(machine, DiskState::Working)),
+            (10, _) => simulation.handlers.failing_actions = is_rare.then_some(machine).into_iter().collect(),
+            (11, _) if simulation.goes_on(machine) => {
+                simulation.power_off(machine);
+                simulation.start(machine);
+            }
+            _ => free_failed_turns(simulation),
+        }
+    }
+
+    /// Ends the faults and the commands that wait, and deploys a good release once the nodes share their values.
+    fn mend(&mut self, simulation: &mut Simulation) {
+        (0..simulation.len()).for_each(|machine| simulation.set_disk(machine, DiskState::Working));
+        simulation.handlers.failing_actions.clear();
+        for caller in 0..simulation.turns.callers.len() {
+            if simulation.turns.callers[caller].exit.is_none() {
+                simulation.interrupt_caller(caller);
+            }
+        }
+        simulation.run(secs(100));
+        self.deploy(simulation, 0, false);
+    }
+}
+
+/// Lets the turns go on. A failed one is freed only when all nodes show the same holders.
+fn finish_turns(simulation: &mut Simulation, job: &str) {
+    let (end, all) = (simulation.elapsed() + MAX_RECOVERY, Vec::from_iter(0..simulation.len()));
+    while simulation.elapsed() < end {
+        simulation.run(secs(10));
+        let turns: Vec<_> = all.iter().map(|machine| turns_on(simulation, *machine)).collect();
+        let has_deployed = |machine: &usize| simulation.turns.started.contains(&(*machine, job.into()));
+        if turns.iter().all(Vec::is_empty) && all.iter().all(has_deployed) && is_right(simulation, &all) {
+            return;
+        }
+        let failed = |turns: &Vec<TurnStatus>| Vec::from_iter(turns.iter().filter(|it| it.remedy.is_some()).cloned());
+        if turns.iter().all(|it| failed(it) == failed(&turns[0])) {
+            free_failed_turns(simulation);
+        }
+    }
+}
+
+/// Runs one storm. Returns the simulation after it has healed.
+fn storm(seed: u64, template: Template, count: usize) -> Simulation {
+    let mut simulation = settled(seed, System::Picored, template, count);
+    let (mut troubles, mut operator) = (Troubles::default(), Operator::default());
+    operator.deploy(&mut simulation, 0, false);
+    for _ in 0..simulation.rng().random_range(20..45) {
+        match simulation.rng().random_range(0..12) {
+            0..3 => troubles.storm(&mut simulation),
+            3 => troubles.stir_applications(&mut simulation),
+            // Turns need a cluster that mostly works.
+            4 | 5 => troubles.mend(&mut simulation),
+            _ => operator.stir(&mut simulation),
+        }
+        let max_pause = if simulation.rng().random_ratio(1, 3) { 2000 } else { 30_000 };
+        let pause = simulation.rng().random_range(0..max_pause);
+        simulation.run(Duration::from_millis(pause));
+    }
+    troubles.mend(&mut simulation);
+    operator.mend(&mut simulation);
+    finish_turns(&mut simulation, &format!("v{}", operator.releases));
+    simulation.run(secs(60));
+    simulation.judge_healed();
+    publishes(&mut simulation, &Vec::from_iter(0..count), 0);
+    simulation
+}
+
+#[test]
+fn servers_go_one_at_a_time_in_any_storm() {
+    storms(6, |seed| {
+        let count = 2 + (seed % 4) as usize;
+        were_judged(storm(seed, template(seed), count).turns.started.len() as u64);
+    });
+}
+
+#[test]
+fn a_share_goes_together_in_any_storm() {
+    storms(3, |seed| {
+        let (mut template, count) = (template(seed), 4 + (seed % 3) as usize);
+        template.turns.together_ratio = if seed % 2 == 0 { 0.5 } else { 1.0 };
+        were_judged(storm(seed, template, count).turns.started.len() as u64);
+    });
+}
