@@ -87,6 +87,7 @@ impl Dispatcher {
         let backoff = if is_final { Backoff::None } else { backoff_of(known, &id.handler) };
         if let Some((delivery, outcome)) = self.ledger.finish(now.at, id, (&end, backoff), &mut self.rng) {
             self.end_single(known, now.at, &delivery, &end);
+            self.end_rolling(now.at, &id.handler, &end);
             self.keep(now, &delivery, outcome, &end);
             let draft = self.drafts.remove(&delivery.id);
             self.issue_receipt(known, draft.as_ref(), &end);

@@ -7,6 +7,8 @@ use crate::config::Handler;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::node::effect::{Effect, Rolling, TurnNews};
 use crate::protocol::node_state::ShortDigest;
+use crate::types::event::{RunEnd, StopReason};
+use crate::types::name::HandlerName;
 use crate::types::time::Instant;
 
 fn rolling_handlers(known: &Known) -> impl Iterator<Item = &Handler> {
@@ -61,5 +63,12 @@ impl Dispatcher {
             self.out.push(Effect::ActionStarted);
         }
         book.runs.has_turn
+    }
+
+    /// Repeats a run that has ended as `busy`, if the turn has come while it was in progress.
+    pub(super) fn end_rolling(&mut self, now: Instant, handler: &HandlerName, end: &RunEnd) {
+        if matches!(end, RunEnd::Stopped(StopReason::Busy, _)) && self.turns.job.is_some() {
+            self.ledger.hurry(now, handler);
+        }
     }
 }

@@ -41,7 +41,7 @@ pub struct OpenTurn {
     pub has_failed: bool,
 }
 
-/// A voter's answer to a claim, once the claim is on its disk.
+/// A voter's answer to a claim.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TurnResponse {
     /// That of the request.
@@ -50,6 +50,8 @@ pub struct TurnResponse {
     pub is_granted: bool,
     /// The members whose turns the voter has recorded.
     pub open: Vec<ShortDigest>,
+    /// Whether the claim is on its disk.
+    pub is_recorded: bool,
 }
 
 /// This node's own turn, from the start of its work on.

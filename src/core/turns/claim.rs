@@ -71,7 +71,7 @@ impl Turns {
         self.durable.open.get(member).is_some_and(|stored| stored.version >= turn.version)
     }
 
-    /// Records the claim of `member`. It gets its answer when it asks again after the record is on the disk.
+    /// Records the claim of `member`. The answer counts as a vote once the record is on the disk.
     pub(crate) fn on_request(
         &mut self,
         known: &Known,
@@ -84,16 +84,13 @@ impl Turns {
         if let Some(message) = self.absent_turns(known) {
             self.out.push(Effect::Tell(member.clone(), message));
         }
-        if self.is_durable(member, &turn) && self.registry.get(member).is_some() {
-            let obstacle =
-                || self.obstacle(known, facts, member, (turn.work, turn.job), &policy::serving(known, member));
-            let is_granted = facts.leader == Some(&known.settings.name) && obstacle().is_none();
-            // With more than the limit, the claim fails whichever ones it hears of.
-            let open = self.registry.iter().take(MAX_TURNS + 1).map(|(holder, _)| ShortDigest::of_node(holder));
-            self.out.send(from, Message::TurnResponse(TurnResponse { round, is_granted, open: open.collect() }));
-        } else {
-            self.out.push(Effect::Close(from));
-        }
+        let obstacle = || self.obstacle(known, facts, member, (turn.work, turn.job), &policy::serving(known, member));
+        // A leader whose disk is full has no vote here, but can still grant the turn.
+        let is_granted = facts.leader == Some(&known.settings.name) && obstacle().is_none();
+        let is_recorded = self.is_durable(member, &turn) && self.registry.get(member).is_some();
+        // With more than the limit, the claim fails whichever ones it hears of.
+        let open = self.registry.iter().take(MAX_TURNS + 1).map(|(holder, _)| ShortDigest::of_node(holder)).collect();
+        self.out.send(from, Message::TurnResponse(TurnResponse { round, is_granted, open, is_recorded }));
     }
 
     /// Counts an answer, unless it names a turn that this node has not heard of yet.
@@ -103,7 +100,7 @@ impl Turns {
         let claim =
             self.own.as_mut().map(|own| &mut own.claim).filter(|it| it.turn.is_some() && it.round == response.round);
         if let Some(claim) = claim.filter(|_| response.open.iter().all(|holder| recorded.contains(holder))) {
-            claim.answered.insert(voter);
+            claim.answered.extend(response.is_recorded.then_some(voter));
             claim.is_granted |= response.is_granted;
         }
     }

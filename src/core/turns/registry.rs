@@ -88,6 +88,9 @@ impl Registry {
             let is_there = known.view.members().get(member).is_some_and(|it| it.state.is_active());
             let is_absent = known.is_joined() && !is_there;
             record.absent_since = is_absent.then(|| record.absent_since.unwrap_or(known.seen.at));
+            // An overdue turn is stored as failed, so that a restart does not hide it. It counts until the holder is back.
+            let announced = known.node_states.get(member).filter(|_| is_there).and_then(open_turn);
+            record.turn.has_failed = announced.map_or(record.has_failed(known), |turn| turn.has_failed);
             let is_known = known.safeguards.has(Safeguard::TurnRecords) || known.node_states.get(member).is_some();
             is_known && !has_ended(known, member, &record.turn)
         });
