@@ -48,8 +48,8 @@ pub(crate) struct Turns {
     proven: BTreeSet<String>,
     health: BTreeMap<(usize, AppName), Health>,
     requested: BTreeMap<usize, Instant>,
-    /// The machines that have started with a turn on their disk, and have been out of service since.
-    resumed: BTreeSet<usize>,
+    /// The machines that are still in the turn of earlier work, or in one from their disk.
+    continued: BTreeSet<usize>,
     /// Until when each machine is drained for work that was asked for.
     drained: BTreeMap<usize, Instant>,
     /// Until when each machine lacks a deploy that it may have missed while it was off.
@@ -112,9 +112,9 @@ impl Oracle {
     pub(crate) fn on_turn_start(&mut self, truth: &Truth<'_>, machine: usize) {
         if truth.machines[machine].disk.turns.own.is_some() {
             self.turns.drained.insert(machine, FOREVER);
-            self.turns.resumed.insert(machine);
+            self.turns.continued.insert(machine);
         } else {
-            self.turns.resumed.remove(&machine);
+            self.turns.continued.remove(&machine);
             end(&mut self.turns.drained, machine, truth.now);
         }
         if owes_action(&self.template, truth, &truth.machines[machine]) {
@@ -145,8 +145,10 @@ impl Oracle {
     /// Records the phase that a node reports. A drain is a cause only if some work asks for it.
     pub(crate) fn on_turn_phase(&mut self, truth: &Truth<'_>, machine: usize, phase: Option<TurnPhase>) {
         let has_caller = self.turns.requested.get(&machine).is_some_and(|at| truth.now.since(*at) <= CALLER_LINGERS);
+        if !phase.is_some_and(TurnPhase::is_open) {
+            self.turns.continued.remove(&machine);
+        }
         if !phase.is_some_and(TurnPhase::is_maintenance) {
-            self.turns.resumed.remove(&machine);
             end(&mut self.turns.drained, machine, truth.now);
         } else if phase == Some(TurnPhase::Failed)
             || has_caller
@@ -165,7 +167,7 @@ impl Oracle {
         (job, is_reboot): (&str, bool),
     ) -> Vec<Violation> {
         let (rules, window, own) = (&self.template.turns, self.window(), &truth.machines[machine]);
-        let Turns { holders, proven, health, resumed, .. } = &mut self.turns;
+        let Turns { holders, proven, health, continued, .. } = &mut self.turns;
         let is_over = |number: &usize, it: &mut Holder| {
             let is_healthy = it.has_passed || truth.machines[*number].apps.is_empty();
             is_healthy && it.done.is_some_and(|done| truth.now.since(done) >= rules.healthy_for)
@@ -174,7 +176,11 @@ impl Oracle {
         let is_repair = holders.remove(&machine).is_some();
         let mut violations = Vec::new();
         let share = (truth.machines.len() as f64 * rules.together_ratio) as usize;
-        if !is_repair && holders.len() >= if proven.contains(job) { share.max(1) } else { 1 } {
+        // A server of a share may keep its turn for longer than it has to, and get new work in it.
+        let is_continued = !continued.insert(machine);
+        if !(is_repair || is_continued && share > 1)
+            && holders.len() >= if proven.contains(job) { share.max(1) } else { 1 }
+        {
             let others: Vec<_> = holders.keys().map(|other| truth.machines[*other].name.as_str()).collect();
             violations.push(Invariant::TurnLimit.broken(format!("{} starts {job} beside {others:?}", own.name)));
         }
@@ -197,7 +203,7 @@ impl Oracle {
                 !holders.contains_key(other) && up_at.is_some_and(|at| truth.now.since(at) <= app.interval + window)
             };
             // A server that waits for its repair, or has restarted in its turn, is out of service already.
-            if (is_published || !is_repair && !resumed.contains(&machine)) && !others.iter().any(may_be_up) {
+            if (is_published || !is_repair && !is_continued) && !others.iter().any(may_be_up) {
                 let text = format!("{} starts {job} as the last healthy server of {}", own.name, app.name);
                 violations.push(Invariant::TurnCover.broken(text));
             }

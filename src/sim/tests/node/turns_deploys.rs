@@ -222,8 +222,11 @@ fn an_idle_cluster_sends_no_more_because_of_turns() {
             rolling.finish("v1", 3);
         }
         let (plain, rolling) = (sent(&mut plain), sent(&mut rolling));
-        // Timers have jitter.
-        assert!(rolling.iter().zip(plain).all(|(it, plain)| *it <= plain + plain / 100), "{rolling:?}, {plain:?}");
+        // Timers have jitter, so the period may have one more exchange of each node.
+        assert!(
+            rolling.iter().zip(plain).all(|(it, plain)| *it <= plain + (plain / 100).max(6)),
+            "{rolling:?}, {plain:?}"
+        );
     }
     assert_eq!([0, 1, 2].map(|machine| rolling.own_phase(machine)), [None; 3]);
 }
