@@ -35,6 +35,9 @@ impl Assessment<'_> {
                 (_, None) => {}
             }
         }
+        // A server that has not been seen since this node started has not recovered either.
+        let unseen = self.facts.unseen.iter().map(|(server, _)| server);
+        open.extend(unseen.filter(|it| !self.open.is_empty() && self.open.contains_key(&ShortDigest::of_fault(it))));
         if new.is_empty() && over.is_empty() || self.waited(Subject::LocalWork) < GATHER {
             return None;
         }
