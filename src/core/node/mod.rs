@@ -244,6 +244,7 @@ impl Node {
                 Tick::Exchange => {
                     self.peers(now, |it, known| it.exchange_with_somebody(known, now.at));
                     self.peers(now, |it, known| it.remember(known, now.at));
+                    self.peers(now, |it, known| it.repeat_receipts(known, now.at));
                     Local::forget_the_long_gone(&mut self.known, now.at);
                     self.refresh_reasons(now.at);
                     self.local.recheck_remote_handlers();

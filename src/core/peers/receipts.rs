@@ -14,6 +14,7 @@ use crate::protocol::route::Route;
 use crate::protocol::vote::{Phase, VoteRequest};
 use crate::protocol::wire;
 use crate::types::name::NodeName;
+use crate::types::status::TurnPhase;
 use crate::types::time::Instant;
 
 impl Peers {
@@ -39,6 +40,18 @@ impl Peers {
     fn send_unasked(&mut self, known: &Known, to: Route, receipts: impl Iterator<Item = Receipt>) {
         for told in in_parts(receipts, known.budget(to)) {
             self.send(to, &Message::Receipts { told, rest: None });
+        }
+    }
+
+    /// Sends the receipts to the members whose turn waits for one. Gossip may have missed them, and is not repeated.
+    pub(crate) fn repeat_receipts(&mut self, known: &Known, now: Instant) {
+        let waits = |name: &NodeName| known.turn(name).is_some_and(|turn| turn.phase == TurnPhase::Returning);
+        let others =
+            known.view.members().iter().filter(|(name, it)| **name != known.settings.name && it.state.is_active());
+        for (name, member) in others.filter(|(name, _)| waits(name)) {
+            for told in in_parts(known.receipts.iter().cloned(), known.budget(member.address.into())) {
+                self.tell(known, now, name, &Message::Receipts { told, rest: None });
+            }
         }
     }
 

@@ -87,7 +87,7 @@ impl Own {
                 own.enter(known, TurnPhase::Recovering);
             }
             (TurnPhase::Working, TurnWork::Command, true) => {
-                own.fail(known, "the server rebooted during the command".into())
+                own.fail(known, "the server rebooted during the command".into());
             }
             _ => {}
         }
