@@ -100,6 +100,19 @@ fn a_command_outlasts_a_restart_or_a_pause_of_the_daemon() {
 }
 
 #[test]
+fn a_turn_ends_although_the_gossip_about_its_return_was_lost() {
+    let mut net = settled(1, 3);
+    let holder = (net.leader() + 1) % 3;
+    net.run_in_turn(holder, Command::Restart);
+    net.await_phase(holder, TurnPhase::Recovering);
+    net.bar_datagrams(Some(holder));
+    net.run_until("it is published again", 90_000, |net| net.record().len() == 3);
+    net.run(20_000);
+    net.bar_datagrams(None);
+    net.finish("Restart", 1);
+}
+
+#[test]
 fn two_commands_on_one_server_run_one_after_another() {
     let mut net = settled(1, 3);
     let callers = [1, 1].map(|machine| net.run_in_turn(machine, Command::Restart));
