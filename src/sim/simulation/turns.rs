@@ -147,7 +147,7 @@ impl Simulation {
             Some(TurnProgress::Granted | TurnProgress::Done) => caller.exit = Some(Ok(())),
             Some(TurnProgress::Failed(reason)) => caller.exit = Some(Err(reason)),
             None if self.now.since(caller.answered) >= MAX_DAEMON_ABSENCE => {
-                caller.exit = Some(Err("no daemon".into()))
+                caller.exit = Some(Err("no daemon".into()));
             }
             None => {}
         }
