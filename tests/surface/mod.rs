@@ -70,10 +70,11 @@ pub(crate) fn metrics() -> BTreeSet<String> {
 /// A sound config with a section of each kind, in which the section `section` also has `lines`: `key = value`, with `; `
 /// between several.
 pub(crate) fn config_with(section: &str, lines: &str) -> Result<Config, String> {
-    const BASE: [(&str, &str, &str); 20] = [
+    const BASE: [(&str, &str, &str); 21] = [
         ("node", "[node]", "name = \"web1\"\nadvertise = \"203.0.113.5:7946\""),
         ("cluster", "[cluster]", "name = \"example\"\nkey_file = \"key\""),
         ("governor", "[governor]", ""),
+        ("turns", "[turns]", ""),
         ("metrics", "[metrics]", "listen = \"127.0.0.1:9946\""),
         ("web", "[web]", "listen = \"127.0.0.1:9947\""),
         ("secrets", "[secrets]", "key = { file = \"secret\" }"),

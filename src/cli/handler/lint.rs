@@ -8,6 +8,7 @@ use picored_core::config::{Config, Source};
 use super::with_host;
 use crate::admin::client;
 use crate::diagnostics::config_lint;
+use crate::handler::Secrets;
 
 /// How long all handlers together may take to be compiled and tried.
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -32,6 +33,10 @@ pub(in crate::cli) fn doubts(config: &Config) -> Vec<String> {
         return found;
     }
     let tried = with_host(async |host| {
+        // A warning can quote a handler, so it is redacted like the daemon's log.
+        if let Ok(secrets) = Secrets::read(&config.secrets, &config.handlers) {
+            host.replace_secrets(secrets);
+        }
         let mut found = Vec::new();
         let all = async {
             for handler in here {
