@@ -28,7 +28,7 @@ use self::client::Client;
 use self::cosign::Signed;
 pub use self::evidence::{Evidence, Provenance};
 use self::manifest::Manifest;
-pub(crate) use self::push::{Artifact, Content, Pushed, push};
+pub(crate) use self::push::{Artifact, Content, Minisig, Pushed, push};
 pub(crate) use self::signature::{Keys, SignatureError};
 
 /// Deadline for the whole fetch, from the first request to the last byte.

@@ -4,6 +4,7 @@
 //! the manifest, and with it the pinned references of operators.
 
 use bytes::Bytes;
+use minisign_verify::{PublicKey, Signature};
 use picored_core::config::{Reference, Registry};
 use picored_core::types::digest::Digest;
 use ring::digest::{SHA256, digest};
@@ -27,8 +28,15 @@ pub(crate) struct Artifact {
     pub(crate) summary: String,
     /// The time of publication: RFC 3339.
     pub(crate) created: String,
-    /// The text of its `.minisig` file.
-    pub(crate) signature: Option<String>,
+    pub(crate) signature: Option<Minisig>,
+}
+
+/// The signature of an [`Artifact`].
+pub(crate) struct Minisig {
+    /// The text of the `.minisig` file.
+    pub(crate) text: String,
+    /// The signer's public key, in base64.
+    pub(crate) public_key: String,
 }
 
 /// Where a pushed handler can be fetched.
@@ -83,11 +91,11 @@ pub(crate) async fn push(
         | Err(RegistryError::NoComponent { .. } | RegistryError::Missing { .. } | RegistryError::Denied { .. }) => None,
         Err(error) => return Err(error),
     };
-    if let Some(signature) = signature {
+    if let Some(Minisig { text, public_key }) = signature {
         let (tag, name) = (minisign_tag(&layer.digest), format!("{file_name}.minisig"));
         // The registry may not let the tag be written again.
-        if may_move || !has_signature(&mut client, &tag, &signature).await {
-            let blobs = [Blob::new(EMPTY_CONFIG, "{}"), Blob::new("text/plain", signature)];
+        if may_move || !has_signature(&mut client, &tag, &layer.bytes, &public_key).await {
+            let blobs = [Blob::new(EMPTY_CONFIG, "{}"), Blob::new("text/plain", text)];
             put(&mut client, &tag, json!({ "artifactType": ARTIFACT }), blobs, &name).await?;
         }
     }
@@ -120,13 +128,13 @@ pub(crate) async fn push(
     Ok(Pushed { pinned, redirect: client.blob_redirect(&content_digest).await })
 }
 
-/// Whether `tag` has a signature of the same bytes by the same key. Its second line then is the same, as Ed25519 is
-/// deterministic.
-async fn has_signature(client: &mut Client<'_>, tag: &str, signature: &str) -> bool {
+/// Whether `tag` has a valid signature of `bytes` by `public_key`.
+async fn has_signature(client: &mut Client<'_>, tag: &str, bytes: &[u8], public_key: &str) -> bool {
     let Ok((_, manifest)) = client.manifest(tag, None).await else { return false };
     let Some(layer) = manifest.only_layer() else { return false };
-    let stored = client.text("the signature", layer).await;
-    stored.is_ok_and(|stored| String::from_utf8_lossy(&stored).lines().nth(1) == signature.lines().nth(1))
+    let Ok(stored) = client.text("the signature", layer).await else { return false };
+    let verify = |key: PublicKey| key.verify(bytes, &Signature::decode(&String::from_utf8_lossy(&stored))?, false);
+    PublicKey::from_base64(public_key).and_then(verify).is_ok()
 }
 
 /// Uploads a config, one layer, and `manifest` completed with both. Returns the manifest's digest.

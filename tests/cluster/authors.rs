@@ -8,7 +8,8 @@ use super::site::Site;
 use super::upgrade::{runs, stop};
 
 async fn output(node: &Node<'_>, arguments: &[&str]) -> String {
-    node.told(arguments).await.1
+    let (_, stdout, stderr) = node.told(arguments).await;
+    stdout + &stderr
 }
 
 #[tokio::test]
@@ -22,6 +23,7 @@ async fn request_without_a_grant_is_reported_before_any_event() {
     assert!(list.contains("POST https://chat.example:443/h") && list.contains("methods = [\"POST\"]\n"), "{list}");
     assert!(!list.contains("0.0.0"), "{list}");
     assert!(output(&node, &["status"]).await.contains("told asks for 1 right that it is not granted"));
+    node.shows("a leader", |status| status.quorum.then_some(())).await;
     let run = output(&node, &["handler", "run", "told", "--event", "app-down", "--dry-run"]).await;
     assert!(run.contains("\n[[handler.http]]\nallow = \"https://chat.example\"\n"), "{run}");
     stop(node).await;

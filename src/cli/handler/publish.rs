@@ -13,7 +13,7 @@ use super::component::{Component, Folder, unless_interrupted};
 use super::{build, inspect, section, test};
 use crate::cli::signing_key::SigningKey;
 use crate::handler::{Anatomy, Description, anatomy, is_script};
-use crate::registry::{self, Artifact, Content, Pushed};
+use crate::registry::{self, Artifact, Content, Minisig, Pushed};
 use crate::storage::config_file;
 use crate::telemetry::log;
 
@@ -92,6 +92,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let key = args.key.as_deref().map(SigningKey::open).transpose()?;
     let now = log::now();
     let comment = format!("timestamp:{} {reference}", now.0 / 1000);
+    let sign = |key: &SigningKey| key.sign(&bytes, &comment).map(|text| Minisig { text, public_key: key.public() });
     let Anatomy { imports, exports, .. } = anatomy(component.source())?;
     let artifact = Artifact {
         file_name,
@@ -99,7 +100,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         version: description.version.clone(),
         summary: description.summary.clone(),
         created: now.rfc3339(),
-        signature: key.as_ref().map(|key| key.sign(&bytes, &comment)).transpose()?,
+        signature: key.as_ref().map(sign).transpose()?,
         bytes: bytes.into(),
     };
     let Pushed { pinned, redirect } =

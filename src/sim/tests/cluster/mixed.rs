@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use picored_core::config::{AddressSource, Handler, RunOn, Source};
+use picored_core::node::Node;
 use picored_core::protocol::keys::{ClusterKey, Keyring};
 use picored_core::protocol::message::MaintenanceOrder;
 use picored_core::types::event::{RunEnd, StopReason};
@@ -168,6 +169,12 @@ impl Features {
     }
 }
 
+fn has_given_up_deploy(simulation: &Simulation, machine: usize) -> bool {
+    simulation.node(machine).map(Node::status).is_some_and(|status| {
+        !status.faults.is_empty() && status.handlers.iter().any(|it| it.name == "deploy" && it.dead > 0)
+    })
+}
+
 #[test]
 fn all_features_keep_their_invariants() {
     let (mut judged, mut accepted, mut messages) = (0, 0, 0);
@@ -191,6 +198,11 @@ fn all_features_keep_their_invariants() {
         let all: Vec<_> = (0..count).collect();
         simulation.run_until(MAX_RECOVERY, |simulation| is_right(simulation, &all));
         simulation.run(AFTERMATH);
+        // A deploy that was given up is an open incident until there is a new value.
+        if let Some(machine) = all.iter().find(|machine| has_given_up_deploy(&simulation, **machine)) {
+            simulation.set_value(*machine, &release(), Some("repair".parse().unwrap())).unwrap();
+            simulation.run(AFTERMATH);
+        }
         simulation.judge_healed();
         judged += simulation.report().removals.judged;
         accepted += features.accepted;
