@@ -144,7 +144,7 @@ fn assert_handler_was_replaced(step: &Value) {
     let before: Value = serde_json::from_str(step["message_before"].as_str().unwrap()).unwrap();
     assert_eq!(before["kind"], "app-up", "webhook posts the event as JSON: {step}");
     let after = step["message_after"].as_str().unwrap();
-    assert!(after.starts_with("www is up") && after.contains("127.0.0.11 (web1)"), "notify posts a sentence: {step}");
+    assert!(after.starts_with("www is up") && after.contains("web1, web2 and web3"), "notify posts a sentence: {step}");
 }
 
 fn assert_request_was_denied(step: &Value) {
