@@ -107,7 +107,8 @@ def key():
     return json.dumps(KEY.as_pem(private=True).decode())
 
 
-account = json.dumps({"client_email": ACCOUNT, "private_key_id": "k1", "private_key": KEY.as_pem(private=True).decode()}, indent=2)
+private_key = KEY.as_pem(private=True).decode()
+account = json.dumps({"client_email": ACCOUNT, "private_key_id": "k1", "private_key": private_key}, indent=2)
 with open(KEY_FILE, "w") as file:
     file.write(account)
 server = make_server("127.0.0.1", 0, app)
