@@ -10,6 +10,11 @@ const API = "https://dns.googleapis.com";
 const ZONE_URL = `{api=${API}}/dns/v1/projects/{project}/managedZones/{managed_zone}`;
 const TYPES = ["A", "AAAA"];
 
+/**
+ * @typedef {{ name: string, type: string, ttl: number, rrdatas: string[], routingPolicy?: object }} RecordSet
+ * @typedef {{ name: string, sets: RecordSet[], foreign: string[], wanted: string[], isWritten: boolean }} NameState
+ */
+
 export const description = {
   name: "dns-google",
   version: "0.1.0",
@@ -32,6 +37,7 @@ export const description = {
   ],
 };
 
+/** @param {import("picored").Event} event */
 export default async function (event) {
   const [names, ttl] = [fullNames(), number("ttl", 60, 1, 86400)];
   // Only runs for the same application wait for each other.
@@ -45,7 +51,8 @@ export default async function (event) {
   for (const name of names) records.push(await read(name, published, claimed));
 
   // One refused name must not hold up the others, and a refused TTL must not keep a dead address.
-  const [notes, failures] = [[], new Map()];
+  const notes = [];
+  const failures = new Map();
   if (await write(records, ttl)) {
     for (const record of records) {
       const refusal = await write([record], ttl);
@@ -68,27 +75,37 @@ export default async function (event) {
 
 /** The names of the setting `record`, in full and without the final dot. */
 function fullNames() {
+  /** @param {string} key */
   const setting = (key) => (optional(`ascii:${key}`) ?? required(key)).trim().toLowerCase();
   const zone = setting("zone").replace(/\.$/, "");
+  /** @param {string} name */
   const full = (name) => (name === "@" ? zone : `.${name}`.endsWith(`.${zone}`) ? name : `${name}.${zone}`);
   const names = setting("record").split(/\s+/);
   return [...new Set(names.map((name) => full(name.replace(/\.$/, ""))))];
 }
 
+/** @param {string} path */
 function url(path) {
   const [project, zone] = [encoded(required("project")), encoded(required("managed_zone"))];
   return `${(optional("api") ?? API).replace(/\/$/, "")}/dns/v1/projects/${project}/managedZones/${zone}/${path}`;
 }
 
-/** The address sets of a name, and the addresses that it should have. */
+/**
+ * The address sets of a name, and the addresses that it should have.
+ * @param {string} name
+ * @param {string[]} published
+ * @param {string[]} claimed
+ * @returns {Promise<NameState>}
+ */
 async function read(name, published, claimed) {
   const sets = [];
   let token = "";
   do {
     const query = new URLSearchParams({ name: `${name}.`, ...(token && { pageToken: token }) });
+    /** @type {{ rrsets?: RecordSet[], nextPageToken?: string }} */
     const page = await ensureOk(await fetch(url(`rrsets?${query}`))).json();
     sets.push(...(page.rrsets ?? []).filter((set) => set.name === `${name}.` && TYPES.includes(set.type)));
-    token = page.nextPageToken;
+    token = page.nextPageToken ?? "";
   } while (token);
   if (sets.some((set) => set.routingPolicy)) throw permanent(`${name} has a routing policy: remove it first`);
   const present = sets.flatMap((set) => set.rrdatas.map(canonical));
@@ -96,8 +113,13 @@ async function read(name, published, claimed) {
   return { name, sets, foreign, wanted: [...published, ...foreign], isWritten: false };
 }
 
-/** Writes the differences of `records` in one change. Returns the reason if Google refuses it. */
+/**
+ * Writes the differences of `records` in one change. Returns the reason if Google refuses it.
+ * @param {NameState[]} records
+ * @param {number} ttl
+ */
 async function write(records, ttl) {
+  /** @type {[RecordSet[], RecordSet[]]} */
   const [deletions, additions] = [[], []];
   for (const { name, sets, wanted } of records) {
     for (const type of TYPES) {
@@ -124,7 +146,10 @@ async function write(records, ttl) {
   return undefined;
 }
 
-/** An IPv6 address has many spellings. */
+/**
+ * An IPv6 address has many spellings.
+ * @param {string} address
+ */
 function canonical(address) {
   return address.includes(":") ? new URL(`http://[${address}]`).hostname.slice(1, -1) : address;
 }
