@@ -58,7 +58,7 @@ pub enum Content {
 pub struct Action {
     /// The fixed start of the command line.
     pub command: Command,
-    /// For each argument that the handler appends, the shapes of which it must have one.
+    /// The allowed shapes of each argument that the handler appends.
     pub arguments: Vec<Vec<Shape>>,
     /// The ranges that every address in a placeholder must be in. Empty: any.
     pub addresses: Vec<Cidr>,

@@ -23,7 +23,7 @@ pub(super) enum Obstacle {
     Busy(NodeName),
     /// Too few voters would be left.
     Majority,
-    /// This application needs so many healthy servers besides the member.
+    /// The application has fewer than this number of other healthy servers.
     Uncovered(AppName, usize),
 }
 

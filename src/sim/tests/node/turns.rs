@@ -36,7 +36,7 @@ pub(crate) fn site(seed: u64, change: impl FnOnce(&mut Template)) -> Net {
     net
 }
 
-/// That site with `count` servers, of which `change` adjusts each.
+/// A site with `count` servers. `change` adjusts each server.
 pub(crate) fn start(mut net: Net, count: usize, change: impl Fn(usize, &mut Settings)) -> Net {
     (0..count).for_each(|machine| net.start_with(machine, |settings| change(machine, settings)));
     net.run(40_000);

@@ -7,7 +7,7 @@ use picored_sim::Command;
 use crate::net::{Net, names, node_name, seeds};
 use crate::turns::settled;
 
-/// Five servers, of which the last one has gone down for a reboot and has not come back.
+/// Five servers. The last one has not come back from a reboot.
 fn with_lost_holder(seed: u64) -> Net {
     let mut net = settled(seed, 5);
     net.run_in_turn(4, Command::Halt);
