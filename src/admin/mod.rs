@@ -16,6 +16,7 @@ mod upload;
 mod views;
 
 pub use self::commands::handlers::*;
+pub use self::commands::jobs::*;
 pub use self::commands::node::*;
 pub use self::commands::recordings::*;
 pub use self::commands::rollouts::*;

@@ -168,6 +168,7 @@ fn commands_encode_to_their_documented_targets_and_parse_back() {
     check(Hold { name: "www".parse().unwrap(), limit }, "/v1/hold/www?for=90");
     check(Release { name: "www".parse().unwrap() }, "/v1/release/www");
     check(Forget { member: "web2".parse().unwrap() }, "/v1/members/web2/forget");
+    check(Chosen { app: app() }, "/v1/apps/www/chosen");
     check(Beat { app: app(), fail: true, reason: Some("a&b".into()) }, "/v1/apps/www/beat?fail&reason=a%26b");
     let run = Run {
         handler: handler(),

@@ -6,6 +6,7 @@
 mod apply;
 mod beat;
 mod check;
+mod chosen;
 mod client;
 mod completions;
 mod deliveries;
@@ -92,6 +93,7 @@ enum Verb {
     Hold(hold::HoldArgs),
     Release(hold::ReleaseArgs),
     Beat(beat::Args),
+    Chosen(chosen::Args),
     Set(values::SetArgs),
     Get(values::GetArgs),
     Unset(values::UnsetArgs),
@@ -154,6 +156,7 @@ fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
         Verb::Hold(args) => hold::hold(&args),
         Verb::Release(args) => hold::release(&args),
         Verb::Beat(args) => beat::run(&args),
+        Verb::Chosen(args) => chosen::run(&args),
         Verb::Set(args) => values::set(&args),
         Verb::Get(args) => values::get(&args),
         Verb::Unset(args) => values::unset(&args),

@@ -11,6 +11,7 @@ pub mod cluster;
 pub mod config;
 pub mod dispatcher;
 pub mod election;
+mod jobs;
 pub mod lifecycle;
 pub mod local;
 pub mod membership;

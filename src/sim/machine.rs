@@ -61,6 +61,8 @@ pub(crate) enum Arrival {
     },
     /// The next step of a `picored maintenance run`.
     Caller(usize, CallerStep),
+    /// A job is due on all machines, and again after this period.
+    Jobs(Duration),
     /// The provider carries out what a run requested, even though that run has ended.
     Late(Asked),
 }

@@ -9,6 +9,7 @@ mod authors;
 mod cache;
 mod certificates;
 mod chat;
+mod chosen;
 mod compilation;
 mod components;
 mod connections;

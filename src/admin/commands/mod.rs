@@ -38,6 +38,7 @@ macro_rules! command_list {
 }
 
 pub(super) mod handlers;
+pub(super) mod jobs;
 pub(super) mod node;
 pub(super) mod recordings;
 pub(super) mod rollouts;

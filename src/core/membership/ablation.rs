@@ -33,11 +33,13 @@ pub enum Safeguard {
     TurnRecords,
     /// A turn waits until other servers have taken over its applications.
     TurnCover,
+    /// No server is chosen for jobs before the lease of the previous one has ended.
+    JobLease,
 }
 
 impl Safeguard {
     /// All defences.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::DownNoticeFilter,
         Self::BuddyNotice,
         Self::Confirmations,
@@ -51,6 +53,7 @@ impl Safeguard {
         Self::ValueCatchUp,
         Self::TurnRecords,
         Self::TurnCover,
+        Self::JobLease,
     ];
 }
 

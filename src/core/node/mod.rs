@@ -3,7 +3,7 @@
 //! Inputs go in through [`Node::handle`], and time through [`Node::handle_timeout`], due at [`Node::poll_timeout`].
 //! Effects come out of [`Node::poll_output`]. There are no callbacks and no shared state.
 //!
-//! Eight owners share the work. Each is a type that knows none of the others. It gets what the node knows (`Known`) and
+//! Nine owners share the work. Each is a type that knows none of the others. It gets what the node knows (`Known`) and
 //! a few facts, and gives back values and effects (`effect`). `wiring` passes them on.
 //!
 //! | owner | what it does |
@@ -16,6 +16,7 @@
 //! | `values` | the cluster-wide values and their replication |
 //! | `rollout` | signed orders: their replication, staging and probation |
 //! | `turns` | which nodes may do work that takes them out of service, one at a time |
+//! | `jobs` | which node runs an application's scheduled jobs |
 //!
 //! A change passes through them in `Node::settle`, in five calls: `look`, `govern`, `deliver`, `dispatch`, and
 //! `on_run_done` when the run has ended.
@@ -23,6 +24,7 @@
 pub(crate) mod boundary;
 mod described;
 pub(crate) mod effect;
+mod jobs;
 mod keys;
 mod orders;
 #[cfg(feature = "controls")]
@@ -46,6 +48,7 @@ use crate::cluster::dirty::Dirty;
 use crate::cluster::known::{Known, PERIOD};
 use crate::dispatcher::Dispatcher;
 use crate::election::Election;
+use crate::jobs::Jobs;
 use crate::lifecycle::Lifecycle;
 use crate::local::Local;
 use crate::peers::Peers;
@@ -56,10 +59,11 @@ use crate::types::name::HandlerName;
 use crate::types::time::{Instant, Now, TimerQueue};
 use crate::values::Values;
 
-pub use self::boundary::{Input, Invocation, Notice, Output, OwnedAddresses, Settings, SettingsError};
+pub use self::boundary::{Input, Invocation, JobVerdict, Notice, Output, OwnedAddresses, Settings, SettingsError};
 pub use self::keys::KeyImpact;
 pub use self::reconfigure::Reconfiguration;
 pub use crate::dispatcher::ManualError;
+pub use crate::jobs::{MIN_JOB_GAP, UnknownApp};
 pub use crate::local::{
     BeatError, ForgetError, Held, HoldError, Maintained, Maintenance, NoSuchApp, RemoteMaintenanceError,
 };
@@ -79,6 +83,7 @@ pub struct Node {
     values: Values,
     rollouts: Rollouts,
     turns: Turns,
+    jobs: Jobs,
     timers: TimerQueue<Tick>,
     outputs: VecDeque<Output>,
     originals: Originals,
@@ -102,6 +107,7 @@ impl Node {
             values: Values::new(&values, rng()),
             rollouts: Rollouts::new(rng()),
             turns: Turns::new(&known, turns, rng()),
+            jobs: Jobs::new(rng()),
             timers: TimerQueue::default(),
             outputs: VecDeque::new(),
             originals: Originals::default(),
@@ -316,6 +322,7 @@ impl Node {
             values.poll_timeout(),
             self.rollouts.poll_timeout(),
             self.turns.poll_timeout(known),
+            self.jobs.poll_timeout(),
             if dispatcher.is_idle() { None } else { next_delivery() },
         ];
         owners.into_iter().chain([self.timers.next_at(), self.known.membership.poll_timeout()]).flatten().min()

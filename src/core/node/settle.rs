@@ -61,6 +61,9 @@ impl Node {
             });
         }
         self.advance_orders(now);
+        if self.jobs.poll_timeout().is_some_and(|at| at <= now.at) {
+            self.jobs(now, |it, known, facts| it.advance(known, facts, now.at));
+        }
         self.peers(now, |it, known| it.persist_receipts(known));
         self.end_leave(now);
         self.peers(now, |it, known| it.flush(known));
@@ -73,6 +76,7 @@ impl Node {
             &self.values.out,
             &self.rollouts.out,
             &self.turns.out,
+            &self.jobs.out,
         ];
         debug_assert!(outboxes.iter().all(|out| out.is_empty()), "each call of an owner has its effects");
     }

@@ -180,7 +180,10 @@ impl Node {
                 self.dispatcher.release_scopes();
                 self.known.dirty = Dirty::All;
             }
-            Effect::Elected { is_first } => self.publisher.begin_to_lead(is_first),
+            Effect::Elected { is_first } => {
+                self.publisher.begin_to_lead(is_first);
+                self.jobs.on_elected(now.at);
+            }
             Effect::Undecided(voter) => {
                 let verdicts = self.publisher.unconfirmed().map(|name| Peers::entry(&self.known, name, true, false));
                 let verdicts = verdicts.filter(|entry| entry.member.is_some()).collect();
@@ -278,6 +281,12 @@ impl Node {
             }
             Message::TurnResponse(response) => self.turns(now, |it, _, _| it.on_response((from, sender), &response)),
             Message::AbsentTurns(turns) => self.turns.on_absent_turns(&self.known, &turns),
+            Message::JobRequest { id, app } => {
+                self.jobs(now, |it, known, facts| it.on_request(known, facts, now.at, (from, &sender), id, &app));
+            }
+            Message::JobResponse { id, choice } => {
+                self.jobs(now, |it, known, _| it.on_response(known, now.at, from, id, choice));
+            }
             Message::ChunkRequest { item, offset } => {
                 self.rollouts(now, |it, known, _| it.on_request(known, from, item, offset));
             }

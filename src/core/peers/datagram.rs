@@ -182,6 +182,8 @@ impl Peers {
             | Message::TurnRequest { .. }
             | Message::TurnResponse(_)
             | Message::AbsentTurns(_)
+            | Message::JobRequest { .. }
+            | Message::JobResponse { .. }
             | Message::ValuesRequest { .. }
             | Message::ValuesPage(_)
             | Message::ResultRequest(_)

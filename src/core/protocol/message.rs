@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use crate::protocol::identity::{Identity, Place};
+use crate::protocol::job::JobChoice;
 use crate::protocol::node_state::{ShortDigest, Version};
 use crate::protocol::receipt::Receipt;
 use crate::protocol::reports::{HandlerInfo, Notified, RunReport};
@@ -227,6 +228,20 @@ pub enum Message {
     TurnResponse(TurnResponse),
     /// The open turns of members whose node states the sender lacks.
     AbsentTurns(Vec<(NodeName, OpenTurn)>),
+    /// Asks the leader which node runs the jobs of an application, and for a lease if that is the sender.
+    JobRequest {
+        /// A random number, which copies of the request share.
+        id: u64,
+        /// The application.
+        app: AppName,
+    },
+    /// The answer.
+    JobResponse {
+        /// The request's number.
+        id: u64,
+        /// The leader's choice.
+        choice: JobChoice,
+    },
 }
 
 /// A request for a check that starts after the request has arrived.

@@ -5,6 +5,7 @@ pub mod broadcast;
 pub(crate) mod chosen;
 pub mod envelope;
 pub mod identity;
+pub mod job;
 pub mod keys;
 pub mod message;
 pub mod name_state;

@@ -33,7 +33,7 @@ const CORE: &[Layer] = &[
          dispatcher::agreement dispatcher::ledger dispatcher::mode dispatcher::rendezvous lifecycle",
     ),
     together("shared by the owners", "cluster::known node::boundary node::effect"),
-    separate("owners", "peers local election publisher dispatcher values rollout turns"),
+    separate("owners", "peers local election publisher dispatcher values rollout turns jobs"),
     separate("node", "node"),
 ];
 

@@ -212,7 +212,8 @@ impl Turns {
     }
 
     fn enqueue(&self, known: &Known, facts: &Facts<'_>) -> Option<Own> {
-        let (work, job) = self.wanted(facts, true).or_else(|| self.wanted(facts, false))?;
+        let (work, job) =
+            self.wanted(facts, true).or_else(|| self.wanted(facts, false)).filter(|_| !known.is_leaving)?;
         Some(Own::new(
             known,
             Turn { work, job, phase: TurnPhase::Waiting, ticket: next_ticket(known), has_failed: false },

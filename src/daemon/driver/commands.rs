@@ -42,6 +42,7 @@ impl Driver {
             NodeCall::Release(Call { args, reply, .. }) => self.release(&args.name, reply),
             NodeCall::Forget(Call { args, reply, .. }) => self.forget(&args.member, reply),
             NodeCall::Beat(Call { args, reply, .. }) => self.beat(&args.app, &args.result(), reply),
+            NodeCall::Chosen(Call { args, reply, .. }) => self.ask_chosen(args.app, reply),
         }
     }
 

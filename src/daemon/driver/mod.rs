@@ -9,6 +9,7 @@ mod deliveries;
 mod failures;
 mod handlers;
 mod interfaces;
+mod jobs;
 mod keys;
 mod maintenance;
 mod preflight;
@@ -33,7 +34,7 @@ use picored_core::lifecycle;
 use picored_core::node::{Input, Node, Notice, Output};
 use picored_core::protocol::restart::RestartNote;
 use picored_core::types::event::DeliveryId;
-use picored_core::types::name::HandlerName;
+use picored_core::types::name::{AppName, HandlerName};
 use picored_core::types::status::{MissingAsk, ProblemStatus};
 use picored_core::types::time::{Instant, Now, Wall};
 use tokio::sync::{Semaphore, mpsc};
@@ -46,7 +47,7 @@ use self::reload::{Reload, Request};
 use self::rollout::Rollouts;
 pub use self::rollout::{Audit, Sections};
 use self::versions::Found;
-use crate::admin::{AnyCall, HandlerRun, Maintained, Reply};
+use crate::admin::{AnyCall, Choice, HandlerRun, Maintained, Reply};
 use crate::checks::Prober;
 use crate::handler::{Host, Loaded};
 use crate::net::gossip::{Socket, Streams};
@@ -179,6 +180,8 @@ pub struct Driver {
     asked: HashMap<DeliveryId, (Reply<HandlerRun>, Vec<String>)>,
     /// Callers that wait for another node to start or end maintenance.
     ordered: HashMap<u64, Reply<Vec<Maintained>>>,
+    /// Callers of `picored chosen` that wait for the leader's answer.
+    job_callers: HashMap<u64, (AppName, Reply<Choice>)>,
     /// The task that reports changes of addresses, if the config needs it.
     interface_watch: Option<AbortHandle>,
     /// The problems with the disk, secrets and the key file when the status was last read.
@@ -235,6 +238,7 @@ impl Driver {
             checks: HashMap::new(),
             asked: HashMap::new(),
             ordered: HashMap::new(),
+            job_callers: HashMap::new(),
             interface_watch: None,
             machine_problems: Vec::new(),
             dry_runs: Arc::new(Semaphore::new(1)),
@@ -408,6 +412,7 @@ impl Driver {
                 Output::KeepNotified(notified) => self.state.keep_notified(&notified),
                 Output::Maintain(apps) => self.state.keep_maintenance(&apps),
                 Output::MaintenanceDone { id, result } => self.on_maintenance_done(id, *result),
+                Output::JobVerdict { id, verdict } => self.on_job_verdict(id, &verdict),
                 Output::Hold(held) => self.state.keep_holds(&held),
                 Output::PersistValues { digest, store } => {
                     self.state.persist_values(&store);

@@ -37,11 +37,13 @@ pub enum Invariant {
     TurnDrained,
     /// After healing, no node shows a turn that is open or waits.
     TurnsEnded,
+    /// `picored chosen` is true on no server whose check fails, and never on two servers within the promised gap.
+    OneChosen,
 }
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::OneVersion,
         Self::RolloutMajority,
         Self::OneValue,
@@ -58,6 +60,7 @@ impl Invariant {
         Self::TurnCover,
         Self::TurnDrained,
         Self::TurnsEnded,
+        Self::OneChosen,
     ];
 
     pub(crate) fn broken(self, text: impl Into<String>) -> Violation {

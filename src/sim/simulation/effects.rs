@@ -37,6 +37,7 @@ impl Simulation {
             Output::Invoke(run) => self.start_run(machine, run),
             Output::Rollout(task) => self.start_task(machine, *task),
             Output::MaintenanceDone { result, .. } => self.remote_maintenance.push(*result),
+            Output::JobVerdict { verdict, .. } => self.on_job_verdict(machine, verdict),
             Output::RaiseGeneration(generation) => {
                 let disk = &mut self.machines[machine].disk;
                 disk.generation = generation.max(disk.generation);

@@ -6,6 +6,7 @@
 mod checks;
 mod effects;
 mod fault;
+mod jobs;
 mod operator;
 mod rollouts;
 mod runs;
@@ -37,6 +38,7 @@ use crate::template::Template;
 use crate::trace::{Line, Trace, What};
 
 pub use self::checks::Checks;
+pub use self::jobs::Jobs;
 pub use self::rollouts::{Order, Rollouts, component};
 pub(crate) use self::runs::Run;
 pub(crate) use self::stream::Turn;
@@ -92,6 +94,8 @@ pub struct Simulation {
     pub rollouts: Rollouts,
     /// The work that turns are for.
     pub turns: Turns,
+    /// What `picored chosen` has answered.
+    pub jobs: Jobs,
     /// The results of the orders that put another node into maintenance.
     pub remote_maintenance: Vec<Result<Maintenance, RemoteMaintenanceError>>,
     /// The nodes that led when the last one was elected.
@@ -156,6 +160,7 @@ impl Simulation {
             handlers: Handlers::default(),
             rollouts: Rollouts::default(),
             turns: Turns::default(),
+            jobs: Jobs::default(),
             remote_maintenance: Vec::new(),
             leaders: Vec::new(),
             has_separate_clusters: false,
@@ -328,6 +333,7 @@ impl Simulation {
             | Arrival::RunDone { machine, life, .. } => (*machine, *life),
             Arrival::Stream { id, turn } => return self.on_turn(*id, *turn),
             Arrival::Caller(caller, step) => return self.advance_caller(*caller, step),
+            Arrival::Jobs(period) => return self.schedule_jobs(*period),
             Arrival::Late(asked) => {
                 self.write(None, asked, 1.0, true);
                 return;
@@ -359,7 +365,7 @@ impl Simulation {
             Arrival::OrdersWritten { store, .. } => self.end_persist_orders(machine, store),
             Arrival::Told { input, .. } => self.tell(machine, *input),
             // These were handled above, as they need no program.
-            Arrival::Stream { .. } | Arrival::Caller(..) | Arrival::Late(_) => {}
+            Arrival::Stream { .. } | Arrival::Caller(..) | Arrival::Jobs(_) | Arrival::Late(_) => {}
             Arrival::RunDone { run, .. } => self.end_run(machine, &run),
         }
     }

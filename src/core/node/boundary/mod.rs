@@ -257,6 +257,13 @@ pub enum Output {
         /// The other node's maintenance now.
         result: Box<Result<Maintenance, RemoteMaintenanceError>>,
     },
+    /// The answer to [`super::Node::ask_chosen`].
+    JobVerdict {
+        /// The question.
+        id: u64,
+        /// Whether this node is chosen.
+        verdict: JobVerdict,
+    },
     /// Keep exactly these holds of operators for the next start.
     Hold(Vec<Held>),
     /// Keep exactly these cluster-wide values for the next start, and answer with [`Input::ValuesPersisted`].
@@ -279,6 +286,23 @@ pub enum Output {
     Notice(Notice),
     /// The cluster knows that this node has stopped or left, so the process may end.
     Left,
+}
+
+/// Whether a node is chosen for the jobs of an application.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum JobVerdict {
+    /// It is, and no other node is before its lease has ended.
+    Chosen,
+    /// This other node is.
+    Other(NodeName),
+    /// No node is, because the choice is moving to another one.
+    Changing,
+    /// No node is both healthy and published.
+    NoCandidate,
+    /// No leader has answered in time.
+    NoLeader,
+    /// The release of this leader chooses no node.
+    OldLeader(NodeName),
 }
 
 /// A run to start.

@@ -2,6 +2,7 @@
 
 use super::{Later, Wire, alone, bytes, fields, kinds, read_sized, write_optional, write_sized};
 use crate::protocol::identity::Identity;
+use crate::protocol::job::JobChoice;
 use crate::protocol::message::{
     CheckRequest, Digest, DigestLine, Entry, MaintenanceOrder, Message, Part, Rest, Standing,
 };
@@ -24,6 +25,7 @@ fields!(growing HandlerInfo { name, is_notifier });
 fields!(growing MaintenanceOrder { app, on, limit, note });
 fields!(growing CheckRequest { id, app, is_delayed });
 fields!(fixed Notified { handler, epoch, open });
+kinds!(JobChoice { 0 Node(name), 1 Changing, 2 NoCandidate });
 
 /// It ends its message, so it can grow without a length.
 impl Wire for RunReport {
@@ -105,6 +107,8 @@ kinds!(Message {
     40 TurnRequest { round, turn },
     41 TurnResponse(response),
     42 AbsentTurns(turns),
+    43 JobRequest { id, app },
+    44 JobResponse { id, choice },
 });
 
-alone!(Message, 43 kinds);
+alone!(Message, 45 kinds);

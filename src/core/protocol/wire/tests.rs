@@ -3,6 +3,7 @@
 use super::*;
 use crate::config::{MAX_APPS, MAX_HANDLERS};
 use crate::protocol::identity::Identity;
+use crate::protocol::job::JobChoice;
 use crate::protocol::keys::{ClusterKey, Fingerprints, Keyring};
 use crate::protocol::message::{Digest, DigestLine, Entry, Message, Part, Rest, Standing};
 use crate::protocol::name_state::NameState;
@@ -344,6 +345,19 @@ fn the_largest_messages_about_turns_fit_into_a_datagram() {
     let room = crate::protocol::envelope::MAX_DATAGRAM - crate::protocol::envelope::overhead(&name);
     for message in [Message::TurnResponse(response), Message::AbsentTurns(vec![(name, turn); MAX_ABSENT])] {
         assert!(size(&message) <= room, "{}", size(&message));
+    }
+}
+
+#[test]
+fn messages_about_jobs_keep_their_bytes() {
+    let response = |choice| Message::JobResponse { id: 7, choice };
+    for (message, expected) in [
+        (Message::JobRequest { id: 7, app: "www".parse().unwrap() }, &b"\x2b\x07\x03www"[..]),
+        (response(JobChoice::Node("web1".parse().unwrap())), b"\x2c\x07\x00\x04web1"),
+        (response(JobChoice::Changing), b"\x2c\x07\x01"),
+        (response(JobChoice::NoCandidate), b"\x2c\x07\x02"),
+    ] {
+        assert_eq!((message.encode(), Message::decode(expected)), (expected.to_vec(), Some(message)));
     }
 }
 

@@ -292,6 +292,18 @@ fn a_turn_that_never_ends_is_noticed() {
 }
 
 #[test]
+fn without_a_lease_the_next_server_is_chosen_too_soon() {
+    control(Invariant::OneChosen, |simulation, has_bug| {
+        restart(simulation, 0..3, has_bug.then_some(Safeguards::without(Safeguard::JobLease)));
+        simulation.schedule_jobs(secs(1));
+        simulation.run(secs(5));
+        simulation.set_apps(0, false);
+        simulation.run(secs(30));
+        simulation.set_apps(0, true);
+    });
+}
+
+#[test]
 fn every_invariant_has_its_control() {
     for invariant in Invariant::ALL {
         assert!(include_str!("invariants.rs").contains(&format!("control(Invariant::{invariant:?},")), "{invariant:?}");

@@ -12,6 +12,7 @@ mod governor;
 mod growth;
 mod healing;
 mod invariants;
+mod jobs;
 mod known;
 mod leader;
 mod mixed;

@@ -1,0 +1,35 @@
+//! `picored chosen`: lets one server run a job that is scheduled on all of them.
+
+use std::io::{self, IsTerminal};
+use std::process::ExitCode;
+
+use picored_core::types::name::AppName;
+
+use super::client::Daemon;
+use crate::admin::Chosen;
+
+/// Exit with 0 on one healthy, published server of an application, and with 1 on all others
+///
+/// Guards a job that is scheduled on every server but must run on only one. Without a terminal it prints nothing, so cron
+/// sends no mail, unless no server is known to be chosen: then standard error says why.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:\n  0 3 * * * root picored chosen www && /usr/local/bin/backup    in /etc/cron.d\n  \
+                        ExecCondition=picored chosen www                              in a systemd service")]
+pub(super) struct Args {
+    #[command(flatten)]
+    daemon: Daemon,
+    /// The application
+    app: AppName,
+}
+
+pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
+    let choice = args.daemon.send(&Chosen { app: args.app.clone() })?;
+    if args.daemon.json {
+        super::print_json(&choice)?;
+    } else if choice.server.is_none() {
+        super::note(&format!("{}\n", choice.text));
+    } else if io::stdout().is_terminal() {
+        super::print(&format!("{}\n", choice.text))?;
+    }
+    Ok(if choice.chosen { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}

@@ -1,0 +1,185 @@
+//! `picored chosen`: which server runs an application's scheduled jobs.
+//!
+//! A node asks the leader each time, so nothing is sent or stored while no job is due. The leader chooses a healthy,
+//! published server and stays with it. Each "yes" is a lease of [`LEASE`], and no other server gets one before it has
+//! ended. A new leader knows nothing of earlier leases, so it grants none for that long after its election. A "yes" counts
+//! only within [`ANSWER_TIMEOUT`] of the question. So two servers never hear it within [`MIN_JOB_GAP`] of each other.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::rngs::StdRng;
+
+use crate::cluster::known::Known;
+use crate::membership::ablation::Safeguard;
+use crate::node::boundary::{JobVerdict, Output};
+use crate::node::effect::{Effect, Outbox};
+use crate::protocol::job::JobChoice;
+use crate::protocol::message::Message;
+use crate::protocol::node_state::AppState;
+use crate::protocol::route::Route;
+use crate::publisher::governor::Governor;
+use crate::types::name::{AppName, NodeName};
+use crate::types::time::Instant;
+
+const LEASE: Duration = Duration::from_secs(10);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+/// The least time between one server's last "yes" and another's first. Clocks may differ by this much without a job
+/// running twice.
+pub const MIN_JOB_GAP: Duration = LEASE.saturating_sub(ANSWER_TIMEOUT);
+/// The pause before an unanswered question is sent again.
+const RESEND: Duration = Duration::from_millis(250);
+
+/// No member has this application.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("no server has an application {0}; the applications are: {1}")]
+pub struct UnknownApp(AppName, String);
+
+/// What jobs need from the other owners.
+pub(crate) struct Facts<'a> {
+    /// The elected leader, which may have lost its majority.
+    pub(crate) leader: Option<&'a NodeName>,
+    /// Whether this node leads now.
+    pub(crate) leads: bool,
+    pub(crate) governor: &'a Governor,
+}
+
+/// A question of this node that has no answer yet.
+#[derive(Debug)]
+struct Question {
+    app: AppName,
+    deadline: Instant,
+    send_at: Instant,
+}
+
+/// The server that this leader has chosen for an application.
+#[derive(Debug)]
+struct Lease {
+    holder: NodeName,
+    until: Instant,
+}
+
+#[derive(Debug)]
+pub(crate) struct Jobs {
+    questions: BTreeMap<u64, Question>,
+    leases: BTreeMap<AppName, Lease>,
+    /// When the leases of earlier leaders have ended.
+    grants_from: Instant,
+    rng: StdRng,
+    pub(crate) out: Outbox,
+}
+
+impl Jobs {
+    pub(crate) fn new(rng: StdRng) -> Self {
+        let (questions, leases) = (BTreeMap::new(), BTreeMap::new());
+        Self { questions, leases, grants_from: Instant::default(), rng, out: Outbox::default() }
+    }
+
+    pub(crate) fn on_elected(&mut self, now: Instant) {
+        self.leases.clear();
+        self.grants_from = now + LEASE;
+    }
+
+    /// Queues a question, and returns the id that its [`Output::JobVerdict`] will have.
+    pub(crate) fn ask(&mut self, known: &Known, now: Instant, app: &AppName) -> Result<u64, UnknownApp> {
+        // A node that has not joined yet does not know the applications of the others.
+        if known.is_joined() && known.view.apps().all(|it| it != app) {
+            let names: Vec<_> = known.view.apps().map(AppName::as_str).collect();
+            return Err(UnknownApp(app.clone(), if names.is_empty() { "none".into() } else { names.join(", ") }));
+        }
+        let id = self.rng.random();
+        self.questions.insert(id, Question { app: app.clone(), deadline: now + ANSWER_TIMEOUT, send_at: now });
+        Ok(id)
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        self.questions.values().map(|it| it.send_at.min(it.deadline)).min()
+    }
+
+    /// Sends the questions that are due, and ends those that have had no answer in time.
+    pub(crate) fn advance(&mut self, known: &Known, facts: &Facts<'_>, now: Instant) {
+        let own = &known.settings.name;
+        for (id, mut question) in std::mem::take(&mut self.questions) {
+            if now >= question.deadline {
+                self.finish(id, unanswered(known, facts));
+            } else if facts.leads {
+                let choice = self.choose(known, facts, now, &question.app, own);
+                self.finish(id, verdict(known, &question.app, choice));
+            } else {
+                if now >= question.send_at {
+                    question.send_at = now + RESEND;
+                    if let Some(leader) = facts.leader.filter(|leader| *leader != own) {
+                        let request = Message::JobRequest { id, app: question.app.clone() };
+                        self.out.push(Effect::Tell(leader.clone(), request));
+                    }
+                }
+                self.questions.insert(id, question);
+            }
+        }
+    }
+
+    /// Answers another node, if this one leads.
+    pub(crate) fn on_request(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        now: Instant,
+        (from, sender): (Route, &NodeName),
+        id: u64,
+        app: &AppName,
+    ) {
+        if facts.leads {
+            let choice = self.choose(known, facts, now, app, sender);
+            self.out.send(from, Message::JobResponse { id, choice });
+        }
+    }
+
+    pub(crate) fn on_response(&mut self, known: &Known, now: Instant, from: Route, id: u64, choice: JobChoice) {
+        self.out.push(Effect::Close(from));
+        if let Some((_, question)) = self.questions.extract_if(id..=id, |_, it| now < it.deadline).next() {
+            self.finish(id, verdict(known, &question.app, choice));
+        }
+    }
+
+    fn finish(&mut self, id: u64, verdict: JobVerdict) {
+        self.out.output(Output::JobVerdict { id, verdict });
+    }
+
+    /// The leader's choice for `app`. Renews the lease if the chosen node is `asker`.
+    fn choose(&mut self, known: &Known, facts: &Facts<'_>, now: Instant, app: &AppName, asker: &NodeName) -> JobChoice {
+        let candidates = || facts.governor.published(app).filter(|member| is_healthy(known, member, app));
+        let previous = self.leases.get(app);
+        let current = candidates().find(|member| previous.is_some_and(|lease| lease.holder == **member));
+        let Some(holder) = current.or_else(|| candidates().next()).cloned() else { return JobChoice::NoCandidate };
+        let mut until = previous.map_or(self.grants_from, |lease| lease.until);
+        if current.is_none() && now < until && known.safeguards.has(Safeguard::JobLease) {
+            return JobChoice::Changing;
+        }
+        if holder == *asker {
+            until = now + LEASE;
+        }
+        self.leases.insert(app.clone(), Lease { holder: holder.clone(), until });
+        JobChoice::Node(holder)
+    }
+}
+
+fn is_healthy(known: &Known, member: &NodeName, app: &AppName) -> bool {
+    let seen = known.view.members().get(member).and_then(|it| it.apps.get(app));
+    seen.is_some_and(|it| it.up && it.state == AppState::Up) && !known.is_stopping(member)
+}
+
+fn verdict(known: &Known, app: &AppName, choice: JobChoice) -> JobVerdict {
+    match choice {
+        JobChoice::Node(other) if other != known.settings.name => JobVerdict::Other(other),
+        JobChoice::Node(own) if is_healthy(known, &own, app) => JobVerdict::Chosen,
+        // This node knows of its own failure before the leader does.
+        JobChoice::Node(_) | JobChoice::Changing => JobVerdict::Changing,
+        JobChoice::NoCandidate => JobVerdict::NoCandidate,
+    }
+}
+
+fn unanswered(known: &Known, facts: &Facts<'_>) -> JobVerdict {
+    let is_old = |leader: &&NodeName| known.node_states.get(leader).is_some_and(|it| !it.release.chooses_for_jobs());
+    facts.leader.filter(is_old).map_or(JobVerdict::NoLeader, |leader| JobVerdict::OldLeader(leader.clone()))
+}
