@@ -214,9 +214,6 @@ impl Election {
         let is_told = self.follow.reported.as_ref() == leader || known.is_leaving;
         if !is_told && (has || self.follow.led_since.is_none()) {
             self.follow.reported = leader.cloned();
-            if let Some(leader) = self.follow.reported.clone().filter(|leader| *leader != known.settings.name) {
-                self.out.push(Effect::Follows(leader));
-            }
             self.out.notice(Notice::Leader(self.leader_status(known).map(Box::new)));
         }
     }

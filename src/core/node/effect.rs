@@ -149,8 +149,6 @@ pub(crate) enum Effect {
     Undecided(Route),
     /// Another node leads, or none.
     NewLeader,
-    /// This node has learnt that this member leads.
-    Follows(NodeName),
     /// The published sets may change, although no member has.
     Govern,
     /// The leader wants these members out of DNS. It may have a new doubt about another one.

@@ -277,7 +277,7 @@ impl Node {
     fn housekeeping(&mut self, now: Now) {
         self.peers(now, |it, known| it.housekeeping(known, now));
         self.dispatcher(now, |it, known, _| it.retry_after_all_failed(known, now.at));
-        self.dispatcher(now, |it, known, _| it.tick_incidents(known));
+        self.dispatcher(now, |it, known, facts| it.tick_incidents(known, facts));
         self.local(now, Local::update_remote_handlers);
         self.election(now, |it, known, _| it.update_voters(known, now));
         for name in self.election.dropped_voters(now.at) {

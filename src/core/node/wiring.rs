@@ -162,10 +162,7 @@ impl Node {
             Effect::Received(from, sender, message) => self.receive(now, from, sender, message),
             Effect::Heard(member) => self.publisher.record_heard(&member),
             Effect::Met(member) => {
-                self.dispatcher(now, |it, known, facts| {
-                    it.send_reports(known, &member.name);
-                    it.send_notified(known, facts, &member.name);
-                });
+                self.dispatcher(now, |it, known, _| it.send_reports(known, &member.name));
                 if let Some(message) = self.turns.absent_turns(&self.known) {
                     self.carry_out(now, Effect::Tell(member.name, message));
                 }
@@ -189,7 +186,6 @@ impl Node {
                 let verdicts = verdicts.filter(|entry| entry.member.is_some()).collect();
                 self.peers(now, |it, known| it.send_entries(known, voter, verdicts));
             }
-            Effect::Follows(leader) => self.dispatcher(now, |it, known, _| it.hand_over_notified(known, &leader)),
             Effect::NewLeader => self.known.dirty = Dirty::All,
             Effect::Govern => self.publisher.look_again(),
             Effect::Decide { out, given_up, is_unconfirmed } => {
@@ -298,7 +294,12 @@ impl Node {
             }
             Message::DescribeHandlers(tags) => self.local(now, |it, known| it.describe_handlers(known, from, &tags)),
             Message::Handlers(infos) => self.local(now, |it, known| it.on_handlers(known, infos)),
-            Message::Notified(notified) => self.dispatcher(now, |it, known, _| it.on_notified(known, notified)),
+            Message::Notified(notified) => {
+                self.dispatcher(now, |it, known, _| it.on_notified(known, (from, &sender), &notified));
+            }
+            Message::ExchangeNotified(notified) => {
+                self.dispatcher(now, |it, known, _| it.on_exchange_notified(known, from, notified));
+            }
             // `peers` keeps all others.
             _ => {}
         }

@@ -194,6 +194,7 @@ impl Peers {
             | Message::DescribeHandlers(_)
             | Message::Handlers(_)
             | Message::Notified(_)
+            | Message::ExchangeNotified(_)
             | Message::Foreign { .. } => self.out.push(Effect::Received(from, sender.clone(), message)),
             Message::Challenge { nonce } => self.send(from, &Message::Response { nonce }),
             Message::Response { nonce } => {

@@ -137,7 +137,7 @@ pub enum Message {
     DescribeHandlers(Vec<ShortDigest>),
     /// The answer to that.
     Handlers(Vec<HandlerInfo>),
-    /// To all members after a notifier has sent a message.
+    /// A node's list of reported incidents: the answer to [`Self::ExchangeNotified`], or from or to a release without that.
     Notified(Notified),
     /// To a member that has other cluster-wide values: asks for a page of them.
     ValuesRequest {
@@ -242,6 +242,8 @@ pub enum Message {
         /// The leader's choice.
         choice: JobChoice,
     },
+    /// The list of a notifier's runner, which asks for the receiver's.
+    ExchangeNotified(Notified),
 }
 
 /// A request for a check that starts after the request has arrived.

@@ -325,6 +325,11 @@ impl Release {
         (self.major, self.minor) >= (0, 4)
     }
 
+    /// Whether nodes of this release answer a list of incidents with their own.
+    pub fn exchanges_incidents(self) -> bool {
+        (self.major, self.minor) >= (0, 4)
+    }
+
     /// Whether a leader of this release answers `picored chosen`.
     pub fn chooses_for_jobs(self) -> bool {
         (self.major, self.minor) >= (0, 4)

@@ -154,6 +154,11 @@ impl Own {
     }
 }
 
+/// Whether the daemon is about to end. It would not see new work through, so it asks for no turn.
+fn is_ending(known: &Known) -> bool {
+    known.is_leaving || known.is_stopping(&known.settings.name)
+}
+
 /// Whether the published set of `app` has this node.
 fn is_wanted(known: &Known, facts: &Facts<'_>, app: &AppName) -> bool {
     facts.governor.published(app).any(|member| *member == known.settings.name)
@@ -213,7 +218,7 @@ impl Turns {
 
     fn enqueue(&self, known: &Known, facts: &Facts<'_>) -> Option<Own> {
         let (work, job) =
-            self.wanted(facts, true).or_else(|| self.wanted(facts, false)).filter(|_| !known.is_leaving)?;
+            self.wanted(facts, true).or_else(|| self.wanted(facts, false)).filter(|_| !is_ending(known))?;
         Some(Own::new(
             known,
             Turn { work, job, phase: TurnPhase::Waiting, ticket: next_ticket(known), has_failed: false },
@@ -221,7 +226,7 @@ impl Turns {
     }
 
     fn step(&mut self, known: &Known, facts: &Facts<'_>, mut own: Own) -> Option<Own> {
-        let wanted = self.wanted(facts, own.turn.work == TurnWork::Action).filter(|_| !known.is_leaving);
+        let wanted = self.wanted(facts, own.turn.work == TurnWork::Action).filter(|_| !is_ending(known));
         match (own.turn.phase, wanted) {
             (TurnPhase::Working, _) if own.is_started => self.await_work(known, facts, &mut own),
             (TurnPhase::Recovering | TurnPhase::Failed, Some(job)) => {
@@ -265,15 +270,16 @@ impl Turns {
         own.enter(known, TurnPhase::Draining);
     }
 
-    /// Adds the applications that have come to matter since the drain began: they are published after all, or have
-    /// recovered while no other server is healthy.
+    /// Adds the other applications that matter: they are published after all, are still in DNS, or have recovered while no
+    /// other server is healthy.
     fn update_must_leave(&self, known: &Known, facts: &Facts<'_>, own: &mut Own) {
-        for (app, _) in facts.apps.iter().filter(|(app, it)| it.state != AppState::Down && can_leave(known, facts, app))
+        for (app, state) in
+            facts.apps.iter().filter(|(app, it)| it.state != AppState::Down && can_leave(known, facts, app))
         {
             let is_last = !own.has_worked
                 && !known.settings.maintained.contains_key(*app)
                 && self.healthy_others(known, &known.settings.name, app) == 0;
-            if is_last || is_wanted(known, facts, app) {
+            if is_last || is_wanted(known, facts, app) || state.listing.is_listed {
                 own.must_leave.insert((*app).clone());
             }
         }

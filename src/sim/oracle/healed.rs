@@ -22,7 +22,7 @@ impl Oracle {
         let nodes: Vec<_> = running.collect();
         let versions = |node: &Node| Vec::from_iter(node.status().handlers.into_iter().map(|it| (it.name, it.version)));
         let members = |node: &Node| Vec::from_iter(node.status().members.into_iter().map(|it| (it.name, it.state)));
-        let mut violations = Vec::from_iter(self.incidents.unresolved());
+        let mut violations = Vec::from_iter(self.unresolved(truth));
         violations.extend(disagreement(Invariant::OneVersion, &nodes, versions));
         violations.extend(disagreement(Invariant::OneValue, &nodes, texts));
         violations.extend(disagreement(Invariant::OneCluster, &nodes, members));

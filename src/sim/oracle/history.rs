@@ -4,6 +4,7 @@
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use picored_core::types::time::Instant;
@@ -134,6 +135,12 @@ impl History {
         let count = self.periods.partition_point(|period| period.start <= until);
         let ends = |end: &mut Instant, period: &Period| std::mem::replace(end, period.start);
         self.periods[..count].iter().rev().scan(until, move |end, period| Some((period, ends(end, period))))
+    }
+
+    /// Whether two machines could exchange datagrams during all of `time`.
+    pub(super) fn had_contact(&self, first: usize, second: usize, time: RangeInclusive<Instant>) -> bool {
+        let mut periods = self.back_from(*time.end()).take_while(|(_, end)| end >= time.start());
+        periods.all(|(period, _)| period.answers_gossip(first, second) && period.is_running(second))
     }
 
     /// The rule by which these machines may decide for the cluster, if there is one.

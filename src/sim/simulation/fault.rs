@@ -61,13 +61,16 @@ impl Simulation {
         let disk = &mut self.machines[machine].disk;
         *disk = Disk { generation: disk.generation, ..Disk::default() };
         self.oracle.turns.free(machine);
+        self.oracle.incidents.on_disk_fault(self.now, machine);
     }
 
     /// Sets how the disk of a machine treats writes.
     pub fn set_disk(&mut self, machine: usize, state: DiskState) {
         self.fault(Some(machine), format!("its disk is {state:?}"));
         let host = &mut self.machines[machine];
-        host.disk.state = state;
+        if std::mem::replace(&mut host.disk.state, state) != DiskState::Working {
+            self.oracle.incidents.on_disk_fault(self.now, machine);
+        }
         for write in std::mem::take(&mut host.refused) {
             host.persist(write);
         }

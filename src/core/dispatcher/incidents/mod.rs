@@ -2,12 +2,13 @@
 //! instead of the events.
 //!
 //! A notice is the difference between the site as it is and the incidents reported so far. It is worded when its run
-//! starts, also for a retry, so it is true when it is sent. All nodes persist the list of reported incidents, so a new
-//! runner neither repeats nor loses one.
+//! starts, also for a retry, so it is true when it is sent. All nodes persist the list of reported incidents, and a new
+//! runner continues it (`replicate`).
 
 mod assess;
 mod condition;
 mod local;
+mod replicate;
 mod turns;
 mod wording;
 
@@ -22,10 +23,7 @@ use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::ledger::{Delivery, ScopeKey};
 use crate::node::boundary::Output;
-use crate::node::effect::Effect;
-use crate::protocol::message::Message;
 use crate::protocol::node_state::ShortDigest;
-use crate::protocol::receipt::LAST_EPOCH;
 use crate::protocol::reports::{MAX_OPEN_INCIDENTS, Notified};
 use crate::types::event::{Event, EventKind, Outcome};
 use crate::types::name::{HandlerName, NodeName};
@@ -35,8 +33,6 @@ use crate::types::time::{Instant, Now};
 const RECENT: Duration = Duration::from_secs(300);
 /// After a delivery was given up, the notifier pauses for this long, or until something else happens.
 const PAUSE: Duration = Duration::from_secs(60);
-/// How often the runner sends a changed list of incidents again, once a second, because datagrams may be lost.
-const REPEATS: u8 = 2;
 
 #[derive(Debug, Default)]
 pub(crate) struct Incidents {
@@ -60,7 +56,8 @@ struct Notifier {
     draft: Option<Changes>,
     /// After a delivery was given up, the next one starts no sooner than this.
     paused_until: Instant,
-    repeats: u8,
+    /// Set while this node is the one runner of the handler.
+    replication: Option<replicate::Replication>,
 }
 
 impl Incidents {
@@ -110,6 +107,7 @@ impl Dispatcher {
     pub(crate) fn queue_notices(&mut self, known: &Known, facts: &Facts<'_>, now: Now) {
         (self.incidents.is_changed, self.incidents.is_timed) = (false, false);
         for handler in known.settings.handlers.iter().filter(|it| known.mode(it).is_notifier) {
+            self.update_replication(known, facts, handler);
             let is_paused = self.incidents.notifiers.get(&handler.name).is_some_and(|it| now.at < it.paused_until);
             self.incidents.is_timed |= is_paused;
             if !is_paused
@@ -162,7 +160,9 @@ impl Dispatcher {
         if self.runner(known, facts, &key) != Some(&known.settings.name) {
             return None;
         }
-        if !(known.is_ready() && facts.has_quorum) {
+        let replication = self.incidents.notifiers.get(&handler.name).and_then(|it| it.replication.as_ref());
+        let has_list = !known.mode(handler).has_one_runner() || replication.is_some_and(|it| it.has_caught_up);
+        if !(known.is_ready() && facts.has_quorum && has_list) {
             self.incidents.is_timed = true;
             self.incidents.notifiers.entry(key.handler).or_default().waiting = waited;
             return None;
@@ -232,63 +232,20 @@ impl Dispatcher {
             notified.open.retain(|(subject, _)| subjects.contains(subject));
         }
         self.persist_notified();
-        if let Some(message) = self.notified_message(known, handler) {
-            self.send_to_all(known, &message);
-            self.incidents.notifiers.entry(handler.name.clone()).or_default().repeats = REPEATS;
-        }
+        self.replicate(known, handler);
     }
 
     fn persist_notified(&mut self) {
         self.out.output(Output::KeepNotified(self.incidents.notified.values().cloned().collect()));
     }
 
-    /// The list of `handler` for other nodes, unless each node runs the handler for itself.
-    fn notified_message(&self, known: &Known, handler: &Handler) -> Option<Message> {
-        let notified = self.incidents.notified.get(&ShortDigest::of_name(&handler.name));
-        let mut notified = notified.filter(|_| known.mode(handler).has_one_runner())?.clone();
-        notified.open.truncate(MAX_OPEN_INCIDENTS);
-        Some(Message::Notified(notified))
-    }
-
-    /// Stores another node's list, if it is newer and this node has the handler.
-    pub(crate) fn on_notified(&mut self, known: &Known, notified: Notified) {
-        let is_shared =
-            |it: &Handler| known.mode(it).has_one_runner() && ShortDigest::of_name(&it.name) == notified.handler;
-        let epoch = self.incidents.notified.get(&notified.handler).map_or(0, |it| it.epoch);
-        if known.settings.handlers.iter().any(is_shared) && (epoch + 1..LAST_EPOCH).contains(&notified.epoch) {
-            self.incidents.notified.insert(notified.handler, notified);
-            self.incidents.is_changed = true;
-            self.persist_notified();
-        }
-    }
-
-    /// Sends the lists to a member that has just come up. While a third node leads, that one does it.
-    pub(crate) fn send_notified(&mut self, known: &Known, facts: &Facts<'_>, member: &NodeName) {
-        for handler in &known.settings.handlers {
-            let Some(message) = self.notified_message(known, handler) else { continue };
-            let runner = self.runner(known, facts, &ScopeKey { handler: handler.name.clone(), app: None });
-            if runner.is_none_or(|runner| runner == member || *runner == known.settings.name) {
-                self.out.push(Effect::Tell(member.clone(), message));
-            }
-        }
-    }
-
-    /// Sends the lists to a new leader, which may have missed their last change.
-    pub(crate) fn hand_over_notified(&mut self, known: &Known, leader: &NodeName) {
-        for handler in &known.settings.handlers {
-            if let Some(message) = self.notified_message(known, handler) {
-                self.out.push(Effect::Tell(leader.clone(), message));
-            }
-        }
-    }
-
     /// Called about once a second.
-    pub(crate) fn tick_incidents(&mut self, known: &Known) {
+    pub(crate) fn tick_incidents(&mut self, known: &Known, facts: &Facts<'_>) {
         self.incidents.is_changed |= self.incidents.is_timed;
         for handler in &known.settings.handlers {
-            if let Some(notifier) = self.incidents.notifiers.get_mut(&handler.name).filter(|it| it.repeats > 0) {
-                notifier.repeats -= 1;
-                self.notified_message(known, handler).iter().for_each(|message| self.send_to_all(known, message));
+            if self.incidents.notifiers.get(&handler.name).is_some_and(|it| it.replication.is_some()) {
+                self.update_replication(known, facts, handler);
+                self.replicate(known, handler);
             }
         }
     }

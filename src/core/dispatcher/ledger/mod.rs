@@ -363,7 +363,10 @@ impl Ledger {
             self.dead.push(Arc::new(letter));
             return None;
         }
-        let at_most = if letter.paused { MAX_RETRY_AFTER } else { MAX_BACKOFF };
+        // The short pause in which changes are coalesced is stored like the one that a provider has asked for.
+        let is_requested =
+            letter.paused && letter.last.ended_as == RunEnd::RetryAfter(Duration::ZERO, String::new()).word();
+        let at_most = if is_requested { MAX_RETRY_AFTER } else { MAX_BACKOFF };
         let due = now.at + letter.time.since(now.wall).min(at_most);
         let delivery = delivery(now.at, &letter);
         let line = self.lines.entry(delivery.key.clone()).or_default();

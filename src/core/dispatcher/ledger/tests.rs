@@ -266,12 +266,16 @@ fn a_retry_keeps_its_time_over_a_restart() {
     assert_eq!(next.start(at(9999), |_| true).unwrap().id.number, 2, "no number is used twice");
 
     // A retry that was due meanwhile is due at once. A clock that was set back delays none for ever.
-    for (wall, paused, wait) in
-        [(1_000_000, false, Duration::ZERO), (0, false, MAX_BACKOFF), (0, true, MAX_RETRY_AFTER)]
-    {
+    for (wall, paused, ended_as, wait) in [
+        (1_000_000, false, "retry", Duration::ZERO),
+        (0, false, "retry", MAX_BACKOFF),
+        (0, true, "busy", MAX_BACKOFF),
+        (0, true, "retry-after", MAX_RETRY_AFTER),
+    ] {
+        let last = LastEnd { ended_as: ended_as.into(), ..letter.last.clone() };
         let time = if wall == 0 { Wall(u64::MAX) } else { letter.time };
         let mut next = Ledger::default();
-        next.restore(now(7, wall), StoredDelivery { time, paused, ..letter.clone() }, Backoff::OfDelivery);
+        next.restore(now(7, wall), StoredDelivery { time, paused, last, ..letter.clone() }, Backoff::OfDelivery);
         assert_eq!(next.poll_timeout(|_| true), Some(at(7) + wait));
     }
 }

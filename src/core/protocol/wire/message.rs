@@ -109,6 +109,7 @@ kinds!(Message {
     42 AbsentTurns(turns),
     43 JobRequest { id, app },
     44 JobResponse { id, choice },
+    45 ExchangeNotified(notified),
 });
 
-alone!(Message, 45 kinds);
+alone!(Message, 46 kinds);

@@ -2,7 +2,8 @@
 //! trouble.
 //!
 //! A failing test prints what happened, and the command that replays its seed. `PICORED_SEEDS` sets how many
-//! seeds each test tries, and `PICORED_HOURS` how many node-hours the long tests simulate for each seed.
+//! seeds each test tries, and `PICORED_HOURS` how many node-hours the long tests simulate for each seed. With
+//! `PICORED_TRACE=1` a failure prints all that the nodes reported too.
 
 #![allow(clippy::unwrap_used, reason = "clippy knows tests, not the functions that they share")]
 

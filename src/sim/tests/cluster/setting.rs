@@ -28,6 +28,7 @@ pub(crate) fn settled(seed: u64, system: System, template: Template, count: usiz
 }
 
 pub(crate) fn settle(mut simulation: Simulation, count: usize) -> Simulation {
+    simulation.trace.is_complete = number("PICORED_TRACE").is_some();
     for _ in 0..count {
         simulation.add();
         simulation.run(Duration::from_millis(100));

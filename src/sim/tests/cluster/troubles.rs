@@ -225,9 +225,11 @@ impl Troubles {
 }
 
 pub(crate) fn what_was_done(simulation: &Simulation) -> String {
-    let faults =
-        simulation.lines().filter(|line| matches!(line.what, What::Fault(_) | What::Written(_) | What::Wrong(_)));
-    faults.map(|line| format!("{line}\n")).collect()
+    let is_shown = |what: &What| {
+        simulation.trace.is_complete
+            || matches!(what, What::Fault(_) | What::Written(_) | What::Wrong(_) | What::Broken(_))
+    };
+    simulation.lines().filter(|line| is_shown(&line.what)).map(|line| format!("{line}\n")).collect()
 }
 
 /// One line for each kind of mistake so far.

@@ -230,3 +230,19 @@ fn an_idle_cluster_sends_no_more_because_of_turns() {
     }
     assert_eq!([0, 1, 2].map(|machine| rolling.own_phase(machine)), [None; 3]);
 }
+
+#[test]
+fn a_server_that_stops_withdraws_from_the_queue_once() {
+    let mut net = deployed(1);
+    net.deploy("v2");
+    net.run(3000);
+    let machine = (0..3).find(|machine| net.own_phase(*machine) == Some(TurnPhase::Waiting)).unwrap();
+    let phases = |net: &Net| {
+        let own = net.notices().filter(|(other, _)| *other == machine);
+        Vec::from_iter(own.filter_map(|(_, it)| if let Notice::Turn { phase, .. } = it { Some(*phase) } else { None }))
+    };
+    let before = phases(&net).len();
+    net.stop(machine);
+    net.run(10_000);
+    assert_eq!(phases(&net)[before..], [None]);
+}
