@@ -84,6 +84,8 @@ pub struct Node {
     rollouts: Rollouts,
     turns: Turns,
     jobs: Jobs,
+    /// Changes of other members wait until then, so that a large cluster handles them in batches.
+    next_look: Instant,
     timers: TimerQueue<Tick>,
     outputs: VecDeque<Output>,
     originals: Originals,
@@ -108,6 +110,7 @@ impl Node {
             rollouts: Rollouts::new(rng()),
             turns: Turns::new(&known, turns, rng()),
             jobs: Jobs::new(rng()),
+            next_look: now.at,
             timers: TimerQueue::default(),
             outputs: VecDeque::new(),
             originals: Originals::default(),
@@ -323,6 +326,7 @@ impl Node {
             self.rollouts.poll_timeout(),
             self.turns.poll_timeout(known),
             self.jobs.poll_timeout(),
+            Some(self.next_look).filter(|at| *at > now && !known.dirty.is_empty()),
             if dispatcher.is_idle() { None } else { next_delivery() },
         ];
         owners.into_iter().chain([self.timers.next_at(), self.known.membership.poll_timeout()]).flatten().min()

@@ -1,15 +1,28 @@
 //! The way of a change through the owners, after each input.
 
+use std::time::Duration;
+
 use super::Node;
 use super::effect::{Effect, GivenUp, Listing};
 use crate::cluster::known::{MAX_SETTLE_TIME, PERIOD};
 use crate::local::Local;
+use crate::protocol::vote::MAX_VOTERS;
 use crate::publisher;
 use crate::publisher::governor::Role;
 use crate::turns::Turns;
 use crate::types::event::Event;
 use crate::types::name::AppName;
 use crate::types::time::Now;
+
+/// After a look at the members, changes of other members are collected for this long.
+///
+/// Each look costs time in proportion to the number of members, and in a cold start so is the number of changes. With a pause
+/// that grows in the same way, a node spends the same small share of its time on them at any size. A change after a quiet time
+/// is not delayed, and neither is any change in a cluster in which all members vote.
+fn batch_time(members: usize) -> Duration {
+    const PER_MEMBER: Duration = Duration::from_millis(2);
+    PER_MEMBER * members.saturating_sub(MAX_VOTERS) as u32
+}
 
 impl Node {
     /// Updates everything after an input. This is the only place that acts on changes.
@@ -88,8 +101,13 @@ impl Node {
 
     /// Updates the view and the published sets if that is due, and returns whether it was.
     fn follow_changes(&mut self, now: Now) -> bool {
-        let mut has_changed = !self.known.dirty.is_empty();
+        let is_govern_due = |node: &Self| {
+            node.publisher.govern_due(&node.known, now.at) || node.election.recount_at().is_some_and(|at| at <= now.at)
+        };
+        let can_wait = now.at < self.next_look && !self.known.dirty.includes(&self.known.settings.name);
+        let mut has_changed = !self.known.dirty.is_empty() && (!can_wait || is_govern_due(self));
         if has_changed {
+            self.next_look = now.at + batch_time(self.known.view.members().len());
             let events = self.look(now);
             self.advance_rollouts(now);
             let changed = self.govern(now);
@@ -97,7 +115,7 @@ impl Node {
             // A new member must not wait for its vote: until then it cannot replace one that dies.
             self.election(now, |it, known, _| it.update_voters(known, now));
         }
-        if self.publisher.govern_due(&self.known, now.at) || self.election.recount_at().is_some_and(|at| at <= now.at) {
+        if is_govern_due(self) {
             let changed = self.govern(now);
             self.carry_out(now, Effect::Reconcile(changed));
             has_changed = true;

@@ -1,5 +1,6 @@
 //! Comparing views with one peer: digests say which versions a node has, and entries bring what the other lacks.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
@@ -29,7 +30,7 @@ impl Peers {
         for (identity, standing) in members.filter(|(identity, _)| in_range(&identity.name)) {
             lines.entry(identity.name.clone()).or_insert_with(|| line(&identity.name)).standing = Some(standing);
         }
-        for record in known.node_states.iter().filter(|record| in_range(&record.node)) {
+        for record in known.node_states.range(from, to) {
             lines.entry(record.node.clone()).or_insert_with(|| line(&record.node)).record = Some(record.version());
         }
         lines
@@ -98,12 +99,19 @@ impl Peers {
                     || line.record > held.and_then(|held| held.record))
         });
         let mut lacking = Vec::new();
+        // Foca's list is not sorted, and a newcomer lacks all of it.
+        let identities = LazyCell::new(|| {
+            let members =
+                known.membership.reported().map(|(identity, _)| identity).chain([known.membership.identity()]);
+            members.filter(|it| ours.contains_key(&it.name)).map(|it| (&it.name, it)).collect::<BTreeMap<_, _>>()
+        });
         for (name, line) in &ours {
             let held = theirs.get(name);
             let standing = line.standing > held.and_then(|held| held.standing);
             let record = line.record > held.and_then(|held| held.record);
             if standing || record {
-                lacking.push(Self::entry(known, name, standing, record));
+                let member = line.standing.filter(|_| standing).map(|standing| (identities[name].clone(), standing));
+                lacking.push(Entry { member, ..Self::entry(known, name, false, record) });
             }
         }
         // A newcomer, or a node that was away, must know what is published before it decides anything.
@@ -133,16 +141,15 @@ impl Peers {
     }
 
     pub(crate) fn entry(known: &Known, name: &NodeName, standing: bool, record: bool) -> Entry {
-        let member = if *name == known.settings.name {
+        let member = if !standing {
+            None
+        } else if *name == known.settings.name {
             Some((known.membership.identity().clone(), known.membership.standing()))
         } else {
             let found = known.membership.reported().find(|(identity, _)| identity.name == *name);
             found.map(|(identity, standing)| (identity.clone(), standing))
         };
-        Entry {
-            member: member.filter(|_| standing),
-            record: known.node_states.get(name).filter(|_| record).map(Report::from),
-        }
+        Entry { member, record: known.node_states.get(name).filter(|_| record).map(Report::from) }
     }
 
     pub(super) fn own_entry(known: &Known) -> Entry {

@@ -126,6 +126,9 @@ impl Peers {
         let down = known.membership.members().filter(|(identity, standing)| standing.down && is_missed(identity));
         let (down, places): (BTreeSet<_>, BTreeSet<_>) =
             down.map(|(identity, _)| (identity.name.clone(), identity.address)).unzip();
+        if down.is_empty() && self.heal.down.is_empty() {
+            return;
+        }
         let was_there = |name: &&NodeName| known.view.members().get(*name).is_some_and(|it| it.state.is_active());
         let newly: Vec<_> = down.difference(&self.heal.down).filter(was_there).cloned().collect();
         // A suspect answers no more than a dead member. A member that has left is neither there nor missing.

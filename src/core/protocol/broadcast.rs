@@ -219,7 +219,9 @@ impl foca::BroadcastHandler<Identity> for Broadcasts {
 
     fn receive_item(&mut self, data: &[u8], sender: Option<&Identity>) -> Result<Option<BroadcastKey>, Infallible> {
         let is_own_doing = sender.is_none();
-        if data.len() > MAX_BROADCAST {
+        // Each node state arrives about ten times.
+        let is_known = |(node, version)| self.versions.get(&node).is_some_and(|known| *known >= version);
+        if data.len() > MAX_BROADCAST || News::peek_node_state(data).is_some_and(is_known) {
             return Ok(None);
         }
         Ok(match News::decode(data) {

@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
+use std::ops::Bound;
 
 use ring::digest;
 use serde::{Deserialize, Serialize};
@@ -514,6 +515,13 @@ impl NodeStates {
     /// Whether there are no records.
     pub fn is_empty(&self) -> bool {
         self.by_node.is_empty()
+    }
+
+    /// The node states from `from` to `to`, including both.
+    pub fn range(&self, from: Option<&NodeName>, to: Option<&NodeName>) -> impl Iterator<Item = &NodeState> {
+        let states =
+            self.by_node.range::<NodeName, _>((from.map_or(Bound::Unbounded, Bound::Included), Bound::Unbounded));
+        states.map(|(_, state)| state).take_while(move |state| to.is_none_or(|to| state.node <= *to))
     }
 
     /// All records, by node.

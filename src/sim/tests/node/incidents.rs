@@ -51,7 +51,7 @@ impl Net {
     }
 
     pub(crate) fn leader(&self) -> usize {
-        (0..3).find(|slot| self.is_running(*slot) && self.node(*slot).leads(self.now().at)).unwrap()
+        (0..self.len()).find(|slot| self.is_running(*slot) && self.node(*slot).leads(self.now().at)).unwrap()
     }
 }
 
@@ -217,7 +217,9 @@ fn chat_that_was_broken_gets_the_current_state() {
         net.run(30_000);
         net.set_apps(1, true);
         net.run(30_000);
-        assert!(net.runs().iter().filter(|(.., run)| run.delivery.key.handler.as_str() == "chat").count() < 16);
+        let runs = net.runs().into_iter().filter(|(.., run)| run.delivery.key.handler.as_str() == "chat");
+        let runs: Vec<_> = runs.map(|(at, slot, run)| (at, slot, run.delivery.attempt)).collect();
+        assert!(runs.len() < 16, "{runs:?}");
         net.handlers.chat_end = None;
         assert_eq!(net.messages(seconds), [format!("{CHECK_FAILED} {OUT}")]);
     }
