@@ -224,12 +224,19 @@ fn anchors(text: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn the_readme_leads_to_every_page() {
-    let (readme, docs) = (page("README.md"), fs::read_dir(root().join("docs")).unwrap());
-    let names = docs.map(|file| file.unwrap().file_name().into_string().unwrap());
-    let names = names.filter(|name| name.ends_with(".md"));
-    let lost: Vec<_> = names.filter(|name| !readme.contains(&format!("(docs/{name})"))).collect();
-    assert!(lost.is_empty(), "README.md has no link to these pages of docs: {lost:?}");
+fn the_index_leads_to_every_page() {
+    assert!(page("README.md").contains("(docs/README.md)"), "README.md has no link to the index");
+    let index = page("docs/README.md");
+    let mut lost = Vec::new();
+    for folder in ["", "recipes/"] {
+        for file in fs::read_dir(root().join("docs").join(folder)).unwrap() {
+            let name = format!("{folder}{}", file.unwrap().file_name().to_str().unwrap());
+            if name.ends_with(".md") && name != "README.md" && !index.contains(&format!("({name})")) {
+                lost.push(name);
+            }
+        }
+    }
+    assert!(lost.is_empty(), "docs/README.md has no link to these pages: {lost:?}");
 }
 
 #[test]
