@@ -12,6 +12,8 @@
 //! | `command`, `lock` | run a command, and only one at a time |
 //! | `trust`, `account` | refuse paths that other users control; act as another user |
 //! | `inspect` | find what would be refused, for `picored check` and a reload |
+//!
+//! One lock covers all files, and each action has its own.
 
 mod account;
 mod block;

@@ -4,6 +4,19 @@
 //! the member has. A `reconcile` belongs to each application that the handler sees. So everything that writes one DNS
 //! record waits in one queue. An event that belongs to no application waits in the handler's own queue.
 //! A handler with files, actions or values has only that queue. `mode` says how each handler is scheduled.
+//!
+//! The leader is the runner of each scope. If it lacks the handler, or its run failed, rendezvous hashing chooses
+//! another node (`runner`, `stand_in`), which asks the leader before it writes. So do the nodes that run a handler with
+//! `run_on = "every"` or `"subject"`. A new leader checks each DNS record at once, and again when all runs of the old
+//! leader must be over.
+//!
+//! After each run of a DNS handler, the runner sends all members a report with the names and TTL of the records, or
+//! with the failure (`reports`). A receipt counts as "in DNS" only with such a name. The report of a failed run has the
+//! state of each name, which replaces the receipt until a run succeeds (`names`).
+//!
+//! A handler with files, actions or values works for its own node, unless it has `run_on = "one"`. It is therefore not
+//! in the node state and needs no agreement. Only a lasting fault is gossiped (`faults`), and a draining node asks the
+//! others about their files (`proxies`), so files cause no gossip while they work.
 
 pub mod agreement;
 mod changes;

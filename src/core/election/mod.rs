@@ -1,4 +1,32 @@
 //! Which node leads, and which nodes vote.
+//!
+//! `lease` has the rules of a vote, `campaign` and `follow` send its messages, and `voters` chooses the voters.
+//!
+//! A *decision* lists the members that are out of DNS, for each application. For a dead member it says which voters
+//! agreed; an application that its own node reports as down needs no vote. A decision counts once a majority has it,
+//! and the next leader continues from the voters' copies.
+//!
+//! Voters:
+//!
+//! - All members vote, up to 31. The leader adds new members that answer, and replaces dead voters if there are others.
+//!   A member that left for good or was forgotten does not count. If no voter is left, a majority of the members elects
+//!   the next leader.
+//! - A member that is down leaves DNS only if a majority of the voters gets no answer from it. Silence that a voter saw
+//!   while it was cut off itself does not count. With more than 31 members the leader also asks those without a vote,
+//!   and removes no dead member before more than half of all have answered.
+//! - A member that stops has its addresses removed first, and keeps its vote for an hour. One of two gives its vote up.
+//!   Its node state says why it went (`departure`), so it stays in managed files even without a vote.
+//! - Of two nodes, the survivor leads alone with `trust-survivor`, or while its witness answers.
+//!
+//! Changes of leader:
+//!
+//! - A node that gets no datagrams is elected only if no majority gets any.
+//! - A leader that stops hands over without waiting for its lease to end. A runner that has not heard of this yet may
+//!   still send requests, which the new leader's second check of the DNS record corrects.
+//! - After a restart of all nodes, each withholds its vote until more than half of the members that it remembers are
+//!   there. The receipts tell the first leader what was published.
+//! - A node that exits for a restart saves its lease, suspicions and check results (`protocol::restart`), so it can
+//!   vote at once afterwards.
 
 mod campaign;
 mod follow;

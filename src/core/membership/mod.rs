@@ -4,11 +4,18 @@
 //! members is read from foca's list, never counted from its notifications: those only say that the list may have
 //! changed.
 //!
-//! picored adds:
-//! - no down notice is sent to a member that refuted in time
-//! - every update is sent at least ten times
-//! - verdicts follow Lifeguard's rules (`doubt`, `suspicion`, `local_health`)
-//! - a node that was cut off can come back (`rejoin`)
+//! Foca knows members by name, so a restart or a new address is the same member. picored adds these rules:
+//!
+//! - No down notice is sent to a member that refuted in time.
+//! - Every update is sent at least ten times. A suspect is told of the suspicion each second, and can refute it
+//!   directly.
+//! - Each node times each verdict by Lifeguard's rules (`suspicion`, `local_health`). A node with problems of its own
+//!   waits longer, and a suspicion that two other members confirm by their own probes ends twice as fast.
+//! - A suspect that is still heard, or was slow before, gets more time. Before the verdict it is asked over TCP
+//!   (`verdict`).
+//! - If a suspect stays silent, the other members are probed quickly, because servers often fail together.
+//! - While a node sees at least as many members down as alive, itself included, it does not spread its verdicts and
+//!   looks for the others each second. At the first answer it joins again under a new generation (`rejoin`).
 
 pub mod ablation;
 mod local_health;

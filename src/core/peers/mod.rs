@@ -1,5 +1,11 @@
 //! What this node exchanges with its peers: who sealed a message, connections, comparing views, and finding the cluster
 //! again.
+//!
+//! - `exchange`, `compare`: a node greets its seeds, and also the members on its disk, because all seeds may be gone.
+//!   Two nodes then compare their views by digests, and each sends what the other lacks, over TCP if possible.
+//! - `name_conflict`: if a split has let two nodes use one name, the one that has seen a majority for longer keeps it
+//!   when the split heals. The other one exits, and is refused when it starts again.
+//! - `problem`, `reachability`: datagrams of another cluster or key are never answered, but counted and reported.
 
 mod compare;
 mod datagram;

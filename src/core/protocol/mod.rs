@@ -1,4 +1,7 @@
 //! What nodes send each other: messages and broadcasts, their encoding, encryption and replay protection.
+//!
+//! The first byte of a datagram is the newest version of the protocol that its sender speaks. `wire` has the bytes of
+//! all messages, but not their types. A node seals with its first cluster key, and also accepts a second one.
 
 pub(crate) mod accepted;
 pub mod broadcast;

@@ -6,6 +6,9 @@
 //! order.
 //!
 //! A member can lie about a phase, but an order counts only after the shell has verified its signature.
+//!
+//! A node state has only the digest of its node's report, so orders and components travel only when a node lacks them.
+//! Signed sections replace those of the config in the daemon's memory, and bypass `picored.lock`.
 
 mod advance;
 mod probation;

@@ -2,6 +2,10 @@
 //!
 //! Each node state has a digest of its node's store. A node pulls the store of any member whose digest it does not know
 //! (`pull`), so values cost no traffic while all nodes agree. The leader plays no part.
+//!
+//! Handlers see a change only after it is on the disk. A signature is a value under a reserved key. A node that demands
+//! one shows its handlers only the newest signed write, and remembers each signer's highest counter to refuse replays
+//! (`protocol::accepted`).
 
 mod clock;
 mod pull;

@@ -4,6 +4,9 @@
 //! the list below. The linker, the store, permission reports, dry runs and case files all go through that list.
 //! Its grants, if it has any, are a kind in the core's `config/grants`.
 //! A capability that reaches outside the daemon does so through the run's [`Egress`].
+//!
+//! The host converts international domain names for guests, because the tables are too large for each component. A
+//! handler's `wasi:keyvalue` data belongs to the handler, whatever its version.
 
 mod cluster;
 mod config;

@@ -3,6 +3,8 @@
 //! During every live or dry run, the capabilities collect a bounded `Trace`, which shares the bodies of the run
 //! instead of copying them. Only [`Recording::to_case`] does real work: `redact` removes the secrets, `pattern` replaces
 //! what differs between runs with wildcards, and `render` writes the file. Nothing here touches the disk.
+//!
+//! After a failed run, the case is redacted and written on another thread.
 
 mod credentials;
 mod pattern;

@@ -1,4 +1,6 @@
 //! Running a loaded component: the store of a run, its limits and its outcome.
+//!
+//! Exceptions and GC objects live in wasmtime's GC heap, which the limiter counts as one more memory.
 
 pub(crate) mod bindings;
 mod invoke;

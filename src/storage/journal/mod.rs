@@ -4,6 +4,8 @@
 //! into one sync. Values are written atomically. A full, slow or broken disk is logged and delays no caller: failed
 //! writes are retried with the next batch. The daemon reads the journal once at startup. The driver writes deliveries
 //! and the handler host writes handler data; each defines its own keys and values.
+//!
+//! The file is append-only, with an HMAC for each entry. An embedded database would cost half a megabyte of memory.
 
 mod file;
 

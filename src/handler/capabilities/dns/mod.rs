@@ -3,6 +3,9 @@
 //! A guest names records and addresses; it never sees a DNS message or the key. `call` validates what it asks for,
 //! `message` and `signature` build the messages, `client` sends them, and `error` explains the server's refusals.
 //! `transcript` serves dry runs, test cases and recordings. The number of calls and their timeouts have HTTP's limits.
+//!
+//! No call can express a type other than A and AAAA, and each change is a compare-and-set. The interface is a package
+//! of its own in `wit/dns`, so that the contract and the SDKs do not depend on it.
 
 mod call;
 mod client;

@@ -3,6 +3,8 @@
 //! The order is fixed: count, grant, shapes, stub, fence, privileged part, redact. Only here is it known which names and
 //! addresses belong to members; the privileged part checks the shapes again without that knowledge. `dry_run` and
 //! `case` have the stubs.
+//!
+//! A line that the file already has need not name a member. The run's clock stops while the privileged part works.
 
 mod case;
 mod dry_run;
