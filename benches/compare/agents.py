@@ -18,7 +18,7 @@ from network import Namespace, address
 
 FIXTURES = Path(__file__).resolve().parents[2] / "handlers-wasm/dist/fixtures"
 
-CONFIG = """
+NODE = """
 [node]
 name = "{name}"
 bind = "{address}:7946"
@@ -30,7 +30,9 @@ name = "compare"
 seeds = ["{seed}:7946"]
 key_file = "{directory}/key"
 profile = "{profile}"
+"""
 
+APPS = """
 [[app]]
 name = "www"
 publish = ["{address}"]
@@ -43,11 +45,13 @@ name = "port"
 publish = ["{address}"]
 check = {{ tcp = "127.0.0.1:8080" }}
 interval = "10s"
+"""
 
+HANDLERS = """
 [[handler]]
 name = "ok"
 source = "file:{fixtures}/ok.wasm"
-on = ["member-*"]
+on = ["{member_events}"]
 run_on = "every"
 
 [[handler]]
@@ -63,10 +67,15 @@ on = ["app-*"]
 
 
 class Reaction(enum.Enum):
-    """A survivor's reaction to a failed member."""
+    """What a node logs about a member, or about a value."""
 
+    # picored logs only the number of the members that it finds at first, which includes itself.
+    FOUND_CLUSTER = "finds its cluster"
+    JOINED = "sees it join"
     DETECTED = "detects it"
     HANDLER_STARTED = "starts a handler"
+    LEADER = "takes it for the leader"
+    RECEIVED = "receives it"
 
 
 class Agent(Protocol):
@@ -79,8 +88,11 @@ class Agent(Protocol):
     def is_ready(self, node: int, host: Namespace, size: int) -> bool:
         """Returns whether the node sees `size` live members and can run its handlers."""
 
+    def broadcast(self, node: int, text: str) -> list[str]:
+        """Returns the command that sends a text from the node to all nodes."""
+
     def parse(self, line: str) -> tuple[Reaction, str] | None:
-        """Returns the reaction that a log line reports, and the failed member's name."""
+        """Returns the reaction that a log line reports, and its subject: a member, a number of members or a text."""
 
 
 def name(node: int) -> str:
@@ -98,6 +110,9 @@ def query(command: list[str]) -> str | None:
 
 
 class Picored:
+    apps = APPS
+    member_events = "member-*"
+
     def __init__(self, program: str, directory: Path, profile: str) -> None:
         self.program, self.directory, self.profile = program, directory, profile
         subprocess.run([program, "keygen", "--out", directory / "key"], check=True, stdout=subprocess.DEVNULL)
@@ -105,22 +120,29 @@ class Picored:
     def command(self, node: int) -> list[str]:
         config = self.directory / f"{name(node)}.toml"
         config.write_text(
-            CONFIG.format(
+            (NODE + self.apps + HANDLERS).format(
                 name=name(node),
                 address=address(node),
                 seed=seed(node),
                 directory=self.directory,
                 fixtures=FIXTURES,
                 profile=self.profile,
+                member_events=self.member_events,
             )
         )
         return [self.program, "run", "--log-format", "json", "--config", str(config)]
+
+    def socket(self, node: int) -> str:
+        return f"{self.directory}/{name(node)}.sock"
+
+    def broadcast(self, node: int, text: str) -> list[str]:
+        return [self.program, "set", "compare", text, "--socket", self.socket(node)]
 
     def application(self, node: int) -> list[str] | None:
         return [self.program, "demo", "web", "--listen", "127.0.0.1:8080", "--name", name(node)]
 
     def is_ready(self, node: int, host: Namespace, size: int) -> bool:
-        output = query([self.program, "status", "--json", "--socket", f"{self.directory}/{name(node)}.sock"])
+        output = query([self.program, "status", "--json", "--socket", self.socket(node)])
         if output is None:
             return False
         status = json.loads(output)
@@ -135,6 +157,14 @@ class Picored:
                 return Reaction.DETECTED, member
             case {"target": "picored::delivery", "message": "started", "event": "member-down", "event_id": str(event)}:
                 return Reaction.HANDLER_STARTED, event.split("/")[1]
+            case {"target": "picored::node", "message": "joined", "members": int(count)}:
+                return Reaction.FOUND_CLUSTER, str(count)
+            case {"target": "picored::event", "message": "member-up", "member": str(member)}:
+                return Reaction.JOINED, member
+            case {"target": "picored::node", "message": "leader", "member": str(member)}:
+                return Reaction.LEADER, member
+            case {"target": "picored::event", "message": "value-set", "value": str(text)}:
+                return Reaction.RECEIVED, text
         return None
 
 
@@ -162,6 +192,10 @@ class Serf:
         """Returns the events and the script, as `-event-handler` takes them."""
         return f"member-failed={self.HANDLER}"
 
+    def broadcast(self, node: int, text: str) -> list[str]:
+        # By default each agent would delay the event for a second, to merge it with later ones.
+        return [self.program, "event", "-coalesce=false", text]
+
     def application(self, node: int) -> list[str] | None:
         return None
 
@@ -174,4 +208,8 @@ class Serf:
             return Reaction.DETECTED, found[1]
         if found := re.match(r"handler started: (\S+)", line):
             return Reaction.HANDLER_STARTED, found[1]
+        if found := re.search(r"serf: EventMemberJoin: (\S+)", line):
+            return Reaction.JOINED, found[1]
+        if found := re.search(r"agent: Received event: user-event: (\S+)", line):
+            return Reaction.RECEIVED, found[1]
         return None

@@ -12,13 +12,19 @@ from network import Namespace
 
 MAX_WAIT_SECONDS = 300
 MAX_LOG_LINES = 40
+# A node that joins a large cluster logs more at once than a default pipe holds. picored would drop lines, and serf block.
+PIPE_BYTES = 1 << 20
+
+
+class ClusterError(SystemExit):
+    """A node has exited, or a wait has timed out."""
 
 
 class Event(NamedTuple):
     time: float
     observer: int
     reaction: Reaction
-    member: str
+    subject: str
 
 
 class Cluster:
@@ -39,7 +45,7 @@ class Cluster:
 
     def start(self, node: int) -> None:
         command = self.hosts[node].wrap(*self.agent.command(node))
-        process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, pipesize=PIPE_BYTES)
         self.nodes[node] = process
         threading.Thread(target=self._read_log, args=(node, process.stdout), daemon=True).start()
 
@@ -49,6 +55,9 @@ class Cluster:
         process.wait()
 
     def close(self) -> None:
+        # All at once, so that survivors do not compete for the CPU with the rest of the shutdown.
+        for process in self.nodes.values():
+            process.kill()
         for node in list(self.nodes):
             self.kill(node)
         for application in self.applications:
@@ -62,27 +71,63 @@ class Cluster:
             lambda: all(self.agent.is_ready(node, host, len(self.hosts)) for node, host in self.hosts.items()),
         )
 
-    def wait_for_reaction(self, reaction: Reaction, victim: int, since: float) -> list[float]:
-        """Returns, for each running node, the seconds from `since` until it reacted to the victim's failure."""
-        delays: dict[int, float] = {}
+    def wait_until_joined(self, since: float) -> list[float]:
+        """Returns, for each node, the seconds from `since` until its log first showed all nodes alive."""
+        alive = dict.fromkeys(self.nodes, 0)
 
-        def all_reacted() -> bool:
-            for event in self.events:
-                if event.time >= since and event.reaction == reaction and event.member == name(victim):
-                    delays.setdefault(event.observer, event.time - since)
-            return delays.keys() >= self.nodes.keys()
+        def sees_all(event: Event) -> bool:
+            match event.reaction:
+                case Reaction.FOUND_CLUSTER:
+                    alive[event.observer] = int(event.subject)
+                case Reaction.JOINED:
+                    alive[event.observer] += 1
+                case Reaction.DETECTED:
+                    alive[event.observer] -= 1
+            return alive[event.observer] == len(self.hosts)
 
-        self._wait_until(f"{name(victim)} is killed and every survivor {reaction.value}", all_reacted)
-        return list(delays.values())
+        return self._wait_for_each("every node sees all members", sees_all, since)
+
+    def wait_for_reaction(self, reaction: Reaction, subject: str, since: float) -> list[float]:
+        """Returns, for each running node, the seconds from `since` until it reacted to the subject."""
+        return self._wait_for_each(
+            f"{subject}: every running node {reaction.value}",
+            lambda event: event.reaction == reaction and event.subject == subject,
+            since,
+        )
+
+    def check_running(self) -> None:
+        if exited := [name(node) for node, process in self.nodes.items() if process.poll() is not None]:
+            raise ClusterError(f"{''.join(self.log)}{', '.join(exited)} exited unexpectedly")
+
+    def _wait_for_each(self, description: str, is_awaited: Callable[[Event], bool], since: float) -> list[float]:
+        """Returns each running node's delay until its first awaited event. `is_awaited` sees each event once."""
+        waiting = set(self.nodes)
+        delays: list[float] = []
+        position = 0
+
+        def is_over() -> bool:
+            nonlocal position
+            events = self.events[position:]
+            position += len(events)
+            for event in events:
+                if event.time >= since and event.observer in waiting and is_awaited(event):
+                    waiting.remove(event.observer)
+                    delays.append(event.time - since)
+            return not waiting
+
+        try:
+            self._wait_until(description, is_over)
+        except ClusterError as error:
+            raise ClusterError(f"{error}\nstill waiting for {' '.join(map(name, sorted(waiting)))}") from None
+        return delays
 
     def _wait_until(self, description: str, condition: Callable[[], bool]) -> None:
         deadline = time.monotonic() + MAX_WAIT_SECONDS
         while not condition():
             time.sleep(0.2)
-            if exited := [name(node) for node, process in self.nodes.items() if process.poll() is not None]:
-                raise SystemExit(f"{''.join(self.log)}{', '.join(exited)} exited unexpectedly")
+            self.check_running()
             if time.monotonic() > deadline:
-                raise SystemExit(f"{''.join(self.log)}timed out after {MAX_WAIT_SECONDS} s: {description}")
+                raise ClusterError(f"{''.join(self.log)}timed out after {MAX_WAIT_SECONDS} s: {description}")
 
     def _read_log(self, node: int, lines: Iterable[str]) -> None:
         for line in lines:

@@ -1,5 +1,6 @@
-"""Network namespaces on one bridge, so that each node has its own interface and no traffic leaves the machine.
+"""Network namespaces around one router, so that each node has its own interface and no traffic leaves the machine.
 
+A node's only neighbour is the router, so the kernel's neighbour table, which all namespaces share, stays small.
 The namespaces are anonymous: the kernel removes each one when its last process exits.
 """
 
@@ -9,7 +10,9 @@ import os
 import subprocess
 from collections.abc import Iterator
 
+# The addresses are in one /24. With up to three open files for each node, this also fits the usual limit of 1024.
 MAX_NODES = 250
+ROUTER = 254
 CLONE_NEWNET = 0x40000000
 LIBC = ctypes.CDLL(None, use_errno=True)
 
@@ -20,6 +23,11 @@ def address(node: int) -> str:
 
 def mac(node: int) -> str:
     return f"02:77:00:00:00:{node:02x}"
+
+
+def neighbour(node: int, lladdr: str, device: str) -> str:
+    # Permanent entries keep ARP out of the byte counts, and do not count against the host's gc_thresh limits.
+    return f"neigh replace {address(node)} lladdr {lladdr} dev {device} nud permanent"
 
 
 def enter(descriptor: int) -> None:
@@ -50,7 +58,7 @@ class Namespace:
 
     def cut(self, node: int) -> None:
         """Silently loses all packets from here to `node`, by sending them to a MAC address that no host has."""
-        self.ip(f"neigh replace {address(node)} lladdr {mac(0)} dev eth0 nud permanent")
+        self.ip(neighbour(node, mac(0), "eth0"), f"route replace {address(node)} dev eth0")
 
     def ip(self, *lines: str) -> None:
         subprocess.run(self.wrap("ip", "-batch", "-"), input="\n".join(lines) + "\n", text=True, check=True)
@@ -70,6 +78,7 @@ def namespace() -> Iterator[Namespace]:
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
         if holder.stdout is None or not holder.stdout.readline():
             raise SystemExit("cannot create a network namespace: run this as root")
+        holder.stdout.close()
         yield Namespace(holder.pid)
 
 
@@ -77,15 +86,22 @@ def namespace() -> Iterator[Namespace]:
 def network(size: int) -> Iterator[dict[int, Namespace]]:
     """Yields a connected namespace for each node, numbered from 1."""
     with contextlib.ExitStack() as stack:
-        bridge = stack.enter_context(namespace())
-        bridge.ip("link add br0 type bridge mcast_snooping 0", "link set br0 up")
+        router = stack.enter_context(namespace())
+        with router.entered(), open("/proc/sys/net/ipv4/ip_forward", "w") as forwarding:
+            forwarding.write("1")
         hosts = {node: stack.enter_context(namespace()) for node in range(1, size + 1)}
         for node, host in hosts.items():
-            bridge.ip(
-                f"link add p{node} type veth peer name eth0 address {mac(node)} netns {host.pid}",
-                f"link set p{node} master br0 up",
+            router.ip(
+                f"link add p{node} address {mac(ROUTER)} type veth peer name eth0 address {mac(node)} netns {host.pid}",
+                f"link set p{node} up",
+                f"route add {address(node)} dev p{node}",
+                neighbour(node, mac(node), f"p{node}"),
             )
-            # Permanent neighbour entries keep ARP out of the byte counts.
-            neighbours = [f"neigh add {address(n)} lladdr {mac(n)} dev eth0 nud permanent" for n in hosts if n != node]
-            host.ip("link set lo up", f"addr add {address(node)}/24 dev eth0", "link set eth0 up", *neighbours)
+            host.ip(
+                "link set lo up",
+                f"addr add {address(node)}/32 dev eth0",
+                "link set eth0 up",
+                neighbour(ROUTER, mac(ROUTER), "eth0"),
+                f"route add {address(0)}/24 via {address(ROUTER)} dev eth0 onlink",
+            )
         yield hosts

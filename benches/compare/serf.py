@@ -15,55 +15,43 @@ import tempfile
 import time
 from pathlib import Path
 
-from agents import Agent, Picored, Reaction, Serf
+from agents import Agent, Picored, Reaction, Serf, name
 from cluster import Cluster
 from network import MAX_NODES, network
-from usage import cpu_seconds, memory_kib, sent_bytes
+from usage import idle_usage
 
 # Lets gossip about a restarted node die down before the next kill.
 PAUSE_SECONDS = 3
 # Both agents probe once a second. A random delay of up to this long spreads the kills over the probe period.
 PROBE_SECONDS = 1
+FAILURE_REACTIONS = (Reaction.DETECTED, Reaction.HANDLER_STARTED)
+
+
+def median_and_range(seconds: list[float]) -> str:
+    return f"{statistics.median(seconds):.2f} s ({min(seconds):.2f} to {max(seconds):.2f})"
 
 
 def measure_idle(cluster: Cluster, seconds: int) -> dict[str, str]:
     """Lets the cluster settle for `seconds`, then returns the mean of a node over as long again."""
-    pids = [process.pid for process in cluster.nodes.values()]
-
-    def sample() -> tuple[float, float, float]:
-        return time.monotonic(), statistics.mean(map(cpu_seconds, pids)), statistics.mean(map(sent_bytes, pids))
-
-    def memory(field: str) -> str:
-        return f"{statistics.mean(memory_kib(pid, field) for pid in pids):.0f}"
-
     time.sleep(seconds)
-    before = sample()
-    time.sleep(seconds)
-    elapsed, cpu, sent = (new - old for old, new in zip(before, sample(), strict=True))
-    return {
-        "resident memory, KiB": memory("Rss"),
-        "private dirty memory, KiB": memory("Private_Dirty"),
-        "CPU time, s/min": f"{cpu / elapsed * 60:.3f}",
-        "sent, bytes/s on Ethernet": f"{sent / elapsed:.0f}",
-    }
+    usage = idle_usage({node: process.pid for node, process in cluster.nodes.items()}, seconds)
+    return {figure.title: figure.mean(cluster.nodes) for figure in usage}
 
 
 def measure_kills(cluster: Cluster, kills: int) -> dict[str, str]:
     """Kills and restarts a random node `kills` times. Returns the median and range of the first survivor's delay."""
-    delays: dict[Reaction, list[float]] = {reaction: [] for reaction in Reaction}
+    delays: dict[Reaction, list[float]] = {reaction: [] for reaction in FAILURE_REACTIONS}
     for _ in range(kills):
         time.sleep(PAUSE_SECONDS + random.uniform(0, PROBE_SECONDS))
         victim = random.choice(list(cluster.nodes))
         killed_at = time.monotonic()
         cluster.kill(victim)
         for reaction, values in delays.items():
-            values.append(min(cluster.wait_for_reaction(reaction, victim, killed_at)))
+            values.append(min(cluster.wait_for_reaction(reaction, name(victim), killed_at)))
         cluster.start(victim)
         cluster.wait_until_ready()
     return {
-        f"SIGKILL until the first survivor {reaction.value}, {kills} kills": (
-            f"{statistics.median(values):.2f} s ({min(values):.2f} to {max(values):.2f})"
-        )
+        f"SIGKILL until the first survivor {reaction.value}, {kills} kills": median_and_range(values)
         for reaction, values in delays.items()
     }
 
@@ -75,7 +63,7 @@ def measure_false_positives(cluster: Cluster, seconds: int, udp_loss: int, tcp_l
         host.drop("udp", udp_loss)
         host.drop("tcp", tcp_loss)
     time.sleep(seconds)
-    accused = {event.member for event in cluster.events if event.time >= since and event.reaction == Reaction.DETECTED}
+    accused = {event.subject for event in cluster.events if event.time >= since and event.reaction == Reaction.DETECTED}
     return {f"healthy nodes declared dead in {seconds} s, {udp_loss}% UDP and {tcp_loss}% TCP loss": str(len(accused))}
 
 

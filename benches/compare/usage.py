@@ -1,7 +1,21 @@
 """Reads a process's memory, CPU time and traffic."""
 
+import statistics
 import time
+from collections.abc import Iterable
 from pathlib import Path
+from typing import NamedTuple
+
+
+class Figure(NamedTuple):
+    """One quantity, measured for each node."""
+
+    title: str
+    decimals: int
+    values: dict[int, float]
+
+    def mean(self, nodes: Iterable[int]) -> str:
+        return f"{statistics.mean(self.values[node] for node in nodes):.{self.decimals}f}"
 
 
 def memory_kib(pid: int, field: str) -> int:
@@ -18,3 +32,25 @@ def cpu_seconds(pid: int) -> float:
 def sent_bytes(pid: int) -> int:
     """Returns the bytes sent by eth0 in the process's network namespace, including Ethernet headers."""
     return int(Path(f"/proc/{pid}/net/dev").read_text().split("eth0:")[1].split()[8])
+
+
+def idle_usage(pids: dict[int, int], seconds: int) -> list[Figure]:
+    """Watches each node's process for `seconds`. Memory is read at the end."""
+
+    def sample() -> tuple[float, dict[int, float], dict[int, int]]:
+        cpu = {node: cpu_seconds(pid) for node, pid in pids.items()}
+        return time.monotonic(), cpu, {node: sent_bytes(pid) for node, pid in pids.items()}
+
+    def memory(field: str) -> dict[int, float]:
+        return {node: memory_kib(pid, field) for node, pid in pids.items()}
+
+    start, cpu_before, sent_before = sample()
+    time.sleep(seconds)
+    end, cpu, sent = sample()
+    elapsed = end - start
+    return [
+        Figure("resident memory, KiB", 0, memory("Rss")),
+        Figure("private dirty memory, KiB", 0, memory("Private_Dirty")),
+        Figure("CPU time, s/min", 3, {node: (cpu[node] - cpu_before[node]) / elapsed * 60 for node in pids}),
+        Figure("sent, bytes/s on Ethernet", 0, {node: (sent[node] - sent_before[node]) / elapsed for node in pids}),
+    ]
