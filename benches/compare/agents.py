@@ -6,10 +6,13 @@ a real server.
 """
 
 import base64
+import contextlib
 import enum
+import http.client
 import json
 import re
 import secrets
+import socket
 import subprocess
 from pathlib import Path
 from typing import Protocol
@@ -69,7 +72,7 @@ on = ["app-*"]
 class Reaction(enum.Enum):
     """What a node logs about a member, or about a value."""
 
-    # picored logs only the number of the members that it finds at first, which includes itself.
+    # picored does not log the members that it finds at first, only a lower bound of their number, itself included.
     FOUND_CLUSTER = "finds its cluster"
     JOINED = "sees it join"
     DETECTED = "detects it"
@@ -142,10 +145,18 @@ class Picored:
         return [self.program, "demo", "web", "--listen", "127.0.0.1:8080", "--name", name(node)]
 
     def is_ready(self, node: int, host: Namespace, size: int) -> bool:
-        output = query([self.program, "status", "--json", "--socket", self.socket(node)])
-        if output is None:
-            return False
-        status = json.loads(output)
+        with contextlib.closing(http.client.HTTPConnection("picored")) as api:
+            api.sock = socket.socket(socket.AF_UNIX)
+            api.sock.settimeout(60)
+            try:
+                api.sock.connect(self.socket(node))
+                api.request("GET", "/v1/status")
+                response = api.getresponse()
+                if response.status != http.client.OK:
+                    return False
+                status = json.load(response)
+            except OSError:
+                return False
         alive = [member for member in status["members"] if member["state"] == "alive"]
         return len(alive) == size and all(handler["state"] == "ready" for handler in status["handlers"])
 

@@ -12,6 +12,7 @@ from network import Namespace
 
 MAX_WAIT_SECONDS = 300
 MAX_LOG_LINES = 40
+MAX_LINE_LENGTH = 400
 # A node that joins a large cluster logs more at once than a default pipe holds. picored would drop lines, and serf block.
 PIPE_BYTES = 1 << 20
 
@@ -66,62 +67,42 @@ class Cluster:
             application.wait()
 
     def wait_until_ready(self) -> None:
-        self._wait_until(
+        self.wait_until(
             "every node sees all members",
             lambda: all(self.agent.is_ready(node, host, len(self.hosts)) for node, host in self.hosts.items()),
         )
 
-    def wait_until_joined(self, since: float) -> list[float]:
-        """Returns, for each node, the seconds from `since` until its log first showed all nodes alive."""
-        alive = dict.fromkeys(self.nodes, 0)
-
-        def sees_all(event: Event) -> bool:
-            match event.reaction:
-                case Reaction.FOUND_CLUSTER:
-                    alive[event.observer] = int(event.subject)
-                case Reaction.JOINED:
-                    alive[event.observer] += 1
-                case Reaction.DETECTED:
-                    alive[event.observer] -= 1
-            return alive[event.observer] == len(self.hosts)
-
-        return self._wait_for_each("every node sees all members", sees_all, since)
-
     def wait_for_reaction(self, reaction: Reaction, subject: str, since: float) -> list[float]:
         """Returns, for each running node, the seconds from `since` until it reacted to the subject."""
-        return self._wait_for_each(
-            f"{subject}: every running node {reaction.value}",
-            lambda event: event.reaction == reaction and event.subject == subject,
-            since,
-        )
+        delays: dict[int, float] = {}
+        new_events = self.follow()
+
+        def all_reacted() -> bool:
+            for event in new_events():
+                if event.time >= since and event.reaction == reaction and event.subject == subject:
+                    delays.setdefault(event.observer, event.time - since)
+            return delays.keys() >= self.nodes.keys()
+
+        self.wait_until(f"{subject}: every running node {reaction.value}", all_reacted)
+        return list(delays.values())
+
+    def follow(self) -> Callable[[], list[Event]]:
+        """Returns a function that returns the events since its previous call."""
+        position = 0
+
+        def new_events() -> list[Event]:
+            nonlocal position
+            events = self.events[position:]
+            position += len(events)
+            return events
+
+        return new_events
 
     def check_running(self) -> None:
         if exited := [name(node) for node, process in self.nodes.items() if process.poll() is not None]:
             raise ClusterError(f"{''.join(self.log)}{', '.join(exited)} exited unexpectedly")
 
-    def _wait_for_each(self, description: str, is_awaited: Callable[[Event], bool], since: float) -> list[float]:
-        """Returns each running node's delay until its first awaited event. `is_awaited` sees each event once."""
-        waiting = set(self.nodes)
-        delays: list[float] = []
-        position = 0
-
-        def is_over() -> bool:
-            nonlocal position
-            events = self.events[position:]
-            position += len(events)
-            for event in events:
-                if event.time >= since and event.observer in waiting and is_awaited(event):
-                    waiting.remove(event.observer)
-                    delays.append(event.time - since)
-            return not waiting
-
-        try:
-            self._wait_until(description, is_over)
-        except ClusterError as error:
-            raise ClusterError(f"{error}\nstill waiting for {' '.join(map(name, sorted(waiting)))}") from None
-        return delays
-
-    def _wait_until(self, description: str, condition: Callable[[], bool]) -> None:
+    def wait_until(self, description: str, condition: Callable[[], bool]) -> None:
         deadline = time.monotonic() + MAX_WAIT_SECONDS
         while not condition():
             time.sleep(0.2)
@@ -133,6 +114,6 @@ class Cluster:
         for line in lines:
             now = time.monotonic()
             self.lines[node].append(line)
-            self.log.append(f"{name(node)}: {line}")
+            self.log.append(f"{name(node)}: {line[:MAX_LINE_LENGTH].rstrip()}\n")
             if parsed := self.agent.parse(line):
                 self.events.append(Event(now, node, *parsed))

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Starts a large cluster of picored and then one of serf, in batches, and prints their costs in one Markdown table.
 
-Each node runs in its own network namespace, and is observed only through its log and /proc.
+Each node runs in its own network namespace, and is observed through its log and /proc.
 Exits with 1 if a measurement is incomplete, or if picored declares a healthy node dead.
 Needs root, ip, util-linux and serf.
 """
@@ -30,6 +30,7 @@ from serf import FAILURE_REACTIONS, PAUSE_SECONDS, PROBE_SECONDS, executable, me
 from usage import cpu_seconds, idle_usage
 
 BATCH_SECONDS = 2
+QUIET_SECONDS = 1
 SEED = 1
 CHECKED_PORT = 8080
 DECLARED_DEAD = "healthy nodes declared dead at any time"
@@ -106,21 +107,60 @@ def total_cpu(cluster: Cluster) -> float:
     return sum(cpu_seconds(process.pid) for process in cluster.nodes.values())
 
 
+def wait_until_joined(cluster: Cluster) -> tuple[float, float]:
+    """Waits until every node sees all members. Returns when the last join was logged, and all nodes' CPU time then.
+
+    A log that starts with a lower bound may never count up to all members. Such a node is asked for its status, but only
+    while no joins are logged, so that the question does not delay them.
+    """
+    size = len(cluster.hosts)
+    alive = dict.fromkeys(cluster.hosts, 0)
+    inexact: set[int] = set()
+    new_events = cluster.follow()
+    joined_at = cpu = quiet_since = 0.0
+
+    def all_joined() -> bool:
+        nonlocal joined_at, cpu, quiet_since
+        before = joined_at
+        for event in new_events():
+            match event.reaction:
+                case Reaction.FOUND_CLUSTER:
+                    inexact.add(event.observer)
+                    alive[event.observer], joined_at = int(event.subject), event.time
+                case Reaction.JOINED:
+                    alive[event.observer], joined_at = alive[event.observer] + 1, event.time
+                case Reaction.DETECTED:
+                    alive[event.observer] -= 1
+        if joined_at != before:
+            cpu, quiet_since = total_cpu(cluster), joined_at
+        if time.monotonic() < quiet_since + QUIET_SECONDS:
+            return False
+        behind = [node for node, count in alive.items() if count < size]
+        for node in behind:
+            if node not in inexact or not cluster.agent.is_ready(node, cluster.hosts[node], size):
+                break
+            alive[node] = size
+        quiet_since = time.monotonic()
+        return not behind
+
+    cluster.wait_until("every node sees all members", all_joined)
+    return joined_at, cpu
+
+
 def measure_start(cluster: Cluster, batch: int, settle: int) -> Rows:
     started_at, own_cpu = time.monotonic(), time.process_time()
     for index, node in enumerate(cluster.hosts):
         time.sleep(max(0, started_at + index // batch * BATCH_SECONDS - time.monotonic()))
         cluster.start(node)
-    starting = time.monotonic() - started_at
+    last_started_at = time.monotonic()
     progress("all nodes are started")
-    joined = max(cluster.wait_until_joined(started_at))
-    cpu = total_cpu(cluster)
+    joined_at, cpu = wait_until_joined(cluster)
     progress(f"this script used {time.process_time() - own_cpu:.1f} s of CPU time during the start")
-    yield "first start until every node has seen all others, s", f"{joined:.1f}"
-    yield "last start until then, s", f"{joined - starting:.1f}"
+    yield "first start until every node sees all members, s", f"{joined_at - started_at:.1f}"
+    yield "last start until then, s", f"{joined_at - last_started_at:.1f}"
     yield "CPU time of all nodes until then, s", f"{cpu:.1f}"
     # Work that an agent puts off until after the join belongs to the start too.
-    time.sleep(settle)
+    time.sleep(max(0, joined_at + settle - time.monotonic()))
     cluster.check_running()
     yield f"CPU time of all nodes in the next {settle} s, s", f"{total_cpu(cluster) - cpu:.1f}"
     if leaders := {event.subject for event in cluster.events if event.reaction == Reaction.LEADER}:
