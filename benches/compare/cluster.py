@@ -12,13 +12,20 @@ from network import Namespace
 
 MAX_WAIT_SECONDS = 300
 MAX_LOG_LINES = 40
+MAX_LINE_LENGTH = 400
+# A node that joins a large cluster logs more at once than a default pipe holds. picored would drop lines, and serf block.
+PIPE_BYTES = 1 << 20
+
+
+class ClusterError(SystemExit):
+    """A node has exited, or a wait has timed out."""
 
 
 class Event(NamedTuple):
     time: float
     observer: int
     reaction: Reaction
-    member: str
+    subject: str
 
 
 class Cluster:
@@ -39,7 +46,7 @@ class Cluster:
 
     def start(self, node: int) -> None:
         command = self.hosts[node].wrap(*self.agent.command(node))
-        process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, pipesize=PIPE_BYTES)
         self.nodes[node] = process
         threading.Thread(target=self._read_log, args=(node, process.stdout), daemon=True).start()
 
@@ -49,6 +56,9 @@ class Cluster:
         process.wait()
 
     def close(self) -> None:
+        # All at once, so that survivors do not compete for the CPU with the rest of the shutdown.
+        for process in self.nodes.values():
+            process.kill()
         for node in list(self.nodes):
             self.kill(node)
         for application in self.applications:
@@ -57,37 +67,53 @@ class Cluster:
             application.wait()
 
     def wait_until_ready(self) -> None:
-        self._wait_until(
+        self.wait_until(
             "every node sees all members",
             lambda: all(self.agent.is_ready(node, host, len(self.hosts)) for node, host in self.hosts.items()),
         )
 
-    def wait_for_reaction(self, reaction: Reaction, victim: int, since: float) -> list[float]:
-        """Returns, for each running node, the seconds from `since` until it reacted to the victim's failure."""
+    def wait_for_reaction(self, reaction: Reaction, subject: str, since: float) -> list[float]:
+        """Returns, for each running node, the seconds from `since` until it reacted to the subject."""
         delays: dict[int, float] = {}
+        new_events = self.follow()
 
         def all_reacted() -> bool:
-            for event in self.events:
-                if event.time >= since and event.reaction == reaction and event.member == name(victim):
+            for event in new_events():
+                if event.time >= since and event.reaction == reaction and event.subject == subject:
                     delays.setdefault(event.observer, event.time - since)
             return delays.keys() >= self.nodes.keys()
 
-        self._wait_until(f"{name(victim)} is killed and every survivor {reaction.value}", all_reacted)
+        self.wait_until(f"{subject}: every running node {reaction.value}", all_reacted)
         return list(delays.values())
 
-    def _wait_until(self, description: str, condition: Callable[[], bool]) -> None:
+    def follow(self) -> Callable[[], list[Event]]:
+        """Returns a function that returns the events since its previous call."""
+        position = 0
+
+        def new_events() -> list[Event]:
+            nonlocal position
+            events = self.events[position:]
+            position += len(events)
+            return events
+
+        return new_events
+
+    def check_running(self) -> None:
+        if exited := [name(node) for node, process in self.nodes.items() if process.poll() is not None]:
+            raise ClusterError(f"{''.join(self.log)}{', '.join(exited)} exited unexpectedly")
+
+    def wait_until(self, description: str, condition: Callable[[], bool]) -> None:
         deadline = time.monotonic() + MAX_WAIT_SECONDS
         while not condition():
             time.sleep(0.2)
-            if exited := [name(node) for node, process in self.nodes.items() if process.poll() is not None]:
-                raise SystemExit(f"{''.join(self.log)}{', '.join(exited)} exited unexpectedly")
+            self.check_running()
             if time.monotonic() > deadline:
-                raise SystemExit(f"{''.join(self.log)}timed out after {MAX_WAIT_SECONDS} s: {description}")
+                raise ClusterError(f"{''.join(self.log)}timed out after {MAX_WAIT_SECONDS} s: {description}")
 
     def _read_log(self, node: int, lines: Iterable[str]) -> None:
         for line in lines:
             now = time.monotonic()
             self.lines[node].append(line)
-            self.log.append(f"{name(node)}: {line}")
+            self.log.append(f"{name(node)}: {line[:MAX_LINE_LENGTH].rstrip()}\n")
             if parsed := self.agent.parse(line):
                 self.events.append(Event(now, node, *parsed))
