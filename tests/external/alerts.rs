@@ -184,10 +184,26 @@ fn removing_a_handler_ends_its_alerts() {
     assert_alerts(scenario, &[(29, &["PicoredHandlerFailing", "PicoredRunsFail"]), (30, &[])]);
 }
 
+/// Gives www the primary mode, with `count` primaries. The other servers are replicas.
+fn set_primaries(status: &mut Status, count: usize) {
+    status.selections =
+        vec![SelectionStatus { app: "www".into(), mode: "primary".into(), ..SelectionStatus::default() }];
+    for (index, member) in status.members.iter_mut().enumerate() {
+        let app = &mut member.apps[0];
+        (app.state, app.standby) = (if index < count { "up" } else { "down" }.into(), index >= count);
+    }
+}
+
+#[test]
+fn replicas_fire_no_alert_until_the_primary_is_missing() {
+    let scenario = |minute, status: &mut Status| set_primaries(status, usize::from(minute < 30));
+    assert_alerts(scenario, &[(29, &[]), (40, &["PicoredNotOnePrimary"])]);
+}
+
 #[test]
 fn each_lasting_fault_fires_its_own_alert() {
     type Fault = fn(&mut Status);
-    let faults: [(&str, Fault); 8] = [
+    let faults: [(&str, Fault); 9] = [
         ("PicoredGone", |status| status.node.clear()),
         ("PicoredNoMajority", |status| status.quorum = false),
         ("PicoredServerDown", |status| status.members[2].state = "down".into()),
@@ -200,6 +216,7 @@ fn each_lasting_fault_fires_its_own_alert() {
             let selection = SelectionStatus { app: "www".into(), fallback_active: true, ..SelectionStatus::default() };
             status.selections = vec![selection];
         }),
+        ("PicoredNotOnePrimary", |status| set_primaries(status, 2)),
         ("PicoredWitnessDown", |status| status.witness.as_mut().unwrap().state = "down".into()),
     ];
     for (alert, fault) in faults {

@@ -34,17 +34,24 @@ pub enum Mode {
     All,
     /// One server, until it fails.
     Single,
+    /// As `Single`, but the check asks for a role: a server that fails it is on standby, and is never added.
+    Primary,
 }
 
 impl Mode {
     /// All values, as the config writes them.
-    pub const NAMES: [(&str, Self); 2] = [(Self::All.as_str(), Self::All), (Self::Single.as_str(), Self::Single)];
+    pub const NAMES: [(&str, Self); 3] = [
+        (Self::All.as_str(), Self::All),
+        (Self::Single.as_str(), Self::Single),
+        (Self::Primary.as_str(), Self::Primary),
+    ];
 
     /// Its name in the config and in JSON.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::All => "all",
             Self::Single => "single",
+            Self::Primary => "primary",
         }
     }
 }

@@ -12,7 +12,7 @@ use std::net::IpAddr;
 use ring::digest;
 use serde::{Deserialize, Serialize};
 
-use crate::config::Selection;
+use crate::config::{Mode, Selection};
 use crate::protocol::identity::Identity;
 use crate::protocol::keys::Fingerprints;
 use crate::protocol::reasons::Reasons;
@@ -143,7 +143,9 @@ impl AppReport {
         let tags = if self.tags.is_empty() { 0 } else { wire::size(&self.tags) };
         // The two lists of tags before it take a byte each, even if they are empty.
         let selection = if self.selection.is_some() { 2 + wire::size(&self.selection) } else { 0 };
-        let optional = tags + selection;
+        // The flag of the primary mode, and the empty maintenance before it.
+        let primary = if self.selection.as_ref().is_some_and(|it| it.mode == Mode::Primary) { 2 } else { 0 };
+        let optional = tags + selection + primary;
         NAME + self.name.as_str().len() + STATE_AND_CHANGED + PORT_AND_OBSERVERS + LENGTHS + addresses + optional
     }
 }
@@ -259,6 +261,11 @@ impl ShortDigest {
         Self::of_bytes(&[b"\0chosen\0", app.as_str().as_bytes()].concat())
     }
 
+    /// The digest of the incident that `app` has no primary, or several.
+    pub(crate) fn of_primary(app: &AppName) -> Self {
+        Self::of_bytes(&[b"\0primary\0", app.as_str().as_bytes()].concat())
+    }
+
     fn of_bytes(bytes: &[u8]) -> Self {
         let hash = digest::digest(&digest::SHA256, bytes);
         Self::new(hash.as_ref().try_into().expect("SHA-256 has 32 bytes"))
@@ -323,6 +330,11 @@ impl Release {
     /// Whether nodes of this release record turns, and wait for their own.
     pub fn has_turns(self) -> bool {
         (self.major, self.minor) >= (0, 4)
+    }
+
+    /// Whether nodes of this release know the primary mode. Earlier ones take it for the single mode.
+    pub fn has_primary_mode(self) -> bool {
+        (self.major, self.minor) >= (0, 5) || self == Self::OWN
     }
 
     /// Whether nodes of this release answer requests for a fresh check, and report as observers that a verdict is over.

@@ -122,6 +122,6 @@ pub struct Reported {
     /// It concerns the whole server, so its applications share one all-clear.
     pub is_server_wide: bool,
     /// The server was still in DNS, so its removal is worth another message. For failing DNS updates: some names
-    /// still worked, so their failure is worth another message.
+    /// still worked, so their failure is worth another message. For a primary: there were several, not none.
     pub is_in_dns: bool,
 }

@@ -131,7 +131,8 @@ impl Publisher {
         claims: &mut BTreeMap<NodeName, AppHealth>,
     ) {
         let comparison = self.comparisons.entry(app.clone()).or_default();
-        comparison.mark_shared(claims, role != Role::Waits);
+        // Replicas fail their checks all the time, which is no reason to wait for a demoted primary to recover.
+        comparison.mark_shared(claims, role != Role::Waits && !self.governor.follows_primary(app));
         if role == Role::Leads && claims.values().any(|claim| claim.standing.fails_check()) {
             let asker = &mut Asker { known, app, time, last_id: &mut self.last_request, out: &mut self.out };
             comparison.update(asker, claims, &self.governor.published(app).collect(), self.governor.policy(app));

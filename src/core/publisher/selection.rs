@@ -26,7 +26,7 @@ use crate::types::snapshot::{Endpoint, MemberState};
 use crate::types::time::Now;
 
 /// The policy of `app`, from the settings of its members. Where they disagree, a setting wins over the default: the
-/// single mode if any member has it, the highest `min_up`, and the fallback of the first member that has one.
+/// primary or else the single mode if any member has it, the highest `min_up`, and the first member's fallback.
 fn policy(known: &Known, app: &AppName) -> Option<Policy> {
     if !known.node_states.iter().any(|record| record.app(app).is_some_and(|it| it.selection.is_some())) {
         return None;
@@ -109,7 +109,7 @@ impl Publisher {
             None => {
                 let is_listed = |member: &NodeName| receipt.is_some_and(|it| it.has_published(member));
                 is_fallback = receipt.is_some_and(Receipt::is_fallback);
-                if is_fallback || policy.mode == Mode::Single && receipt.is_some() {
+                if is_fallback || policy.mode != Mode::All && receipt.is_some() {
                     published = all_of(&is_listed);
                 } else {
                     published.retain(|it| before.contains(it) || is_listed(it) || policy.always_publishes(it));

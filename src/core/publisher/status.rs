@@ -12,8 +12,10 @@ use crate::types::status::SelectionStatus;
 
 impl Publisher {
     pub(crate) fn selection_status(&self, known: &Known, leader: Option<&NodeName>) -> Vec<SelectionStatus> {
-        let ignored_by = leader.filter(|name| known.node_states.get(name).is_some_and(|it| !it.has_selection()));
+        let leader = leader.and_then(|name| known.node_states.get(name));
         let status = |app: &AppName| {
+            let is_primary = self.governor.follows_primary(app);
+            let ignored_by = leader.filter(|it| !it.has_selection() || is_primary && !it.release.has_primary_mode());
             let (policy, active) = (self.governor.policy(app), self.governor.fallback(app));
             // A fallback that is in force stays until a server returns, even if no config has it any more.
             let fallback = active.or(policy.map(|it| &*it.fallback))?;
@@ -26,7 +28,7 @@ impl Publisher {
                 fallback_after_ms: fallback_after.as_millis().try_into().unwrap_or(u64::MAX),
                 fallback_active: active.is_some(),
                 differences: differences(known, app),
-                ignored_by: ignored_by.map(ToString::to_string),
+                ignored_by: ignored_by.map(|leader| leader.node.to_string()),
             })
         };
         known.view.apps().filter_map(status).collect()

@@ -171,9 +171,14 @@ fn serving<'a>(known: &Known, facts: &Facts<'a>) -> Vec<&'a AppName> {
     working.filter(|app| announced.contains(app) || is_wanted(known, facts, app)).collect()
 }
 
-/// This node's applications that have to be healthy at the end of a turn: those that no operator has taken out.
+/// This node's applications that have to be healthy at the end of a turn: those that no operator has taken out,
+/// except replicas.
 fn judged<'a>(known: &Known, facts: &'a Facts<'_>) -> impl Iterator<Item = (&'a AppName, &'a OwnApp)> {
-    facts.apps.iter().map(|(name, app)| (*name, app)).filter(|(name, _)| !known.settings.maintained.contains_key(*name))
+    facts.apps.iter().map(|(name, app)| (*name, app)).filter(|(name, app)| {
+        let is_replica =
+            app.state == AppState::Down && facts.governor.follows_primary(name) && can_leave(known, facts, name);
+        !is_replica && !known.settings.maintained.contains_key(*name)
+    })
 }
 
 impl Turns {

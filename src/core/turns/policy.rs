@@ -25,6 +25,8 @@ pub(super) enum Obstacle {
     Majority,
     /// The application has fewer than this number of other healthy servers.
     Uncovered(AppName, usize),
+    /// It is the primary of the application, and only a switchover can replace it.
+    Primary(AppName),
 }
 
 impl fmt::Display for Obstacle {
@@ -39,6 +41,9 @@ impl fmt::Display for Obstacle {
             Self::Majority => write!(f, "waits until a majority of the servers would be left without it"),
             Self::Uncovered(app, 1) => write!(f, "waits until {app} is healthy on another server"),
             Self::Uncovered(app, count) => write!(f, "waits until {app} is healthy on {count} other servers"),
+            Self::Primary(app) => {
+                write!(f, "waits until it is no longer the primary of {app}: switch over to a replica")
+            }
         }
     }
 }
@@ -134,6 +139,9 @@ impl Turns {
             return Some(Obstacle::Majority);
         }
         apps.iter().find_map(|app| {
+            if facts.governor.follows_primary(app) && other_servers(known, facts, member, app) > 0 {
+                return Some(Obstacle::Primary((*app).clone()));
+            }
             let selection = known.node_states.get(member).and_then(|state| state.app(app)?.selection.as_deref());
             let needed = selection.map_or(1, |it| usize::from(it.min_up)).min(other_servers(known, facts, member, app));
             (self.healthy_others(known, member, app) < needed).then(|| Obstacle::Uncovered((*app).clone(), needed))

@@ -152,7 +152,8 @@ pub(crate) fn text(status: &Status, app: &str, all: bool, now: Wall) -> String {
     let Application { heading, servers, notes, .. } = Application::of(status, app, now);
     let mut text = String::new();
     add_line(&mut text, &heading);
-    let shown = servers.iter().filter(|it| all || servers.len() <= FEW || !it.is_well);
+    let all = all || servers.len() <= FEW || servers.iter().any(|it| it.standing.is_replica());
+    let shown = servers.iter().filter(|it| all || !it.is_well);
     let shown: Vec<_> = shown.map(|it| (it.standing.member.as_str(), &it.standing)).collect();
     text += &lines(&shown, now);
     match (servers.len() - shown.len(), shown.len()) {

@@ -1,5 +1,5 @@
-//! Describes backups, the single-server mode and fallbacks, and finds the mistakes in them that only the whole cluster
-//! shows.
+//! Describes backups, the single and primary modes and fallbacks, and finds the mistakes in them that only the whole
+//! cluster shows.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use picored_core::config::Spoken;
 use picored_core::types::status::{SelectionStatus, Status};
 use picored_core::types::text::list;
 
-use super::standing::receipts;
+use super::standing::{Standing, receipts};
 
 /// A list names this many servers.
 const MAX_NAMES: usize = 3;
@@ -29,7 +29,9 @@ pub(super) fn notes(status: &Status, app: &str) -> Vec<String> {
     let fallback = addresses(&selection.fallback);
     let notes = [
         (selection.mode == "single").then(|| "one server is published, and stays until it fails".to_owned()),
-        (selection.mode != "single" && selection.min_up > 1)
+        (selection.mode == "primary")
+            .then(|| "only the primary is published: the server whose check passes".to_owned()),
+        (selection.mode == "all" && selection.min_up > 1)
             .then(|| format!("backups are added while fewer than {} servers are healthy", selection.min_up)),
         (!fallback.is_empty() && !selection.fallback_active)
             .then(|| format!("fallback: {fallback}, when no server has been healthy for {after}")),
@@ -51,16 +53,36 @@ pub(super) fn alarms<'a>(status: &'a Status, app: Option<&'a str>) -> impl Itera
     })
 }
 
+/// One line for each application in the primary mode that has no primary or several, of `app` or of all applications.
+pub(super) fn primary_alarms<'a>(status: &'a Status, app: Option<&'a str>) -> impl Iterator<Item = String> {
+    let apps = status.selections.iter().map(|it| it.app.as_str()).filter(move |it| app.is_none_or(|app| *it == app));
+    apps.filter_map(|app| {
+        let (primaries, servers) = (status.primaries(app)?, super::standings(status, app));
+        // The primary may be behind a split, or not checked yet. Planned work on all servers is no problem.
+        let is_unchecked =
+            |it: &Standing| it.wanted && it.state != "down" && it.app_state.as_deref() == Some("unknown");
+        let is_missing = status.quorum
+            && !servers.iter().any(is_unchecked)
+            && !servers.iter().all(|it| it.is_planned() && it.reason.is_none());
+        match primaries.len() {
+            0 if is_missing => Some(format!("{app} has no primary: no server in service passes its check.")),
+            0 | 1 => None,
+            _ => Some(format!("{app} has more than one primary: its check passes on {}.", list(&primaries, MAX_NAMES))),
+        }
+    })
+}
+
 /// What is wrong with the settings, and what to do.
 pub(super) fn findings(status: &Status) -> Vec<(String, String)> {
     let mut found = Vec::new();
-    let ignored: Vec<_> = status.selections.iter().filter(|it| it.ignored_by.is_some()).map(|it| &it.app).collect();
-    if let Some(leader) = status.selections.iter().find_map(|it| it.ignored_by.as_ref()) {
-        let text = format!(
-            "the leader {leader} runs an older release, which ignores `priority`, `mode` and `fallback`: it publishes \
-             every healthy server of {}",
-            list(&ignored, MAX_NAMES)
-        );
+    let ignored: Vec<_> = status.selections.iter().filter(|it| it.ignored_by.is_some()).collect();
+    if let Some(leader) = ignored.iter().find_map(|it| it.ignored_by.as_ref()) {
+        let effect = match ignored.iter().all(|it| it.mode == "primary") {
+            true => "does not know mode = \"primary\": it may publish a replica",
+            false => "ignores `priority`, `mode` and `fallback`: it publishes every healthy server",
+        };
+        let apps: Vec<_> = ignored.iter().map(|it| &it.app).collect();
+        let text = format!("the leader {leader} runs an older release, which {effect} of {}", list(&apps, MAX_NAMES));
         found.push((text, format!("Upgrade picored on {leader}, and on all other servers.")));
     }
     for SelectionStatus { app, differences, fallback, .. } in &status.selections {
@@ -121,6 +143,56 @@ mod tests {
              by web4 at 11:50:00 UTC (10 min ago)\n"
         );
         assert_eq!(problems(&status, &Deliveries::default(), noon()), []);
+    }
+
+    /// web1 is the primary and in DNS, and web2 is its replica.
+    fn with_replica() -> Status {
+        let mut status = with_backup();
+        let replica = &mut status.members[1].apps[0];
+        (replica.state, replica.priority, replica.check_failure) = ("down".into(), None, Some("status 503".into()));
+        status.selections =
+            vec![SelectionStatus { app: "www".into(), mode: "primary".into(), ..SelectionStatus::default() }];
+        status
+    }
+
+    #[test]
+    fn replica_is_on_standby_and_is_no_problem() {
+        let status = with_replica();
+        let text = super::super::text(&status, "www", false, noon());
+        let expected = "www (www.example.org): 1 of 2 servers in DNS, 1 on standby\n  web1  in DNS   192.0.2.1\n  web2  \
+                        standby  192.0.2.2  it is not the primary (status 503)\n  only the primary is published";
+        assert!(text.starts_with(expected), "{text}");
+        assert_eq!(problems(&status, &Deliveries::default(), noon()), []);
+    }
+
+    #[test]
+    fn no_primary_and_two_primaries_are_critical() {
+        let first = |status: &Status| problems(status, &Deliveries::default(), noon()).remove(0);
+        let mut status = with_replica();
+        status.members[1].apps[0].state = "up".into();
+        let text = "www has more than one primary: its check passes on web1 and web2.";
+        assert_eq!(first(&status), (Level::Critical, text.into()));
+        status = with_replica();
+        status.members[0].state = "down".into();
+        let text = "www has no primary: no server in service passes its check.";
+        assert_eq!(first(&status), (Level::Critical, text.into()));
+    }
+
+    #[test]
+    fn primary_is_not_called_missing_during_a_split_or_before_its_first_check() {
+        let mut status = Status { quorum: false, ..with_replica() };
+        status.members[0].state = "down".into();
+        assert_eq!(primary_alarms(&status, None).count(), 0);
+        status = with_replica();
+        status.members[0].apps[0].state = "unknown".into();
+        assert_eq!(primary_alarms(&status, None).count(), 0);
+    }
+
+    #[test]
+    fn leader_without_the_primary_mode_needs_attention() {
+        let mut status = with_replica();
+        status.selections[0].ignored_by = Some("web2".into());
+        assert!(findings(&status)[0].0.ends_with("it may publish a replica of www"));
     }
 
     #[test]

@@ -37,7 +37,7 @@ pub(crate) struct Standing {
     pub(crate) check_failure: Option<String>,
     /// Whether it should be published.
     pub(crate) wanted: bool,
-    /// Whether it is healthy, but not needed.
+    /// Whether it is healthy but not needed, or a replica in the primary mode.
     pub(crate) standby: bool,
     pub(crate) priority: Option<u8>,
     /// Whether it was in DNS when that was last confirmed; `None` if it never was.
@@ -222,14 +222,19 @@ impl Standing {
         !self.is_healthy() && !self.is_planned() && self.state != "down"
     }
 
-    /// Whether it is healthy, not needed, and not in DNS.
-    pub(crate) fn is_on_standby(&self) -> bool {
-        self.standby && self.is_healthy() && self.published != Some(true)
+    /// Whether its check fails in the primary mode, and it should not be published.
+    pub(super) fn is_replica(&self) -> bool {
+        self.standby && self.fails_check() && self.app_state.as_deref() == Some("down")
     }
 
-    /// Whether it is healthy, and in DNS or out of it as it should be.
+    /// Whether it is healthy and not needed, or a replica, and is not in DNS.
+    pub(crate) fn is_on_standby(&self) -> bool {
+        self.standby && (self.is_healthy() || self.is_replica()) && self.published != Some(true)
+    }
+
+    /// Whether it is healthy or a replica, and in DNS or out of it as it should be.
     pub(crate) fn is_well(&self) -> bool {
-        self.is_healthy()
+        (self.is_healthy() || self.is_replica())
             && self.published != Some(self.standby)
             && self.reason.is_none()
             && self.unreached_family.is_none()
@@ -259,6 +264,7 @@ impl Standing {
                 Some(format!("its own check passes, but {} cannot reach it{reason}", observers(&self.unreached_by)))
             }
             (_, "up") => None,
+            (_, "down") if self.standby => Some(format!("it is not the primary{reason}")),
             (_, "down") => Some(format!("its check fails{reason}")),
             (_, "maintenance") if self.is_stopping => Some("picored is stopping there".into()),
             (_, "maintenance") => {
@@ -269,7 +275,7 @@ impl Standing {
         }
     }
 
-    /// Explains why it is or is not in DNS; `None` if there is no problem.
+    /// Explains why it is or is not in DNS; `None` if it is healthy and there is no problem.
     pub(crate) fn why(&self) -> Option<String> {
         let is_known = self.app_state.as_deref() != Some("unknown");
         let pending = match (self.published, self.is_healthy() && !self.standby, self.updates) {

@@ -30,7 +30,8 @@ pub(crate) fn problems(status: &Status, deliveries: &Deliveries, now: Wall) -> V
         let mut servers = standings(status, app);
         // A planned removal is a problem only if a gate delays it.
         servers.retain(|it| !it.is_planned() || it.reason.is_some());
-        if !servers.is_empty() && !servers.iter().any(Standing::is_healthy) {
+        // An application without a primary has an alarm.
+        if status.primaries(app).is_none() && !servers.is_empty() && !servers.iter().any(Standing::is_healthy) {
             found.push((Level::Critical, format!("{app} is healthy on no server")));
         }
         for server in servers.iter().filter(|it| !it.is_well()) {
@@ -46,11 +47,15 @@ pub(crate) fn problems(status: &Status, deliveries: &Deliveries, now: Wall) -> V
     found
 }
 
-/// Why DNS does not follow the servers' health, and which fallbacks are in force, for `app` or for all
-/// applications. These lines come first.
+/// Why DNS does not follow the servers' health, which fallbacks are in force and which primaries are missing or
+/// double, for `app` or for all applications. These lines come first.
 pub(crate) fn alarms(status: &Status, app: Option<&str>, now: Wall) -> Vec<String> {
     let failures = dns_failure(status, app, now).into_iter().chain(update_failure(status, app, now));
-    failures.chain(cut_off(status)).chain(selection::alarms(status, app)).collect()
+    failures
+        .chain(cut_off(status))
+        .chain(selection::alarms(status, app))
+        .chain(selection::primary_alarms(status, app))
+        .collect()
 }
 
 /// One line for all failing handlers that have no records.

@@ -23,6 +23,8 @@ pub enum Invariant {
     OneNotice,
     /// After healing, DNS has exactly the current addresses of the published servers, in both families.
     CurrentAddresses,
+    /// In the primary mode, no run adds a server whose check has not passed lately.
+    NoReplica,
     /// After healing, all nodes see each other, whatever step of a key rotation each has reached.
     OneCluster,
     /// After healing, no maintenance has outlasted its limit, however the clock was set.
@@ -41,7 +43,7 @@ pub enum Invariant {
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::OneVersion,
         Self::RolloutMajority,
         Self::OneValue,
@@ -51,6 +53,7 @@ impl Invariant {
         Self::CurrentFiles,
         Self::OneNotice,
         Self::CurrentAddresses,
+        Self::NoReplica,
         Self::OneCluster,
         Self::TimedMaintenance,
         Self::CurrentDisk,

@@ -167,7 +167,7 @@ impl Oracle {
     }
 
     fn stranded<'a>(&self, truth: &Truth<'_>, records: &'a Sets) -> Option<Vec<&'a AppName>> {
-        self.stranding.judge(truth, &self.history, self.scaled(SETTLE_TIME), records)
+        self.stranding.judge(truth, &self.history, self.scaled(SETTLE_TIME), records, |app| self.follows_primary(app))
     }
 
     /// Records that a machine is about to start or to be resumed.
@@ -202,11 +202,31 @@ impl Oracle {
         self.history.had_majority(machine, truth.now.before(max_lease(self.template.profile)), truth.now)
     }
 
+    fn follows_primary(&self, app: &AppName) -> bool {
+        self.template.app(app).is_some_and(|app| app.selection.mode == Mode::Primary)
+    }
+
+    /// Judges the servers that a run adds in the primary mode. Must be called before [`Self::on_run`].
+    pub(crate) fn judge_additions(&self, truth: &Truth<'_>, sets: &Sets) -> Vec<Violation> {
+        let mut violations = Vec::new();
+        for (app, wanted) in sets.iter().filter(|(app, _)| self.follows_primary(app)) {
+            let is_added = |name| wanted.contains(name) && self.wanted.get(app).is_none_or(|it| !it.contains(name));
+            for (number, machine) in truth.machines.iter().enumerate().filter(|(_, it)| is_added(&it.name)) {
+                let since = self.history.in_touch_since(number, self.window(), truth.now);
+                let own = self.checks.get(&(app.clone(), number)).and_then(|checks| checks.get(&number));
+                if own.and_then(|checks| checks.good_until).is_none_or(|until| until < since) {
+                    violations.push(Invariant::NoReplica.broken(format!("{app} is added on {}", machine.name)));
+                }
+            }
+        }
+        violations
+    }
+
     /// Judges a run that starts now, by the members that it publishes and removes. Returns its mistakes.
     pub(crate) fn on_run(&mut self, truth: &Truth<'_>, runner: usize, sets: &Sets, removed: &Sets) -> Vec<String> {
         let (mut mistakes, mut removes_any) = (Vec::new(), false);
         for (app, wanted) in sets {
-            let is_single = self.template.app(app).is_some_and(|app| app.selection.mode == Mode::Single);
+            let is_single = self.template.app(app).is_some_and(|app| app.selection.mode != Mode::All);
             if wanted.len() > 1 && (is_single || wanted.contains(&fallback_name())) {
                 self.illegal_sets += 1;
                 mistakes.push(format!("publishes {app} on more than one"));

@@ -1,5 +1,6 @@
 //! The invariant for what stays in DNS: when faults have settled and a majority exists, no record is left with only dead
-//! or unreachable servers while a healthy one runs, nor with only dead ones while any runs.
+//! or unreachable servers while a healthy one runs, nor with only dead ones while any runs. In the primary mode only the
+//! first half applies.
 //!
 //! Between two faults or writes nothing changes that it depends on, so it is checked just before each of them.
 
@@ -44,6 +45,7 @@ impl Stranding {
         history: &History,
         settle_time: Duration,
         records: &'a Sets,
+        follows_primary: impl Fn(&AppName) -> bool,
     ) -> Option<Vec<&'a AppName>> {
         if truth.now.since(self.last_fault) < settle_time {
             return None;
@@ -56,7 +58,7 @@ impl Stranding {
         let is_useless = |(number, machine): (usize, &Machine)| {
             !machine.is_there() || has_healthy && machine.is_hidden && self.unreachable.contains(&number)
         };
-        let stranded = records.iter().filter(|(_, record)| {
+        let stranded = records.iter().filter(|(app, _)| has_healthy || !follows_primary(app)).filter(|(_, record)| {
             // The fallback is no machine.
             record.iter().all(|name| machines().any(|it| it.1.name == *name && is_useless(it)))
         });

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use picored_core::config::App;
+use picored_core::config::{App, Mode};
 use picored_core::types::name::AppName;
 use picored_core::types::status::TurnPhase;
 use picored_core::types::time::Instant;
@@ -98,7 +98,9 @@ impl Turns {
         let health = self.health.entry((machine, app.name.clone())).or_default();
         (health.passes, health.failures) = if is_good { (health.passes + 1, 0) } else { (0, health.failures + 1) };
         health.up_at = if health.failures < app.fall { Some(now) } else { health.up_at };
-        self.holders.entry(machine).and_modify(|holder| holder.has_passed |= is_good);
+        // A replica ends its turn with a failed check.
+        let is_enough = is_good || app.selection.mode == Mode::Primary;
+        self.holders.entry(machine).and_modify(|holder| holder.has_passed |= is_enough);
     }
 
     /// Until when a turn, or a missed deploy, is a reason to remove `machine`.

@@ -65,9 +65,11 @@ impl Simulation {
         self.measures.on_run();
         let asked = Asked::new(run);
         let truth = Truth { now: self.now, machines: &self.machines, network: &self.network };
+        let violations = self.oracle.judge_additions(&truth, &asked.members());
         for mistake in self.oracle.on_run(&truth, machine, &asked.members(), &self.zone.removed_by(&asked)) {
             self.note(Some(machine), What::Wrong(mistake));
         }
+        violations.into_iter().for_each(|violation| self.note(Some(machine), What::Broken(violation)));
         let is_change = asked.members().iter().any(|(app, members)| self.record(app) != Some(members));
         let answer = match self.next_write_takes.take_if(|_| is_change) {
             Some(delay) => Answer::late(delay),

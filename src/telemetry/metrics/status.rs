@@ -10,6 +10,8 @@ use super::gauge;
 /// The states of a member and of an application. Each gets a series, even if its value is 0.
 const MEMBER_STATES: [&str; 5] = ["alive", "degraded", "suspect", "down", "left"];
 const APP_STATES: [&str; 4] = ["up", "down", "unknown", "maintenance"];
+/// The state of a replica in the primary mode. Other applications have no such series.
+const STANDBY: &str = "standby";
 /// The outcomes of deliveries and the fates of datagrams. The status lists only those that have occurred.
 const OUTCOMES: [&str; 7] = ["done", "retry", "dead", "permanent", "superseded", "handed-over", "cancelled"];
 const FATES: [&str; 14] = [
@@ -38,6 +40,11 @@ pub(super) fn own_apps(status: &Status) -> impl Iterator<Item = &AppStatus> {
     status.members.iter().filter(|member| member.name == status.node).flat_map(|member| &member.apps)
 }
 
+/// The label `state` of an application. A replica is not `down`, so that it raises no alert.
+fn app_state(app: &AppStatus) -> &str {
+    if app.standby && app.state == "down" { STANDBY } else { &app.state }
+}
+
 /// Returns the metrics with the values that they have in `status`.
 pub(super) fn metrics(status: &Status) -> Vec<Box<dyn Collector>> {
     let joined = gauge("picored_joined", "1 if this server has joined its cluster", &[]);
@@ -57,12 +64,18 @@ pub(super) fn metrics(status: &Status) -> Vec<Box<dyn Collector>> {
     for hold in &status.holds {
         held.with_label_values(&[&hold.app, &hold.reason]).inc();
     }
-    let standby = gauge("picored_standby", "Healthy servers that are not published, as they are not needed", &["app"]);
+    let standby =
+        gauge("picored_standby", "Servers that are not published, as they are not needed or are replicas", &["app"]);
+    let primaries =
+        gauge("picored_primaries", "Servers that pass the check of an application in the primary mode", &["app"]);
     let fallback = gauge("picored_fallback_active", "1 if the application's fallback is in force", &["app"]);
     for selection in &status.selections {
         let apps = status.members.iter().flat_map(|member| &member.apps);
         let count = apps.filter(|app| app.name == selection.app && app.standby).count();
         standby.with_label_values(&[&selection.app]).set(count.try_into().unwrap_or(i64::MAX));
+        if let Some(passing) = status.primaries(&selection.app) {
+            primaries.with_label_values(&[&selection.app]).set(passing.len().try_into().unwrap_or(i64::MAX));
+        }
         fallback.with_label_values(&[&selection.app]).set(selection.fallback_active.into());
     }
     let members = gauge("picored_members", "Known servers, including this one, by state", &["state"]);
@@ -72,15 +85,15 @@ pub(super) fn metrics(status: &Status) -> Vec<Box<dyn Collector>> {
     }
     let own = gauge("picored_app_state", "1 for the state that an application of this server is in", &["app", "state"]);
     for app in own_apps(status) {
-        for state in APP_STATES {
-            own.with_label_values(&[app.name.as_str(), state]).set((app.state == state).into());
+        for state in APP_STATES.into_iter().chain(status.primaries(&app.name).map(|_| STANDBY)) {
+            own.with_label_values(&[app.name.as_str(), state]).set((app_state(app) == state).into());
         }
     }
     let apps = gauge("picored_apps", "Live servers that have the application, by its state there", &["app", "state"]);
     let alive =
         status.members.iter().filter(|member| matches!(member.state.as_str(), "alive" | "degraded" | "suspect"));
     for app in alive.flat_map(|member| &member.apps) {
-        apps.with_label_values(&[&app.name, &app.state]).inc();
+        apps.with_label_values(&[app.name.as_str(), app_state(app)]).inc();
     }
     let ready = gauge("picored_handler_ready", "1 if the handler can run", &["handler"]);
     let pending = gauge("picored_deliveries_pending", "A handler's deliveries that run or wait", &["handler"]);
@@ -131,6 +144,7 @@ pub(super) fn metrics(status: &Status) -> Vec<Box<dyn Collector>> {
         Box::new(witness),
         Box::new(held),
         Box::new(standby),
+        Box::new(primaries),
         Box::new(fallback),
         Box::new(members),
         Box::new(own),

@@ -3,6 +3,7 @@
 //! Each test has three servers in its own network namespace, so it needs root. A server's files are below its own
 //! directory, and a script there stands in for `systemctl`.
 
+mod database;
 pub(crate) mod programs;
 mod proxies;
 mod server;

@@ -20,8 +20,8 @@ pub(super) fn selection(table: &Table<'_>, findings: &mut Findings) -> Result<Se
     let fallback = fallback(table, findings);
     let range = Duration::from_secs(1)..=Duration::from_secs(24 * 3600);
     let fallback_after = duration(table, "fallback_after", default.fallback_after, range, findings);
-    if matches!((&mode, &min_up), (Ok(Mode::Single), Ok(2..))) {
-        let message = "`min_up` asks for several servers, but mode = \"single\" publishes only one";
+    if let (Ok(mode @ (Mode::Single | Mode::Primary)), Ok(2..)) = (&mode, &min_up) {
+        let message = format!("`min_up` asks for several servers, but mode = {:?} publishes only one", mode.as_str());
         findings.report(table.place_of("min_up"), message, "leave out `min_up` or `mode`");
     }
     if table.get("fallback_after").is_some() && table.get("fallback").is_none() && table.all_known() {

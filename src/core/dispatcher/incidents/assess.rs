@@ -62,6 +62,7 @@ pub(super) struct Assessment<'a> {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Subject {
     Server(NodeName),
+    Primary(AppName),
     Dns,
     LocalWork,
 }
@@ -85,12 +86,12 @@ impl<'a> Assessment<'a> {
     }
 
     /// Whether a notice about a server, or else about DNS, may still wait.
-    fn may_wait(&mut self, server: Option<&NodeName>) -> bool {
+    pub(super) fn may_wait(&mut self, server: Option<&NodeName>) -> bool {
         self.waited(server.cloned().map_or(Subject::Dns, Subject::Server)) < MAX_WAIT
     }
 
     /// Whether a change of `records` is under way, or its receipt has not arrived yet.
-    fn is_changing(&self, records: &Records<'_>) -> bool {
+    pub(super) fn is_changing(&self, records: &Records<'_>) -> bool {
         if !records.states.is_empty() {
             let wanted: BTreeSet<_> = self.facts.governor.published(&records.scope.1).collect();
             let differs = |member| records.published().is_some_and(|it| it.contains(member) != wanted.contains(member));
@@ -183,8 +184,9 @@ impl<'a> Assessment<'a> {
     /// Incidents that are over. A flapping server has its all-clear when it is back in DNS.
     fn recovery(&mut self, server: &NodeName, conditions: &[Condition<'_>]) -> Option<Notice> {
         let open = conditions.iter().filter(|it| self.open.contains_key(&key(it)));
-        let (over, left): (Vec<_>, Vec<_>) =
-            open.partition(|it| it.health == Health::Up && it.obstacle != Some(Obstacle::Gate(Gate::Flap)));
+        let (over, left): (Vec<_>, Vec<_>) = open.partition(|it| {
+            matches!(it.health, Health::Up | Health::Standby) && it.obstacle != Some(Obstacle::Gate(Gate::Flap))
+        });
         let kind = if over.first()?.app.is_some() && self.handler.on.contains(&EventKind::AppUp) {
             EventKind::AppUp
         } else {

@@ -31,6 +31,8 @@ pub(super) enum Cause<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Health<'a> {
     Up,
+    /// Its check fails in the primary mode.
+    Standby,
     Down(Cause<'a>),
     /// It is suspected, or has not been checked yet.
     Unknown,
@@ -84,6 +86,8 @@ impl<'a> Condition<'a> {
     ) -> Self {
         let health =
             if dead.contains(server) { Health::Down(Cause::Unreachable) } else { health(known, server, member, app) };
+        let is_role = app.is_some_and(|app| facts.governor.follows_primary(app));
+        let health = if is_role && matches!(health, Health::Down(Cause::Check(_))) { Health::Standby } else { health };
         let mut records: Vec<_> = all.iter().filter(|it| Some(&it.scope.1) == app && it.has_receipts).collect();
         let is_standby = health == Health::Up && app.is_some_and(|app| facts.governor.is_standby(app, server));
         let is_wanted = health == Health::Up && !is_standby;

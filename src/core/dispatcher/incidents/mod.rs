@@ -8,6 +8,7 @@
 mod assess;
 mod condition;
 mod local;
+mod primary;
 mod turns;
 mod wording;
 
@@ -183,6 +184,9 @@ impl Dispatcher {
         };
         let is_subject = known.mode(handler).is_for_subject;
         let mut first = if is_subject { None } else { assessment.updates(&others).or_else(|| assessment.fallback()) };
+        for app in known.view.apps().filter(|app| !is_subject && handler.sees(app)) {
+            first = first.or(assessment.primary(app));
+        }
         // Every server is assessed, so that each wait continues.
         for (server, member) in known.view.members().iter().filter(|(it, _)| !is_subject || **it == known.settings.name)
         {
@@ -324,7 +328,7 @@ impl Dispatcher {
         let mut condition = Condition::of(known, facts, (&records, &self.incidents.dead), server, app);
         let is_current = match event.kind {
             EventKind::AppUp | EventKind::MemberUp => condition.health == Health::Up,
-            _ => matches!(condition.health, Health::Down(_)),
+            _ => matches!(condition.health, Health::Down(_) | Health::Standby),
         };
         if !is_current {
             let Some(assumed) = assumed else { return Vec::new() };
@@ -361,6 +365,7 @@ fn subjects(known: &Known, reports: &super::reports::Reports) -> BTreeSet<ShortD
     let fallbacks = known.view.apps().map(ShortDigest::of_choice);
     servers
         .chain(fallbacks)
+        .chain(known.view.apps().map(ShortDigest::of_primary))
         .chain(reports.keys().map(|(handler, app)| ShortDigest::of_records(*handler, app)))
         .collect()
 }

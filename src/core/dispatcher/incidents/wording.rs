@@ -31,7 +31,7 @@ pub(super) fn attributes(condition: &Condition<'_>) -> Attributes {
         Health::Down(Cause::Unreachable) => (Some("unreachable"), None),
         Health::Down(Cause::Maintenance) => (Some("maintenance"), None),
         Health::Down(Cause::Stop) => (Some("stop"), None),
-        Health::Up | Health::Unknown => (None, None),
+        Health::Up | Health::Standby | Health::Unknown => (None, None),
     };
     let dns = (!condition.records.is_empty()).then_some(match condition.is_in_dns {
         Some(true) => "in",
@@ -95,6 +95,7 @@ fn health_sentence(group: &[&Condition<'_>]) -> String {
     let with = |text: &str, reason: Option<&str>| reason.map_or_else(|| text.to_owned(), |it| format!("{text} ({it})"));
     let cause = match *health {
         Health::Up => return state("up") + ".",
+        Health::Standby => return state("on standby") + ".",
         Health::Unknown => return state("not checked yet") + ".",
         Health::Down(Cause::Check(reason)) => with("the check failed", reason),
         Health::Down(Cause::Observers(reason)) => with("the checks from other servers failed", reason),
@@ -155,12 +156,12 @@ fn confirmed<'a>(known: &'a Known, records: &Records<'_>) -> Option<Vec<&'a Node
     Some(having.map(|(name, _)| name).filter(|name| records.has(known, name) == Some(true)).collect())
 }
 
-fn servers(names: &[&NodeName]) -> String {
+pub(super) fn servers(names: &[&NodeName]) -> String {
     list(&names.iter().map(|name| name.as_str()).collect::<Vec<_>>(), MAX_NAMES)
 }
 
 /// `www.example.org has web1 and web2`
-fn contents(known: &Known, records: &[&Records<'_>]) -> String {
+pub(super) fn contents(known: &Known, records: &[&Records<'_>]) -> String {
     let content = |records: &&Records<'_>| {
         let (names, verb) = (names(&[records]), if records.names.len() == 1 { "has" } else { "have" });
         match confirmed(known, records).filter(|servers| !servers.is_empty()) {

@@ -76,6 +76,8 @@ struct Description {
     /// The node's tags, in its first application.
     node_tags: Tags,
     selection: Option<Box<Selection>>,
+    /// Turns the single mode of `selection` into the primary mode.
+    follows_primary: bool,
     later: Later,
 }
 
@@ -84,14 +86,24 @@ fields!(growing Report {
     optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, departure, has_files, local_health, turn;
     later
 });
-fields!(growing Description { name, port, publish, observers; optional tags, node_tags, selection, maintenance; later });
+fields!(growing Description { name, port, publish, observers; optional tags, node_tags, selection, maintenance, follows_primary; later });
 fields!(fixed Selection { priority, min_up, mode, fallback, fallback_after });
-kinds!(Mode { 0 All, 1 Single });
 fields!(fixed HandlerTag { name, config, component });
 fields!(fixed Release { major, minor, patch });
 kinds!(Departure { 0 Stopped, 1 Left, 2 Forgotten });
 kinds!(AppState { 0 Unknown, 1 Up, 2 Down, 3 Maintenance });
 kinds!(LocalHealth { 0 Working, 1 Unproven, 2 Warning, 3 Failing });
+
+/// Releases up to 0.4 refuse a node state with a third mode, so the primary mode travels as the single mode and a flag.
+impl Wire for Mode {
+    fn write(&self, to: &mut Vec<u8>) {
+        (*self != Self::All).write(to);
+    }
+
+    fn read(from: &mut &[u8]) -> Option<Self> {
+        Some(if bool::read(from)? { Self::Single } else { Self::All })
+    }
+}
 
 impl Wire for Reasons {
     fn write(&self, to: &mut Vec<u8>) {
@@ -147,6 +159,12 @@ fn digest<T: Wire>(items: &Vec<T>) -> u64 {
     short_hash(&bytes(items))
 }
 
+/// Replaces the mode `from` by `to`.
+fn with_mode(mut selection: Option<Box<Selection>>, from: Mode, to: Mode) -> Option<Box<Selection>> {
+    selection.iter_mut().filter(|it| it.mode == from).for_each(|it| it.mode = to);
+    selection
+}
+
 fn descriptions(record: &NodeState) -> Vec<Description> {
     let mut node_tags = record.tags.clone();
     let describe =
@@ -158,7 +176,8 @@ fn descriptions(record: &NodeState) -> Vec<Description> {
             maintenance,
             tags,
             node_tags: std::mem::take(&mut node_tags),
-            selection,
+            follows_primary: selection.as_ref().is_some_and(|it| it.mode == Mode::Primary),
+            selection: with_mode(selection, Mode::Primary, Mode::Single),
             later,
         };
     record.apps.iter().cloned().map(describe).collect()
@@ -235,6 +254,8 @@ impl Report {
         let tags = apps.first().map_or(self.tags, |first| first.node_tags.clone());
         let apps = apps.into_iter().zip(self.health).map(|(app, (state, changed))| {
             let Description { name, port, publish, observers, maintenance, tags, selection, later, .. } = app;
+            let selection =
+                if app.follows_primary { with_mode(selection, Mode::Single, Mode::Primary) } else { selection };
             AppReport { name, state, changed, port, publish, observers, maintenance, tags, selection, later }
         });
         let apps = apps.collect();

@@ -1,7 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "a test's own values")]
 
 use super::*;
-use crate::config::{MAX_APPS, MAX_HANDLERS};
+use crate::config::{MAX_APPS, MAX_HANDLERS, Mode, Selection};
 use crate::protocol::identity::Identity;
 use crate::protocol::keys::{ClusterKey, Fingerprints, Keyring};
 use crate::protocol::message::{Digest, DigestLine, Entry, Message, Part, Rest, Standing};
@@ -314,6 +314,23 @@ fn departure_follows_the_released_bytes() {
         assert!(bytes[1..].starts_with(&released[1..]));
         assert_eq!(Report::read(&mut &bytes[..]).unwrap().complete(None), Some(said));
     }
+}
+
+#[test]
+fn primary_mode_travels_as_the_single_mode_and_a_flag() {
+    let with = |mode| {
+        let mut state = record("web1", 1, 7, AppState::Down);
+        state.apps[0].selection = Some(Box::new(Selection { mode, ..Selection::default() }));
+        state
+    };
+    let sent = bytes(&Report::from(&with(Mode::Primary)));
+    assert_eq!(Report::read(&mut &sent[..]).unwrap().complete(None), Some(with(Mode::Primary)));
+    // The selection has the bytes of the single mode. After it come an empty `maintenance` and the flag.
+    let single = bytes(&Report::from(&with(Mode::Single)));
+    let selection = bytes(&with(Mode::Single).apps[0].selection);
+    assert!(sent.windows(selection.len() + 2).any(|it| it == [&selection[..], &[0, 1]].concat()), "{sent:?}");
+    assert_eq!(selection[..4], [1, 1, 1, 1], "present, priority, min_up and mode, as released");
+    assert_eq!(sent.len() - single.len(), with(Mode::Primary).apps[0].size() - with(Mode::Single).apps[0].size());
 }
 
 fn largest_turn() -> Turn {

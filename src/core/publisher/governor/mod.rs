@@ -11,8 +11,8 @@
 //! | its own node reports that its check fails | also: panic |
 //! | most of its observers do not reach it | also: budget |
 //!
-//! Additions pass at once, except for a member that has failed several times lately (`flap`). A gate opens by itself when
-//! its cause is over. While no member is healthy, `outage` chooses the members that `never empty` keeps.
+//! Additions pass at once, except for a member that has failed several times lately (`flap`) and is not a primary. A gate
+//! opens by itself when its cause is over. While no member is healthy, `outage` chooses the members that `never empty` keeps.
 //!
 //! Other programs have the same gates:
 //! - never an empty answer: external-dns once deleted a whole zone
@@ -410,7 +410,7 @@ impl Governed {
 
     fn may_return(&self, conditions: &Conditions, member: &NodeName) -> bool {
         let returns_at = self.failures.get(member).and_then(|failure| failure.returns_at(&conditions.rules));
-        returns_at.is_none_or(|at| at <= conditions.now)
+        self.standby.follows_primary() || returns_at.is_none_or(|at| at <= conditions.now)
     }
 
     /// How many more members may be removed, if those in `published` stay.

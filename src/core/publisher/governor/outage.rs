@@ -7,7 +7,8 @@
 //! 2. The other running members, as far as the policy would publish them.
 //! 3. The last members, although they are off.
 //!
-//! A member that an operator has taken out may stay, but is never added.
+//! A member that an operator has taken out may stay, but is never added. In the primary mode no member is added,
+//! because a failed check means that it is a replica.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -40,7 +41,7 @@ impl Governed {
         }
         let mut running = kept.clone();
         running.retain(|member, _| claims.get(member).is_some_and(|claim| claim.is_running));
-        if role == Role::Leads && self.may_add(claims) {
+        if role == Role::Leads && !self.standby.follows_primary() && self.may_add(claims) {
             let added = self.additions(claims, &running);
             running.extend(added.into_iter().map(|member| (member.clone(), claims[member].endpoints.clone())));
         }

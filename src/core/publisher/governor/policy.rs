@@ -75,7 +75,7 @@ impl Policy {
                 let entering = candidates.available.iter().copied().filter(|it| self.priority(it) <= enough).collect();
                 Choice { entering, needed: Needed::UpTo(self.cutoff(serving.iter().chain(available).copied())) }
             }
-            Mode::Single => match self.best(serving).or_else(|| self.best(reserved)) {
+            Mode::Single | Mode::Primary => match self.best(serving).or_else(|| self.best(reserved)) {
                 Some(incumbent) => Choice { entering: Vec::new(), needed: Needed::Only(incumbent) },
                 None => {
                     let successor = self.best(available);

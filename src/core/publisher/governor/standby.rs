@@ -15,7 +15,8 @@ use crate::types::time::Instant;
 #[derive(Debug, Default)]
 pub(super) struct State {
     pub(super) policy: Option<Policy>,
-    /// The members that are up, and not published because they are not needed.
+    /// The members that are up, and not published because they are not needed. In the primary mode, also the
+    /// unpublished members whose check fails.
     pub(super) members: BTreeSet<NodeName>,
     /// The endpoints of the fallback, while it is in force.
     pub(super) fallback: Vec<Endpoint>,
@@ -26,6 +27,10 @@ pub(super) struct State {
 }
 
 impl State {
+    pub(super) fn follows_primary(&self) -> bool {
+        self.policy.as_ref().is_some_and(|policy| policy.mode == Mode::Primary)
+    }
+
     /// When the fallback is due, unless a member comes up.
     pub(super) fn fallback_at(&self) -> Option<Instant> {
         let policy = self.policy.as_ref().filter(|it| !it.fallback.is_empty() && self.fallback.is_empty())?;
@@ -53,7 +58,12 @@ impl Governor {
         self.apps.get(app)?.standby.policy.as_ref()
     }
 
-    /// Whether `app` is up on `member`, which is not published because it is not needed.
+    /// Whether `app` has the primary mode.
+    pub fn follows_primary(&self, app: &AppName) -> bool {
+        self.apps.get(app).is_some_and(|governed| governed.standby.follows_primary())
+    }
+
+    /// Whether `member` is not published for `app` because it is not needed, or because it is not the primary.
     pub fn is_standby(&self, app: &AppName, member: &NodeName) -> bool {
         self.apps.get(app).is_some_and(|governed| governed.standby.members.contains(member))
     }
@@ -106,6 +116,10 @@ impl Governed {
         if healthy().any(|member| !claims[member].is_unusable && !impaired.contains(&member)) {
             impaired.extend(healthy().filter(|member| claims[*member].is_unusable));
         }
+        if policy.mode == Mode::Primary {
+            // Only the application may move its primary.
+            impaired.clear();
+        }
         let mut choice = policy.choose(&candidates, &impaired);
         let surplus = self.published.keys().filter(|member| policy.is_surplus(&choice, member));
         let mut surplus: Vec<_> = surplus.cloned().collect();
@@ -124,7 +138,7 @@ impl Governed {
             let standing = claim.map_or(AppCondition::TakenOut, |claim| claim.standing);
             if mode == Mode::All && claim.is_some_and(|it| it.is_held) && standing != AppCondition::TakenOut {
                 delays.insert(member, Gate::Operator);
-            } else if role == Role::Leads && (mode == Mode::Single || !standing.has_failed()) {
+            } else if role == Role::Leads && (mode != Mode::All || !standing.has_failed()) {
                 // The gates that preserve capacity do not apply, because enough other members take over.
                 serving.remove(&member);
                 self.published.remove(&member);
@@ -134,6 +148,10 @@ impl Governed {
                     self.displaced.push(member);
                 }
             }
+        }
+        if mode == Mode::Primary {
+            let replicas = claims.iter().filter(|(_, claim)| claim.standing == AppCondition::CheckFailed);
+            standby.extend(replicas.map(|(name, _)| name).filter(|it| !self.published.contains_key(*it)).cloned());
         }
         self.standby.members = standby;
         choice.entering

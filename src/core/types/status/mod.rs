@@ -551,7 +551,8 @@ pub struct AppStatus {
     /// Whether it should be published. The receipts say whether it is.
     #[serde(default)]
     pub wanted: bool,
-    /// Whether it is healthy, but not published because it is not needed.
+    /// Whether it is healthy, but not published because it is not needed. In the primary mode, also whether its check
+    /// fails and it is not published.
     #[serde(default)]
     pub standby: bool,
     /// Its priority, if the application is in `selections`.

@@ -5,12 +5,14 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use super::{AppStatus, Status};
+
 /// The settings that apply to an application in the whole cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SelectionStatus {
     /// The application.
     pub app: String,
-    /// `all` or `single`.
+    /// `all`, `single` or `primary`.
     pub mode: String,
     /// The next priority is published too while fewer servers than this are up.
     pub min_up: usize,
@@ -22,6 +24,16 @@ pub struct SelectionStatus {
     pub fallback_active: bool,
     /// The keys on which the servers disagree: each value as the config writes it, and the servers that have it.
     pub differences: BTreeMap<String, BTreeMap<String, Vec<String>>>,
-    /// The leader, if its release ignores all of this.
+    /// The leader, if its release ignores all of this, or takes the primary mode for the single mode.
     pub ignored_by: Option<String>,
+}
+
+impl Status {
+    /// The running servers on which `app` is healthy. `None` unless it has the primary mode.
+    pub fn primaries(&self, app: &str) -> Option<Vec<&str>> {
+        self.selections.iter().find(|it| it.app == app && it.mode == "primary")?;
+        let running = self.members.iter().filter(|member| !matches!(member.state.as_str(), "down" | "left"));
+        let passes = |it: &AppStatus| it.name == app && it.state == "up" && !it.observed_down;
+        Some(running.filter(|member| member.apps.iter().any(passes)).map(|member| member.name.as_str()).collect())
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use picored_core::config::Mode;
 use picored_core::membership::ablation::{Safeguard, Safeguards};
 use picored_core::node::{Input, Notice, Output};
 use picored_core::protocol::message::MaintenanceOrder;
@@ -19,7 +20,11 @@ fn site(invariant: Invariant) -> Simulation {
     use Invariant::{TurnCover, TurnDrained, TurnLimit, TurnsEnded};
     let has_turns = matches!(invariant, TurnLimit | TurnCover | TurnDrained | TurnsEnded);
     let with_handlers = if has_turns { with_turns } else { with_all_handlers };
-    settled(1, System::Picored, with_handlers(with_interface(Template::website())), 3)
+    let mut template = with_handlers(with_interface(Template::website()));
+    if invariant == Invariant::NoReplica {
+        template.apps[0].selection.mode = Mode::Primary;
+    }
+    settled(1, System::Picored, template, 3)
 }
 
 /// Asserts that no invariant fails in `history`, and that this one does if `history` is told to add its bug.
@@ -189,6 +194,23 @@ fn an_address_that_is_not_claimed_stays_in_dns() {
             });
         }
         simulation.renumber(1);
+    });
+}
+
+#[test]
+fn nodes_that_take_the_primary_mode_for_the_single_mode_add_a_replica() {
+    control(Invariant::NoReplica, |simulation, has_bug| {
+        for machine in 0..3 {
+            let mut settings = simulation.settings(machine);
+            settings.apps[0].selection.mode = if has_bug { Mode::Single } else { Mode::Primary };
+            simulation.start_as(machine, settings);
+            simulation.set_apps(machine, machine == 0);
+            simulation.run(secs(20));
+        }
+        simulation.run(secs(30));
+        simulation.kill(0);
+        simulation.run(secs(30));
+        simulation.start(0);
     });
 }
 

@@ -17,6 +17,7 @@ mod leader;
 mod mixed;
 mod oracle;
 mod outage;
+mod primary;
 mod reboots;
 mod releases;
 mod restart;

@@ -267,7 +267,7 @@ pub(crate) fn is_right(simulation: &Simulation, healthy: &[usize]) -> bool {
     };
     match app.selection.mode {
         _ if healthy.is_empty() => *record == [fallback_name()].into(),
-        Mode::Single => healthy.iter().any(|machine| *record == [node_name(*machine)].into()),
+        Mode::Single | Mode::Primary => healthy.iter().any(|machine| *record == [node_name(*machine)].into()),
         Mode::All => *record == healthy.iter().filter(is_needed).copied().map(node_name).collect(),
     }
 }

@@ -25,6 +25,7 @@ mod net;
 mod observe;
 mod own_seed;
 mod persist;
+mod primary;
 mod probation;
 mod reachability;
 mod reboots;

@@ -1,0 +1,244 @@
+//! The primary mode: the check passes on a database's primary, and fails on its replicas.
+
+use picored_core::config::Mode;
+use picored_core::protocol::node_state::{NodeState, Release};
+use picored_core::types::status::TurnPhase;
+use picored_sim::{Command, Simulation};
+
+use crate::net::{Net, names, node_name, seeds};
+use crate::turns::site;
+
+const SILENCE: [&str; 0] = [];
+const NO_PRIMARY: &str = "www has no primary: no server in service passes its check. www.example.org has web1.";
+
+/// `count` servers with a notifier and a rolling deploy. The first one is the primary.
+fn database(seed: u64, count: usize) -> Net {
+    let mut net = site(seed, |template| template.apps[0].selection.mode = Mode::Primary);
+    (0..count).for_each(|machine| net.start(machine));
+    net.promote(0);
+    assert_eq!(net.messages(90), SILENCE, "replicas are no incident");
+    net.assert_roles(0);
+    net
+}
+
+impl Net {
+    fn promote(&mut self, primary: usize) {
+        (0..self.len()).for_each(|machine| self.set_apps(machine, machine == primary));
+    }
+
+    /// Starts a machine whose database keeps its role.
+    fn boot(&mut self, machine: usize) {
+        Simulation::start(self, machine);
+    }
+
+    /// The servers that `machine` shows as primaries, as published, and on standby.
+    fn roles(&self, machine: usize) -> [String; 3] {
+        let status = self.node(machine).status();
+        let having = |is: fn(&picored_core::types::status::AppStatus) -> bool| {
+            Vec::from_iter(status.members.iter().filter(|it| is(&it.apps[0])).map(|it| &*it.name)).join(" ")
+        };
+        [status.primaries("www").unwrap().join(" "), having(|app| app.wanted), having(|app| app.standby)]
+    }
+
+    /// Asserts that DNS has `primary`, and that each running server shows it so and the other running ones on standby.
+    #[track_caller]
+    fn assert_roles(&self, primary: usize) {
+        let running = || (0..self.len()).filter(|machine| self.is_running(*machine));
+        let (name, replicas) = (node_name(primary).to_string(), names(running().filter(|it| *it != primary)));
+        assert_eq!(self.record(), names([primary]));
+        for machine in running() {
+            assert_eq!(self.roles(machine), [name.clone(), name.clone(), replicas.join(" ")], "on machine {machine}");
+        }
+        self.assert_no_mistakes();
+    }
+}
+
+#[test]
+fn repeated_switchovers_are_followed_at_once_and_are_no_incident() {
+    for seed in seeds(2) {
+        let mut net = database(seed, 3);
+        for round in 1..=8 {
+            let (old, new) = ((round + 1) % 2, round % 2);
+            // For some seconds there is no primary, or there are two.
+            let (first, second) = if round % 4 < 2 { (old, new) } else { (new, old) };
+            net.set_apps(first, first == new);
+            net.run(12_000);
+            net.set_apps(second, second == new);
+            net.run_until("the record follows", 9000, |net| {
+                assert!((0..3).all(|it| net.node(it).status().holds.iter().all(|hold| hold.reason != "flap")));
+                net.record() == names([new])
+            });
+            assert_eq!(net.messages(10), SILENCE);
+            net.assert_roles(new);
+        }
+    }
+}
+
+#[test]
+fn no_replica_replaces_a_dead_primary_until_it_is_promoted() {
+    for seed in seeds(2) {
+        let mut net = database(seed, 3);
+        net.kill(0);
+        let messages = net.messages(120);
+        assert!(messages[0].starts_with("www is down on web1: the server is unreachable. web1 is still in DNS"));
+        assert_eq!(messages[1..], [NO_PRIMARY]);
+        assert_eq!((net.record(), net.roles(1)), (names([0]), ["", "web1", "web2 web3"].map(String::from)));
+
+        net.promote(2);
+        let all_clear = "All clear: web3 is the only primary of www. www.example.org has web3.";
+        assert_eq!(net.messages(20), [all_clear, "Update: web1 is out of DNS: www.example.org has web3."]);
+        net.assert_roles(2);
+
+        net.boot(0);
+        let all_clear = "All clear: www is on standby on web1. web1 is out of DNS: www.example.org has web3.";
+        assert_eq!(net.messages(60), [all_clear]);
+        net.assert_roles(2);
+    }
+}
+
+#[test]
+fn failure_of_all_checks_is_one_incident_and_restores_no_former_primary() {
+    let mut net = database(1, 3);
+    net.promote(1);
+    net.run(15_000);
+    net.promote(0);
+    net.run(15_000);
+    net.set_apps(0, false);
+    assert_eq!((net.messages(120), net.record()), (vec![NO_PRIMARY.into()], names([0])));
+    assert_eq!(net.roles(2), ["", "web1", "web2 web3"]);
+
+    net.set_apps(1, true);
+    net.set_apps(2, true);
+    let messages = net.messages(60);
+    assert!(matches!(&messages[..], [it] if it.starts_with("Update: www has more than one primary")), "{messages:?}");
+}
+
+#[test]
+fn current_primary_stays_when_the_former_one_returns_from_a_split() {
+    for seed in seeds(2) {
+        let mut net = database(seed, 3);
+        net.isolate(0);
+        net.run(20_000);
+        net.set_apps(1, true);
+        net.run(40_000);
+        assert_eq!((net.record(), net.roles(2)), (names([1]), ["web2", "web2", "web3"].map(String::from)));
+        assert!(!net.node(0).status().quorum);
+        net.messages(0);
+
+        net.mend_all();
+        let two = "www has more than one primary: its check passes on web1 and web2. www.example.org has web2.";
+        assert_eq!(net.messages(90).last().unwrap(), two);
+        (0..3).for_each(|machine| assert_eq!(net.roles(machine), ["web1 web2", "web2", "web1 web3"]));
+
+        net.set_apps(0, false);
+        assert_eq!(net.messages(20), ["All clear: web2 is the only primary of www. www.example.org has web2."]);
+        net.assert_roles(1);
+    }
+}
+
+#[test]
+fn cut_off_replica_does_not_publish_itself() {
+    let mut net = database(1, 3);
+    net.isolate(2);
+    net.run(90_000);
+    assert_eq!((net.record(), net.roles(2)), (names([0]), ["", "web1", "web3"].map(String::from)));
+    net.mend_all();
+    net.run(30_000);
+    net.assert_roles(0);
+}
+
+#[test]
+fn restart_of_all_servers_adds_no_replica_while_the_primary_stays_off() {
+    for seed in seeds(2) {
+        let mut net = database(seed, 3);
+        (0..3).for_each(|machine| net.kill(machine));
+        net.run(5000);
+        (1..3).for_each(|machine| net.boot(machine));
+        assert_eq!(net.messages(120).len(), 1, "it has no primary");
+        assert_eq!((net.record(), net.roles(2)), (names([0]), ["", "", "web2 web3"].map(String::from)));
+        net.promote(1);
+        assert_eq!(net.messages(20), ["All clear: web2 is the only primary of www. www.example.org has web2."]);
+        net.assert_roles(1);
+    }
+}
+
+#[test]
+fn restart_of_all_servers_keeps_the_primary_beside_a_second_one() {
+    let mut net = database(1, 3);
+    net.promote(2);
+    net.run(20_000);
+    (0..3).for_each(|machine| net.kill(machine));
+    net.set_apps(0, true);
+    (0..3).for_each(|machine| net.boot(machine));
+    net.run(60_000);
+    assert_eq!((net.record(), net.roles(1)), (names([2]), ["web1 web3", "web3", "web1 web2"].map(String::from)));
+    net.assert_no_mistakes();
+}
+
+#[test]
+fn replica_ends_its_turn_while_the_primary_waits_for_a_switchover() {
+    let mut net = database(1, 3);
+    let primary = net.assert_waits(0, "waits until it is no longer the primary of www: switch over to a replica");
+    assert!(net.turns_on(2)[0].text.contains("no longer the primary"));
+    // After this command the check still fails.
+    let replica = net.run_in_turn(1, Command::Break);
+    net.run_until("the replica's turn ends", 60_000, |net| net.exit(replica).is_some());
+    assert_eq!((net.exit(replica), net.own_phase(0)), (Some(Ok(())), Some(TurnPhase::Waiting)));
+
+    // A second primary is no successor.
+    net.set_apps(1, true);
+    net.run(20_000);
+    assert_eq!((net.record(), net.own_phase(0)), (names([0]), Some(TurnPhase::Waiting)));
+    net.promote(1);
+    net.run_until("the former primary's turn ends", 60_000, |net| net.exit(primary).is_some());
+    assert_eq!((net.exit(primary), net.record()), (Some(Ok(())), names([1])));
+    net.assert_no_mistakes();
+}
+
+#[test]
+fn replica_reboots_in_its_turn_without_a_notice() {
+    let mut net = database(1, 3);
+    net.run_in_turn(2, Command::Reboot);
+    net.run_until("it is off", 60_000, |net| !net.is_running(2));
+    net.run_until("it is back", 120_000, |net| net.is_running(2));
+    net.promote(0);
+    net.finish("Reboot", 1);
+    assert_eq!(net.messages(40), SILENCE);
+    net.assert_roles(0);
+}
+
+#[test]
+fn rolling_deploy_reaches_the_primary_only_after_a_switchover() {
+    let mut net = database(1, 3);
+    // With this release no check starts to pass.
+    net.deploy_bad("v2");
+    net.run(180_000);
+    assert_eq!((net.reached("v2").len(), net.turns_on(1).len(), net.own_phase(0)), (2, 1, Some(TurnPhase::Waiting)));
+    net.promote(1);
+    net.finish("v2", 3);
+    assert_eq!(net.messages(40), SILENCE);
+    net.assert_roles(1);
+}
+
+#[test]
+fn only_server_must_pass_its_check_after_its_turn() {
+    let mut net = site(1, |template| template.apps[0].selection.mode = Mode::Primary);
+    (0..3).for_each(|machine| net.start_with(machine, |it| it.apps.truncate(usize::from(machine == 0))));
+    net.run(40_000);
+    net.run_in_turn(0, Command::Break);
+    net.run_until("the turn fails", 900_000, |net| net.own_phase(0) == Some(TurnPhase::Failed));
+    let messages = net.messages(40);
+    assert!(matches!(&messages[..], [it] if it.starts_with("The turn of web1")), "{messages:?}");
+}
+
+#[test]
+fn status_names_a_leader_that_takes_the_mode_for_single() {
+    let mut net = database(1, 3);
+    let leader = net.leader();
+    let node = net.node_mut((leader + 1) % 3);
+    assert_eq!(node.status().selections[0].ignored_by, None);
+    let state = node.node_state(&node_name(leader)).unwrap().clone();
+    let release = Release { major: 0, minor: 3, patch: 0 };
+    node.merge_state(NodeState { sequence: state.sequence + 1, release, ..state });
+    assert_eq!(node.status().selections[0].ignored_by, Some(node_name(leader).to_string()));
+}
