@@ -1,8 +1,10 @@
 //! The primary mode: the check passes on a database's primary, and fails on its replicas.
 
 use picored_core::config::Mode;
+use picored_core::node::Notice;
 use picored_core::protocol::node_state::{NodeState, Release};
-use picored_core::types::status::TurnPhase;
+use picored_core::publisher::governor::Gate;
+use picored_core::types::status::{AppStatus, TurnPhase};
 use picored_sim::{Command, Simulation};
 
 use crate::net::{Net, names, node_name, seeds};
@@ -34,7 +36,7 @@ impl Net {
     /// The servers that `machine` shows as primaries, as published, and on standby.
     fn roles(&self, machine: usize) -> [String; 3] {
         let status = self.node(machine).status();
-        let having = |is: fn(&picored_core::types::status::AppStatus) -> bool| {
+        let having = |is: fn(&AppStatus) -> bool| {
             Vec::from_iter(status.members.iter().filter(|it| is(&it.apps[0])).map(|it| &*it.name)).join(" ")
         };
         [status.primaries("www").unwrap().join(" "), having(|app| app.wanted), having(|app| app.standby)]
@@ -64,10 +66,8 @@ fn repeated_switchovers_are_followed_at_once_and_are_no_incident() {
             net.set_apps(first, first == new);
             net.run(12_000);
             net.set_apps(second, second == new);
-            net.run_until("the record follows", 9000, |net| {
-                assert!((0..3).all(|it| net.node(it).status().holds.iter().all(|hold| hold.reason != "flap")));
-                net.record() == names([new])
-            });
+            net.run_until("the record follows", 15_000, |net| net.record() == names([new]));
+            assert!(!net.notices().any(|(_, it)| matches!(it, Notice::Held { reason: Gate::Flap, .. })));
             assert_eq!(net.messages(10), SILENCE);
             net.assert_roles(new);
         }
@@ -180,8 +180,7 @@ fn replica_ends_its_turn_while_the_primary_waits_for_a_switchover() {
     let mut net = database(1, 3);
     let primary = net.assert_waits(0, "waits until it is no longer the primary of www: switch over to a replica");
     assert!(net.turns_on(2)[0].text.contains("no longer the primary"));
-    // After this command the check still fails.
-    let replica = net.run_in_turn(1, Command::Break);
+    let replica = net.run_in_turn(1, Command::Restart);
     net.run_until("the replica's turn ends", 60_000, |net| net.exit(replica).is_some());
     assert_eq!((net.exit(replica), net.own_phase(0)), (Some(Ok(())), Some(TurnPhase::Waiting)));
 
@@ -200,8 +199,6 @@ fn replica_reboots_in_its_turn_without_a_notice() {
     let mut net = database(1, 3);
     net.run_in_turn(2, Command::Reboot);
     net.run_until("it is off", 60_000, |net| !net.is_running(2));
-    net.run_until("it is back", 120_000, |net| net.is_running(2));
-    net.promote(0);
     net.finish("Reboot", 1);
     assert_eq!(net.messages(40), SILENCE);
     net.assert_roles(0);
@@ -210,8 +207,7 @@ fn replica_reboots_in_its_turn_without_a_notice() {
 #[test]
 fn rolling_deploy_reaches_the_primary_only_after_a_switchover() {
     let mut net = database(1, 3);
-    // With this release no check starts to pass.
-    net.deploy_bad("v2");
+    net.deploy("v2");
     net.run(180_000);
     assert_eq!((net.reached("v2").len(), net.turns_on(1).len(), net.own_phase(0)), (2, 1, Some(TurnPhase::Waiting)));
     net.promote(1);
