@@ -95,7 +95,7 @@ async fn record_follows_a_switchover_and_a_failover_of_redis() {
     follows(&site, &dns, &[&node1, &node2, &node3], web1).await;
     all_are_ok(&[&node1, &node2, &node3]).await;
     let (_, shown, _) = node3.told(&["status"]).await;
-    assert!(shown.contains("web2  standby  10.0.0.2  it is not the primary (role: slave)"), "{shown}");
+    assert!(shown.contains("web2  standby  10.0.0.2  it is not the primary (exited with 1: role: slave)"), "{shown}");
 
     assert_eq!(redis(&web1.address, "failover to 10.0.0.2 6379"), "OK");
     follows(&site, &dns, &[&node1, &node2, &node3], web2).await;
