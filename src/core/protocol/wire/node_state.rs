@@ -86,7 +86,11 @@ fields!(growing Report {
     optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, departure, has_files, local_health, turn;
     later
 });
-fields!(growing Description { name, port, publish, observers; optional tags, node_tags, selection, maintenance, follows_primary; later });
+fields!(growing Description {
+    name, port, publish, observers;
+    optional tags, node_tags, selection, maintenance, follows_primary;
+    later
+});
 fields!(fixed Selection { priority, min_up, mode, fallback, fallback_after });
 fields!(fixed HandlerTag { name, config, component });
 fields!(fixed Release { major, minor, patch });

@@ -12,7 +12,8 @@
 //! | most of its observers do not reach it | also: budget |
 //!
 //! Additions pass at once, except for a member that has failed several times lately (`flap`) and is not a primary. A gate
-//! opens by itself when its cause is over. While no member is healthy, `outage` chooses the members that `never empty` keeps.
+//! opens by itself when its cause is over. While no member is healthy, `outage` chooses the members that
+//! `never empty` keeps.
 //!
 //! Other programs have the same gates:
 //! - never an empty answer: external-dns once deleted a whole zone
