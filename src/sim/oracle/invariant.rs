@@ -45,7 +45,7 @@ pub enum Invariant {
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 18] = [
         Self::OneVersion,
         Self::RolloutMajority,
         Self::OneValue,
