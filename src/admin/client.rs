@@ -67,7 +67,7 @@ pub enum ClientError {
     Permission {
         /// The socket.
         path: PathBuf,
-        /// The id of the socket's group, or `?` if it cannot be read.
+        /// The name of the group that may use it, or its id if it has no name.
         group: String,
     },
     /// The listen queue is full.
@@ -318,15 +318,32 @@ fn connect_error(socket: &Path, error: &io::Error) -> ClientError {
     let found = fs::metadata(socket);
     match error.kind() {
         io::ErrorKind::NotFound => ClientError::Missing(path),
-        io::ErrorKind::PermissionDenied => {
-            let group = found.map_or_else(|_| "?".into(), |found| found.gid().to_string());
-            ClientError::Permission { path, group }
-        }
+        io::ErrorKind::PermissionDenied => ClientError::Permission { path, group: group_of(socket) },
         io::ErrorKind::ConnectionRefused if found.is_ok_and(|found| !found.file_type().is_socket()) => {
             ClientError::NotASocket(path)
         }
         io::ErrorKind::ConnectionRefused => ClientError::NobodyListens(path),
         io::ErrorKind::WouldBlock => ClientError::Crowded(path),
         _ => ClientError::Protocol { path, reason: error.to_string() },
+    }
+}
+
+/// The group of `socket`, or of the directory that hides it from this user.
+fn group_of(socket: &Path) -> String {
+    let Some(found) = socket.ancestors().find_map(|path| fs::metadata(path).ok()) else { return "?".into() };
+    let group = crate::sys::accounts::groups().unwrap_or_default().into_iter().find(|group| group.gid == found.gid());
+    group.map_or_else(|| found.gid().to_string(), |group| group.name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn denied_access_names_the_group_of_the_socket_or_its_directory() {
+        for socket in ["/", "/hidden/admin.sock"] {
+            let error = connect_error(Path::new(socket), &io::ErrorKind::PermissionDenied.into()).to_string();
+            assert!(error.ends_with("join the group root"), "{error}");
+        }
     }
 }

@@ -108,6 +108,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let (on, server) = (args.switch == Switch::On, args.server.as_ref());
     let order =
         Maintenance { server: server.cloned(), app: app.clone(), on, limit: args.limit, note: args.note.clone() };
+    let before = if on || args.daemon.json { Vec::new() } else { in_maintenance(args)? };
     let answer = args.daemon.send(&order)?;
     if let Some(wait) = args.wait {
         // The answer also lists what was in maintenance before.
@@ -122,6 +123,14 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let mut text = String::new();
     let [place, flag] =
         [" on", " --server"].map(|word| server.map(|name| format!("{word} {name}")).unwrap_or_default());
+    // The order has succeeded, so a failure to confirm it is no error.
+    if !before.is_empty()
+        && let Ok(after) = in_maintenance(args)
+    {
+        for app in before.iter().filter(|app| !after.contains(app)) {
+            text += &format!("{app}{place} is no longer in maintenance\n");
+        }
+    }
     for Maintained { app, until, note, kept } in &answer {
         let until = until
             .as_ref()
@@ -130,11 +139,19 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
         let note = note.as_ref().map(|note| format!(" ({})", printable(note))).unwrap_or_default();
         text += &format!("{app}{place} is in maintenance {until}{note}{kept}\n");
     }
-    if answer.is_empty() {
+    if text.is_empty() {
         text += &format!("nothing is in maintenance{place}\n");
     }
     super::print(&text)?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// The applications that are in maintenance on the server that `args` names.
+fn in_maintenance(args: &Args) -> anyhow::Result<Vec<String>> {
+    let status = args.daemon.ask(async |socket| client::status(&socket).await)?.status;
+    let server = args.server.as_ref().map_or(status.node, NodeName::to_string);
+    let apps = status.members.into_iter().filter(|member| member.name == server).flat_map(|member| member.apps);
+    Ok(apps.filter(|app| app.state == AppState::Maintenance.as_str()).map(|app| app.name).collect())
 }
 
 fn run_in_turn(args: &Args) -> anyhow::Result<ExitCode> {

@@ -105,7 +105,7 @@ pub(super) async fn send(
     answer.map_err(|why| unreachable(why + &proxy::advice(&target)))
 }
 
-/// Adds the remedy to a handshake error if the registry speaks plain HTTP.
+/// Gives a handshake error the remedy that applies to a registry.
 fn with_remedy(why: String, target: &Target) -> String {
     let registry = format!("{}:{}", target.host(), target.port());
     let is_local = match target.host() {
@@ -113,7 +113,10 @@ fn with_remedy(why: String, target: &Target) -> String {
         Host::Name(name) => name == "localhost",
     };
     match (why == tls::NOT_TLS, is_local) {
-        (false, _) => why,
+        (false, _) => why.replace(
+            tls::SET_CA_FILE,
+            "set --ca-file (with `publish` and --cluster), or `ca_file` in the config's [[registry]] section,",
+        ),
         (true, true) => format!(
             "{why}: add a [[registry]] section with prefix = \"{registry}\" and plain_http = true to the config, or use \
              --plain-http with `publish` and --cluster"

@@ -495,3 +495,26 @@ fn operator_key_delegates_the_written_grants_and_goes_to_the_other_servers() {
     assert_eq!(config.cluster_label(), format!("site/{id}"));
     assert_eq!(config.operator.admit(config.handlers[0].clone()).as_ref(), Ok(&config.handlers[0]));
 }
+
+#[test]
+fn output_of_tsig_keygen_is_accepted_as_pasted() {
+    const SECRET: &str = "//8AAQIDBAUGBwgJCgsMDQ==";
+    let dir = tempfile::tempdir().unwrap();
+    let key = format!("key \"picored\" {{\n\talgorithm hmac-sha256;\n\tsecret \"{SECRET}\";\n}};");
+    let flags = "--name web1 --publish 203.0.113.5 --seed none --check 127.0.0.1:80 --expect 3 --dns rfc2136 --record \
+                 www.example.org --zone example.org --dns-api 127.0.0.1:53 --chat none --try=no";
+    let ended = talk(dir.path(), &flags.split(' ').collect::<Vec<_>>(), &[("Paste it", &key), ("status page", "")]);
+    assert!(ended.code == Some(0) && !ended.shown.contains(SECRET), "{}", ended.shown);
+    assert_eq!(fs::read_to_string(dir.path().join("etc/tsig-key")).unwrap(), key + "\n");
+}
+
+#[test]
+fn https_site_is_pointed_to_the_recipe_for_certificates() {
+    for (check, is_https) in [("https://127.0.0.1/", true), ("127.0.0.1:443", true), ("http://127.0.0.1/", false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let output = init(dir.path(), "", &["--yes", "--try=no", "--publish", "203.0.113.5", "--check", check]);
+        let said = String::from_utf8(output.stdout).unwrap();
+        assert!(output.status.success(), "{check}");
+        assert_eq!(said.contains("docs/recipes/certificates.md"), is_https, "{said}");
+    }
+}

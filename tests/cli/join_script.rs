@@ -94,3 +94,12 @@ fn values_that_cannot_be_derived_are_asked_for() {
     );
     assert!(warnings.contains("the check of www has this server's address 192.0.2.1"), "{warnings}");
 }
+
+#[test]
+fn copied_priority_is_pointed_out() {
+    let site = Site::new();
+    let warnings = |text: &str| join_script(&site.config(text), &["127.0.0.4", "--name", "web4"]).1;
+    assert!(!warnings(&site.good()).contains("priority"));
+    let said = warnings(&site.good().replace("[[app]]\n", "[[app]]\npriority = 1\n"));
+    assert!(said.contains("the new server copies priority = 1 for www"), "{said}");
+}

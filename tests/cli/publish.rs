@@ -64,3 +64,14 @@ fn script_gets_two_tags_in_a_strict_registry_and_a_section_that_can_fetch_it() {
     let refused = String::from_utf8(publish(":1", "other").stderr).unwrap();
     assert!(refused.contains("manifest invalid: the tag is immutable"), "{refused}");
 }
+
+#[test]
+fn untrusted_certificate_names_the_flag() {
+    let (directory, registry) = (tempfile::tempdir().unwrap(), strict_registry(""));
+    fs::write(directory.path().join("hook.js"), "export default () => 'nothing';\n").unwrap();
+    let (reference, other_authority) = (registry.reference(":1"), file("tls/ca.pem"));
+    let mut publish = command(&["handler", "publish", &reference, "hook.js", "--untested"]);
+    let output = publish.env("SSL_CERT_FILE", other_authority).current_dir(directory.path()).output().unwrap();
+    let said = String::from_utf8(output.stderr).unwrap();
+    assert!(said.contains("is of an unknown issuer: set --ca-file"), "{said}");
+}

@@ -145,7 +145,8 @@ async fn maintenance_outlives_a_crash() {
     let node = site.start(&setup);
     node.shows("www in maintenance", state_is("maintenance")).await;
     let (code, text, _) = node.told(&["maintenance", "off"]).await;
-    assert_eq!((code, text.as_str()), (Some(0), "nothing is in maintenance\n"));
+    assert_eq!((code, text.as_str()), (Some(0), "www is no longer in maintenance\n"));
+    assert_eq!(node.told(&["maintenance", "off"]).await.1, "nothing is in maintenance\n");
     node.shows("www up", state_is("up")).await;
 }
 

@@ -51,6 +51,6 @@ async fn maintenance_is_ordered_shown_and_ended_on_different_servers() {
     let (code, _, error) = web2.told(&["maintenance", "off", "--server", "web9"]).await;
     assert!(code == Some(1) && error.contains("no server is named web9"), "{error}");
     let (_, said, error) = web2.told(&["maintenance", "off", "--server", "web3"]).await;
-    assert_eq!(said, "nothing is in maintenance on web3\n", "{error}");
+    assert_eq!(said, "www on web3 is no longer in maintenance\n", "{error}");
     trio.until_record(&["192.0.2.1", "192.0.2.2", "192.0.2.3"]).await;
 }

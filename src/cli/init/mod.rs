@@ -246,6 +246,11 @@ fn warnings(answers: &Answers, ask: &Asker, old_ttl: Option<u32>) -> impl Iterat
     let (dns, chat) = (answers.dns.as_ref(), answers.chat.as_ref());
     [
         own_address::warning(&answers.publish),
+        answers.check.as_ref().filter(|check| is_https(check)).map(|_| {
+            "behind round-robin DNS, a certificate authority may send its challenge to any of the servers. See \
+             docs/recipes/certificates.md for how each of them gets a certificate"
+                .to_owned()
+        }),
         (answers.publish.is_empty() && answers.seeds.is_empty()).then(|| {
             let word = answers.host();
             format!("this server's address may change: for {word} in the commands for other servers, use a name that follows it")
@@ -259,6 +264,11 @@ fn warnings(answers: &Answers, ask: &Asker, old_ttl: Option<u32>) -> impl Iterat
     ]
     .into_iter()
     .flatten()
+}
+
+/// Whether the answer to `--check` names an HTTPS site.
+fn is_https(check: &str) -> bool {
+    check.to_ascii_lowercase().starts_with("https://") || check.ends_with(":443")
 }
 
 /// Makes the cluster's key if this is its first node. Says what to do about it.

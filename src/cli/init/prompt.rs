@@ -139,7 +139,7 @@ impl Asker {
         Ok(line.trim().to_owned())
     }
 
-    /// A line that is not shown while it is typed, for a terminal.
+    /// A secret that is not shown while it is typed, for a terminal.
     pub(super) fn secret(&self, text: &str) -> anyhow::Result<Zeroizing<String>> {
         let typed = hidden_line(&format!("{text}: "));
         writeln!(io::stderr())?;
@@ -172,18 +172,27 @@ fn typed_line(input: impl BufRead) -> anyhow::Result<Zeroizing<String>> {
     let mut typed = Zeroizing::new(Vec::with_capacity(MAX_PASTED_BYTES));
     for byte in input.bytes() {
         match byte? {
+            _ if typed.len() == MAX_PASTED_BYTES => bail!("this is longer than any token"),
+            b'\r' | b'\n' if is_inside_block(&typed) => typed.push(b'\n'),
             b'\r' | b'\n' => break,
             // Ctrl-C and Ctrl-D.
             3 | 4 => bail!("interrupted: nothing was written"),
             // Backspace, and Ctrl-U for the whole line.
             8 | 127 => drop(typed.pop()),
             21 => typed.clear(),
-            byte if typed.len() < MAX_PASTED_BYTES => typed.push(byte),
-            _ => bail!("this is longer than any token"),
+            byte => typed.push(byte),
         }
     }
     let text = std::str::from_utf8(&typed).context("this is not UTF-8 text")?;
     Ok(Zeroizing::new(text.trim().to_owned()))
+}
+
+/// Whether more lines belong to `typed`: its first line opens a block, as in the output of `tsig-keygen`, and its last line
+/// neither closes the block nor is empty.
+fn is_inside_block(typed: &[u8]) -> bool {
+    let mut lines = typed.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
+    lines.next().is_some_and(|first| first.ends_with(b" {"))
+        && lines.next_back().is_none_or(|last| !last.is_empty() && !last.contains(&b'}'))
 }
 
 #[cfg(test)]
@@ -196,6 +205,9 @@ mod tests {
             |keys: &str| typed_line(keys.as_bytes()).map(|line| line.to_string()).map_err(|error| error.to_string());
         assert_eq!(typed("abd\u{7f}c\nnext"), Ok("abc".into()));
         assert_eq!(typed("wrong\u{15} right \r"), Ok("right".into()));
+        assert_eq!(typed("key a {\rsecret b;\r};\rnext"), Ok("key a {\nsecret b;\n};".into()));
+        assert_eq!(typed("key a {\n\nnext"), Ok("key a {".into()), "an empty line ends an incomplete paste");
+        assert_eq!(typed("password{\nnext"), Ok("password{".into()));
         assert_eq!(typed("ab\u{3}"), Err("interrupted: nothing was written".into()));
         assert!(typed(&"x".repeat(MAX_PASTED_BYTES + 1)).is_err());
     }

@@ -128,3 +128,18 @@ pub(super) fn stale_addresses(here: &Config, there: &Config) -> Vec<String> {
         .map(|(what, address)| format!("{what} has this server's address {address}: override it in the new drop-in"))
         .collect()
 }
+
+/// Warnings about each `priority` that the new server, `there`, gets from the `shared` files. It ranks one server against
+/// the others, so a copy is rarely intended.
+pub(super) fn copied_priorities(shared: &[ConfigFile], there: &Config) -> Vec<String> {
+    let keys: Vec<_> = shared.iter().flat_map(ConfigFile::keys).collect();
+    let copied =
+        there.apps.iter().filter(|app| keys.iter().any(|key| key[..] == ["app", app.name.as_str(), "priority"]));
+    let warning = |App { name, selection, .. }: &App| {
+        format!(
+            "the new server copies priority = {} for {name}: to rank it differently, set `priority` in the new drop-in",
+            selection.priority
+        )
+    };
+    copied.map(warning).collect()
+}

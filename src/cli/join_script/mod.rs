@@ -70,6 +70,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let there = Config::from_files(&shared, "new-server")
         .map_err(|errors| anyhow::anyhow!("the new server's config would have errors\n{errors}"))?;
     let mut warnings = drop_in::stale_addresses(&here, &there);
+    warnings.extend(drop_in::copied_priorities(&shared, &there));
     paths.extend(files::named_by(&there, &mut warnings));
     let service = Service::find(&main).context("cannot find this program's own file")?;
     paths.extend(service.iter().flat_map(|service| service.files.clone()));

@@ -254,6 +254,10 @@ fn no_majority(status: &Status) -> Option<String> {
     let counts = format!("{node} sees {seen} of {}", plural(*size, "server"));
     match status.state.as_str() {
         _ if status.quorum => None,
+        // A first server has no seeds, and listens for a moment before it starts a cluster.
+        "joining" if unseen.is_empty() && !status.problems.iter().any(|problem| problem.kind == "seed") => {
+            Some(format!("{counts}; it is starting, and changes nothing while it looks for other servers."))
+        }
         "joining" if unseen.is_empty() && *size == 2 => Some(format!(
             "{counts}; changes nothing until one of its seeds answers. To go on alone after the other server was stopped, \
              empty `seeds`, remove `expect` and run `picored reload`."
@@ -510,6 +514,11 @@ www (www.example.org): 38 of 40 servers in DNS
         status.known_size = 2;
         assert!(told(&status).contains("run `picored forget web2 web3 web4`"));
         status.state = "joining".into();
+        let starting =
+            "web1 sees 1 of 2 servers; it is starting, and changes nothing while it looks for other servers.";
+        assert_eq!(told(&status), starting, "no seed is known to be silent");
+        status.problems =
+            vec![picored_core::types::status::ProblemStatus { kind: "seed".into(), ..Default::default() }];
         assert_eq!(
             told(&status),
             "web1 sees 1 of 2 servers; changes nothing until one of its seeds answers. To go on alone after the other server \

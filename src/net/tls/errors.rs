@@ -8,6 +8,8 @@ use rustls::{AlertDescription, CertificateError, Error};
 
 /// The message for a server that answers a handshake in another protocol.
 pub(crate) const NOT_TLS: &str = "the server does not speak TLS here";
+/// How the messages about an untrusted certificate say where to name a trusted one.
+pub(crate) const SET_CA_FILE: &str = "set `ca_file`, in the section that has this URL,";
 /// At most this many names of a certificate are shown.
 const NAMES: usize = 8;
 
@@ -65,11 +67,10 @@ fn certificate(wrong: &CertificateError, name: &str) -> String {
             format!("is not valid yet, only from {}: is this machine's clock right?", day(*not_before))
         }
         CertificateError::NotValidYet => "is not valid yet: is this machine's clock right?".into(),
-        CertificateError::UnknownIssuer => {
-            "is of an unknown issuer: set `ca_file`, in the section that has this URL, to a PEM file with the issuer's \
-             certificate or the server's own; or have the server send its intermediate certificates"
-                .into()
-        }
+        CertificateError::UnknownIssuer => format!(
+            "is of an unknown issuer: {SET_CA_FILE} to a PEM file with the issuer's certificate or the server's own; or \
+             have the server send its intermediate certificates"
+        ),
         CertificateError::NotValidForNameContext { presented, .. } => match names(presented) {
             names if names.is_empty() => {
                 format!("is not valid for name {name}: it has no names (subjectAltName), and its CN does not count")
@@ -83,11 +84,10 @@ fn certificate(wrong: &CertificateError, name: &str) -> String {
             "is not for servers: its extended key usage lacks serverAuth".into()
         }
         // This webpki error has no variant in rustls.
-        CertificateError::Other(other) if other.to_string() == "CaUsedAsEndEntity" => {
-            "is an authority's (CA:TRUE), as self-signed ones usually are: to trust it, set `ca_file`, in the section \
-             that has this URL, to a PEM file with this very certificate"
-                .into()
-        }
+        CertificateError::Other(other) if other.to_string() == "CaUsedAsEndEntity" => format!(
+            "is an authority's (CA:TRUE), as self-signed ones usually are: to trust it, {SET_CA_FILE} to a PEM file with \
+             this very certificate"
+        ),
         CertificateError::Other(other) => format!("is refused: {}", plain(other.0.as_ref())),
         other => format!("is refused: {}", plain(other)),
     }

@@ -24,7 +24,7 @@ use tokio::sync::OnceCell;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-pub(crate) use self::errors::{NOT_TLS, of_connection};
+pub(crate) use self::errors::{NOT_TLS, SET_CA_FILE, of_connection};
 use self::expiring::Expiring;
 pub(crate) use self::expiring::{Section, end_if_soon};
 use self::pinned::Pinned;
