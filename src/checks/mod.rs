@@ -20,9 +20,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use picored_core::config::{App, Check, ExecCheck, HttpCheck, Trust};
+use picored_core::types::certificate::Certificate;
 use picored_core::types::name::AppName;
-use picored_core::types::status::CertificateStatus;
-use picored_core::types::time::Wall;
 use rustls::ClientConfig;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
@@ -180,13 +179,18 @@ impl Prober {
     /// Probes `app` once; it must be one of the applications passed to `new`. `Err` is a short reason for the operator.
     /// The probe finishes within the application's `timeout`, and dropping the future cancels it.
     pub async fn probe(&self, app: &App) -> Result<(), String> {
+        self.probe_with_certificate(app, &mut Certificate::Unchecked).await
+    }
+
+    /// Like [`Self::probe`], and sets `certificate` if an HTTP or gRPC server responds.
+    pub async fn probe_with_certificate(&self, app: &App, certificate: &mut Certificate) -> Result<(), String> {
         let config = self.tls(app).await?;
         let deadline = Instant::now() + app.timeout;
         let mut doing = "resolving the name";
         let work = async {
             match &app.check {
                 Check::Http(check) => {
-                    let verdict = self.request(app, check, config, deadline, &mut doing).await;
+                    let verdict = self.request(app, check, config, deadline, &mut doing, certificate).await;
                     verdict.map_err(|reason| self.redact(app, reason))
                 }
                 Check::Tcp(check) => {
@@ -210,11 +214,6 @@ impl Prober {
         };
         let verdict = timeout_at(deadline, work).await;
         verdict.unwrap_or_else(|_| Err(format!("timed out after {:?} {doing}", app.timeout)))
-    }
-
-    /// The certificates seen by probes and handlers that expire soon.
-    pub fn expiring(&self, now: Wall) -> Vec<CertificateStatus> {
-        self.platform.expiring.list(now)
     }
 
     /// Checks only that the host of `app`, which has a TCP check, accepts a connection. That is enough for a witness.

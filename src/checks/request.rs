@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use picored_core::config::{App, Check, CheckProtocol, HttpCheck, HttpOptions, ProxyProtocol};
+use picored_core::types::certificate::Certificate;
 use rustls::ClientConfig;
 use rustls::sign::SingleCertAndKey;
 use tokio::time::{Instant, timeout_at};
 
 use super::http::{self, Answer, Hop, Request, Transport, visible_url};
 use super::{Prober, connect};
-use crate::net::tls::Section;
 
 /// The maximum number of redirects that a probe follows.
 const MAX_REDIRECTS: usize = 5;
@@ -30,7 +30,7 @@ pub enum Mistake {
 }
 
 impl Prober {
-    /// Probes `check`, the check of `app`. `config` is set for HTTPS.
+    /// Probes `check`, the check of `app`. `config` is set for HTTPS. Sets `certificate` once its server has responded.
     pub(super) async fn request(
         &self,
         app: &App,
@@ -38,6 +38,7 @@ impl Prober {
         mut config: Option<Arc<ClientConfig>>,
         deadline: Instant,
         doing: &mut &'static str,
+        certificate: &mut Certificate,
     ) -> Result<(), String> {
         let mut hop: Option<Box<Hop>> = None;
         for _ in 0..=MAX_REDIRECTS {
@@ -55,13 +56,14 @@ impl Prober {
             if let Some(tls) = &current.tls
                 && visible_url(current).host() == visible_url(check).host()
             {
-                self.platform.expiring.note(
-                    Section::App(app.name.to_string()),
-                    tls.server_name.to_string(),
-                    answer.end,
-                );
+                let expiring = |until| Certificate::Expiring { host: tls.server_name.to_string(), until };
+                *certificate = answer.end.map_or(Certificate::Fine, expiring);
             }
             let Some(redirect) = answer.redirect.filter(|_| check.options.redirects.is_some()) else {
+                // A check that passes without any certificate of its own name has none that could expire.
+                if answer.verdict.is_ok() && *certificate == Certificate::Unchecked {
+                    *certificate = Certificate::Fine;
+                }
                 return answer.verdict.map_err(explain);
             };
             let next = Box::new(redirect.follow(check, current)?);

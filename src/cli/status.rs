@@ -34,7 +34,7 @@ use crate::telemetry::log::add_line;
 /// `receipts` (what was written last, by which server, and the DNS `record`), `dns` (the `records` of each DNS handler,
 /// their `ttl`, and any `failure` or `warning`), `failed_updates`, `update_warnings`, `faults` (files and actions that do not
 /// work), `listed` (files that may still list a server in maintenance), `turns`, `absent_handlers`, `problems` (each
-/// with `kind`, `since`, `text` and `remedy`), `certificates` (those that end within 14 days), `foreign` (addresses in DNS
+/// with `kind`, `since`, `text` and `remedy`), `certificates` (those that expire soon), `foreign` (addresses in DNS
 /// records that belong to no server), `handlers`, `compiling` (the handler that is being compiled), `rollouts`,
 /// `datagrams`, `resident_bytes` and `anonymous_bytes` (null if the system does not report them).
 #[derive(Debug, clap::Args)]

@@ -1,15 +1,15 @@
-//! A running daemon meets certificates: a renewed `ca_file`, and a certificate that ends soon.
+//! A running daemon meets certificates: a renewed `ca_file`, and a certificate that expires soon.
 
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use picored::daemon::driver::wall;
 use picored_core::types::status::CertificateStatus;
+use picored_core::types::time::Wall;
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -17,6 +17,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
+use super::chat::Chat;
 use super::node::Line;
 use super::site::{Site, fixture};
 use super::website::read_head;
@@ -27,21 +28,25 @@ fn file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/tls").join(name)
 }
 
-/// A website with this certificate, which has the key of `tests/tls`. It ends with the test.
-async fn website(certificate: &Path) -> SocketAddr {
+fn acceptor(certificate: &Path) -> TlsAcceptor {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
     let certificate = vec![CertificateDer::from_pem_file(certificate).unwrap()];
     let key = PrivateKeyDer::from_pem_file(file("key.pem")).unwrap();
     let config = config.with_no_client_auth().with_single_cert(certificate, key).unwrap();
-    let acceptor = TlsAcceptor::from(Arc::new(config));
+    TlsAcceptor::from(Arc::new(config))
+}
+
+/// A website that reads its certificate for each connection. The key is that of `tests/tls`. It ends with the test.
+async fn website(certificate: &Path) -> SocketAddr {
+    let certificate = certificate.to_owned();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
         loop {
             let (stream, _) = listener.accept().await.unwrap();
             // A client that does not trust the certificate closes the connection.
-            let Ok(mut stream) = acceptor.accept(stream).await else { continue };
+            let Ok(mut stream) = acceptor(&certificate).accept(stream).await else { continue };
             if read_head(&mut stream).await {
                 let _ = stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await;
                 let _ = stream.shutdown().await;
@@ -67,11 +72,18 @@ async fn a_reload_reads_a_renewed_ca_file() {
     node.logs("that it is up", 1, |line| has_state(line, "up")).await;
 }
 
-/// `address.pem` with another end. Nobody signed that, so only a `ca_file` with this very certificate makes it trusted.
-fn ending(day: &str) -> String {
+fn in_days(days: i64) -> String {
+    Wall(wall().0.saturating_add_signed(days * 24 * 3600 * 1000)).rfc3339()[..10].to_owned()
+}
+
+/// `address.pem`, valid from `start` days after today until the day `end`. Nobody signed that, so only a `ca_file` with
+/// this very certificate makes it trusted.
+fn valid(start: i64, end: &str) -> String {
     let mut certificate = CertificateDer::from_pem_file(file("address.pem")).unwrap().to_vec();
-    let end = certificate.windows(15).position(|bytes| bytes == b"21000101000000Z").unwrap();
-    certificate[end..end + 8].copy_from_slice(day.replace('-', "").as_bytes());
+    let at = certificate.windows(15).position(|bytes| bytes == b"21000101000000Z").unwrap();
+    certificate[at..at + 8].copy_from_slice(end.replace('-', "").as_bytes());
+    // The start comes first, as YYMMDDhhmmssZ. The tag and the length of the end follow it.
+    certificate[at - 15..at - 9].copy_from_slice(&in_days(start).replace('-', "").as_bytes()[2..]);
     let text = BASE64_STANDARD.encode(certificate);
     format!("-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n")
 }
@@ -79,9 +91,9 @@ fn ending(day: &str) -> String {
 #[tokio::test]
 async fn a_certificate_that_ends_soon_is_listed_and_still_good() {
     let site = Site::new();
-    let day = wall().after(Duration::from_secs(9 * 24 * 3600)).rfc3339()[..10].to_owned();
+    let day = in_days(9);
     let certificate = site.path("soon.pem");
-    fs::write(&certificate, ending(&day)).unwrap();
+    fs::write(&certificate, valid(-81, &day)).unwrap();
     let address = website(&certificate).await;
     let grant = format!(
         "[[handler.http]]\nallow = \"https://{address}\"\nallow_private = [\"127.0.0.1/32\"]\nca_file = {certificate:?}\n\
@@ -91,6 +103,7 @@ async fn a_certificate_that_ends_soon_is_listed_and_still_good() {
     let setup = site.setup("n1", "127.0.0.1:0").app_checked(&check, APP).handler("ask", &fixture("fetch"), &grant);
     let node = site.start(&setup);
     let found = |app: Option<&str>, handler: Option<&str>| CertificateStatus {
+        node: "n1".into(),
         app: app.map(Into::into),
         handler: handler.map(Into::into),
         host: "127.0.0.1".into(),
@@ -101,4 +114,22 @@ async fn a_certificate_that_ends_soon_is_listed_and_still_good() {
         .shows("both certificates", |status| (status.certificates == expected).then(|| status.members[0].clone()))
         .await;
     assert_eq!(status.apps[0].state, "up");
+}
+
+#[tokio::test]
+async fn overdue_renewal_is_an_incident_until_a_fresh_six_day_certificate_is_served() {
+    let (site, chat) = (Site::new(), Chat::start().await);
+    let end = in_days(3);
+    let (old, fresh) = (valid(-87, &end), valid(-1, &in_days(5)));
+    let [served, next, trusted] = ["served.pem", "next.pem", "trusted.pem"].map(|name| site.path(name));
+    fs::write(&served, &old).unwrap();
+    fs::write(&next, &fresh).unwrap();
+    fs::write(&trusted, old + &fresh).unwrap();
+    let check = format!("{{ http = \"https://{}/\", ca_file = {trusted:?} }}", website(&served).await);
+    let node = site.start(&site.setup("n1", "127.0.0.1:0").app_checked(&check, &format!("{APP}\n{}", chat.section())));
+    chat.until(&site, &format!("The certificate of 127.0.0.1 on n1 is valid until {end} 00:00 UTC")).await;
+    assert_eq!(node.told(&["status", "--check"]).await.0, Some(1));
+    fs::rename(&next, &served).unwrap();
+    assert_eq!(chat.until(&site, "All clear: no certificate expires soon for www on n1.").await.len(), 2);
+    assert_eq!(node.told(&["status", "--check"]).await.0, Some(0));
 }

@@ -14,8 +14,8 @@ use picored::telemetry::metrics::Metrics;
 use picored_core::dispatcher::stored_delivery::{LastEnd, StoredDelivery};
 use picored_core::types::event::{EventKind, Outcome};
 use picored_core::types::status::{
-    AppStatus, DnsFailure, DnsStatus, HandlerStatus, HoldStatus, MemberStatus, ReceiptStatus, SelectionStatus, Status,
-    WitnessStatus,
+    AppStatus, CertificateStatus, DnsFailure, DnsStatus, HandlerStatus, HoldStatus, MemberStatus, ReceiptStatus,
+    SelectionStatus, Status, WitnessStatus,
 };
 use picored_core::types::time::Wall;
 use serde_json::json;
@@ -187,7 +187,7 @@ fn removing_a_handler_ends_its_alerts() {
 #[test]
 fn each_lasting_fault_fires_its_own_alert() {
     type Fault = fn(&mut Status);
-    let faults: [(&str, Fault); 8] = [
+    let faults: [(&str, Fault); 9] = [
         ("PicoredGone", |status| status.node.clear()),
         ("PicoredNoMajority", |status| status.quorum = false),
         ("PicoredServerDown", |status| status.members[2].state = "down".into()),
@@ -199,6 +199,10 @@ fn each_lasting_fault_fires_its_own_alert() {
         ("PicoredFallback", |status| {
             let selection = SelectionStatus { app: "www".into(), fallback_active: true, ..SelectionStatus::default() };
             status.selections = vec![selection];
+        }),
+        ("PicoredCertificateExpiring", |status| {
+            let (node, app, until) = (status.node.clone(), Some("www".into()), time(MINUTES).rfc3339());
+            status.certificates = vec![CertificateStatus { node, app, until, ..CertificateStatus::default() }];
         }),
         ("PicoredWitnessDown", |status| status.witness.as_mut().unwrap().state = "down".into()),
     ];

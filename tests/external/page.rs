@@ -247,7 +247,7 @@ async fn people_see_which_server_is_out_and_why() {
     browser.reads("attention", "dns cannot run on web1: there is no such file").await;
     changes(&|status| {
         let (host, until) = ("www.example.org".into(), wall().after(Duration::from_secs(9 * 24 * 3600)).rfc3339());
-        status.certificates = vec![CertificateStatus { app: Some("www".into()), handler: None, host, until }];
+        status.certificates = vec![CertificateStatus { app: Some("www".into()), host, until, ..Default::default() }];
     });
     browser.reads("attention", "the certificate of www.example.org ends on").await;
     changes(&|status| status.members[2].apps[0].name = HOSTILE.into());

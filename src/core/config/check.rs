@@ -21,6 +21,11 @@ pub enum Check {
 }
 
 impl Check {
+    /// Whether the check may verify a server's certificate, and so fails once that has expired.
+    pub fn verifies_certificate(&self) -> bool {
+        matches!(self, Self::Http(check) if check.trust().is_some_and(|trust| *trust != Trust::Anyone))
+    }
+
     /// Whether the next check may start while an earlier one still waits for its response.
     pub fn may_overlap(&self) -> bool {
         matches!(self, Self::Http(check) if check.options.overlap)

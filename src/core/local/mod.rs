@@ -1,6 +1,7 @@
 //! What this node says of itself and hears of the others: checks, node states, and the orders of operators.
 
 mod beat;
+mod certificates;
 mod changes;
 mod check_requests;
 mod clock;
@@ -18,12 +19,16 @@ mod remote_maintenance;
 mod sight;
 mod witness;
 
+use std::collections::BTreeMap;
+
 use rand::rngs::StdRng;
 
 use crate::cluster::known::Known;
 use crate::local::health::Health;
 use crate::node::boundary::Settings;
 use crate::node::effect::Outbox;
+use crate::types::certificate::Certificate;
+use crate::types::name::AppName;
 use crate::types::time::{Instant, Now};
 
 pub use self::beat::BeatError;
@@ -39,6 +44,8 @@ pub(crate) struct Local {
     /// In the order of the applications in the settings.
     health: Vec<Health>,
     checks_started: u64,
+    /// The certificate that each application's current check saw last.
+    certificates: BTreeMap<AppName, Certificate>,
     check_requests: check_requests::State,
     observe: observe::State,
     orders: remote_maintenance::State,
@@ -46,7 +53,7 @@ pub(crate) struct Local {
     /// When the claims were last written to the disk.
     claims_kept: Option<Instant>,
     clock: clock::State,
-    /// Whether this node was joined at its last look at the cluster.
+    /// Whether this node was joined at the last update of its view.
     looked_joined: bool,
     remote_handlers: remote_handlers::State,
     draining: Option<drain::Draining>,
@@ -62,6 +69,7 @@ impl Local {
         Self {
             health: settings.apps.iter().map(|app| Health::new(now.at, &app.check)).collect(),
             checks_started: 0,
+            certificates: BTreeMap::new(),
             check_requests: check_requests::State::default(),
             observe: observe::State::default(),
             orders: remote_maintenance::State::default(),

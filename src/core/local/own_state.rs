@@ -14,6 +14,7 @@ use crate::protocol::node_state::{
 use crate::protocol::reasons::Reasons;
 use crate::protocol::restart::Checked;
 use crate::protocol::wire::{self, Report};
+use crate::types::certificate::Certificate;
 use crate::types::maintenance::Term;
 use crate::types::name::AppName;
 use crate::types::time::Instant;
@@ -82,7 +83,7 @@ impl Local {
             let changed = before.filter(|it| it.state == state).map_or(sequence, |it| it.changed);
             AppReport { state, changed, publish, ..AppReport::new(app) }
         });
-        let apps = with_terms(known, apps.collect());
+        let apps = self.with_details(known, apps.collect());
         NodeState {
             node: known.settings.name.clone(),
             boot: known.settings.boot,
@@ -109,6 +110,28 @@ impl Local {
             reasons: self.reasons(known, faults),
             later: known.later.clone(),
         }
+    }
+
+    /// Adds the end and the note of each maintenance and the state of each certificate, as far as the node state has room.
+    fn with_details(&self, known: &Known, mut apps: Vec<AppReport>) -> Vec<AppReport> {
+        /// For the empty fields before a detail, and the longer length prefix.
+        const OVERHEAD: usize = 16;
+        let mut used = None;
+        let mut fits = |apps: &[AppReport], size: usize| {
+            let required = || apps.iter().map(AppReport::size).sum::<usize>() + wire::size(&known.settings.tags);
+            let used = used.get_or_insert_with(required);
+            *used += size + OVERHEAD;
+            *used <= ROOM_FOR_APPS
+        };
+        for (index, app) in known.settings.apps.iter().enumerate() {
+            let term = known.settings.maintained.get(&app.name).filter(|term| **term != Term::default());
+            apps[index].maintenance = term.filter(|term| fits(&apps, wire::size(*term))).cloned();
+            let certificate = self.certificate(app);
+            if certificate != Certificate::Fine && fits(&apps, wire::size(&certificate)) {
+                apps[index].certificate = certificate;
+            }
+        }
+        apps
     }
 
     fn reasons(&self, known: &Known, faults: &[(ShortDigest, String)]) -> Reasons {
@@ -143,7 +166,7 @@ impl Local {
         known.settings.apps.iter().zip(&self.health).map(|(app, health)| health.checked(app)).collect()
     }
 
-    /// Goes on with what the checks had found before a restart.
+    /// Restores the results that the checks had before a restart.
     pub(crate) fn resume_checks(&mut self, known: &Known, now: Instant) {
         let Some(note) = &known.settings.restart_note else { return };
         for (key, checked) in &note.observed {
@@ -159,7 +182,7 @@ impl Local {
         }
     }
 
-    /// Takes other applications. What stays is found by its name.
+    /// Replaces the applications after a reload. Those with the same name and check keep their health.
     pub(crate) fn replace_apps(&mut self, known: &mut Known, now: Instant, apps: Vec<App>) {
         let old = std::mem::take(&mut known.settings.apps).into_iter().zip(std::mem::take(&mut self.health));
         let mut old: BTreeMap<_, _> = old.map(|(app, health)| (app.name.clone(), (app, health))).collect();
@@ -168,6 +191,7 @@ impl Local {
             Some((before, mut health)) => {
                 if is_checked_otherwise(&before, app) {
                     unwanted.extend(health.running());
+                    self.certificates.remove(&app.name);
                     health.start_over(now, &app.check);
                 }
                 health
@@ -175,6 +199,7 @@ impl Local {
             None => Health::new(now, &app.check),
         });
         self.health = health.collect();
+        self.certificates.retain(|name, _| !old.contains_key(name));
         unwanted.extend(old.values().filter_map(|(_, health)| health.running()));
         self.out.outputs(unwanted.into_iter().map(|number| Output::EndCheck { number }));
         known.addresses.configure(now, &apps, known.settings.advertise_from.as_ref());
@@ -184,23 +209,7 @@ impl Local {
     }
 }
 
-/// Adds the end and the note of each maintenance, as far as the node state has room for them.
-fn with_terms(known: &Known, mut apps: Vec<AppReport>) -> Vec<AppReport> {
-    /// For the empty fields before a term, and its longer length prefix.
-    const OVERHEAD: usize = 16;
-    if known.settings.maintained.is_empty() {
-        return apps;
-    }
-    let mut used = apps.iter().map(AppReport::size).sum::<usize>() + wire::size(&known.settings.tags);
-    for app in &mut apps {
-        let term = known.settings.maintained.get(&app.name).filter(|term| **term != Term::default());
-        used += term.map_or(0, |term| wire::size(term) + OVERHEAD);
-        app.maintenance = term.filter(|_| used <= ROOM_FOR_APPS).cloned();
-    }
-    apps
-}
-
-/// Whether the node can tell others all of this.
+/// Fails if the node state is too large to be sent.
 pub(crate) fn state_fits(record: &NodeState) -> Result<(), SettingsError> {
     let size = wire::size(&Report::from(record));
     if size > MAX_NODE_STATE { Err(SettingsError::RecordTooLarge(size)) } else { Ok(()) }

@@ -192,6 +192,7 @@ impl Node {
             Input::CheckDone { number, result } => {
                 self.local(now, |it, known| it.on_check_done(known, now.at, number, result));
             }
+            Input::Certificate(app, seen) => self.local(now, |it, known| it.on_certificate(known, &app, seen)),
             Input::RunDone { id, end, took, version, is_crash } => {
                 self.dispatcher(now, |it, known, _| it.on_run_done(known, now, &id, (end, took), version, is_crash));
             }

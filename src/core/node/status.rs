@@ -10,10 +10,11 @@ use crate::protocol::keys::Fingerprints;
 use crate::protocol::node_state::{AppState, LocalHealth, ShortDigest};
 use crate::protocol::receipt::MAX_AGE;
 use crate::types::address::Family;
+use crate::types::certificate::Certificate;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::MemberState;
 use crate::types::status::{
-    AppStatus, FaultStatus, HoldStatus, MaintenanceStatus, MemberStatus, Status, UnreachedFamily,
+    AppStatus, CertificateStatus, FaultStatus, HoldStatus, MaintenanceStatus, MemberStatus, Status, UnreachedFamily,
 };
 use crate::types::time::Wall;
 
@@ -76,8 +77,8 @@ impl Node {
             turns: self.turn_status(),
             absent_handlers: self.known.absent_handlers(),
             problems: self.peers.problem_status().into_iter().chain(self.dispatcher.problems()).collect(),
-            // The shell adds these two: only it sees certificates and compilations.
-            certificates: Vec::new(),
+            // The shell adds the certificates that handlers have seen, and the compilation.
+            certificates: self.certificates(),
             compiling: None,
             foreign: self.dispatcher.foreign_status(&self.known),
             handlers: self.dispatcher.handler_status(&self.known),
@@ -104,6 +105,24 @@ impl Node {
             Some(FaultStatus { node: name.to_string(), is_warning: health == LocalHealth::Warning, text })
         });
         faults.collect()
+    }
+
+    /// The certificates of running members that expire soon. An expired one fails its check, which reports the reason.
+    fn certificates(&self) -> Vec<CertificateStatus> {
+        let active = self.known.view.members().iter().filter(|(_, member)| member.state.is_active());
+        let states = active.filter_map(|(name, _)| self.known.node_states.get(name));
+        let apps = states.flat_map(|state| state.apps.iter().map(move |app| (&state.node, app)));
+        let expiring = apps.filter_map(|(node, app)| match &app.certificate {
+            Certificate::Expiring { host, until } if *until > self.known.seen.wall => Some(CertificateStatus {
+                node: node.to_string(),
+                app: Some(app.name.to_string()),
+                handler: None,
+                host: host.clone(),
+                until: until.rfc3339(),
+            }),
+            _ => None,
+        });
+        expiring.collect()
     }
 
     fn key_status(&self, member: &NodeName) -> Vec<String> {

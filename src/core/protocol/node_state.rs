@@ -20,6 +20,7 @@ use crate::protocol::turn::Turn;
 use crate::protocol::values::Summary;
 use crate::protocol::wire::{self, Later};
 use crate::types::address::Family;
+use crate::types::certificate::Certificate;
 use crate::types::digest::Digest;
 use crate::types::maintenance::Term;
 use crate::types::name::{AppName, HandlerName, NodeName};
@@ -112,6 +113,8 @@ pub struct AppReport {
     pub tags: Tags,
     /// Its priority, mode and fallback, unless all are the defaults.
     pub selection: Option<Box<Selection>>,
+    /// The state of the certificate that its check verifies.
+    pub certificate: Certificate,
     /// What only a later release can read.
     pub later: Later,
 }
@@ -127,6 +130,7 @@ impl AppReport {
             publish: app.publish.clone(),
             observers: app.observe.as_ref().map_or(0, |observe| observe.observers),
             maintenance: None,
+            certificate: Certificate::Fine,
             tags: app.tags.clone(),
             selection: (app.selection != Selection::default()).then(|| Box::new(app.selection.clone())),
             later: Later::default(),
@@ -226,6 +230,11 @@ impl ShortDigest {
     /// The digest of the files and actions of a node.
     pub(crate) fn of_fault(node: &NodeName) -> Self {
         Self::of_bytes(&[b"\0fault\0", node.as_str().as_bytes()].concat())
+    }
+
+    /// The digest of the certificate of an application on a member.
+    pub(crate) fn of_certificate(app: &AppName, member: &NodeName) -> Self {
+        Self::of_bytes(["\0certificate", app.as_str(), member.as_str()].join("\0").as_bytes())
     }
 
     /// The digest of the turn of a node.
@@ -527,6 +536,7 @@ pub(crate) mod tests {
             maintenance: None,
             tags: Tags::new(),
             selection: None,
+            certificate: Certificate::Fine,
             later: Later::default(),
         };
         NodeState { sequence, apps: vec![app], ..NodeState::nothing(NodeName::new(node).unwrap(), boot) }

@@ -271,6 +271,7 @@ impl Fuzz {
             publish: vec![[192, 0, 2, 9].into(); self.rng.random_range(0..8)],
             observers: self.rng.random_range(0..3),
             maintenance: None,
+            certificate: Default::default(),
             tags: BTreeMap::new(),
             selection: self.rng.random_bool(0.5).then(|| {
                 Box::new(picored_core::config::Selection {

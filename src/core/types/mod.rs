@@ -1,6 +1,7 @@
 //! Value types that every other module uses: names, time, events, and what handlers and operators see.
 
 pub mod address;
+pub mod certificate;
 pub mod digest;
 pub mod dns_report;
 pub mod dry_run;

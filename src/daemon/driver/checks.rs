@@ -2,22 +2,28 @@
 
 use picored_core::config::App;
 use picored_core::node::Input;
+use picored_core::types::certificate::Certificate;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::{Driver, wall};
+use super::{Driver, Report, wall};
 
 impl Driver {
     /// Checks one of this node's applications.
     pub(super) fn check(&mut self, number: u64, app: App) {
         let (prober, metrics, history) = (self.prober.clone(), self.metrics.clone(), self.check_history.clone());
+        let reports = self.reports.0.clone();
         self.start_check(number, async move {
-            let begun = Instant::now();
-            let result = prober.probe(&app).await;
+            let (begun, mut certificate) = (Instant::now(), Certificate::Unchecked);
+            let result = prober.probe_with_certificate(&app, &mut certificate).await;
             let took = begun.elapsed();
             metrics.checked(app.name.as_str(), took);
             if let Some(history) = history {
                 history.note(wall(), app.name.as_str(), result.is_ok(), took);
+            }
+            if certificate != Certificate::Unchecked && app.check.verifies_certificate() {
+                // This fails only after the driver has ended.
+                let _ = reports.send(Report::Node(Input::Certificate(app.name, certificate))).await;
             }
             result
         });

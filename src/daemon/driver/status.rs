@@ -7,7 +7,7 @@ use super::Driver;
 impl Driver {
     pub(super) fn status(&mut self) -> Status {
         let (mut status, now) = (self.node.status(), self.clock.now().wall);
-        status.certificates = self.prober.expiring(now);
+        status.certificates.extend(self.handlers.host().tls().expiring.list(&status.node, now));
         status.compiling = self.handlers.host().compiling().map(|handler| handler.to_string());
         for signed in self.handlers.sections().signed() {
             let name = &signed.handler.name;

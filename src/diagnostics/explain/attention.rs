@@ -38,7 +38,7 @@ pub(crate) fn of(status: &Status, deliveries: &Deliveries, now: Wall) -> Vec<Fin
         );
         (text, "Check `witness` in [cluster] and the way to it.".into())
     }));
-    found.extend(status.certificates.iter().map(|it| certificate(it, &status.node, now)));
+    found.extend(certificates(status, now));
     found.extend(status.handlers.iter().flat_map(|handler| of_handler(handler, status)));
     found.extend(rollouts::findings(status));
     let unexplained =
@@ -151,13 +151,23 @@ fn mismatch(handler: &str, MismatchStatus { node, differs, has_failed }: &Mismat
     (text, format!("Give {node} the same [[handler]] section and component as the others."))
 }
 
-fn certificate(CertificateStatus { app, handler, host, until }: &CertificateStatus, node: &str, now: Wall) -> Finding {
-    let loss = match (app, handler) {
-        (Some(app), _) => format!("the check of {app} on {node} fails"),
-        (_, handler) => format!("{} cannot reach it from {node}", handler.as_deref().unwrap_or_default()),
-    };
-    let text = format!("the certificate of {host} ends on {}. After that, {loss}", day_to_come(until, now));
-    (text, format!("Renew it where {host} is served, and reload the server there."))
+/// Certificates that expire soon. Servers share a finding if theirs expire on the same day.
+fn certificates(status: &Status, now: Wall) -> Vec<Finding> {
+    let mut servers: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+    for CertificateStatus { node, app, handler, host, until } in &status.certificates {
+        let node = if node.is_empty() { &status.node } else { node };
+        servers.entry((handler, app, host, day_to_come(until, now))).or_default().push(node);
+    }
+    let findings = servers.into_iter().map(|((handler, app, host, day), servers)| {
+        let servers = list(&servers, 5);
+        let loss = match app {
+            Some(app) => format!("the check of {app} on {servers} fails"),
+            None => format!("{} cannot reach it from {servers}", handler.as_deref().unwrap_or_default()),
+        };
+        let text = format!("the certificate of {host} ends on {day}. After that, {loss}");
+        (text, format!("Renew it where {host} is served, and reload the server there."))
+    });
+    findings.collect()
 }
 
 /// Reports failed runs, both pending retries and dead letters. Unless `all` is set, a failure is omitted once a
@@ -428,15 +438,16 @@ mod tests {
     #[test]
     fn expiring_certificate_is_reported_with_date_and_impact() {
         let (host, until) = ("www.example.org".to_owned(), "2026-02-09T00:00:00.000Z".to_owned());
-        let of_app = CertificateStatus { app: Some("www".into()), handler: None, host, until };
+        let of_app = CertificateStatus { node: String::new(), app: Some("www".into()), handler: None, host, until };
+        let of_other = CertificateStatus { node: "web2".into(), ..of_app.clone() };
         let of_handler = CertificateStatus { app: None, handler: Some("dns".into()), ..of_app.clone() };
-        let status = Status { certificates: vec![of_app, of_handler], ..site() };
+        let status = Status { certificates: vec![of_app, of_other, of_handler], ..site() };
         let found = of(&status, &Deliveries::default(), noon());
         let texts: Vec<_> = found.iter().map(|(text, _)| text.as_str()).collect();
         assert_eq!(
             texts,
             [
-                "the certificate of www.example.org ends on 2026-02-09 (in 8 days). After that, the check of www on web1 fails",
+                "the certificate of www.example.org ends on 2026-02-09 (in 8 days). After that, the check of www on web1 and web2 fails",
                 "the certificate of www.example.org ends on 2026-02-09 (in 8 days). After that, dns cannot reach it from web1",
             ]
         );

@@ -26,7 +26,7 @@ use tokio_rustls::client::TlsStream;
 
 pub(crate) use self::errors::{NOT_TLS, SET_CA_FILE, of_connection};
 use self::expiring::Expiring;
-pub(crate) use self::expiring::{Section, end_if_soon};
+pub(crate) use self::expiring::end_if_soon;
 use self::pinned::Pinned;
 use crate::sys::small_file;
 
@@ -40,7 +40,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stream for S {}
 pub struct Tls {
     config: OnceCell<Arc<ClientConfig>>,
     files: BTreeMap<PathBuf, Arc<ClientConfig>>,
-    /// Certificates that expire soon, as seen by handlers and checks.
+    /// Certificates that expire soon, as seen by handlers.
     pub(crate) expiring: Expiring,
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use picored_core::types::status::{AppStatus, DeliveryStatus, HandlerStatus, Status};
+use picored_core::types::time::Wall;
 use prometheus::{IntCounterVec, Opts, core::Collector};
 
 use super::gauge;
@@ -82,6 +83,16 @@ pub(super) fn metrics(status: &Status) -> Vec<Box<dyn Collector>> {
     for app in alive.flat_map(|member| &member.apps) {
         apps.with_label_values(&[&app.name, &app.state]).inc();
     }
+    let expiry = gauge(
+        "picored_certificate_expiry_timestamp_seconds",
+        "When the certificate of an application on this server expires; missing unless that is soon",
+        &["app", "host"],
+    );
+    for certificate in status.certificates.iter().filter(|it| it.node == status.node) {
+        if let (Some(app), Some(until)) = (&certificate.app, Wall::from_rfc3339(&certificate.until)) {
+            expiry.with_label_values(&[app, &certificate.host]).set((until.0 / 1000).try_into().unwrap_or(i64::MAX));
+        }
+    }
     let ready = gauge("picored_handler_ready", "1 if the handler can run", &["handler"]);
     let pending = gauge("picored_deliveries_pending", "A handler's deliveries that run or wait", &["handler"]);
     let dead = gauge("picored_deliveries_dead", "A handler's deliveries that were given up and are kept", &["handler"]);
@@ -135,6 +146,7 @@ pub(super) fn metrics(status: &Status) -> Vec<Box<dyn Collector>> {
         Box::new(members),
         Box::new(own),
         Box::new(apps),
+        Box::new(expiry),
         Box::new(ready),
         Box::new(failing),
         Box::new(dns),

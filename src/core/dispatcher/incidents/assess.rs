@@ -64,6 +64,7 @@ pub(super) enum Subject {
     Server(NodeName),
     Dns,
     LocalWork,
+    Certificates,
 }
 
 /// The subject of an incident on a server.

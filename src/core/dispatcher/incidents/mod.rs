@@ -6,6 +6,7 @@
 //! runner neither repeats nor loses one.
 
 mod assess;
+mod certificates;
 mod condition;
 mod local;
 mod turns;
@@ -194,6 +195,7 @@ impl Dispatcher {
         let concerns =
             |it: &NodeName| (!is_subject || *it == known.settings.name) && (handler.apps.is_empty() || has_app(it));
         let first = first.or(assessment.local_work(concerns)).or_else(|| assessment.turn(&self.turns, concerns));
+        let first = first.or(assessment.certificates(concerns));
         let first = first.or_else(|| assessment.rollback(&self.rollouts.failed).filter(|_| !is_subject));
         let waiting = assessment.waiting;
         let has_failure = self.reports.iter().any(|(scope, runs)| runs.failure(known, scope).is_some());
@@ -357,6 +359,7 @@ fn subjects(known: &Known, reports: &super::reports::Reports) -> BTreeSet<ShortD
             .chain([None])
             .map(move |app| assess::subject(server, app))
             .chain([ShortDigest::of_fault(server), ShortDigest::of_turn(server)])
+            .chain(member.apps.keys().map(move |app| ShortDigest::of_certificate(app, server)))
     });
     let fallbacks = known.view.apps().map(ShortDigest::of_choice);
     servers

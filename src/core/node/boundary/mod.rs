@@ -28,6 +28,7 @@ use crate::protocol::turn::StoredTurns;
 use crate::protocol::values::Store;
 use crate::publisher::governor::Gate;
 use crate::types::address::InterfaceAddress;
+use crate::types::certificate::Certificate;
 use crate::types::digest::Digest;
 use crate::types::event::{DeliveryId, Event, Outcome, RunEnd};
 use crate::types::name::{AppName, HandlerName, NodeName, ValueKey};
@@ -100,6 +101,8 @@ pub enum Input {
         /// The result.
         result: Result<(), String>,
     },
+    /// The check of one of this node's applications has seen this certificate.
+    Certificate(AppName, Certificate),
     /// A run has ended.
     RunDone {
         /// The delivery that it ran for.

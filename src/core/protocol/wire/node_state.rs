@@ -19,6 +19,7 @@ use crate::protocol::node_state::{
 use crate::protocol::reasons::Reasons;
 use crate::protocol::turn::Turn;
 use crate::protocol::values::Summary;
+use crate::types::certificate::Certificate;
 use crate::types::maintenance::Term;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::Departure;
@@ -76,6 +77,7 @@ struct Description {
     /// The node's tags, in its first application.
     node_tags: Tags,
     selection: Option<Box<Selection>>,
+    certificate: Certificate,
     later: Later,
 }
 
@@ -84,13 +86,18 @@ fields!(growing Report {
     optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, departure, has_files, local_health, turn;
     later
 });
-fields!(growing Description { name, port, publish, observers; optional tags, node_tags, selection, maintenance; later });
+fields!(growing Description {
+    name, port, publish, observers;
+    optional tags, node_tags, selection, maintenance, certificate;
+    later
+});
 fields!(fixed Selection { priority, min_up, mode, fallback, fallback_after });
 kinds!(Mode { 0 All, 1 Single });
 fields!(fixed HandlerTag { name, config, component });
 fields!(fixed Release { major, minor, patch });
 kinds!(Departure { 0 Stopped, 1 Left, 2 Forgotten });
 kinds!(AppState { 0 Unknown, 1 Up, 2 Down, 3 Maintenance });
+kinds!(Certificate { 0 Fine, 1 Unchecked, 2 Expiring { host, until } });
 kinds!(LocalHealth { 0 Working, 1 Unproven, 2 Warning, 3 Failing });
 
 impl Wire for Reasons {
@@ -150,16 +157,19 @@ fn digest<T: Wire>(items: &Vec<T>) -> u64 {
 fn descriptions(record: &NodeState) -> Vec<Description> {
     let mut node_tags = record.tags.clone();
     let describe =
-        |AppReport { name, port, publish, observers, maintenance, tags, selection, later, .. }| Description {
-            name,
-            port,
-            publish,
-            observers,
-            maintenance,
-            tags,
-            node_tags: std::mem::take(&mut node_tags),
-            selection,
-            later,
+        |AppReport { name, port, publish, observers, maintenance, tags, selection, certificate, later, .. }| {
+            Description {
+                name,
+                port,
+                publish,
+                observers,
+                maintenance,
+                tags,
+                node_tags: std::mem::take(&mut node_tags),
+                selection,
+                certificate,
+                later,
+            }
         };
     record.apps.iter().cloned().map(describe).collect()
 }
@@ -234,8 +244,22 @@ impl Report {
         let handlers = self.handlers.complete(|| known.map(|known| known.handlers.clone()))?;
         let tags = apps.first().map_or(self.tags, |first| first.node_tags.clone());
         let apps = apps.into_iter().zip(self.health).map(|(app, (state, changed))| {
-            let Description { name, port, publish, observers, maintenance, tags, selection, later, .. } = app;
-            AppReport { name, state, changed, port, publish, observers, maintenance, tags, selection, later }
+            let Description {
+                name, port, publish, observers, maintenance, tags, selection, certificate, later, ..
+            } = app;
+            AppReport {
+                name,
+                state,
+                changed,
+                port,
+                publish,
+                observers,
+                maintenance,
+                tags,
+                selection,
+                certificate,
+                later,
+            }
         });
         let apps = apps.collect();
         Some(NodeState {

@@ -316,6 +316,22 @@ fn departure_follows_the_released_bytes() {
     }
 }
 
+#[test]
+fn certificate_follows_the_released_fields_of_an_application() {
+    use crate::types::certificate::Certificate;
+
+    let expiring = Certificate::Expiring { host: "www.example.org".into(), until: crate::types::time::Wall(1 << 40) };
+    for certificate in [Certificate::Unchecked, expiring] {
+        let mut said = record("web1", 1, 7, AppState::Up);
+        // No observers, and four empty optional fields. Older releases pass on whatever follows them.
+        let tail = [bytes(&said.apps[0].publish), vec![0; 5], bytes(&certificate)];
+        said.apps[0].certificate = certificate.clone();
+        let (sent, tail) = (bytes(&Report::from(&said)), tail.concat());
+        assert!(sent.windows(tail.len()).any(|window| window == tail), "{sent:?}");
+        assert_eq!(Report::read(&mut &sent[..]).unwrap().complete(None), Some(said));
+    }
+}
+
 fn largest_turn() -> Turn {
     let job = ShortDigest::new(&[255; 32]);
     Turn { work: TurnWork::Reboot, job, phase: TurnPhase::Failed, ticket: u16::MAX, has_failed: true }

@@ -102,7 +102,7 @@ pub struct Status {
     /// What keeps this node from its cluster, or puts the cluster at risk; nothing if all is well.
     #[serde(default)]
     pub problems: Vec<ProblemStatus>,
-    /// Certificates that end within two weeks, as this node's checks and handlers met them.
+    /// Certificates that expire soon, as seen by the checks of all running members and by this node's handlers.
     #[serde(default)]
     pub certificates: Vec<CertificateStatus>,
     /// The handler whose component this node is compiling.
@@ -290,14 +290,17 @@ pub struct ProblemStatus {
     pub remedy: String,
 }
 
-/// A server certificate that ends soon.
+/// A server certificate that expires soon.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateStatus {
+    /// The node that has seen it. Empty from an older daemon, which lists only its own.
+    #[serde(default)]
+    pub node: String,
     /// The application whose check needs it, if one does.
     pub app: Option<String>,
     /// The handler that needs it, if one does.
     pub handler: Option<String>,
-    /// The name or address that it was shown for.
+    /// The name or address that it was verified for.
     pub host: String,
     /// When it ends: RFC 3339, UTC.
     pub until: String,

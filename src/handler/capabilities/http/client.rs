@@ -35,7 +35,7 @@ use crate::handler::egress::secrets::{Known, auth};
 use crate::handler::egress::{Egress, EgressError, Kind};
 use crate::net::dial;
 use crate::net::http::{Metered, metered};
-use crate::net::tls::{self, Section, Tls};
+use crate::net::tls::{self, Tls};
 use crate::telemetry::log;
 use crate::telemetry::metrics::HandlerMetrics;
 
@@ -235,8 +235,8 @@ impl Client {
                         Kind::Timeout.because(format!("no TLS with {host} within {:?}", self.limits.connect))
                     })?;
                     let stream = stream.map_err(|error| Kind::Tls.because(error))?;
-                    let (user, server) = (Section::Handler(self.metrics.handler().to_owned()), tls_name.to_string());
-                    self.tls.expiring.note(user, server, tls::end_if_soon(&stream, log::now()));
+                    let (handler, server) = (self.metrics.handler().to_owned(), tls_name.to_string());
+                    self.tls.expiring.record(handler, server, tls::end_if_soon(&stream, log::now()));
                     self.exchange(stream, message).await
                 }
             }

@@ -8,6 +8,7 @@ mod accuracy;
 mod addresses;
 mod basics;
 mod beat;
+mod certificates;
 mod clock;
 mod dns_reports;
 mod drain;
