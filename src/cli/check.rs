@@ -90,8 +90,8 @@ fn refused_files_and_actions(config: &Config, path: &Path) -> Vec<String> {
     apply::inspect(path, config, daemon)
 }
 
-/// The same check as the user that owns the state directory, if this is root: what the daemon's user cannot read is wrong,
-/// even if root can. None if there is no such user, or if it may not run this program.
+/// If this is root, repeats the check as the owner of the state directory, because the daemon's user must be able to
+/// read the files. `None` if there is no such user, or if it may not run this program.
 fn as_the_daemons_user(config: &Config, args: &Args) -> Option<ExitCode> {
     let folder = &config.node.state_dir;
     let state = folder.metadata().ok().filter(|state| state.uid() != 0)?;
@@ -117,12 +117,12 @@ fn as_the_daemons_user(config: &Config, args: &Args) -> Option<ExitCode> {
     Some(ExitCode::FAILURE)
 }
 
-/// The first group of a user, in which a service runs.
+/// The primary group of a user, in which a service runs.
 fn group_of(user: u32) -> Option<u32> {
     accounts::users().ok()?.into_iter().find(|account| account.uid == user).map(|account| account.gid)
 }
 
-/// What is wrong with the files around a config that is good in itself.
+/// Problems with the files that a valid config names.
 fn surroundings(config: &Config, warnings: &mut Vec<String>) -> Vec<String> {
     let mut problems = Vec::new();
     if let Err(error) = StateDir::check(&config.node.state_dir) {
@@ -142,7 +142,7 @@ fn surroundings(config: &Config, warnings: &mut Vec<String>) -> Vec<String> {
         problems.extend(errors);
     }
     for declared in &config.handlers {
-        // What is in a registry may come later.
+        // A component from a registry may be fetched later.
         if let Err(error) = handler::look(&declared.source)
             && !matches!(error, LoadError::NotHere)
         {
@@ -186,7 +186,7 @@ fn summary(config: &Config) -> String {
 fn drop_ins(Sources { files, ignored, .. }: &Sources) -> String {
     let (mut text, main) = (String::new(), files[0].keys());
     for file in &files[1..] {
-        // An application's name only says which one is meant.
+        // An application's name identifies its section, and overrides nothing.
         let is_override = |key: &Vec<String>| main.contains(key) && !(key[0] == "app" && key[2..] == ["name"]);
         let keys: Vec<_> = file.keys().into_iter().filter(is_override).map(|key| key.join(".")).collect();
         let overrides = if keys.is_empty() { String::new() } else { format!(", overrides {}", keys.join(", ")) };
@@ -198,7 +198,7 @@ fn drop_ins(Sources { files, ignored, .. }: &Sources) -> String {
     text
 }
 
-/// How fast an application is known to be down.
+/// Describes how quickly a failure of the application is detected.
 fn pace(app: &App) -> Option<String> {
     let (refused, hanging) = app.time_to_down()?;
     let (name, fall, interval) = (&app.name, app.fall, Spoken(app.interval));

@@ -1,4 +1,4 @@
-//! Which daemon a verb asks, and how: the flags and the runtime that these verbs share.
+//! The flags that select a daemon, and the connection to it, for all verbs that use the admin socket.
 
 use std::path::{Path, PathBuf};
 
@@ -23,7 +23,7 @@ pub(in crate::cli) struct Daemon {
 }
 
 impl Daemon {
-    /// That node's config, if it is known: the named one, or the usual one unless a socket is named.
+    /// The daemon's config, if it is known: that of `--config`, or the default one unless `--socket` is given.
     pub(in crate::cli) fn config(&self) -> anyhow::Result<Option<Config>> {
         match (&self.config, &self.socket) {
             (Some(path), _) => config_file::read(path).map(Some),
@@ -62,7 +62,7 @@ impl Daemon {
             (None, Some(config)) => {
                 let sources = config_file::Sources::read(config)?;
                 let socket = sources.admin_socket();
-                // Without a daemon, the mistake is more useful than a guessed path.
+                // If no daemon runs, an error in the config is more useful than one about a guessed path.
                 if !socket.exists() {
                     sources.config_without_templates()?;
                 }

@@ -1,4 +1,4 @@
-//! `picored completions`: what a shell needs to complete picored's command line, made from the command line itself.
+//! `picored completions`: generates a shell's completion script from the definition of the command line.
 
 use std::process::ExitCode;
 

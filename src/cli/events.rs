@@ -1,4 +1,4 @@
-//! `picored events`: what a running node saw and did lately, and what it sees now.
+//! `picored events`: shows a running node's recent events, and follows new ones.
 
 use std::io::{self, ErrorKind, Write};
 use std::ops::ControlFlow;
@@ -74,7 +74,7 @@ pub(super) fn ago(long: Duration) -> String {
     wall().before(long).rfc3339()
 }
 
-/// One line for people.
+/// Formats one line of human-readable output.
 fn text(line: &str) -> String {
     if let Ok(Lost { lost }) = serde_json::from_str(line) {
         return format!("... {lost} events missed: this reader was too slow ...");
@@ -85,7 +85,7 @@ fn text(line: &str) -> String {
     self::happening(happening)
 }
 
-/// One event, in one line for people.
+/// Formats an event as one human-readable line.
 pub(super) fn happening(it: Happening) -> String {
     let mut words = vec![it.time, format!("{:<11}", it.kind)];
     words.extend(it.handler);

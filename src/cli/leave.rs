@@ -79,7 +79,7 @@ async fn wait_until_gone(socket: &Path) -> Option<(Status, Vec<String>)> {
                 | ClientError::Ended(_)
                 | ClientError::Refused { status: 503, .. },
             ) => return Some((last, unconfirmed.unwrap_or_default())),
-            // It is alive, but busy.
+            // The daemon is alive, but busy.
             Err(_) => {}
         }
         tokio::time::sleep(LOOK_EVERY).await;

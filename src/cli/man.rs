@@ -59,7 +59,7 @@ fn section(verb: &clap::Command, page: &mut Vec<u8>) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What stands below a verb's help, line by line as it is there.
+/// Renders the text below a verb's help, preserving its line breaks.
 fn add_examples(verb: &clap::Command, roff: &mut Roff) {
     if let Some(examples) = verb.get_after_help() {
         roff.control("PP", []);

@@ -87,7 +87,7 @@ fn table(members: &[MemberStatus]) -> String {
     let header = ["NAME", "ADDRESS", "STATE", "RELEASE", "KEYS", "GENERATION", "APPS", "TAGS"];
     let is_shown = [true, true, true, releases.len() > 1, is_rotating, true, true, has_tags];
     let rows = members.iter().map(|member| {
-        // What a member said before it went is no news of its applications.
+        // The application states of a member that is gone are outdated.
         let apps = member.apps.iter().filter(|_| is_there(member)).map(app).collect::<Vec<_>>().join(", ");
         let MemberStatus { name, address, release, keys, generation, .. } = member.clone();
         [

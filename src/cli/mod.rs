@@ -57,7 +57,7 @@ struct Cli {
     verb: Verb,
 }
 
-/// The version stays a word of its own, which scripts read. `build.rs` knows the target, and mostly the commit.
+/// The version is a separate word, because scripts parse it. `build.rs` provides the target and, if it can, the commit.
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("PICORED_BUILD"), ")");
 
 const AFTER_HELP: &str = "\
@@ -134,7 +134,7 @@ pub fn main() -> ExitCode {
     })
 }
 
-/// All verbs except the daemon. In one function, the daemon would keep stack space for all of them.
+/// Runs any verb except the daemon. This is a separate function so that the daemon does not reserve their stack space.
 #[inline(never)]
 fn run_for_a_moment(verb: Verb) -> anyhow::Result<ExitCode> {
     match verb {

@@ -1,4 +1,4 @@
-//! What the verbs share that sign with the operator's key: the flags, the key, and the connection to one server.
+//! Shared by the verbs that sign with the operator's key: the flags, the key, and the connection to one server.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -90,7 +90,7 @@ impl Server {
     }
 }
 
-/// Waits between two questions. Signals have handlers by then, so a plain sleep would ignore Ctrl-C.
+/// Waits between two requests. Signal handlers are installed by then, so a plain sleep would ignore Ctrl-C.
 pub(super) fn pause(time: Duration) -> anyhow::Result<()> {
     unless_interrupted(async {
         tokio::time::sleep(time).await;

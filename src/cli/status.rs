@@ -130,7 +130,7 @@ fn text(node: &NodeStatus, deliveries: &Deliveries, now: Wall) -> String {
     text
 }
 
-/// What the node says of itself, by name.
+/// The node's own figures, each with its label.
 fn figures(node: &NodeStatus, now: Wall) -> Vec<(&'static str, String)> {
     let Status { node: name, cluster, state, members, quorum, known_size, leader, witness, renewed, datagrams, .. } =
         &node.status;

@@ -108,7 +108,7 @@ struct Sign {
 }
 
 impl Sign {
-    /// Signs the write if that is wanted. Nothing in the signature comes from a server.
+    /// Signs the write if `--sign` is given. Nothing in the signature comes from a server.
     fn signature(
         &self,
         daemon: &Daemon,
@@ -164,7 +164,7 @@ pub(super) fn get(args: &GetArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints a write that the daemon has accepted, and what becomes of it on the other servers.
+/// Prints a write that the daemon has accepted, and its results on the other servers.
 fn report(server: &Server, daemon: &Daemon, write: &ValueStatus, wait: &Wait) -> anyhow::Result<ExitCode> {
     if !daemon.json {
         super::print(&(describe(write) + "\n"))?;

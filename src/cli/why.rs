@@ -22,9 +22,9 @@ use crate::diagnostics::explain::{self, attention, verdict};
 use crate::telemetry::events::{Happening, Wanted};
 use crate::telemetry::log::add_line;
 
-/// At most this many things that happened are shown, the newest.
+/// At most this many of the newest events are shown.
 const EVENTS: usize = 20;
-/// Nothing older is.
+/// Older events are not shown.
 const LONGEST: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// Show why an application's servers are in DNS or not, or what became of a server
@@ -60,7 +60,7 @@ fn name(text: &str) -> Result<String, NameError> {
     picored_core::types::name::AppName::new(text).map(|_| text.to_owned())
 }
 
-/// The answer for programs.
+/// The output of `--json`.
 #[derive(Debug, Default, PartialEq, Serialize)]
 struct Why {
     /// Whether the node that was asked sees a majority; without one it changes nothing.
@@ -86,7 +86,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let wanted = Wanted { since: Some(super::events::ago(LONGEST)), ..Wanted::default() };
     let (status, deliveries) = args.daemon.ask(async |socket| {
         let take = |line: &str| {
-            // What was overwritten is no happening.
+            // Skip the markers for lost events.
             events.extend(serde_json::from_str::<Happening>(line).ok().filter(|it| !it.kind.is_empty()));
             ControlFlow::Continue(())
         };
@@ -137,7 +137,7 @@ impl Why {
                 matches!(event.kind.as_str(), "joined" | "cut-off" | "reunited" | "rejoined" | "renewed" | "address")
             }
         };
-        // A look at the record that found all in order says nothing, and there are many.
+        // Skip reconciles that changed nothing, because there are many.
         let is_telling = |it: &Happening| {
             let (event, outcome) = (it.event.as_deref(), it.outcome.as_deref());
             (event, outcome, it.changed) != (Some("reconcile"), Some("done"), Some(false))
@@ -168,7 +168,7 @@ impl Why {
         }
     }
 
-    /// What happened, for people.
+    /// Formats the events as text.
     fn history(&self, asked: &str) -> String {
         let events = self.events.iter().map(|event| super::events::happening(event.clone()) + "\n");
         let events: String = events.collect();
@@ -179,7 +179,7 @@ impl Why {
     }
 }
 
-/// Of several tries of one delivery, only the last one is left.
+/// Keeps only the last attempt of each delivery.
 fn leave_out_retried(events: &mut Vec<Happening>) {
     let mut later = BTreeSet::new();
     events.reverse();
@@ -190,7 +190,7 @@ fn leave_out_retried(events: &mut Vec<Happening>) {
     events.reverse();
 }
 
-/// The answer for people: an application, a node, or both if they have one name.
+/// Formats the report on an application or a node, or on both if they have the same name.
 fn text(name: &str, status: &Status, deliveries: &Deliveries, all: bool, now: Wall) -> String {
     let mut text = String::new();
     let is_app = explain::apps(status).contains(name);
@@ -223,7 +223,7 @@ fn text(name: &str, status: &Status, deliveries: &Deliveries, all: bool, now: Wa
     text
 }
 
-/// How a node is, and its applications.
+/// Describes a node and its applications.
 fn of_node(member: &MemberStatus, status: &Status, now: Wall) -> String {
     let MemberStatus { name, address, apps, evidence, .. } = member;
     let mut line = format!("{name} ({address}) is {}", member.shown_state());

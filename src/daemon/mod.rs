@@ -36,7 +36,7 @@ use crate::telemetry::metrics::{self, Metrics};
 use crate::telemetry::status::StatusReader;
 use crate::web;
 
-/// How long the process waits at its end for the disk to have the latest events.
+/// How long a shutdown waits for the latest events to be persisted.
 const LAST_WORDS: Duration = Duration::from_secs(1);
 
 /// The program that this process runs, even if an upgrade has replaced its file: code compiled by another one is
@@ -48,7 +48,7 @@ const OWN_PROGRAM: &str = "/proc/self/exe";
 /// # Errors
 /// If something that the config names cannot be used, or the cluster refuses the node.
 pub async fn run(config: Config, config_path: PathBuf) -> anyhow::Result<()> {
-    // The start is a call of its own, so that its memory on the stack is free again afterwards.
+    // The start is a separate call, so that its stack memory is freed afterwards.
     let starting: Pin<Box<dyn Future<Output = _>>> = Box::pin(start(config, config_path));
     let Started { mut driver, serving, keeping, end_history } = starting.await?;
     let ended = driver.run().await;
@@ -56,7 +56,7 @@ pub async fn run(config: Config, config_path: PathBuf) -> anyhow::Result<()> {
     serving.abort();
     // Waiting makes sure that the socket's file is removed.
     let _ = serving.await;
-    // The latest events. The wait is limited, as the disk may hang.
+    // Persist the latest events. The wait is limited, as the disk may hang.
     drop(end_history);
     let _ = tokio::time::timeout(LAST_WORDS, keeping).await;
     tracing::info!(target: "picored::node", "stopped");
@@ -74,7 +74,7 @@ struct Started {
 }
 
 async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> {
-    // From here on signals are kept until the driver reads them.
+    // From here on, signals are queued until the driver reads them.
     let signals = Signals::new()?;
     tokio::spawn(async {
         if let Err(error) = children::reap_orphans().await {

@@ -53,7 +53,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let known = config.handlers.iter().find(|handler| handler.name == *name);
     let source = match (reference, known) {
         (Some(reference), _) => match parse(reference)? {
-            // The section is read by the daemon, which is somewhere else.
+            // The daemon reads the section, and its working directory is different.
             Source::File(path) => Source::File(std::path::absolute(path)?),
             source => source,
         },
@@ -65,7 +65,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
             bail!("the config has no handler {name}: add the component's reference to this command, oci://...")
         }
     };
-    // What the config does not know yet is only shown, and replaces nothing.
+    // Without a section in the config, the component is only shown and replaces nothing.
     let demanded = known.map(|_| upgrade::demanded(&config, name, daemon)).transpose()?.flatten();
     let component = Component::get(source, Some(&config), demanded.as_ref())?;
     if let Some(Source::Oci(pinned)) = known.map(|handler| &handler.source)

@@ -21,7 +21,7 @@ use crate::storage::state_dir;
 
 /// A component on this machine.
 pub(super) struct Component {
-    /// Its name, for people.
+    /// Its name in messages.
     named: String,
     source: Source,
     provenance: Provenance,
@@ -100,12 +100,12 @@ impl Component {
         &self.source
     }
 
-    /// Where it comes from, as the daemon is told.
+    /// Its origin, as reported to the daemon.
     pub(super) fn provenance(&self) -> &Provenance {
         &self.provenance
     }
 
-    /// Its name, for people.
+    /// Its name in messages.
     pub(super) fn shown(&self) -> &str {
         &self.named
     }
@@ -191,7 +191,7 @@ impl Folder {
 
 impl Drop for Folder {
     fn drop(&mut self) {
-        // What is left of a folder for temporary files is harmless.
+        // A leftover temporary directory is harmless.
         let _ = fs::remove_dir_all(&self.0);
     }
 }

@@ -1,5 +1,5 @@
-//! What cannot work in a config, for `picored check` and `init`: its handlers are compiled and tried as a reload does it, but
-//! without a daemon, which knows of the other nodes.
+//! Finds settings that cannot work, for `picored check` and `init`. Handlers are compiled and tried as in a reload, but
+//! without a daemon, and so without knowledge of the other nodes.
 
 use std::time::Duration;
 
@@ -18,16 +18,16 @@ pub(in crate::cli) fn doubts(config: &Config) -> Vec<String> {
     let failed = |error: anyhow::Error| vec![format!("not all of the config was looked at: {error:#}")];
     let mut found = crate::cli::runtime().map_or_else(failed, |runtime| {
         let found = runtime.block_on(async {
-            // Where no daemon runs, or another one, nobody knows.
+            // The cluster's size is unknown unless a daemon runs with this config.
             let asked = client::status(&config.node.admin_socket).await.ok().map(|node| node.status);
             let own = asked.filter(|status| status.cluster == config.cluster.name.as_str());
             config_lint::of_node(config, own.map(|status| status.known_size)).await
         });
-        // A resolver that does not answer holds a thread, which nobody waits for.
+        // Do not wait for a thread that is blocked on a silent resolver.
         runtime.shutdown_background();
         found
     });
-    // What is in a registry may come later.
+    // A component from a registry may be fetched later.
     let mut here = config.handlers.iter().filter(|handler| !matches!(handler.source, Source::Oci(_))).peekable();
     if here.peek().is_none() {
         return found;

@@ -80,7 +80,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     }
 }
 
-/// Prints what became of a new component. One that waits for approval is no success.
+/// Prints the result of installing a component. The exit code is a failure if the component waits for approval.
 fn show(change: &HandlerChange, json: bool) -> anyhow::Result<ExitCode> {
     if json {
         crate::cli::print_json(change)?;
@@ -90,7 +90,7 @@ fn show(change: &HandlerChange, json: bool) -> anyhow::Result<ExitCode> {
     Ok(if change.held.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// What runs now, and what does not yet.
+/// Describes the running version, and any that waits for approval.
 fn changed(change: &HandlerChange) -> String {
     let HandlerChange { handler, version, before, downgrade, held } = change;
     if let Some(status) = held {
@@ -125,7 +125,7 @@ fn held(handler: &str, status: &HeldStatus) -> String {
     text + &format!("to approve it: {}\n", status.approval(handler))
 }
 
-/// Lines of a config, under something that needs them.
+/// Indents lines of a config, to be printed below a message.
 fn indented(lines: &str) -> String {
     lines.lines().map(|line| format!("      {line}\n")).collect()
 }

@@ -1,7 +1,7 @@
-//! `picored handler remove`: a handler's section taken out of the config, and nothing else.
+//! `picored handler remove`: removes a handler's section from the config.
 //!
-//! The file is a person's, with comments and an order of its own: so lines are taken out, and what is left has to mean
-//! the same but for the handler, or nothing is written.
+//! The file is edited line by line, to preserve its comments and order. Nothing is written unless the result parses to
+//! the same config without the handler.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -66,7 +66,7 @@ pub(super) fn run(Args { name, daemon, cluster }: &Args) -> anyhow::Result<ExitC
     Ok(ExitCode::SUCCESS)
 }
 
-/// A short section takes its token with it.
+/// Removing a short section also removes the secret that it defines.
 fn without_token(mut config: Config, handler: &HandlerName) -> Config {
     config.secrets.retain(|name, _| name.as_str() != stock::token_name(handler.as_str()));
     config
@@ -79,8 +79,8 @@ fn position(file: &ConfigFile, name: &HandlerName) -> Option<usize> {
     file.keys().into_iter().filter(is_source).position(|key| key[1] == name.as_str())
 }
 
-/// The text without the handler at `index`, as a config has them in the order of its text: without its section and its
-/// tables, from its first to its last line that says something, and the comment right above.
+/// Removes the handler at `index`, counted in the order of the text: its section and tables up to their last line with
+/// a setting, and the comment directly above.
 fn without(text: &str, index: usize) -> Option<String> {
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
     let begins = |line: &str| line.trim_start().starts_with("[[handler]]");
@@ -92,14 +92,14 @@ fn without(text: &str, index: usize) -> Option<String> {
     let says = |line: &&str| !line.trim().is_empty() && !is_comment(line);
     let mut end = end - lines[start..end].iter().rev().take_while(|line| !says(line)).count();
     end += usize::from(lines.get(end).is_some_and(|line| line.trim().is_empty()));
-    // Sections that are commented out are somebody's.
+    // Leave sections that are commented out in place.
     let above: Vec<_> = lines[..start].iter().rev().take_while(|line| is_comment(line)).collect();
     let is_prose = !above.iter().any(|line| line.trim_start_matches(['#', ' ']).starts_with('['));
     let above = if is_prose { above.len() } else { 0 };
     Some(lines[..start - above].concat() + &lines[end..].concat())
 }
 
-/// Puts `text` in the file's place, all or nothing, with its owner and mode.
+/// Replaces the file's content atomically, preserving its owner and mode.
 fn replace(path: &Path, text: &str) -> std::io::Result<()> {
     let path = fs::canonicalize(path)?;
     let (about, beside) = (fs::metadata(&path)?, path.with_extension("toml.new"));

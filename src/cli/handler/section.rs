@@ -1,6 +1,6 @@
 //! The section of a config that grants a component what it asks for, ready to be read, completed and pasted.
 //!
-//! A component's words are a stranger's: of what it says, only that comes into the lines which they can hold. Called by
+//! A component's description is untrusted, so its text is validated or escaped before it goes into a line. Called by
 //! `handler add`.
 
 use std::collections::BTreeMap;
@@ -38,7 +38,8 @@ pub(super) fn granting(name: &HandlerName, source: &str, said: &Description, con
     }
     let end_of_head = text.len();
     text += "# apps = [\"...\"] # without this it gets the events of all applications, and may write the DNS record of each\n";
-    // Only the operator can say which server a secret is for: under a grant it would go to whomever that names.
+    // Only the operator can say which server a secret is for. Under a derived grant, it would go to a host that the
+    // component chose.
     for want in of_kind("secret") {
         let Some(lines) = auth_lines(&want.value) else { continue };
         let reason = printable(&want.reason);
@@ -57,10 +58,10 @@ pub(super) fn granting(name: &HandlerName, source: &str, said: &Description, con
         let _ = writeln!(text, "{off}{key} = \"{value}\" # {reason}");
     }
     for want in of_kind("http") {
-        // Each is held against what stands there by now, so nothing is granted twice.
+        // Compare each want with the section so far, so that nothing is granted twice.
         let Some(handler) = of_section(&text) else { break };
         if let WantStatus::Missing(lines) = want_status(&want.kind, &want.value, &handler) {
-            // A path with braces is none: what stands for a value that may be left out is written large.
+            // A path cannot contain braces, so the placeholder of an optional setting is written in capitals.
             let lines = in_capitals(&lines);
             // The operator has to name the secret of a path first.
             if want.is_optional() || lines.contains(PLACEHOLDER) {
@@ -118,8 +119,8 @@ fn by_name(named: Named, handler: &HandlerName, said: &Description, config: &Con
     (if entries.is_empty() { entries } else { format!("{}s = [\n{entries}]\n", named.as_str()) }, outlines)
 }
 
-/// The text without what opens this machine, its network or its provider's metadata: that is for the operator to write,
-/// and the config is refused as long as it is missing.
+/// Comments out the lines that allow access to this machine, its network or its provider's metadata. The operator must
+/// enable them, and the config is refused until then.
 fn closed(text: &str) -> String {
     let warned = "# not on the internet: open it only if you know what answers there\n# allow_private =";
     text.replace("\nallow_private =", &format!("\n{warned}"))
@@ -222,7 +223,7 @@ mod tests {
         assert!(text.contains("paths = [\"/SERVER/d\"]\n# replace SERVER with its value\n"), "{text}");
         assert!(text.contains("# ttl = \"...\" # Optional: seconds\n"), "{text}");
         assert!(text.contains("\n# Optional: notifies\n# [[handler.http]]\n"), "{text}");
-        // Uncommented where it stands it grants nothing, and in its place what was asked for.
+        // Uncommenting the secret's line in place grants nothing. Below a grant, it gives what was asked for.
         let secrets = "\n[secrets]\nNAME = { env = \"TOKEN\" }\n";
         assert!(of_section(&(text.replace("#     auth", "auth") + secrets)).is_none(), "{text}");
         let auth = text.lines().find_map(|line| line.strip_prefix("#     ")).unwrap();

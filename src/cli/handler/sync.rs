@@ -120,7 +120,7 @@ fn install(args: &Args, config: &Config, handler: &Handler, status: &HandlerStat
         let provenance = Provenance { reference: Some(source.to_string()), signer: None };
         (Component::get(source.clone(), None, None)?, crate::handler::builtin(builtin)?.to_vec(), provenance)
     } else {
-        // The config is the operator's word, so only the rules for its own source apply.
+        // The operator chose the source in the config, so only the signature rules for that source apply.
         let component = Component::get(source.clone(), Some(config), None)?;
         let (bytes, provenance) = (component.read()?, component.provenance().clone());
         (component, bytes, provenance)

@@ -65,7 +65,7 @@ pub(super) fn run(Args { name, source, daemon, cluster, flags }: &Args) -> anyho
     send(name, &component, daemon)
 }
 
-/// The handler as the running node has it. If it has none, it says so itself when it is sent something.
+/// The handler's status on the running node. If the node lacks the handler, the upload reports that.
 fn running(name: &HandlerName, daemon: &Daemon) -> anyhow::Result<HandlerStatus> {
     Ok(loaded_handlers(daemon, |handler| handler.name == name.as_str())?.pop().unwrap_or_default())
 }
@@ -87,25 +87,25 @@ pub(super) fn loaded_handlers(
     })
 }
 
-/// Where it has its component from: its source, and what was installed over that.
+/// The origins of the handler's component: its source, and the reference that was installed over it.
 fn origins(handler: &HandlerStatus) -> impl Iterator<Item = &String> {
     let installed = handler.pinned.as_ref().and_then(|pinned| pinned.reference.as_ref());
     std::iter::once(&handler.source).chain(installed)
 }
 
-/// Whether it runs a file that had to be signed, as it took the place of what came from a registry.
+/// Whether the handler runs a file that had to be signed because it replaced a component from a registry.
 fn is_signed_file(handler: &HandlerStatus) -> bool {
     handler.pinned.as_ref().is_some_and(|PinStatus { reference, signer }| {
         signer.is_some() && reference.as_ref().is_some_and(|origin| origin.starts_with("file:"))
     })
 }
 
-/// Whether a config may demand a signature of what takes it over.
+/// Whether a config may require a signature of the handler's next component.
 fn may_demand(handler: &HandlerStatus) -> bool {
     is_signed_file(handler) || origins(handler).any(|origin| origin.starts_with("oci:"))
 }
 
-/// Whose signature a component has to have that takes the handler over: that which is demanded of what it replaces.
+/// The signers that a replacement needs, which are those required of the component that it replaces.
 pub(super) fn demanded(config: &Config, name: &HandlerName, daemon: &Daemon) -> anyhow::Result<Option<Signers>> {
     let running = running(name, daemon)?;
     let own = config.handlers.iter().find(|handler| handler.name == *name).map(|handler| handler.source.to_string());
@@ -120,7 +120,7 @@ pub(super) fn demanded(config: &Config, name: &HandlerName, daemon: &Daemon) -> 
     })
 }
 
-/// Hands the component to the node, and tells what became of it.
+/// Uploads the component, and prints the result.
 pub(super) fn send(name: &HandlerName, component: &Component, daemon: &Daemon) -> anyhow::Result<ExitCode> {
     let bytes = component.read()?;
     if was_rolled_back(&running(name, daemon)?, component)? {
@@ -129,7 +129,7 @@ pub(super) fn send(name: &HandlerName, component: &Component, daemon: &Daemon) -
     super::show(&install(name, bytes, component.provenance(), daemon)?, daemon.json)
 }
 
-/// Whether the node has gone back from this component.
+/// Whether the node has rolled this component back.
 pub(super) fn was_rolled_back(handler: &HandlerStatus, component: &Component) -> anyhow::Result<bool> {
     let Some(rolled_back) = &handler.lock.rolled_back else { return Ok(false) };
     Ok(rolled_back.version == component.digest()?.to_string())

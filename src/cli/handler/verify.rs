@@ -69,7 +69,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Those of all registries.
+/// The signers of all registries in the config.
 pub(super) fn minisign_keys(config: Option<&Config>) -> anyhow::Result<Signers> {
     let demands = config.iter().flat_map(|config| &config.registries).filter_map(|registry| registry.require.as_ref());
     let keys = demands.filter(|signers| signers.scheme == SignatureScheme::Minisign).flat_map(|signers| &signers.keys);

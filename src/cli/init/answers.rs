@@ -1,7 +1,7 @@
 //! What the operator has answered, and how each answer is read.
 //!
-//! An answer is judged by the config that it makes: the core reads the whole text with the answer in place, so nothing
-//! that `picored check` would refuse gets past its question.
+//! An answer is validated by parsing the whole config that results from it, so each question refuses what
+//! `picored check` would refuse.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ use super::{own_address, text};
 
 /// The port that nodes gossip on.
 pub(super) const PORT: u16 = 7946;
-/// Where the status page is: on this machine alone.
+/// The status page's address, on loopback only.
 pub(super) const PAGE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9947);
 /// The answer that leaves something out.
 pub(super) const NONE: &str = "none";
@@ -38,7 +38,7 @@ pub(super) struct Answers {
     pub(super) cluster: String,
     /// The file of the cluster's key.
     pub(super) key: PathBuf,
-    /// How many nodes there will be, if that was said.
+    /// The number of nodes, if it was given.
     pub(super) expect: Option<u16>,
     /// HOST:PORT of the witness of two nodes.
     pub(super) witness: Option<String>,
@@ -46,7 +46,7 @@ pub(super) struct Answers {
     pub(super) has_small_node: bool,
     /// The DNS record.
     pub(super) dns: Option<Dns>,
-    /// Whether there is a status page, if that was said.
+    /// Whether there is a status page, if that was answered.
     pub(super) page: Option<bool>,
     /// The chat that gets notices.
     pub(super) chat: Option<Chat>,
@@ -73,12 +73,12 @@ impl Answers {
         token.into_iter().chain(chat).collect()
     }
 
-    /// This server in the commands that are typed elsewhere: its address, or a word to replace.
+    /// This server's address in the commands for other servers, or a placeholder if it changes.
     pub(super) fn host(&self) -> String {
         self.publish.first().map_or_else(|| "THIS_SERVER".to_owned(), IpAddr::to_string)
     }
 
-    /// The answers with this change, if they still make a config.
+    /// Applies a change, and fails if the resulting config is invalid.
     pub(super) fn with(&self, change: impl FnOnce(&mut Self)) -> Result<Self, String> {
         let mut changed = self.clone();
         change(&mut changed);
@@ -124,7 +124,7 @@ pub(super) fn seeds(text: &str) -> Result<Vec<String>, String> {
 fn with_port(host: &str) -> Result<String, String> {
     let slip = port_slip(host, PORT).map(|slip| format!("`{host}` {}: {}", slip.what, slip.help));
     match (host.parse::<IpAddr>(), slip) {
-        // The whole text may be an address, but hardly one that happens to end as a port does.
+        // The whole text may be an IPv6 address, but one that ends like a port is probably a mistake.
         (Ok(IpAddr::V6(_)), Some(slip)) if host.ends_with(&format!(":{PORT}")) => Err(slip),
         (Ok(address), _) => Ok(SocketAddr::new(address, PORT).to_string()),
         (Err(_), Some(slip)) => Err(slip),

@@ -13,7 +13,7 @@ use super::text::{quoted, setting};
 /// A record at a provider.
 #[derive(Clone, Debug)]
 pub(super) struct Dns {
-    /// Whose record.
+    /// The DNS provider.
     pub(super) provider: &'static Provider,
     /// The full names that visitors use.
     pub(super) records: Vec<String>,
@@ -25,7 +25,7 @@ pub(super) struct Dns {
     pub(super) key_id: Option<String>,
     /// The URL of the API, or the name server.
     pub(super) api: String,
-    /// The same, taken apart.
+    /// `api`, parsed.
     pub(super) target: Target,
     /// The private addresses that the API's name stands for. An address in the URL is not among them.
     pub(super) private: Vec<IpAddr>,

@@ -9,7 +9,7 @@ use anyhow::Context;
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 use rustix::io::Errno;
 
-/// What this run has made. It is removed again unless [`Self::keep`] is called.
+/// The files and directories that this run has created. They are removed unless [`Self::keep`] is called.
 #[derive(Debug, Default)]
 pub(super) struct NewFiles {
     made: Vec<PathBuf>,
@@ -41,7 +41,7 @@ impl NewFiles {
     pub(super) fn write(&mut self, path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
         let mut write = || -> io::Result<()> {
             let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?;
-            // Only now is it this run's to remove.
+            // Record it only after creating it, so that an existing file is never removed.
             self.made.push(path.to_owned());
             if mode & 0o007 == 0 && self.group.is_some() {
                 fchown(&file, None, self.group)?;
@@ -54,7 +54,7 @@ impl NewFiles {
         write().with_context(|| format!("cannot write {}", path.display()))
     }
 
-    /// Everything is written.
+    /// Keeps the files, once all are written.
     pub(super) fn keep(mut self) {
         self.made.clear();
     }
@@ -82,13 +82,13 @@ pub(super) fn check_folder(path: &Path) -> anyhow::Result<()> {
     anyhow::bail!("cannot write {}: {advice}", path.display())
 }
 
-/// Whether nothing has this name, not even a link that leads nowhere.
+/// Whether the path does not exist, not even as a dangling symlink.
 pub(super) fn is_free(path: &Path) -> bool {
     !path.as_os_str().is_empty()
         && fs::symlink_metadata(path).is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
 }
 
-/// Lets a group read a file that is there, and other users no more than before.
+/// Lets a group read an existing file, without changing the access of other users.
 pub(super) fn open_to_group(path: &Path, group: u32) -> io::Result<()> {
     let found = fs::metadata(path)?;
     let right = if found.is_dir() { 0o010 } else { 0o040 };

@@ -35,9 +35,9 @@ use crate::storage::state_dir;
 
 pub(super) use self::next::shell_word;
 
-/// Where the cluster's key is usually.
+/// The default path of the cluster's key.
 const KEY: &str = "/etc/picored/key";
-/// What a cluster is usually called.
+/// The default name of the cluster.
 const CLUSTER: &str = "site";
 
 /// Set up a server: its config, the cluster's key, its DNS record, its service
@@ -206,7 +206,7 @@ pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
     let mut said: String = notes.map(|note| format!("note: {note}\n")).collect();
     said += &(done.join("\n") + "\n");
     said += &next::here(&args, &answers, &here);
-    // Scripts that know none of the later questions read what they always did.
+    // Scripts that answer only the first four questions keep their short output.
     if answers.seeds.is_empty() && (ask.talks() || here.has_service || answers.dns.is_some() || answers.chat.is_some())
     {
         let program = std::env::current_exe().context("cannot find this program's own file")?;
@@ -232,12 +232,12 @@ fn wanted_service(args: &Args, ask: &Asker) -> anyhow::Result<Option<Service>> {
     }
 }
 
-/// What is good in form and may still not be what was meant.
+/// Warnings about answers that are valid, but probably not intended.
 fn notes(args: &Args, config: &Config) -> Vec<String> {
     if args.r#try == Some(Choice::No) {
         return crate::diagnostics::config_lint::without_asking(config, None);
     }
-    // Its handler is one of picored's own, with the settings that it asks for.
+    // Skip the handlers: they are built in, and have all the settings that they need.
     super::handler::doubts(&Config { handlers: Vec::new(), ..config.clone() })
 }
 
@@ -271,7 +271,7 @@ fn is_https(check: &str) -> bool {
     check.to_ascii_lowercase().starts_with("https://") || check.ends_with(":443")
 }
 
-/// Makes the cluster's key if this is its first node. Says what to do about it.
+/// Creates the cluster's key if this is its first node, and returns instructions about the key.
 fn key(args: &Args, answers: &Answers, has_key: bool, files: &mut NewFiles) -> anyhow::Result<String> {
     let path = args.key.display();
     if has_key {

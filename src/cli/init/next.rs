@@ -16,7 +16,7 @@ pub(super) struct Here {
 }
 
 impl Here {
-    /// What makes a command root's.
+    /// The prefix that runs a command as root.
     fn sudo(&self) -> &'static str {
         if self.user.is_some() { "sudo " } else { "" }
     }
@@ -181,7 +181,7 @@ fn absolute(file: &Path) -> String {
     std::path::absolute(file).unwrap_or_else(|_| file.to_owned()).to_string_lossy().into_owned()
 }
 
-/// A path, or another word, as a shell takes it.
+/// Quotes a path or another word for a shell, if necessary.
 pub(in crate::cli) fn shell_word(path: &Path) -> String {
     let text = path.to_string_lossy();
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:@".contains(c);

@@ -23,11 +23,11 @@ pub(super) struct Question<'q> {
     pub(super) text: &'q str,
     /// What an empty line means.
     pub(super) default: Option<String>,
-    /// What the flag says.
+    /// The flag's value, if it was given.
     pub(super) given: Option<String>,
 }
 
-/// The operator, or a script.
+/// Reads answers from a terminal or a pipe.
 pub(super) struct Asker {
     yes: bool,
     is_terminal: bool,
@@ -39,15 +39,15 @@ impl Asker {
         Self { yes, is_terminal: io::stdin().is_terminal() }
     }
 
-    /// Whether somebody sits at a terminal and wants to be asked.
+    /// Whether the session is interactive: standard input is a terminal, and `--yes` is not given.
     pub(super) fn talks(&self) -> bool {
         self.is_terminal && !self.yes
     }
 
-    /// The answer to a question that a pipe may answer too: what the flag says, or else a line, or else the default.
+    /// Gets an answer from the flag, or else from a line of standard input, or else from the default.
     ///
-    /// `read` turns it into a value. `trial` says what does not work with that value; at a terminal the question is then
-    /// asked once more, and the same answer is taken.
+    /// `read` parses it, and `trial` tests the value. If the trial fails at a terminal, the question is repeated, and
+    /// the same answer is accepted the second time.
     pub(super) fn ask<T>(
         &self,
         question: Question<'_>,
@@ -87,7 +87,7 @@ impl Asker {
                 bail!("standard input has ended: answer with {flag}, or take the defaults with --yes");
             }
             if !self.is_terminal {
-                // Nobody typed the line's end.
+                // A pipe echoes no newline.
                 writeln!(io::stderr())?;
             }
             let answer = if line.trim().is_empty() { default.as_deref().unwrap_or_default() } else { line.trim() };
@@ -120,7 +120,7 @@ impl Asker {
         self.ask(Question { flag, text, default, given: None }, read, |_| Ok(()))
     }
 
-    /// Tells something between two questions.
+    /// Prints a remark between two questions.
     pub(super) fn say(&self, text: &str) -> anyhow::Result<()> {
         let mut out = io::stderr().lock();
         for line in text.lines() {
@@ -168,7 +168,7 @@ fn hidden_line(text: &str) -> anyhow::Result<Zeroizing<String>> {
 }
 
 fn typed_line(input: impl BufRead) -> anyhow::Result<Zeroizing<String>> {
-    // Large enough from the start: one that grows leaves copies behind.
+    // Allocate the full size, because a reallocation would leave copies of the secret in memory.
     let mut typed = Zeroizing::new(Vec::with_capacity(MAX_PASTED_BYTES));
     for byte in input.bytes() {
         match byte? {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 pub(super) struct Provider {
     /// Its name in `--dns` and in `provider`.
     pub(super) name: &'static str,
-    /// What people call it.
+    /// Its name in messages.
     pub(super) title: &'static str,
     /// The default URL of its API, or the default name server.
     pub(super) api: &'static str,
@@ -19,7 +19,7 @@ pub(super) struct Provider {
     pub(super) zone_id: Option<&'static str>,
     /// The public half of its key, if it has one.
     pub(super) key_id: Option<KeyId>,
-    /// What it calls its token, which rights that needs at the least, and where it is made.
+    /// Describes its token: what it is called, the minimum permissions, and where to create it.
     pub(super) token: &'static str,
     /// A warning, if the token expires unless the user prevents it.
     pub(super) expiry: Option<&'static str>,
@@ -59,7 +59,7 @@ const USUAL: Provider = Provider {
     file: "",
 };
 
-/// All of them.
+/// All providers.
 pub(super) static PROVIDERS: &[Provider] = &[
     Provider {
         name: "powerdns",
@@ -191,7 +191,7 @@ pub(super) static PROVIDERS: &[Provider] = &[
 ];
 
 impl Provider {
-    /// The one that goes by this name.
+    /// Finds a provider by name.
     pub(super) fn find(name: &str) -> Result<&'static Self, String> {
         let plain = name.to_lowercase().replace([' ', '-'], "");
         PROVIDERS.iter().find(|provider| provider.name == plain).ok_or_else(|| {

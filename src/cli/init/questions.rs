@@ -14,7 +14,7 @@ use super::{Args, Choice, own_address, trial};
 /// How many nodes a site should have: one may fail, and the others are still a majority.
 const GOOD_SIZE: u16 = 3;
 
-/// Puts all questions that no flag answers.
+/// Asks all questions that no flag answers.
 pub(super) struct Questions<'a> {
     pub(super) args: &'a Args,
     pub(super) ask: &'a Asker,
@@ -58,7 +58,7 @@ impl Questions<'_> {
         self.dns(answers)
     }
 
-    /// Whether what an answer names may be contacted.
+    /// Whether the servers that the answers name may be contacted.
     pub(super) fn tries(&self) -> bool {
         self.args.r#try != Some(Choice::No)
     }
@@ -245,7 +245,7 @@ impl Questions<'_> {
         self.tried(question, read, |_| Ok(()))
     }
 
-    /// The same, with a trial of the answer.
+    /// Like [`Self::more`], with a trial of the answer.
     fn tried<T>(
         &self,
         mut question: Question<'_>,

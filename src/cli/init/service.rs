@@ -43,10 +43,10 @@ pub(super) fn is_root() -> bool {
 }
 
 impl Service {
-    /// The service of this very program.
+    /// The service for the running executable.
     ///
     /// # Errors
-    /// Why it cannot be one, and what to do about it.
+    /// The reason why it cannot be a service, with the remedy.
     pub(super) fn of_this_program() -> Result<Self, String> {
         if !is_root() {
             return Err("only root can install a service: run this with sudo".into());
@@ -68,7 +68,7 @@ impl Service {
         Ok(Self { program })
     }
 
-    /// Makes the service's user if there is none. Answers with its group.
+    /// Creates the service's user if it is missing, and returns the user's group.
     pub(super) fn group(&self) -> anyhow::Result<u32> {
         if let Ok(Some(account)) = account::find(USER) {
             return Ok(account.group);
@@ -145,7 +145,7 @@ fn unit(template: &str, program: &Path, config: &Path) -> String {
     format!("# Written by `picored init`.\n\n{text}")
 }
 
-/// Whether a path means itself in a unit: no space that would end it, no `%` or `$` that systemd fills in.
+/// Whether a path needs no quoting in a unit: it has no space, and no `%` or `$` for systemd to expand.
 fn is_plain(path: &Path) -> bool {
     path.to_str().is_some_and(|text| text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-+:@".contains(c)))
 }

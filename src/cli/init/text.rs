@@ -113,7 +113,7 @@ fn page(Answers { page, .. }: &Answers) -> String {
     )
 }
 
-/// In the place of a DNS provider.
+/// The text that replaces the handler's section if there is no DNS provider.
 const LATER: &str = "\
 # Writes the DNS record. `picored init --help` lists the other providers, and
 # `picored handler inspect builtin:dns-powerdns` the settings of this one.

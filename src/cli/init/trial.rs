@@ -55,7 +55,7 @@ pub(super) fn private_addresses(target: &Target) -> Vec<IpAddr> {
     let Ok(runtime) = crate::cli::runtime() else { return Vec::new() };
     let lookup = async { tokio::time::timeout(LOOKUP, tokio::net::lookup_host((name.as_str(), target.port()))).await };
     let found = runtime.block_on(lookup);
-    // A resolver that does not answer holds a thread. Nobody waits for it.
+    // Do not wait for a thread that is blocked on a silent resolver.
     runtime.shutdown_background();
     let Ok(Ok(found)) = found else { return Vec::new() };
     let is_internal = |address: &IpAddr| closed_range(*address).is_some_and(|range| INTERNAL.contains(&range));
@@ -71,12 +71,12 @@ fn probe(app: &App, only_reach: bool) -> Result<(), String> {
     let runtime = crate::cli::runtime().map_err(|error| error.to_string())?;
     let verdict =
         runtime.block_on(async { if only_reach { prober.reach(app).await } else { prober.probe(app).await } });
-    // A resolver that does not answer holds a thread. Nobody waits for it.
+    // Do not wait for a thread that is blocked on a silent resolver.
     runtime.shutdown_background();
     verdict
 }
 
-/// Whether this can be a token. Says what is wrong with it, and never what it is.
+/// Validates the format of a token. The error never quotes the token.
 pub(super) fn token(answers: &Answers, token: &str) -> anyhow::Result<Result<(), String>> {
     let Some((answers, _in_memory)) = with_token(answers, token)? else { return Ok(Ok(())) };
     let config = answers.config().map_err(anyhow::Error::msg)?;
@@ -138,7 +138,7 @@ pub(super) fn dns(answers: &Answers, token: Option<&str>) -> anyhow::Result<Resu
     })
 }
 
-/// A file that holds the token and is on no disk, and its path for as long as it is open.
+/// Stores the token in a memory-only file. The path is valid while the file is open.
 fn in_memory(token: &str) -> anyhow::Result<(File, String)> {
     let file = memfd_create("token", MemfdFlags::CLOEXEC).context("cannot hold the token in memory")?;
     let mut file = File::from(file);

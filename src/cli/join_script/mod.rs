@@ -57,7 +57,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let (mut paths, mut shared) = (Vec::new(), Vec::new());
     for (path, file) in sources.paths.into_iter().zip(sources.files) {
         if path != main && drop_in::is_per_server(&file) {
-            // At once, because it may explain an error below.
+            // Warn at once, because this may explain an error below.
             super::warn(drop_in::left_behind(&file).as_slice());
         } else {
             paths.push(path);

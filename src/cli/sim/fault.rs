@@ -7,9 +7,9 @@ use picored_sim::{Fault, FaultKind};
 
 /// How much longer each packet of a slow node takes.
 const SLOW_BY: Duration = Duration::from_secs(3);
-/// A few seconds; less shows nothing.
+/// The shortest simulation, a few seconds. A shorter one shows nothing.
 pub(super) const MIN_HOURS: f64 = 0.001;
-/// More would take hours of real time.
+/// The longest simulation. A longer one would take hours of real time.
 pub(super) const MAX_HOURS: f64 = 10_000.0;
 
 /// `10%`, `0.5%`.
@@ -54,7 +54,7 @@ fn of_a_node(text: &str, kind: impl Fn(usize) -> FaultKind) -> Result<Fault, Str
     Ok(Fault { from, until, kind: kind(machine) })
 }
 
-/// What stands before the `@`, and the times after it.
+/// Splits a fault into the text before the `@` and the times after it.
 fn parse<'a>(text: &'a str, example: &str) -> Result<(&'a str, Duration, Option<Duration>), String> {
     let (what, times) = text.split_once('@').ok_or_else(|| format!("add the time, such as {example}"))?;
     let time = |text: &str| {

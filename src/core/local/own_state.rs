@@ -1,4 +1,4 @@
-//! What this node says of itself: the checks of its own applications, and its node state.
+//! This node's own state: the checks of its applications, and the node state that it gossips.
 
 use std::collections::BTreeMap;
 

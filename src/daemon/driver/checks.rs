@@ -47,8 +47,7 @@ impl Driver {
     }
 }
 
-/// Makes a check in a task of its own, so that a panic becomes a bad result instead of none. Dropping the future ends
-/// the task.
+/// Runs a check in its own task, so that a panic becomes a failed result. Dropping the future aborts the task.
 async fn contained(check: impl Future<Output = Result<(), String>> + Send + 'static) -> Result<(), String> {
     let mut task = JoinSet::new();
     task.spawn(check);

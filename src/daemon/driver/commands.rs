@@ -112,7 +112,7 @@ impl Driver {
         }
     }
 
-    /// Has a notifier send a test message from this node, beside its queue.
+    /// Sends a test message through a notifier on this node, bypassing the notifier's queue.
     fn test_notice(&mut self, handler: HandlerName, reply: Reply<admin::HandlerRun>) {
         let prepared = self.node.test_notice(self.clock.now(), &handler).map_err(|error| not_run(&error));
         let prepared = prepared.and_then(|run| {
@@ -140,7 +140,7 @@ impl Driver {
         });
     }
 
-    /// Queues a delivery again that was given up. The disk still has it, so the answer need not wait.
+    /// Requeues a dead letter. It is still in the journal, so the reply need not wait for a write.
     fn redeliver(&mut self, delivery: &DeliveryId, reply: Reply<admin::Redelivered>) {
         let done = self.node.redeliver(self.clock.now(), delivery);
         let done = done.map(|key| admin::Redelivered { delivery: delivery.to_string(), scope: key.scope().to_owned() });
@@ -154,7 +154,7 @@ impl Driver {
         let _ = reply.send(done.map_err(|error| Refusal::new(StatusCode::CONFLICT, error.to_string())));
     }
 
-    /// An application reports its health.
+    /// Records the health that an application reports with `picored beat`.
     fn beat(&mut self, app: &AppName, result: &Result<(), String>, reply: Reply<admin::Beaten>) {
         let done = self.node.beat(self.clock.now(), app, result);
         let done = done.map(|state| admin::Beaten { app: app.to_string(), state: state.as_str().to_owned() });
@@ -168,7 +168,7 @@ impl Driver {
         let _ = reply.send(done.map_err(refused));
     }
 
-    /// Makes this node leave: at once, or when its visitors are gone.
+    /// Leaves the cluster, either at once or after a drain.
     fn leave(&mut self, now: bool, reply: Reply<admin::Leaving>) {
         let kept = if now {
             self.leave_now();
@@ -186,7 +186,7 @@ impl Driver {
     }
 
     fn leave_now(&mut self) {
-        // The service manager is not told while the node drains: its time limit for a stop would start.
+        // Do not report the stop to the service manager during the drain, because that would start its stop timeout.
         self.service.stopping();
         tracing::info!(target: "picored::node", "leaving for good");
         self.node.handle(self.clock.now(), Input::Leave);
@@ -210,7 +210,7 @@ impl Driver {
         }
     }
 
-    /// Starts to drain, and to leave for good. Returns the applications that stay published.
+    /// Starts a drain, after which the node leaves for good. Returns the applications that stay published.
     fn drain(&mut self) -> Vec<AppName> {
         tracing::info!(target: "picored::node", "draining");
         self.node.drain(self.clock.now(), self.reload.config().node.drain)
@@ -222,7 +222,7 @@ impl Driver {
         self.reply_when_persisted(held(done), reply);
     }
 
-    /// Releases it.
+    /// Ends a hold.
     fn release(&mut self, name: &HoldName, reply: Reply<Vec<admin::Held>>) {
         let done = self.node.release(self.clock.now(), name);
         self.reply_when_persisted(held(done), reply);
@@ -260,7 +260,7 @@ impl Driver {
         let _ = reply.send(Ok(run));
     }
 
-    /// Runs a handler beside its queue. This is safe because no request that writes is sent.
+    /// Does a dry run, bypassing the handler's queue. This is safe because it sends no writing requests.
     fn dry_run(&mut self, run: &admin::Run, wants_case: bool, reply: Reply<admin::HandlerRun>) {
         let (handler, kind, app) = (&run.handler, run.event, run.app.as_ref());
         let prepared = self.node.dry_run(self.clock.now(), handler, run.manual_event(), app);
@@ -326,7 +326,7 @@ fn not_run(error: &ManualError) -> Refusal {
     Refusal::new(code, error.to_string())
 }
 
-/// What an answer says about the end of a run.
+/// Describes the end of a run for the reply.
 fn run_end(end: Option<&RunEnd>, took: Duration) -> admin::HandlerRun {
     admin::HandlerRun {
         ended_as: end.map(|end| end.word().to_owned()),

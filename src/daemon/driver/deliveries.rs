@@ -1,7 +1,7 @@
-//! Deliveries on the disk: written to the journal when the node says so, and read from it at the next start.
+//! Persists deliveries: writes them to the journal when the node asks for it, and reads them at the next start.
 //!
-//! The loop does not wait for the disk. Only reports do: the end of a delivery is reported after the disk has it, or
-//! has refused it. Later reports about the same handler's runs and versions wait as well. Part of the driver.
+//! The loop does not wait for the disk, but log events do: the end of a delivery is logged only after its write has
+//! succeeded or failed. Later log events about the same handler wait too, to stay in order. Part of the driver.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -18,13 +18,13 @@ use tokio::task::JoinSet;
 use crate::storage::journal::{Journal, Values};
 
 const PREFIX: &str = "delivery/";
-/// How many reports may wait for the disk. With more, the first is sent before it is kept.
-const HELD: usize = 1024;
+/// How many log events may wait for the disk. Beyond that, the oldest is released early.
+const MAX_DEFERRED: usize = 1024;
 
-/// The deliveries that a journal has kept.
+/// Reads the deliveries in the journal, and drops those that cannot be parsed.
 pub fn letters(journal: &Journal, values: &Values) -> Vec<StoredDelivery> {
-    let kept = values.iter().filter(|(key, _)| key.starts_with(PREFIX));
-    let read = kept.filter_map(|(key, value)| match serde_json::from_slice::<StoredDelivery>(value) {
+    let entries = values.iter().filter(|(key, _)| key.starts_with(PREFIX));
+    let read = entries.filter_map(|(key, value)| match serde_json::from_slice::<StoredDelivery>(value) {
         Ok(letter) => Some(letter),
         Err(error) => {
             tracing::error!(target: "picored::store", key, %error, "a delivery cannot be read and is forgotten");
@@ -39,14 +39,14 @@ fn key(id: &DeliveryId) -> String {
     format!("{PREFIX}{id}")
 }
 
-/// A report to an operator or to the log.
-pub(super) enum Word {
+/// Something to log, add to the event history, or reply to a waiting operator.
+pub(super) enum LogEvent {
     Notice(Notice),
-    /// A run has started: of what, after how long, with which version.
+    /// A run has started: its delivery, how long it waited, and the handler's version.
     Started(Box<Delivery>, Duration, Digest),
 }
 
-impl Word {
+impl LogEvent {
     /// The delivery that it is about.
     fn delivery(&self) -> Option<&Delivery> {
         match self {
@@ -55,7 +55,7 @@ impl Word {
         }
     }
 
-    /// The handler whose runs, or the version of whose runs, it is about.
+    /// The handler whose run or version it is about.
     fn handler(&self) -> Option<&HandlerName> {
         match self {
             Self::Notice(Notice::Takeover { handler, .. } | Notice::RolledBack { handler, .. }) => Some(handler),
@@ -64,26 +64,26 @@ impl Word {
     }
 }
 
-pub(super) struct Kept {
-    /// None where it cannot be used.
+pub(super) struct DeliveryStore {
+    /// `None` if the journal cannot be used.
     journal: Option<Journal>,
-    /// How many writes were handed over, and how many of them the disk has.
+    /// The number of writes submitted, and of those that are durable.
     written: u64,
     durable: u64,
-    /// The latest write of each delivery that the disk does not have yet.
+    /// The number of the latest write of each delivery, while that write is not durable.
     open: BTreeMap<DeliveryId, u64>,
     waits: JoinSet<u64>,
-    /// Reports, each with the number of writes that it waits for.
-    held: VecDeque<(u64, Word, Wall)>,
+    /// Deferred log events, each with the number of the write that it waits for.
+    deferred: VecDeque<(u64, LogEvent, Wall)>,
 }
 
-impl Kept {
+impl DeliveryStore {
     pub(super) fn new(journal: Option<Journal>) -> Self {
-        let (open, waits, held) = Default::default();
-        Self { journal, written: 0, durable: 0, open, waits, held }
+        let (open, waits, deferred) = Default::default();
+        Self { journal, written: 0, durable: 0, open, waits, deferred }
     }
 
-    pub(super) fn keep(&mut self, letter: &StoredDelivery) {
+    pub(super) fn persist(&mut self, letter: &StoredDelivery) {
         let value = serde_json::to_vec(letter).expect("plain data has a JSON form");
         self.write(letter.id(), Some(value));
     }
@@ -104,42 +104,43 @@ impl Kept {
         });
     }
 
-    /// The report to send now: this one, none yet, or the oldest if too many wait.
-    pub(super) fn hold(&mut self, word: Word, time: Wall) -> Option<(Word, Wall)> {
-        let is_open = word.delivery().is_some_and(|delivery| self.open.contains_key(&delivery.id));
+    /// Defers the log event if it depends on an unfinished write. Returns the one to emit now: this one, none, or
+    /// the oldest if too many are deferred.
+    pub(super) fn defer(&mut self, event: LogEvent, time: Wall) -> Option<(LogEvent, Wall)> {
+        let is_open = event.delivery().is_some_and(|delivery| self.open.contains_key(&delivery.id));
         let is_behind =
-            || word.handler().is_some_and(|it| self.held.iter().any(|(_, word, _)| word.handler() == Some(it)));
+            || event.handler().is_some_and(|it| self.deferred.iter().any(|(_, event, _)| event.handler() == Some(it)));
         if !is_open && !is_behind() {
-            return Some((word, time));
+            return Some((event, time));
         }
-        self.held.push_back((self.written, word, time));
-        if self.held.len() <= HELD {
+        self.deferred.push_back((self.written, event, time));
+        if self.deferred.len() <= MAX_DEFERRED {
             return None;
         }
-        self.held.pop_front().map(|(_, word, time)| (word, time))
+        self.deferred.pop_front().map(|(_, event, time)| (event, time))
     }
 
-    /// Waits until the disk has more than before. None if nothing is being written.
-    pub(super) async fn more(&mut self) -> Option<u64> {
+    /// Waits for a write to finish, and returns its number. `None` if no write is in progress.
+    pub(super) async fn next_write(&mut self) -> Option<u64> {
         self.waits.join_next().await.map(|number| number.unwrap_or(self.written))
     }
 
-    /// The next report that no longer has to wait.
-    pub(super) fn release(&mut self, number: u64) -> Vec<(Word, Wall)> {
+    /// Marks the writes up to `number` as durable, and returns the log events that waited for them.
+    pub(super) fn release(&mut self, number: u64) -> Vec<(LogEvent, Wall)> {
         // Writes reach the disk in their order.
         self.durable = self.durable.max(number);
         self.open.retain(|_, number| *number > self.durable);
-        let some = self.held.iter().take_while(|(wanted, ..)| *wanted <= self.durable).count();
-        self.held.drain(..some).map(|(_, word, time)| (word, time)).collect()
+        let some = self.deferred.iter().take_while(|(wanted, ..)| *wanted <= self.durable).count();
+        self.deferred.drain(..some).map(|(_, event, time)| (event, time)).collect()
     }
 
-    /// Waits until the disk has every write, or has refused it. The end of the process would lose the rest.
+    /// Waits until every write has succeeded or failed, so that none is lost when the process exits.
     pub(super) async fn all_written(&mut self) {
-        while self.more().await.is_some() {}
+        while self.next_write().await.is_some() {}
     }
 
-    /// The reports that still wait.
-    pub(super) fn rest(&mut self) -> Vec<(Word, Wall)> {
+    /// Returns all deferred log events, whether or not their writes have finished.
+    pub(super) fn release_all(&mut self) -> Vec<(LogEvent, Wall)> {
         self.release(self.written)
     }
 }
@@ -155,18 +156,18 @@ mod tests {
 
     #[test]
     fn the_end_waits_for_a_slow_disk() {
-        // The one thread that may wait does so, as it would for a disk.
+        // Occupy the only blocking thread, as a slow disk would.
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_time().max_blocking_threads(1).build().unwrap();
         runtime.block_on(async {
             let dir = tempfile::tempdir().unwrap();
             let read = || Journal::open(&dir.path().join("journal"), &[1; 32]).unwrap();
-            let mut kept = Kept::new(Some(read().0));
+            let mut store = DeliveryStore::new(Some(read().0));
             let (disk, hangs) = mpsc::channel::<()>();
             tokio::task::spawn_blocking(move || hangs.recv());
-            kept.write("dns/1".parse().unwrap(), Some(b"owed".to_vec()));
+            store.write("dns/1".parse().unwrap(), Some(b"owed".to_vec()));
             {
-                let mut written = pin!(kept.all_written());
+                let mut written = pin!(store.all_written());
                 assert!(poll_fn(|context| Poll::Ready(written.as_mut().poll(context).is_pending())).await);
                 drop(disk);
                 written.await;

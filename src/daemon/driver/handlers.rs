@@ -18,7 +18,7 @@ use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
-use super::deliveries::Word;
+use super::deliveries::LogEvent;
 use super::rollout::Sections;
 use super::runs::Runs;
 use super::slot::{Command, Slot, refusal};
@@ -60,7 +60,7 @@ impl Handlers {
         Self { host, state_dir, slots, sections, last_ticket: 0, metrics, reports, runs }
     }
 
-    /// The host that loads them.
+    /// The host that loads and runs the handlers.
     pub(super) const fn host(&self) -> &Host {
         &self.host
     }
@@ -109,12 +109,12 @@ impl Handlers {
         });
     }
 
-    /// Starts the runs that have waited for a version, or fails them for this reason.
+    /// Starts the runs that were waiting for a version, or fails them if none could be loaded.
     fn start_waiting(&mut self, name: &HandlerName, reason: &str) {
         let Some(slot) = self.slots.get_mut(name) else { return };
         for (run, since) in std::mem::take(&mut slot.waiting) {
             if let Some(version) = &slot.current {
-                if let Word::Started(delivery, waited, version) = self.runs.start(version, run, since) {
+                if let LogEvent::Started(delivery, waited, version) = self.runs.start(version, run, since) {
                     notices::started(&delivery, waited, Some(version));
                 }
                 continue;
@@ -129,7 +129,7 @@ impl Handlers {
         }
     }
 
-    /// Drops a handler, and ends whatever waits for it.
+    /// Removes a handler, and ends the runs and commands that wait for it.
     fn remove(&mut self, name: &HandlerName, reason: &str) -> Option<Slot> {
         self.start_waiting(name, reason);
         let mut slot = self.slots.remove(name)?;
@@ -141,7 +141,7 @@ impl Handlers {
 }
 
 impl Driver {
-    /// Watches the handlers' files, and has the handlers loaded.
+    /// Starts watching the handlers' files, and tells the node to load the handlers.
     pub(super) fn start_handlers(&mut self) {
         for slot in self.handlers.slots.values_mut() {
             slot.watch(&self.reports.0);
@@ -160,7 +160,7 @@ impl Driver {
         self.handlers.slots.keys().filter_map(|name| self.node.lifecycle(name)).any(lifecycle::Lifecycle::is_busy)
     }
 
-    /// Gives back the memory that only the start or a compilation needed.
+    /// Returns memory to the system after the start or a compilation.
     fn release_memory_if_idle(&self) {
         if !self.is_changing_versions() {
             crate::sys::memory::release();
@@ -216,8 +216,8 @@ impl Driver {
         self.tell(Input::Version(name, Box::new(Event::Replaced { takeover, found, authority })));
     }
 
-    /// Follows a reload. `found` has the versions of new and changed handlers, or why there is none yet. The signed
-    /// components of the handlers in `withdrawn` stop at once.
+    /// Applies a reload. `found` has the version of each new or changed handler, or the reason why it has none yet. The
+    /// signed components of the handlers in `withdrawn` stop at once.
     pub(super) fn reload_handlers(
         &mut self,
         (handlers, sections): (&[Handler], Sections),
@@ -251,7 +251,7 @@ impl Driver {
         self.tell(Input::LoadHandlers);
     }
 
-    /// Follows a signed order: `next` takes over, or the handler is removed.
+    /// Applies a signed order: `next` takes over, or the handler is removed.
     pub(super) fn switch_handler(
         &mut self,
         sections: Sections,
@@ -267,8 +267,8 @@ impl Driver {
         self.tell(Input::LoadHandlers);
     }
 
-    /// Starts a run with the version of this moment, or as soon as there is one.
-    pub(super) fn invoke(&mut self, run: Invocation) -> Option<Word> {
+    /// Starts a run with the current version, or queues it until a version is loaded.
+    pub(super) fn invoke(&mut self, run: Invocation) -> Option<LogEvent> {
         let name = run.delivery.key.handler.clone();
         let slot = self.handlers.slots.get_mut(&name)?;
         if let Some(version) = &slot.current {
@@ -322,7 +322,7 @@ impl Driver {
     }
 }
 
-/// Starts a task whose end is a report.
+/// Spawns `task`, and sends its result to the driver.
 pub(super) fn report(
     reports: &mpsc::Sender<Report>,
     task: impl Future<Output = Report> + Send + 'static,

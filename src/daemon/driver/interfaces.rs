@@ -37,7 +37,7 @@ async fn watch(reports: mpsc::Sender<Report>) {
 
 /// Returns `Ok` when the driver has ended.
 async fn report_changes(reports: &mpsc::Sender<Report>) -> io::Result<()> {
-    // Before the first read, so that no change is missed.
+    // Subscribe before the first read, so that no change is missed.
     let changes = Changes::subscribe()?;
     let mut reported = None;
     loop {

@@ -40,7 +40,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::AbortHandle;
 
 pub use self::deliveries::letters;
-use self::deliveries::{Kept, Word};
+use self::deliveries::{DeliveryStore, LogEvent};
 use self::handlers::Handlers;
 use self::reload::{Reload, Request};
 use self::rollout::Rollouts;
@@ -62,13 +62,13 @@ use crate::telemetry::metrics::Metrics;
 use crate::telemetry::notices;
 use crate::telemetry::status::StatusReaders;
 
-/// How many results of tasks may wait. Each task has one at most, so this only limits a burst.
+/// How many task results may be queued. Senders wait when the queue is full, so no result is lost.
 const REPORTS: usize = 256;
 /// How many datagrams are read before the other inputs get their turn.
 const DATAGRAMS_AT_ONCE: usize = 64;
 /// Time limit of a lookup, so that a silent resolver does not block the name's next one.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the driver waits at its end for the disk to have deliveries and the node's state.
+/// How long a shutdown waits for deliveries and the node's state to be persisted.
 const LAST_WRITES: Duration = Duration::from_secs(2);
 
 /// The clocks. The origin of the core's time is a day before the start of the process. Its clock goes on while the
@@ -100,15 +100,15 @@ pub fn wall() -> Wall {
     crate::telemetry::log::now()
 }
 
-/// How a task has ended.
+/// The result of a task.
 enum Report {
-    /// With an input for the node.
+    /// An input for the node.
     Node(Input),
-    /// With a version of a handler, if there is a new one.
+    /// A handler's new version, if there is one.
     Prepared { handler: HandlerName, job: u64, found: Result<Option<Found>, lifecycle::Refusal> },
-    /// With the end of a run, and the guest's log.
+    /// The end of a run, with the guest's log.
     Ran { id: DeliveryId, input: Input, log: Vec<String> },
-    /// With the requests of a version that its grants would refuse.
+    /// The requests of a version that its grants would refuse.
     Preflight { loaded: Arc<Loaded>, denied: Vec<MissingAsk> },
     /// The watched file of this handler has changed.
     FileChanged(HandlerName),
@@ -122,11 +122,11 @@ pub struct Parts {
     pub streams: Streams,
     /// Runs the handlers.
     pub host: Host,
-    /// Keeps the generation.
+    /// The state directory.
     pub state: StateDir,
-    /// Keeps retries and dead letters. None if it cannot be used.
+    /// Persists retries and dead letters. `None` if it cannot be used.
     pub journal: Option<Journal>,
-    /// What the node was made from.
+    /// The config with which the node was created.
     pub config: Config,
     /// The signed sections that override the config's.
     pub sections: Sections,
@@ -150,14 +150,14 @@ pub struct Parts {
     pub service: Service,
 }
 
-/// The loop and what it holds.
+/// The event loop and its state.
 pub struct Driver {
     node: Node,
     clock: Clock,
     socket: Socket,
     streams: Streams,
     state: StateDir,
-    kept: Kept,
+    deliveries: DeliveryStore,
     prober: Prober,
     reload: Reload,
     signals: Signals,
@@ -169,9 +169,9 @@ pub struct Driver {
     commands: mpsc::Receiver<AnyCall>,
     events: Events,
     service: Service,
-    /// When the service manager last got a sign that the loop runs.
+    /// When the service manager's watchdog was last fed.
     told_alive: Instant,
-    /// What the node has left for its next start, if it ended for a restart.
+    /// The state to pass to the next start, if the node ended for a restart.
     restart_note: Option<RestartNote>,
     /// The checks that run, by number.
     checks: HashMap<u64, AbortHandle>,
@@ -218,7 +218,7 @@ impl Driver {
             socket,
             streams,
             state,
-            kept: Kept::new(journal),
+            deliveries: DeliveryStore::new(journal),
             prober,
             handlers,
             rollouts: Rollouts::default(),
@@ -283,9 +283,9 @@ impl Driver {
                     Report::Preflight { loaded, denied } => self.on_preflight(&loaded, denied),
                     Report::FileChanged(handler) => self.request_version(handler, lifecycle::Request::ReadFile),
                 },
-                Some(number) = self.kept.more() => {
-                    for (word, time) in self.kept.release(number) {
-                        self.tell_people(&word, time);
+                Some(number) = self.deliveries.next_write() => {
+                    for (event, time) in self.deliveries.release(number) {
+                        self.emit(&event, time);
                     }
                 }
                 ended = self.rollouts.next() => self.on_rollout_task(*ended),
@@ -320,21 +320,21 @@ impl Driver {
         }
     }
 
-    /// Waits until the disk has everything, unless that takes too long. Then sends the reports that waited for it.
+    /// Waits a limited time for all writes, then emits the log events that were deferred.
     pub async fn finish(&mut self) {
         let written = async {
             if let Some(note) = self.restart_note.take() {
                 self.state.leave_note(note).await;
             }
-            self.kept.all_written().await;
+            self.deliveries.all_written().await;
             self.state.written().await;
         };
         if tokio::time::timeout(LAST_WRITES, written).await.is_err() {
             let text = "this server's latest state may be missing at its next start: repair the disk";
             tracing::error!(target: "picored::store", text, "the disk takes more than {LAST_WRITES:?}; not waiting");
         }
-        for (word, time) in self.kept.rest() {
-            self.tell_people(&word, time);
+        for (event, time) in self.deliveries.release_all() {
+            self.emit(&event, time);
         }
     }
 
@@ -353,8 +353,8 @@ impl Driver {
         let next = |_| match self.socket.take() {
             Ok((from, data)) => Some(Some(Input::Datagram { from, data })),
             Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => None,
-            // An error may be the network's answer to an earlier datagram (no listener there), and not the socket's
-            // fault.
+            // The error may be an ICMP response to an earlier datagram, such as "port unreachable", so the socket is
+            // still usable.
             Err(error) => {
                 tracing::debug!(target: "picored::driver", %error, "receiving");
                 Some(None)
@@ -393,8 +393,8 @@ impl Driver {
                 }
                 Output::Version(handler, task) => self.do_version_task(handler, *task),
                 Output::Invoke(run) => {
-                    if let Some(word) = self.invoke(*run) {
-                        self.say(word, now.wall);
+                    if let Some(event) = self.invoke(*run) {
+                        self.emit_when_durable(event, now.wall);
                     }
                 }
                 Output::RaiseGeneration(generation) => {
@@ -420,27 +420,27 @@ impl Driver {
                     self.start(async move { Input::TurnsPersisted { is_saved: written.await } });
                 }
                 Output::Rollout(task) => self.start_task(*task),
-                Output::Keep(letter) => self.kept.keep(&letter),
-                Output::Settled(id) => self.kept.settle(&id),
-                Output::Notice(notice) => self.say(Word::Notice(notice), now.wall),
+                Output::Keep(letter) => self.deliveries.persist(&letter),
+                Output::Settled(id) => self.deliveries.settle(&id),
+                Output::Notice(notice) => self.emit_when_durable(LogEvent::Notice(notice), now.wall),
                 Output::Left => self.ended = Some(Ok(())),
             }
         }
     }
 
-    fn say(&mut self, word: Word, time: Wall) {
-        if let Some((word, time)) = self.kept.hold(word, time) {
-            self.tell_people(&word, time);
+    fn emit_when_durable(&mut self, event: LogEvent, time: Wall) {
+        if let Some((event, time)) = self.deliveries.defer(event, time) {
+            self.emit(&event, time);
         }
     }
 
-    fn tell_people(&mut self, word: &Word, time: Wall) {
-        let notice = match word {
-            Word::Notice(notice) => notice,
-            Word::Started(delivery, waited, version) => return notices::started(delivery, *waited, Some(*version)),
+    fn emit(&mut self, event: &LogEvent, time: Wall) {
+        let notice = match event {
+            LogEvent::Notice(notice) => notice,
+            LogEvent::Started(delivery, waited, version) => return notices::started(delivery, *waited, Some(*version)),
         };
         notices::log(notice);
-        // Only now does the node know how many there are.
+        // The cluster's size is known only after joining.
         if matches!(notice, Notice::Joined { .. })
             && let Some(advice) = self.reload.config().advice(Some(self.node.status().known_size))
         {

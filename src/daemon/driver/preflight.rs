@@ -12,7 +12,7 @@ use crate::diagnostics::config_lint;
 use crate::handler::Loaded;
 
 impl Driver {
-    /// Tries a script that has just taken over. A component says in its description what it needs.
+    /// Tries a script that has just taken over. Components need no trial, because they declare what they need.
     pub(super) fn start_preflight(&self, loaded: &Arc<Loaded>) {
         let scenes =
             if loaded.is_script() { config_lint::scenes(self.reload.config(), loaded.handler()) } else { Vec::new() };

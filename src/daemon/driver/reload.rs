@@ -46,7 +46,7 @@ pub(super) struct Request {
     pub(super) reply: Option<Reply<Reloaded>>,
 }
 
-/// The config in force, and the one that may come.
+/// The current config, and the reload in progress.
 pub(super) struct Reload {
     path: PathBuf,
     config: Arc<Config>,
@@ -64,11 +64,11 @@ struct Attempt {
     revisions: BTreeMap<HandlerName, u64>,
 }
 
-/// A handler as it is when a reload starts.
+/// The state of a handler at the start of a reload.
 struct Standing {
     config: Handler,
     current: Option<Arc<Loaded>>,
-    /// What its file held when it was last read.
+    /// The digest of its file when that was last read.
     source: Option<Digest>,
 }
 
@@ -83,14 +83,14 @@ pub(super) struct Prepared {
     keys: Keyring,
     /// Versions of the handlers that are new or have changed, or why there is none yet.
     found: BTreeMap<HandlerName, Result<Found, String>>,
-    /// Warnings about what cannot work in it.
+    /// Warnings about settings that cannot work.
     warnings: Vec<String>,
     /// The template handlers that are new or have changed, or whose file has.
     templates: Vec<Arc<Loaded>>,
 }
 
 impl Reload {
-    /// With `config` in force, which was read from `path`.
+    /// `config` is the current config, which was read from `path`.
     pub(super) fn new(path: PathBuf, config: Config) -> Self {
         Self { path, config: Arc::new(config), waiting: Vec::new(), current: None }
     }
@@ -100,12 +100,12 @@ impl Reload {
         &self.config
     }
 
-    /// The same, for a task.
+    /// The current config, for a task to own.
     pub(super) fn shared_config(&self) -> Arc<Config> {
         self.config.clone()
     }
 
-    /// Resolves with the result of the reload that is under way. Without one it never does. Dropping it loses nothing.
+    /// Waits for the result of the reload in progress, or forever if there is none. Cancel safe.
     pub(super) async fn prepared(&mut self) -> Result<Prepared, Refusal> {
         match &mut self.current {
             Some(attempt) => (&mut attempt.task).await.unwrap_or_else(|fault| Err(internal(&fault.to_string()))),
@@ -185,7 +185,7 @@ impl Driver {
             }
             answer(orders, &done);
         }
-        // Components that were read and not used need no copy.
+        // Delete the copies of components that were read but not used.
         if !self.is_changing_versions()
             && !self.rollouts.is_busy()
             && let Err(error) = self.state.retain_components(&self.reload.config.handlers)
@@ -226,7 +226,8 @@ impl Driver {
             self.prober = prober;
             self.handlers.host().replace_tls(tls);
             if config.operator.is_enabled() {
-                // So may a section that is overridden, or whatever made this node refuse an order.
+                // A signed section that overrides the config may have changed too, as may the reason why this node
+                // refused an order.
                 self.handlers.host().replace_secrets(secrets);
                 self.reload.config = Arc::new(config);
                 self.trust_orders(audit.trust);
@@ -262,7 +263,7 @@ impl Driver {
     }
 }
 
-/// What the node gets of `config`, with these handlers.
+/// The part of `config` that the node needs, with these handlers.
 pub(super) fn reconfiguration(config: &Config, handlers: Vec<Handler>) -> Reconfiguration {
     Reconfiguration {
         tags: config.node.tags.clone(),
@@ -277,12 +278,12 @@ pub(super) fn reconfiguration(config: &Config, handlers: Vec<Handler>) -> Reconf
     }
 }
 
-/// The config with the handlers that run.
+/// The config with its signed sections applied.
 fn with_sections(config: &Config, sections: &Sections) -> Config {
     Config { handlers: sections.apply_to(&config.handlers), ..config.clone() }
 }
 
-/// The handlers whose own section is unchanged, but not that of a file or an action which they are granted.
+/// The handlers whose own section is unchanged, but that are granted a file or an action whose section has changed.
 fn with_changed_targets(old: &Config, new: &Config) -> Vec<HandlerName> {
     let has_changed_target = |handler: &&Handler| {
         handler.files.iter().any(|name| old.files.get(name) != new.files.get(name))

@@ -7,7 +7,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::Report;
-use super::deliveries::Word;
+use super::deliveries::LogEvent;
 use super::failures::Failures;
 use super::handlers::report;
 use crate::handler::{Loaded, Recording};
@@ -25,12 +25,12 @@ impl Runs {
         Self { failures: Failures::new(state.recordings()), metrics, reports }
     }
 
-    /// Starts a run that was due at `since`, and returns the report of its start.
-    pub(super) fn start(&self, loaded: &Arc<Loaded>, run: Invocation, since: Instant) -> Word {
+    /// Starts a run that was due at `since`, and returns the log event of its start.
+    pub(super) fn start(&self, loaded: &Arc<Loaded>, run: Invocation, since: Instant) -> LogEvent {
         let (loaded, version, metrics) = (Arc::clone(loaded), loaded.digest(), self.metrics.clone());
         let Invocation { delivery, snapshot, queued, has_turn } = run;
         let waited = queued + since.elapsed();
-        let word = Word::Started(Box::new(delivery.clone()), waited, version);
+        let event = LogEvent::Started(Box::new(delivery.clone()), waited, version);
         metrics.run_began(delivery.key.handler.as_str(), waited);
         let failures = self.failures.clone();
         report(&self.reports, async move {
@@ -46,6 +46,6 @@ impl Runs {
             let input = Input::RunDone { id: delivery.id.clone(), end, took, version: Some(version), is_crash };
             Report::Ran { id: delivery.id, input, log }
         });
-        word
+        event
     }
 }

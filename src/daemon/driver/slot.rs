@@ -1,4 +1,5 @@
-//! What the daemon holds for one handler: its compiled versions, its entry in `picored.lock`, and whoever waits for it.
+//! The daemon's state for one handler: its compiled versions, its entry in `picored.lock`, and waiting runs and
+//! commands.
 //!
 //! The lock is read and written on the driver's thread, so that nothing happens in between. The file is small and
 //! changes only with an upgrade. A signed section bypasses it, so the entry is unchanged when the config's section
@@ -36,7 +37,7 @@ pub(super) struct Slot {
     pub(super) kept: Option<Arc<Loaded>>,
     /// The version that the node is deciding about.
     pub(super) offered: Option<Arc<Loaded>>,
-    /// Runs that wait for the first version, and since when. The ledger starts one a scope.
+    /// Runs that wait for the first version, each with the start of its wait. There is at most one for each scope.
     pub(super) waiting: Vec<(Invocation, Instant)>,
     pub(super) commands: BTreeMap<Ticket, Command>,
     /// Watches the file, until this is dropped.
@@ -87,7 +88,7 @@ impl Slot {
         if let Origin::Upload(ticket) = origin { self.commands.get(&ticket)?.upload.clone() } else { None }
     }
 
-    /// Holds a version ready, and describes it for the node.
+    /// Stores a candidate version, and describes it for the node.
     pub(super) fn offer(&mut self, Found { loaded, pin, source, is_of_earlier_source }: Found) -> Candidate {
         let (is_pinned, is_notifier) = (pin.is_some(), loaded.description().is_notifier);
         let described = versions::pin(&loaded, Provenance::default());

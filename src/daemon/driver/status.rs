@@ -1,4 +1,4 @@
-//! The status for readers: the node's own, with what only the shell can see.
+//! Completes the node's status with facts that only the shell has, such as the state of the disk.
 
 use picored_core::types::status::{ProblemStatus, SignedStatus, Status};
 

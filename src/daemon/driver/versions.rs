@@ -1,8 +1,8 @@
-//! Finds, keeps and loads the versions of a handler: the pinned one, the source's, one that was sent, held or before.
+//! Finds, stores and loads a version of a handler: pinned, from its source, uploaded, awaiting approval, or previous.
 //!
-//! The result is a version that has been compiled, linked and has described itself, or the reason why there is none.
-//! These tasks touch no running handler and pin nothing. Pinned components run from the daemon's own copy, after its
-//! digest was checked. Tasks of the driver's `handlers`.
+//! The result is a version that is compiled and linked and has described itself, or the reason why there is none. These
+//! tasks of the driver's `handlers` touch no running handler and pin nothing. Pinned components run from the daemon's
+//! own copy, after its digest was checked.
 
 use std::io;
 use std::path::Path;
@@ -24,9 +24,9 @@ pub(super) struct Found {
     pub(super) loaded: Arc<Loaded>,
     /// Its entry for the lock. None if it needs no pin.
     pub(super) pin: Option<Pin>,
-    /// What the handler's file held, if it was read.
+    /// The digest of the handler's file, if it was read.
     pub(super) source: Option<Digest>,
-    /// Whether it is of an earlier source, because the present one cannot run.
+    /// Whether it comes from an earlier source, because the current one cannot run.
     pub(super) is_of_earlier_source: bool,
 }
 
@@ -36,7 +36,7 @@ impl Found {
         Self { loaded, pin: None, source: None, is_of_earlier_source: false }
     }
 
-    /// What an operator should know before a reload lets it replace `running`.
+    /// Warnings to show before a reload replaces `running` with this version.
     pub(super) fn warning(&self, name: &HandlerName, running: Option<&Loaded>) -> Option<String> {
         if self.is_of_earlier_source {
             return Some(format!("{name} keeps its component until `picored handler sync` fetches the new one"));
@@ -74,7 +74,7 @@ fn check_pin(stored: &Pin, loaded: &Loaded) -> Result<(), String> {
     })
 }
 
-/// The version that the config and the lock name: the pinned one, or at first use what the source holds.
+/// Loads the version that the config and the lock name: the pinned one, or on first use the one at the source.
 ///
 /// If the source is new and its component cannot run, the component of the earlier source runs on. While the handler runs
 /// (`before`), this holds only for a component that is yet to be fetched, so that a reload still refuses a wrong file.
@@ -166,7 +166,7 @@ struct Choice {
     pin: Option<Pin>,
     locked: Locked,
     source: Option<Digest>,
-    /// Whether it can be pinned if it has to be: the disk has a copy of it.
+    /// Whether the state directory has a copy, which a pin requires.
     is_kept: bool,
 }
 
@@ -232,7 +232,7 @@ fn choose(components: &Components, config: &Handler) -> Result<Choice, String> {
     Ok(Choice { place: Source::File(components.path(&digest)), pin, locked, source: Some(digest), is_kept: true })
 }
 
-/// The copy of a component, if it has the digest that the lock says.
+/// The stored copy of a component, if its digest matches the lock.
 fn intact(components: &Components, pin: &Pin) -> Result<Source, String> {
     let place = Source::File(components.path(&pin.sha256));
     match handler::digest(&place) {
@@ -246,7 +246,7 @@ fn keep(components: &Components, file: &Path) -> Result<Digest, String> {
     components.keep(file, MAX_COMPONENT_BYTES).map_err(|error| format!("cannot keep a copy of the component: {error}"))
 }
 
-/// The version that was sent.
+/// Loads the version that an operator uploaded.
 pub(super) async fn of_upload(
     host: Host,
     components: Components,
@@ -328,7 +328,7 @@ async fn locked(components: &Components, config: &Handler) -> Result<Option<Lock
     Ok(locked.map_err(|error| Refusal::Fault(error.to_string()))?.filter(|locked| locked.is_of(config)))
 }
 
-/// What the lock names.
+/// Loads the component that a pin names.
 async fn of_pin(
     host: &Host,
     components: Components,
@@ -344,7 +344,7 @@ async fn of_pin(
     Ok(Found { pin: Some(pin), ..Found::unpinned(loaded) })
 }
 
-/// What the handler's file holds now, if that differs from `known`, its content at the last look.
+/// Loads the handler's file, if its digest differs from `known`, the digest at the last read.
 pub(super) async fn of_file(
     host: Host,
     components: Components,
@@ -388,7 +388,7 @@ fn told(error: &LoadError, place: &Source, name: &str) -> String {
     error.to_string().replace(&place.to_string(), name)
 }
 
-/// Runs `work`, which reads files, beside the driver's thread.
+/// Runs `work`, which reads files, on a blocking thread.
 async fn apart<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, String> {
     tokio::task::spawn_blocking(work).await.map_err(|fault| fault.to_string())
 }

@@ -12,8 +12,8 @@ use tokio::sync::mpsc;
 use super::Report;
 use crate::sys::file_stamp::Stamp;
 
-/// Between two looks. A file that did not change between them counts as complete, so a save is reported after at most
-/// twice this time.
+/// The polling interval. A file that is unchanged between two polls counts as complete, so a save is reported after at
+/// most twice this time.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// Which state of the file was reported last, and which one was seen last.
@@ -74,7 +74,7 @@ mod tests {
             (state(4), false),
             (state(4), true),
             (state(4), false),
-            // Back before anybody was told.
+            // Changed back before the change was reported.
             (state(5), false),
             (state(4), false),
             (state(4), false),

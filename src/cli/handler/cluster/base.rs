@@ -37,7 +37,7 @@ pub(super) struct Base {
     pub(super) is_trusted: bool,
     /// Whether the order in force needs another key than the operator's own. Signing it again then changes something.
     pub(super) has_other_signer: bool,
-    /// What the server's config delegates. Each node enforces its own, so a lie gains nothing.
+    /// What the server's config delegates. Each node enforces its own config, so a false report grants nothing.
     pub(super) delegated: Operator,
     /// The size and origin of a component that waits for approval.
     pub(super) held_size: Option<u64>,
@@ -171,7 +171,8 @@ pub(super) mod tests {
         Order { cluster: "shop".into(), handler: "dns".parse().unwrap(), sequence: 1000, goal, fallback }
     }
 
-    /// What the owner of `own` makes of a server that reports `signed`, and the other fields in `json`.
+    /// Builds the base for an operator with the key `own`, from a server that reports `signed` and the fields in
+    /// `json`.
     pub(in crate::cli::handler::cluster) fn base(
         own: &TestKey,
         signed: Option<SignedOrder>,

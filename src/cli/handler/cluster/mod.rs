@@ -177,7 +177,7 @@ impl Session<'_> {
         }
         let code = self.carry_out(goal.clone(), None, None)?;
         ensure!(!(stays && base.is_failing), "{name} still fails, and the cluster keeps no earlier version: {remedy}");
-        // All that the command has done is to revoke an order that never ran.
+        // The command has only revoked an order that never ran.
         ensure!(
             to_config || !stays || base.failed.is_some(),
             "the cluster keeps no earlier version of {name}: {remedy}"
@@ -207,7 +207,7 @@ impl Session<'_> {
         Ok(section)
     }
 
-    /// Nobody reads what is shown to a script, so `--yes` never signs a section for which there is only the server's word.
+    /// Nobody reviews the output of a script, so `--yes` never signs a section that only the server vouches for.
     fn require_trusted_base(&self) -> anyhow::Result<()> {
         if self.args.yes && !self.base.is_trusted {
             bail!(

@@ -1,4 +1,4 @@
-//! The work for a rollout that takes time: accepting and verifying an order, preparing a version, and trying it.
+//! The slow steps of a rollout: accepting and verifying an order, preparing a version, and trying it.
 //!
 //! These tasks run beside the driver's loop, and change nothing that runs.
 
@@ -24,7 +24,7 @@ use crate::net::tls::Tls;
 use crate::operator::{Goal, MAX_ORDER_BYTES, OrderError, SignedOrder, Target};
 use crate::storage::state_dir::{Components, SignedFiles};
 
-/// What every job needs.
+/// The context that all jobs share.
 #[derive(Clone)]
 pub(super) struct Context {
     pub(super) host: Host,
@@ -166,7 +166,7 @@ impl Context {
         };
         let components = self.components(name);
         let found = versions::of_config(&self.host, &components, handler, None).await;
-        // The trial runs it before its life cycle has seen it.
+        // The dry run happens before the handler's life cycle knows this version.
         match found.and_then(|found| versions::check_approved(&components, handler, &found).map(|()| found)) {
             Err(reason) if must_run => Err(refused(format!("the config's section cannot run: {reason}"))),
             found => Ok(Staged::Config(Some((handler.clone(), found)))),
@@ -206,7 +206,7 @@ pub(super) async fn try_out(new: Trial, old: Option<Trial>) -> JobEnd {
 
 /// Why a dry run has failed, if it has.
 async fn dry_run((loaded, (event, snapshot)): Trial) -> Option<String> {
-    // A handler may need more from the answer to a write than a dry run makes up.
+    // The handler may need fields that are missing from a dry run's stubbed response to a write.
     let is_made_up = |request: &RecordedRequest| !request.sent && request.answer.parse::<StatusCode>().is_ok();
     match loaded.dry_run(event, snapshot).await {
         (RunEnd::Done { .. } | RunEnd::RetryAfter(..) | RunEnd::Stopped(StopReason::Fenced, _), _) => None,

@@ -30,10 +30,10 @@ use crate::storage::state_dir::SignedFiles;
 
 /// While this many reads and writes are under way, requests for files get no answer. Members repeat them.
 const MAX_IO: usize = 16;
-/// How many orders of operators may wait for their turn.
+/// The maximum number of queued orders from operators.
 const MAX_SUBMITTED: usize = 8;
 
-/// A job that waits for its turn.
+/// A queued job.
 enum Queued {
     Submit(Call<Submit>),
     Verify(Digest),
@@ -60,16 +60,16 @@ pub(super) struct Rollouts {
     job: JoinSet<Box<Ended>>,
     /// Whether that job started under an earlier config, so that its result does not count.
     is_job_stale: bool,
-    /// Reads and writes.
+    /// File reads and writes in progress.
     io: JoinSet<Box<Ended>>,
     switches: VecDeque<(HandlerName, Version)>,
     staged: BTreeMap<Version, Box<Staged>>,
-    /// Grows with every change that a reload which is being prepared would miss.
+    /// Incremented by every change that makes a reload in preparation outdated.
     generation: u64,
 }
 
 impl Rollouts {
-    /// Waits for the end of a task. Without one it never resolves. Dropping it loses nothing.
+    /// Waits for a task to finish, or forever if there is none. Cancel safe.
     pub(super) async fn next(&mut self) -> Box<Ended> {
         let ended = tokio::select! {
             Some(ended) = self.io.join_next() => ended,
@@ -198,7 +198,7 @@ impl Driver {
         self.rollouts.tidy_later();
     }
 
-    /// Starts the next job if it is its turn. Returns whether the node may have new outputs, or another job is due.
+    /// Starts the next job if it can run. Returns whether the node may have new outputs, or another job is due.
     pub(super) fn start_next_job(&mut self) -> bool {
         if let Some((name, version)) = self.rollouts.switches.pop_front() {
             let end = self.switch(&name, version);
@@ -247,7 +247,8 @@ impl Driver {
         self.rollouts.job.spawn(async move { Box::new(Ended::Task(TaskEnd::Job(name, version, Job::Try, end.await))) });
     }
 
-    /// Drops the versions that no order calls for, and removes their files once the disk no longer names them.
+    /// Drops the versions that no order needs, and removes their files once the persisted state no longer refers to
+    /// them.
     fn tidy(&mut self) {
         let orders = self.node.trusted_orders();
         let open = orders.iter().map(|(_, record)| record).filter(|record| record.phase != Phase::Refused);
@@ -347,7 +348,7 @@ impl Driver {
         JobEnd::Done
     }
 
-    /// Has the node start its jobs again under the config that was just loaded.
+    /// Makes the node restart its jobs under the config that was just loaded.
     pub(super) fn trust_orders(&mut self, trust: Trust) {
         // Jobs that the node has asked for under the old config must not start either.
         self.do_outputs();

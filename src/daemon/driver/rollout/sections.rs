@@ -1,7 +1,7 @@
 //! The signed sections that this node runs with, and how they combine with the config's own.
 //!
-//! The config has the last word: at every start and reload, each stored order is verified and admitted again. A section
-//! that the config no longer allows stops at once. All functions here that take files block.
+//! The config takes precedence: at every start and reload, each stored order is verified and admitted again. A section
+//! that the config no longer allows stops at once. All functions here that access files block.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -124,7 +124,7 @@ pub(super) fn terms(order: &Order, config: &Config) -> Terms {
     Terms { handler: order.handler.clone(), sequence: order.sequence, probation, components }
 }
 
-/// The goal of `order` that `version` stands for.
+/// The goal of `order` that `version` identifies.
 pub(super) fn goal(order: &Order, version: Version) -> &Goal {
     order.fallback.as_ref().filter(|_| version.is_fallback).unwrap_or(&order.goal)
 }
@@ -152,7 +152,7 @@ pub(super) fn refused(reason: impl ToString) -> JobEnd {
     JobEnd::Refused(reason.to_string())
 }
 
-/// What a config makes of the stored orders.
+/// The result of checking the stored orders against a config.
 #[derive(Debug, Default)]
 pub struct Audit {
     /// The sections that may run.
