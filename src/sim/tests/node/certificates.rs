@@ -124,7 +124,7 @@ fn unchanged_certificate_causes_no_gossip() {
             }
             net.run(1000);
         }
-        net.network.packets.bytes
+        net.network.packets().bytes
     };
     assert_eq!(sent(true), sent(false));
 }
