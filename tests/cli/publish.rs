@@ -70,7 +70,7 @@ fn untrusted_certificate_names_the_flag() {
     let (directory, registry) = (tempfile::tempdir().unwrap(), strict_registry(""));
     fs::write(directory.path().join("hook.js"), "export default () => 'nothing';\n").unwrap();
     let (reference, other_authority) = (registry.reference(":1"), file("tls/ca.pem"));
-    let mut publish = command(&["handler", "publish", &reference, "hook.js", "--untested"]);
+    let mut publish = command(&["handler", "publish", &reference, "hook.js", "--untested", "--unsigned"]);
     let output = publish.env("SSL_CERT_FILE", other_authority).current_dir(directory.path()).output().unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
     assert!(said.contains("is of an unknown issuer: set --ca-file"), "{said}");
