@@ -100,6 +100,7 @@ fn restarts_neither_repeat_nor_end_the_incident() {
 fn expiry_is_no_all_clear() {
     let (mut net, _) = reported(1, &[2], 60);
     see(&mut net, 2, &Certificate::Unchecked);
+    assert_eq!(listed(&net, 2), names([2]), "a check without a response changes nothing");
     assert_eq!(net.messages(120), NOTHING);
     assert_eq!(listed(&net, 0), NOTHING, "from now on the failed check reports it");
 }
