@@ -23,11 +23,11 @@ pub(super) struct Question<'q> {
     pub(super) text: &'q str,
     /// What an empty line means.
     pub(super) default: Option<String>,
-    /// What the flag says.
+    /// The flag's value, if it was given.
     pub(super) given: Option<String>,
 }
 
-/// The operator, or a script.
+/// Reads answers from a terminal or a pipe.
 pub(super) struct Asker {
     yes: bool,
     is_terminal: bool,
@@ -39,15 +39,15 @@ impl Asker {
         Self { yes, is_terminal: io::stdin().is_terminal() }
     }
 
-    /// Whether somebody sits at a terminal and wants to be asked.
+    /// Whether the session is interactive: standard input is a terminal, and `--yes` is not given.
     pub(super) fn talks(&self) -> bool {
         self.is_terminal && !self.yes
     }
 
-    /// The answer to a question that a pipe may answer too: what the flag says, or else a line, or else the default.
+    /// Gets an answer from the flag, or else from a line of standard input, or else from the default.
     ///
-    /// `read` turns it into a value. `trial` says what does not work with that value; at a terminal the question is then
-    /// asked once more, and the same answer is taken.
+    /// `read` parses it, and `trial` tests the value. If the trial fails at a terminal, the question is repeated, and
+    /// the same answer is accepted the second time.
     pub(super) fn ask<T>(
         &self,
         question: Question<'_>,
@@ -87,7 +87,7 @@ impl Asker {
                 bail!("standard input has ended: answer with {flag}, or take the defaults with --yes");
             }
             if !self.is_terminal {
-                // Nobody typed the line's end.
+                // A pipe echoes no newline.
                 writeln!(io::stderr())?;
             }
             let answer = if line.trim().is_empty() { default.as_deref().unwrap_or_default() } else { line.trim() };
@@ -120,7 +120,7 @@ impl Asker {
         self.ask(Question { flag, text, default, given: None }, read, |_| Ok(()))
     }
 
-    /// Tells something between two questions.
+    /// Prints a remark between two questions.
     pub(super) fn say(&self, text: &str) -> anyhow::Result<()> {
         let mut out = io::stderr().lock();
         for line in text.lines() {
@@ -139,7 +139,7 @@ impl Asker {
         Ok(line.trim().to_owned())
     }
 
-    /// A line that is not shown while it is typed, for a terminal.
+    /// A secret that is not shown while it is typed, for a terminal.
     pub(super) fn secret(&self, text: &str) -> anyhow::Result<Zeroizing<String>> {
         let typed = hidden_line(&format!("{text}: "));
         writeln!(io::stderr())?;
@@ -168,22 +168,31 @@ fn hidden_line(text: &str) -> anyhow::Result<Zeroizing<String>> {
 }
 
 fn typed_line(input: impl BufRead) -> anyhow::Result<Zeroizing<String>> {
-    // Large enough from the start: one that grows leaves copies behind.
+    // Allocate the full size, because a reallocation would leave copies of the secret in memory.
     let mut typed = Zeroizing::new(Vec::with_capacity(MAX_PASTED_BYTES));
     for byte in input.bytes() {
         match byte? {
+            _ if typed.len() == MAX_PASTED_BYTES => bail!("this is longer than any token"),
+            b'\r' | b'\n' if is_inside_block(&typed) => typed.push(b'\n'),
             b'\r' | b'\n' => break,
             // Ctrl-C and Ctrl-D.
             3 | 4 => bail!("interrupted: nothing was written"),
             // Backspace, and Ctrl-U for the whole line.
             8 | 127 => drop(typed.pop()),
             21 => typed.clear(),
-            byte if typed.len() < MAX_PASTED_BYTES => typed.push(byte),
-            _ => bail!("this is longer than any token"),
+            byte => typed.push(byte),
         }
     }
     let text = std::str::from_utf8(&typed).context("this is not UTF-8 text")?;
     Ok(Zeroizing::new(text.trim().to_owned()))
+}
+
+/// Whether more lines belong to `typed`: its first line opens a block, as in the output of `tsig-keygen`, and its last line
+/// neither closes the block nor is empty.
+fn is_inside_block(typed: &[u8]) -> bool {
+    let mut lines = typed.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
+    lines.next().is_some_and(|first| first.ends_with(b" {"))
+        && lines.next_back().is_none_or(|last| !last.is_empty() && !last.contains(&b'}'))
 }
 
 #[cfg(test)]
@@ -196,6 +205,9 @@ mod tests {
             |keys: &str| typed_line(keys.as_bytes()).map(|line| line.to_string()).map_err(|error| error.to_string());
         assert_eq!(typed("abd\u{7f}c\nnext"), Ok("abc".into()));
         assert_eq!(typed("wrong\u{15} right \r"), Ok("right".into()));
+        assert_eq!(typed("key a {\rsecret b;\r};\rnext"), Ok("key a {\nsecret b;\n};".into()));
+        assert_eq!(typed("key a {\n\nnext"), Ok("key a {".into()), "an empty line ends an incomplete paste");
+        assert_eq!(typed("password{\nnext"), Ok("password{".into()));
         assert_eq!(typed("ab\u{3}"), Err("interrupted: nothing was written".into()));
         assert!(typed(&"x".repeat(MAX_PASTED_BYTES + 1)).is_err());
     }

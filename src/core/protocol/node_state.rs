@@ -21,6 +21,7 @@ use crate::protocol::turn::Turn;
 use crate::protocol::values::Summary;
 use crate::protocol::wire::{self, Later};
 use crate::types::address::Family;
+use crate::types::certificate::Certificate;
 use crate::types::digest::Digest;
 use crate::types::maintenance::Term;
 use crate::types::name::{AppName, HandlerName, NodeName};
@@ -113,6 +114,8 @@ pub struct AppReport {
     pub tags: Tags,
     /// Its priority, mode and fallback, unless all are the defaults.
     pub selection: Option<Box<Selection>>,
+    /// The state of the certificate that its check verifies.
+    pub certificate: Certificate,
     /// What only a later release can read.
     pub later: Later,
 }
@@ -128,6 +131,7 @@ impl AppReport {
             publish: app.publish.clone(),
             observers: app.observe.as_ref().map_or(0, |observe| observe.observers),
             maintenance: None,
+            certificate: Certificate::Fine,
             tags: app.tags.clone(),
             selection: (app.selection != Selection::default()).then(|| Box::new(app.selection.clone())),
             later: Later::default(),
@@ -144,8 +148,8 @@ impl AppReport {
         let tags = if self.tags.is_empty() { 0 } else { wire::size(&self.tags) };
         // The two lists of tags before it take a byte each, even if they are empty.
         let selection = if self.selection.is_some() { 2 + wire::size(&self.selection) } else { 0 };
-        // The flag of the primary mode, and the empty maintenance before it.
-        let primary = if self.selection.as_ref().is_some_and(|it| it.mode == Mode::Primary) { 2 } else { 0 };
+        // The flag of the primary mode, and the empty maintenance and certificate before it.
+        let primary = if self.selection.as_ref().is_some_and(|it| it.mode == Mode::Primary) { 3 } else { 0 };
         let optional = tags + selection + primary;
         NAME + self.name.as_str().len() + STATE_AND_CHANGED + PORT_AND_OBSERVERS + LENGTHS + addresses + optional
     }
@@ -229,6 +233,11 @@ impl ShortDigest {
     /// The digest of the files and actions of a node.
     pub(crate) fn of_fault(node: &NodeName) -> Self {
         Self::of_bytes(&[b"\0fault\0", node.as_str().as_bytes()].concat())
+    }
+
+    /// The digest of the certificate of an application on a member.
+    pub(crate) fn of_certificate(app: &AppName, member: &NodeName) -> Self {
+        Self::of_bytes(["\0certificate", app.as_str(), member.as_str()].join("\0").as_bytes())
     }
 
     /// The digest of the turn of a node.
@@ -557,6 +566,7 @@ pub(crate) mod tests {
             maintenance: None,
             tags: Tags::new(),
             selection: None,
+            certificate: Certificate::Fine,
             later: Later::default(),
         };
         NodeState { sequence, apps: vec![app], ..NodeState::nothing(NodeName::new(node).unwrap(), boot) }

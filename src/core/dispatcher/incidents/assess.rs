@@ -65,6 +65,7 @@ pub(super) enum Subject {
     Primary(AppName),
     Dns,
     LocalWork,
+    Certificates,
 }
 
 /// The subject of an incident on a server.

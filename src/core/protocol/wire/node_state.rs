@@ -19,6 +19,7 @@ use crate::protocol::node_state::{
 use crate::protocol::reasons::Reasons;
 use crate::protocol::turn::Turn;
 use crate::protocol::values::Summary;
+use crate::types::certificate::Certificate;
 use crate::types::maintenance::Term;
 use crate::types::name::{AppName, NodeName};
 use crate::types::snapshot::Departure;
@@ -76,6 +77,7 @@ struct Description {
     /// The node's tags, in its first application.
     node_tags: Tags,
     selection: Option<Box<Selection>>,
+    certificate: Certificate,
     /// Turns the single mode of `selection` into the primary mode.
     follows_primary: bool,
     later: Later,
@@ -88,7 +90,7 @@ fields!(growing Report {
 });
 fields!(growing Description {
     name, port, publish, observers;
-    optional tags, node_tags, selection, maintenance, follows_primary;
+    optional tags, node_tags, selection, maintenance, certificate, follows_primary;
     later
 });
 fields!(fixed Selection { priority, min_up, mode, fallback, fallback_after });
@@ -96,9 +98,10 @@ fields!(fixed HandlerTag { name, config, component });
 fields!(fixed Release { major, minor, patch });
 kinds!(Departure { 0 Stopped, 1 Left, 2 Forgotten });
 kinds!(AppState { 0 Unknown, 1 Up, 2 Down, 3 Maintenance });
+kinds!(Certificate { 0 Fine, 1 Unchecked, 2 Expiring { host, until } });
 kinds!(LocalHealth { 0 Working, 1 Unproven, 2 Warning, 3 Failing });
 
-/// Releases up to 0.4 refuse a node state with a third mode, so the primary mode travels as the single mode and a flag.
+/// Releases up to 0.3 refuse a node state with a third mode, so the primary mode travels as the single mode and a flag.
 impl Wire for Mode {
     fn write(&self, to: &mut Vec<u8>) {
         (*self != Self::All).write(to);
@@ -172,17 +175,20 @@ fn with_mode(mut selection: Option<Box<Selection>>, from: Mode, to: Mode) -> Opt
 fn descriptions(record: &NodeState) -> Vec<Description> {
     let mut node_tags = record.tags.clone();
     let describe =
-        |AppReport { name, port, publish, observers, maintenance, tags, selection, later, .. }| Description {
-            name,
-            port,
-            publish,
-            observers,
-            maintenance,
-            tags,
-            node_tags: std::mem::take(&mut node_tags),
-            follows_primary: selection.as_ref().is_some_and(|it| it.mode == Mode::Primary),
-            selection: with_mode(selection, Mode::Primary, Mode::Single),
-            later,
+        |AppReport { name, port, publish, observers, maintenance, tags, selection, certificate, later, .. }| {
+            Description {
+                name,
+                port,
+                publish,
+                observers,
+                maintenance,
+                tags,
+                node_tags: std::mem::take(&mut node_tags),
+                follows_primary: selection.as_ref().is_some_and(|it| it.mode == Mode::Primary),
+                selection: with_mode(selection, Mode::Primary, Mode::Single),
+                certificate,
+                later,
+            }
         };
     record.apps.iter().cloned().map(describe).collect()
 }
@@ -257,10 +263,24 @@ impl Report {
         let handlers = self.handlers.complete(|| known.map(|known| known.handlers.clone()))?;
         let tags = apps.first().map_or(self.tags, |first| first.node_tags.clone());
         let apps = apps.into_iter().zip(self.health).map(|(app, (state, changed))| {
-            let Description { name, port, publish, observers, maintenance, tags, selection, later, .. } = app;
+            let Description {
+                name, port, publish, observers, maintenance, tags, selection, certificate, later, ..
+            } = app;
             let selection =
                 if app.follows_primary { with_mode(selection, Mode::Single, Mode::Primary) } else { selection };
-            AppReport { name, state, changed, port, publish, observers, maintenance, tags, selection, later }
+            AppReport {
+                name,
+                state,
+                changed,
+                port,
+                publish,
+                observers,
+                maintenance,
+                tags,
+                selection,
+                certificate,
+                later,
+            }
         });
         let apps = apps.collect();
         Some(NodeState {

@@ -326,12 +326,28 @@ fn primary_mode_travels_as_the_single_mode_and_a_flag() {
     };
     let sent = bytes(&Report::from(&with(Mode::Primary)));
     assert_eq!(Report::read(&mut &sent[..]).unwrap().complete(None), Some(with(Mode::Primary)));
-    // The selection has the bytes of the single mode. After it come an empty `maintenance` and the flag.
+    // The selection has the bytes of the single mode. After it come an empty `maintenance` and `certificate`, and the flag.
     let single = bytes(&Report::from(&with(Mode::Single)));
     let selection = bytes(&with(Mode::Single).apps[0].selection);
-    assert!(sent.windows(selection.len() + 2).any(|it| it == [&selection[..], &[0, 1]].concat()), "{sent:?}");
+    assert!(sent.windows(selection.len() + 3).any(|it| it == [&selection[..], &[0, 0, 1]].concat()), "{sent:?}");
     assert_eq!(selection[..4], [1, 1, 1, 1], "present, priority, min_up and mode, as released");
     assert_eq!(sent.len() - single.len(), with(Mode::Primary).apps[0].size() - with(Mode::Single).apps[0].size());
+}
+
+#[test]
+fn certificate_follows_the_released_fields_of_an_application() {
+    use crate::types::certificate::Certificate;
+
+    let expiring = Certificate::Expiring { host: "www.example.org".into(), until: crate::types::time::Wall(1 << 40) };
+    for certificate in [Certificate::Unchecked, expiring] {
+        let mut said = record("web1", 1, 7, AppState::Up);
+        // No observers, and four empty optional fields. Older releases pass on whatever follows them.
+        let tail = [bytes(&said.apps[0].publish), vec![0; 5], bytes(&certificate)];
+        said.apps[0].certificate = certificate.clone();
+        let (sent, tail) = (bytes(&Report::from(&said)), tail.concat());
+        assert!(sent.windows(tail.len()).any(|window| window == tail), "{sent:?}");
+        assert_eq!(Report::read(&mut &sent[..]).unwrap().complete(None), Some(said));
+    }
 }
 
 fn largest_turn() -> Turn {
