@@ -1,0 +1,175 @@
+#!/usr/bin/env python3
+"""Runs every `sh` block of docs/tutorial.md as printed, on the machines that its first line names.
+
+Usage: PICORED=target/debug/picored tests/site/tutorial.py
+
+No command is changed. The environment is made to fit the page:
+
+- The three servers and the reader's computer are copies of this machine, with real systemd, sshd, sudo and cron.
+- internet.py stands in for the name server, Let's Encrypt and the chat.
+- The clone has only examples/recipes, the DNS token, and $PICORED as target/dist/picored.
+- The packages are installed already, so apt-get changes nothing. nginx is started, as its installation would do.
+- The clock of cron is set to just before 03:00.
+"""
+
+import re
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from internet import Internet, wait_for_lists
+from machines import USER, Machine, network, on_each, report, wait_for
+from pages import Section, sections
+
+PAGE = sections("docs/tutorial.md")
+
+
+def step(number: int) -> Section:
+    [section] = [section for title, section in PAGE.items() if title.startswith(f"{number}. ")]
+    return section
+
+
+class Reader:
+    """Types the page's blocks in their order."""
+
+    def __init__(self, computer: Machine, servers: list[Machine]) -> None:
+        self.machines = {"your computer": computer} | {server.name: server for server in servers}
+        self.remaining = [block for section in PAGE.values() for block in section.blocks("sh")]
+
+    def type_next(self, count: int = 1) -> None:
+        for _ in range(count):
+            block = self.remaining.pop(0)
+            places = re.findall(r"your computer|web\d", block.splitlines()[0])
+            assert block.startswith("# On ") and places, f"this block does not say where to type it:\n{block}"
+            for place in places:
+                self.type(self.machines[place], block)
+
+    @staticmethod
+    def type(machine: Machine, block: str) -> None:
+        # `set -e` overlooks a failure before `&&`, but the status of that list remains for the next command to see.
+        machine.write("/tmp/block", block)
+        output = machine.run("""trap '[ $? = 0 ] || exit 1' DEBUG; set -T; . /tmp/block""", USER)
+        machine.run("systemd-cat", stdin=output)
+
+
+def prepare(internet: Internet, computer: Machine, servers: list[Machine]) -> None:
+    """Provides what the page's first table asks for."""
+    computer.run(
+        """
+        mkdir -p .ssh examples target/dist
+        cp -r /mnt/recipes examples
+        cp /mnt/picored target/dist
+        cat > dns-token
+        ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519
+        echo 'StrictHostKeyChecking accept-new' > .ssh/config
+        """,
+        USER,
+        stdin=internet.dns_token,
+    )
+    for server in servers:
+        server.write(f"/home/{USER}/.ssh/authorized_keys", computer.run("cat .ssh/id_ed25519.pub", USER))
+        # The machines may not set a login id, and must not learn of newer packages.
+        server.run("""
+            sed -i /pam_loginuid/d /etc/pam.d/{sshd,cron}
+            rm -rf /var/lib/apt/lists/*
+            systemctl start ssh nginx
+        """)
+
+
+@contextmanager
+def visitor(internet: Internet, servers: list[Machine]) -> Iterator[list[dict[str, str | None]]]:
+    """Samples the front page of each server in DNS, twice a second."""
+    samples: list[dict[str, str | None]] = []
+    done = threading.Event()
+
+    def visit() -> None:
+        while not done.wait(0.5):
+            record = internet.record()
+            samples.append({server.name: internet.visit(server) for server in servers if server.ipv4 in record})
+
+    thread = threading.Thread(target=visit)
+    thread.start()
+    try:
+        yield samples
+    finally:
+        done.set()
+        thread.join()
+
+
+def wait_for_release(internet: Internet, server: Machine, release: str) -> None:
+    wait_for(f"{server.name} serves {release}", lambda: internet.visit(server) == f"{release} on {server.name}\n")
+
+
+def run_cron_at_three(server: Machine) -> None:
+    server.run("""
+        systemd-run -E LD_PRELOAD="$(echo /usr/lib/*/faketime/libfaketime.so.1)" -E FAKETIME="@$(date +%F) 02:59:57" \\
+            cron -f -L 15
+    """)
+    wait_for(f"the job has ended on {server.name}", lambda: server.succeeds("journalctl | grep 'END.*picored chosen'"))
+
+
+def follow_tutorial(internet: Internet, reader: Reader, servers: list[Machine]) -> None:
+    web1, web2, web3 = servers
+
+    reader.type_next(3)
+    wait_for_release(internet, web1, "v1")
+    report("steps 1 and 2: web1 serves HTTPS")
+
+    reader.type_next(3)
+    wait_for_lists("/etc/nginx/acme", servers, [server.ipv4 for server in servers])
+    wait_for("status lists all three", lambda: all(f"  {s.name}  " in web1.attempt("picored status").stdout for s in servers))
+    assert internet.record() == [web1.ipv4], "a server is in DNS without a certificate"
+    assert "Repeat [step 2]" in step(4).text
+    for server in (web2, web3):
+        reader.type(server, *step(2).blocks("sh"))
+        wait_for_release(internet, server, "v1")
+    assert internet.validations() == (3, 0)
+    internet.wait_for_record(*servers)
+    [console] = step(4).blocks("console")
+    command, expected = console.removeprefix("$ ").split("\n", 1)
+    wait_for(f"status says: {expected}", lambda: expected in web2.attempt(command, USER).stdout)
+    report("steps 3 and 4: three servers are in DNS, each with its certificate")
+
+    earlier = len(internet.chat())
+    reader.type_next()
+    internet.wait_for_record(web1, web2)
+    [notice] = step(5).blocks("text")
+    wait_for(f"the notice: {notice}", lambda: notice.strip() in internet.chat()[earlier:])
+    earlier = len(internet.chat())
+    reader.type_next()
+    internet.wait_for_record(*servers)
+    wait_for("the all-clear", lambda: "All clear: www is up on web3" in internet.chat()[earlier:])
+    report("step 5: web3 left DNS and returned, with a notice and an all-clear")
+
+    with visitor(internet, servers) as samples:
+        reader.type_next(2)
+    for server in servers:
+        assert internet.visit(server) == f"v2 on {server.name}\n"
+        assert any(server.name not in sample for sample in samples), f"{server.name} never left DNS"
+    assert all(len(sample) >= 2 and all(sample.values()) for sample in samples), samples
+    internet.wait_for_record(*servers)
+    report(f"step 6: v2 is deployed, and all {len(samples)} answers from DNS had at least two working servers")
+
+    reader.type_next()
+    wait_for("a server is chosen", lambda: any(server.succeeds("picored chosen www") for server in servers))
+    on_each(servers, run_cron_at_three)
+    ran = [server.name for server in servers if server.succeeds("tar -tzf /var/backups/www.tar.gz www/current")]
+    assert len(ran) == 1, f"the job ran on {ran}"
+    report(f"step 7: cron ran the job only on {ran[0]}")
+
+    assert not reader.remaining, f"these blocks were not run: {reader.remaining}"
+    web1.run("picored status --check")
+
+
+def main() -> None:
+    with network() as lan:
+        internet = Internet(lan)
+        computer = internet.boot("computer", 100)
+        servers = [internet.boot(f"web{number}", number) for number in (1, 2, 3)]
+        prepare(internet, computer, servers)
+        follow_tutorial(internet, Reader(computer, servers), servers)
+    report("the tutorial's commands ran as printed")
+
+
+if __name__ == "__main__":
+    main()
