@@ -10,7 +10,7 @@ IPv6. Files and commands come from the page. internet.py says what stands in for
 import argparse
 from abc import ABC, abstractmethod
 
-from internet import Internet, wait_for_lists
+from internet import SERVICES, Internet, wait_for_lists
 from machines import USER, Machine, network, on_each, report, wait_for
 from pages import ROOT, sections
 
@@ -22,7 +22,8 @@ class Recipe(ABC):
     add_list: str
 
     @abstractmethod
-    def serve_port_80(self, server: Machine) -> None: ...
+    def serve_port_80(self, server: Machine) -> None:
+        """Starts the web server, and follows step 1."""
 
     @abstractmethod
     def order(self, server: Machine) -> bool:
@@ -72,11 +73,12 @@ class Caddy(Recipe):
 
     def __init__(self) -> None:
         self.port_80, self.site = PAGE["Caddy"].blocks("caddyfile")
-        [self.add_list] = PAGE["Caddy"].blocks("sh")
+        self.install, self.add_list = PAGE["Caddy"].blocks("sh")
 
     def serve_port_80(self, server: Machine) -> None:
         server.write("/etc/caddy/Caddyfile", self.port_80)
-        server.run("systemctl restart caddy")
+        server.run("systemctl start caddy")
+        server.run(self.install, USER)
 
     def order(self, server: Machine) -> bool:
         def results() -> list[str]:
@@ -89,6 +91,7 @@ class Caddy(Recipe):
         wait_for(f"Caddy on {server.name} has made a try", lambda: len(results()) > earlier)
         succeeded = "successfully" in results()[earlier]
         if not succeeded:
+            print(server.run("journalctl -u caddy | grep 'could not get certificate' | tail -n 1"), end="")
             # Caddy would try again by itself.
             self.serve_port_80(server)
         return succeeded
@@ -121,7 +124,7 @@ class Site:
             chmod 600 /etc/picored/*
             picored init --yes --service --publish {server.ipv4} --check http://127.0.0.1/ --expect 3 \\
                 --seed {self.gossip_address(self.servers[server.number == 1])} \\
-                --dns rfc2136 --dns-api {self.internet.machine.ipv4} --record www.example.org \\
+                --dns rfc2136 --dns-api {SERVICES} --record www.example.org \\
                 --token-file /etc/picored/dns-token
         """)
         server.write("/etc/picored.d/test.toml", drop_in)
@@ -195,6 +198,10 @@ def follow_recipe(site: Site) -> None:
     site.wait_for_lists(web1, new, standby)
     on_each([web1, new, standby], site.renew)
     report("all others renewed while one server was down")
+
+    if isinstance(recipe, Nginx):
+        assert "503" in site.answer(web1, "/.well-known/acme-challenge/[1-500]")
+        report("nginx limits the rate of unknown tokens")
     assert internet.validations() == (8, 1), f"only the control may fail: {internet.validations()}"
 
 

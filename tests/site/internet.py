@@ -10,6 +10,8 @@ import json
 from machines import Machine, Network, wait_for
 
 ACME = "acme-v02.api.letsencrypt.org"
+# The name server and the chat. `picored init` allows a private address, but none that is reserved for documentation.
+SERVICES = "10.0.0.53"
 # Below the 30 days at which certbot and lego renew, so that their usual commands renew at once.
 CERTIFICATE_DAYS = 25
 
@@ -68,12 +70,13 @@ class Internet:
         self.lan = lan
         self.machine = machine = lan.boot("internet", 254)
         machine.write("/etc/bind/named.conf", NAMED)
-        machine.write("/var/lib/bind/example.org", f"{ZONE}www A 203.0.113.1\nns1 A {machine.ipv4}\nntfy A {machine.ipv4}\n")
+        machine.write("/var/lib/bind/example.org", f"{ZONE}www A 203.0.113.1\nns1 A {SERVICES}\nntfy A {SERVICES}\n")
         machine.write("/var/lib/bind/letsencrypt.org", f"{ZONE}{ACME}. A {machine.ipv4}\n")
         machine.write("/etc/nginx/nginx.conf", NGINX)
         machine.write("/etc/pebble.json", json.dumps({"pebble": PEBBLE}))
         # Each order is validated anew, and pebble adds no delays or errors of its own.
         machine.run(f"""
+            ip address add {SERVICES} dev eth0
             tsig-keygen picored > /etc/bind/picored.key
             key='-x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90'
             openssl req $key -keyout ca.key -out ca.crt -subj /CN=internet
@@ -92,7 +95,7 @@ class Internet:
     def boot(self, name: str, number: int) -> Machine:
         """A machine that trusts only this internet's certificate authorities."""
         machine = self.lan.boot(name, number)
-        machine.run("rm -r /etc/ssl/certs")
+        machine.run(f"ip route add {SERVICES} dev eth0; rm -r /etc/ssl/certs")
         machine.write("/etc/ssl/certs/ca-certificates.crt", self.roots)
         return machine
 

@@ -13,6 +13,7 @@ No command is changed. The environment is made to fit the page:
 """
 
 import re
+import textwrap
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -48,8 +49,9 @@ class Reader:
     def type(machine: Machine, block: str) -> None:
         # `set -e` overlooks a failure before `&&`, but the status of that list remains for the next command to see.
         machine.write("/tmp/block", block)
-        output = machine.run("""trap '[ $? = 0 ] || exit 1' DEBUG; set -T; . /tmp/block""", USER)
-        machine.run("systemd-cat", stdin=output)
+        result = machine.attempt("trap '[ $? = 0 ] || exit 1' DEBUG; set -T; . /tmp/block", USER)
+        print(textwrap.indent(result.stdout, f"        {machine.name}: "), end="", flush=True)
+        assert result.returncode == 0, f"this block failed on {machine.name}:\n{block}"
 
 
 def prepare(internet: Internet, computer: Machine, servers: list[Machine]) -> None:
