@@ -119,7 +119,7 @@ def follow_tutorial(internet: Internet, reader: Reader, servers: list[Machine]) 
 
     reader.type_next(3)
     wait_for_lists("/etc/nginx/acme", servers, [server.ipv4 for server in servers])
-    wait_for("status lists all three", lambda: all(f"  {s.name}  " in web1.attempt("picored status").stdout for s in servers))
+    wait_for("status lists all three", lambda: all(it.ipv4 in web1.attempt("picored status").stdout for it in servers))
     assert internet.record() == [web1.ipv4], "a server is in DNS without a certificate"
     assert "Repeat [step 2]" in step(4).text
     for server in (web2, web3):
