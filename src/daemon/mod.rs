@@ -104,11 +104,11 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         secrets,
     })?;
     // The node works without the journal: what it derives from its view needs no disk.
-    let (journal, letters) = match state.journal() {
+    let (journal, stored_deliveries) = match state.journal() {
         Ok((journal, values)) => {
             host.persist_state(journal.clone(), &values, handlers);
-            let letters = driver::letters(&journal, &values);
-            (Some(journal), letters)
+            let stored_deliveries = driver::stored_deliveries(&journal, &values);
+            (Some(journal), stored_deliveries)
         }
         Err(error) => {
             let text = "retries, dead letters and what handlers keep are lost when this process ends";
@@ -185,7 +185,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         held_by_clock: holds.by_clock,
         handlers: sections.apply_to(&config.handlers),
         values: state.values(),
-        letters,
+        stored_deliveries,
         restart_note: state.take_note(),
         random,
     };

@@ -31,7 +31,7 @@ pub struct Fact<'a> {
     /// Its state according to foca.
     pub state: MemberState,
     /// What it reports about itself.
-    pub record: Option<&'a NodeState>,
+    pub node_state: Option<&'a NodeState>,
     /// Its applications that their observers report down, with the version of the newest such report.
     pub observed: BTreeMap<AppName, Version>,
 }
@@ -204,16 +204,16 @@ impl View {
     }
 
     /// Notes the addresses that a member claims, or claimed in an earlier generation: its own, and its fallback.
-    pub fn record_claims(&mut self, record: &NodeState) {
-        for app in &record.apps {
+    pub fn record_claims(&mut self, node_state: &NodeState) {
+        for app in &node_state.apps {
             let claimed = self.claimed.entry(app.name.clone()).or_default();
             let addresses = || app.publish.iter().chain(app.selection.iter().flat_map(|it| &it.fallback));
             let count = claimed.len();
-            claimed.extend(addresses().map(|address| (*address, record.node.clone())));
+            claimed.extend(addresses().map(|address| (*address, node_state.node.clone())));
             self.has_new_claims |= claimed.len() > count;
             // Not together with a new address, because handlers must still remove the one before it.
             if claimed.len() == count && count > MAX_CLAIMS && !app.publish.is_empty() {
-                claimed.retain(|(address, member)| *member != record.node || addresses().any(|it| it == address));
+                claimed.retain(|(address, member)| *member != node_state.node || addresses().any(|it| it == address));
             }
         }
     }
@@ -241,19 +241,21 @@ impl View {
             let before = before.get(fact.name);
             let member_event = member_event(wall, own, before, &fact);
             let apps = apps_after(wall, before, &fact);
-            fact.record.into_iter().for_each(|record| self.record_claims(record));
+            fact.node_state.into_iter().for_each(|node_state| self.record_claims(node_state));
             events.extend(member_event.clone());
             events.extend(app_events(wall, before, &apps, &fact, member_event.as_ref()));
             if before.is_none() {
                 self.seen.insert(fact.name.clone());
             }
-            let Fact { address, generation, state, record, .. } = fact;
-            let (ready, handlers) = (record.is_some_and(|record| record.ready), record.map(|it| it.handlers.clone()));
-            let failing = record.map(|record| record.failing.clone()).unwrap_or_default();
-            let holding = record.map(|record| record.holding.clone()).unwrap_or_default();
-            let sees_down = record.map(|record| record.sees_down.clone()).unwrap_or_default();
-            let is_stopped = state == MemberState::Left && record.is_some_and(|record| record.keeps_vote);
-            let reported = record.and_then(|record| record.departure).filter(|_| state == MemberState::Left);
+            let Fact { address, generation, state, node_state, .. } = fact;
+            let (ready, handlers) =
+                (node_state.is_some_and(|node_state| node_state.ready), node_state.map(|it| it.handlers.clone()));
+            let failing = node_state.map(|node_state| node_state.failing.clone()).unwrap_or_default();
+            let holding = node_state.map(|node_state| node_state.holding.clone()).unwrap_or_default();
+            let sees_down = node_state.map(|node_state| node_state.sees_down.clone()).unwrap_or_default();
+            let is_stopped = state == MemberState::Left && node_state.is_some_and(|node_state| node_state.keeps_vote);
+            let reported =
+                node_state.and_then(|node_state| node_state.departure).filter(|_| state == MemberState::Left);
             let departure = if is_stopped { Some(Departure::Stopped) } else { reported };
             let member = Member {
                 address,
@@ -288,9 +290,9 @@ fn member_event(wall: Wall, own: &NodeName, before: Option<&Member>, fact: &Fact
 }
 
 fn apps_after(wall: Wall, before: Option<&Member>, fact: &Fact<'_>) -> BTreeMap<AppName, MemberApp> {
-    let apps = fact.record.into_iter().flat_map(|record| &record.apps);
+    let apps = fact.node_state.into_iter().flat_map(|node_state| &node_state.apps);
     // A report from an earlier generation says nothing about this one.
-    let is_said_now = fact.record.is_some_and(|record| record.is_of_life(fact.generation));
+    let is_said_now = fact.node_state.is_some_and(|node_state| node_state.is_of_life(fact.generation));
     apps.map(|app| {
         let was_up = before.and_then(|member| member.apps.get(&app.name)).filter(|before| before.up);
         let is_there = fact.state.is_active();
@@ -335,14 +337,17 @@ fn app_events(
     changed
         .map(|name| {
             let kind = if is_up(name) { EventKind::AppUp } else { EventKind::AppDown };
-            let id = match (cause, fact.record) {
+            let id = match (cause, fact.node_state) {
                 // The application came or went with its member, so the id is the same on every node, as with the
                 // member's event.
                 (Some(cause), _) => format!("{}/{name}", cause.id),
-                (None, Some(record)) => {
-                    let changed =
-                        record.apps.iter().find(|app| app.name == *name).map_or(record.sequence, |app| app.changed);
-                    let id = format!("{kind}/{name}/{}/{}/{changed}", fact.name, record.boot);
+                (None, Some(node_state)) => {
+                    let changed = node_state
+                        .apps
+                        .iter()
+                        .find(|app| app.name == *name)
+                        .map_or(node_state.sequence, |app| app.changed);
+                    let id = format!("{kind}/{name}/{}/{}/{changed}", fact.name, node_state.boot);
                     // The owner has reported nothing new. Nodes that heard the same observers use the same id.
                     let word = observed(Some(after), name).or(observed(before.map(|it| &it.apps), name));
                     match word {
@@ -360,7 +365,7 @@ fn app_events(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::node_state::tests::record;
+    use crate::protocol::node_state::tests::node_state;
 
     fn name(text: &str) -> NodeName {
         NodeName::new(text).unwrap()
@@ -375,12 +380,12 @@ mod tests {
     /// One step: takes each member's name, generation, state and own report, and returns the ids of the events.
     fn step(view: &mut View, facts: &[(&str, u64, MemberState, Option<&NodeState>)]) -> Vec<String> {
         let names: Vec<_> = facts.iter().map(|fact| name(fact.0)).collect();
-        let facts = facts.iter().zip(&names).map(|(&(_, generation, state, record), name)| Fact {
+        let facts = facts.iter().zip(&names).map(|(&(_, generation, state, node_state), name)| Fact {
             name,
             address: "127.0.0.1:1".parse().unwrap(),
             generation,
             state,
-            record,
+            node_state,
             observed: BTreeMap::new(),
         });
         view.update(Wall(0), &name("me"), &Dirty::All, facts).into_iter().map(|event| event.id).collect()
@@ -391,7 +396,7 @@ mod tests {
     #[test]
     fn a_member_comes_fails_and_returns() {
         let mut view = View::default();
-        let up = record("a", 1, 2, AppState::Up);
+        let up = node_state("a", 1, 2, AppState::Up);
         assert_eq!(step(&mut view, &[("a", 1, Alive, None)]), ["member-up/a/1"]);
         assert_eq!(step(&mut view, &[("a", 1, Alive, Some(&up))]), ["app-up/www/a/1/2"]);
         assert_eq!(step(&mut view, &[("a", 1, Suspect, Some(&up))]), [""; 0]);
@@ -404,7 +409,7 @@ mod tests {
     #[test]
     fn a_report_from_an_earlier_boot_does_not_count() {
         let mut view = View::default();
-        let (up, later) = (record("a", 1, 2, AppState::Up), record("a", 5000, 2, AppState::Up));
+        let (up, later) = (node_state("a", 1, 2, AppState::Up), node_state("a", 5000, 2, AppState::Up));
         step(&mut view, &[("a", 1, Alive, Some(&up))]);
         step(&mut view, &[("a", 1, Down, Some(&up))]);
         assert_eq!(step(&mut view, &[("a", 5000, Alive, Some(&up))]), ["member-up/a/5000"]);
@@ -414,7 +419,7 @@ mod tests {
     #[test]
     fn a_leave_is_no_failure() {
         let mut view = View::default();
-        let up = record("a", 1, 2, AppState::Up);
+        let up = node_state("a", 1, 2, AppState::Up);
         step(&mut view, &[("a", 1, Alive, Some(&up))]);
         assert_eq!(step(&mut view, &[("a", 1, Left, Some(&up))]), ["member-left/a/1", "member-left/a/1/www"]);
         assert_eq!(step(&mut view, &[("a", 1, Down, Some(&up))]), [""; 0], "a member that left does not fail as well");
@@ -423,31 +428,31 @@ mod tests {
     #[test]
     fn this_nodes_start_is_no_event_but_its_applications_are() {
         let mut view = View::default();
-        let up = record("me", 1, 2, AppState::Up);
+        let up = node_state("me", 1, 2, AppState::Up);
         assert_eq!(step(&mut view, &[("me", 1, Alive, Some(&up))]), ["app-up/www/me/1/2"]);
     }
 
     #[test]
     fn a_quick_restart_changes_nothing_until_the_owner_reports() {
         let mut view = View::default();
-        let (up, fresh) = (record("a", 1, 2, AppState::Up), record("a", 2, 1, AppState::Unknown));
+        let (up, fresh) = (node_state("a", 1, 2, AppState::Up), node_state("a", 2, 1, AppState::Unknown));
         step(&mut view, &[("a", 1, Alive, Some(&up))]);
         assert_eq!(step(&mut view, &[("a", 2, Alive, Some(&fresh))]), [""; 0]);
         assert_eq!(up_on(&view), 1);
-        let down = record("a", 2, 3, AppState::Down);
+        let down = node_state("a", 2, 3, AppState::Down);
         assert_eq!(step(&mut view, &[("a", 2, Alive, Some(&down))]), ["app-down/www/a/2/3"]);
     }
 
     #[test]
     fn only_stale_members_are_updated() {
-        let (mut view, up) = (View::default(), record("a", 1, 2, AppState::Up));
+        let (mut view, up) = (View::default(), node_state("a", 1, 2, AppState::Up));
         step(&mut view, &[("a", 1, Alive, Some(&up)), ("b", 1, Alive, None)]);
         let fact = |name, state| Fact {
             name,
             address: "127.0.0.1:1".parse().unwrap(),
             generation: 1,
             state,
-            record: None,
+            node_state: None,
             observed: BTreeMap::new(),
         };
         let (a, b) = (name("a"), name("b"));
@@ -467,22 +472,22 @@ mod tests {
     #[test]
     fn unknown_is_not_up_for_a_newcomer() {
         let mut view = View::default();
-        let fresh = record("a", 1, 1, AppState::Unknown);
+        let fresh = node_state("a", 1, 1, AppState::Unknown);
         assert_eq!(step(&mut view, &[("a", 1, Alive, Some(&fresh))]), ["member-up/a/1"]);
         assert_eq!(up_on(&view), 0);
     }
 
     #[test]
     fn nodes_that_hear_news_in_another_order_agree_on_ids() {
-        let up = record("a", 1, 2, AppState::Up);
+        let up = node_state("a", 1, 2, AppState::Up);
         let (mut slow, mut fast) = (View::default(), View::default());
         let all: Vec<_> = [(Alive, None), (Alive, Some(&up)), (Down, Some(&up))]
             .into_iter()
-            .flat_map(|(state, record)| step(&mut slow, &[("a", 1, state, record)]))
+            .flat_map(|(state, node_state)| step(&mut slow, &[("a", 1, state, node_state)]))
             .collect();
         let skipped: Vec<_> = [(Alive, Some(&up)), (Down, Some(&up))]
             .into_iter()
-            .flat_map(|(state, record)| step(&mut fast, &[("a", 1, state, record)]))
+            .flat_map(|(state, node_state)| step(&mut fast, &[("a", 1, state, node_state)]))
             .collect();
         assert_eq!(all.last(), skipped.last());
         assert_eq!(all[0], skipped[0]);
@@ -491,24 +496,24 @@ mod tests {
     #[test]
     fn since_is_when_this_node_saw_the_change() {
         let (mut view, a, www) = (View::default(), name("a"), AppName::new("www").unwrap());
-        let record = |sequence, state| record("a", 1, sequence, state);
-        let mut since = |wall, state, record: &NodeState| {
-            let (name, record, address) = (&a, Some(record), "127.0.0.1:1".parse().unwrap());
-            let fact = Fact { name, address, generation: 1, state, record, observed: BTreeMap::new() };
+        let node_state = |sequence, state| node_state("a", 1, sequence, state);
+        let mut since = |wall, state, node_state: &NodeState| {
+            let (name, node_state, address) = (&a, Some(node_state), "127.0.0.1:1".parse().unwrap());
+            let fact = Fact { name, address, generation: 1, state, node_state, observed: BTreeMap::new() };
             view.update(Wall(wall), &NodeName::new("me").unwrap(), &Dirty::All, [fact].into_iter());
             view.members()[&a].apps[&www].since
         };
-        assert_eq!(since(1, Alive, &record(2, AppState::Up)), None, "it was up before");
-        assert_eq!(since(2, Alive, &record(3, AppState::Down)), Some(Wall(2)));
-        assert_eq!(since(3, Alive, &record(4, AppState::Maintenance)), Some(Wall(2)), "still not up");
-        assert_eq!(since(4, Alive, &record(5, AppState::Up)), Some(Wall(4)));
-        assert_eq!(since(5, Down, &record(5, AppState::Up)), Some(Wall(5)));
+        assert_eq!(since(1, Alive, &node_state(2, AppState::Up)), None, "it was up before");
+        assert_eq!(since(2, Alive, &node_state(3, AppState::Down)), Some(Wall(2)));
+        assert_eq!(since(3, Alive, &node_state(4, AppState::Maintenance)), Some(Wall(2)), "still not up");
+        assert_eq!(since(4, Alive, &node_state(5, AppState::Up)), Some(Wall(4)));
+        assert_eq!(since(5, Down, &node_state(5, AppState::Up)), Some(Wall(5)));
     }
 
     #[test]
     fn an_application_no_longer_configured_goes_down() {
         let mut view = View::default();
-        let up = record("a", 1, 2, AppState::Up);
+        let up = node_state("a", 1, 2, AppState::Up);
         step(&mut view, &[("a", 1, Alive, Some(&up))]);
         let none = NodeState { sequence: 3, apps: vec![], ..up };
         assert_eq!(step(&mut view, &[("a", 1, Alive, Some(&none))]), ["app-down/www/a/1/3"]);
@@ -517,8 +522,8 @@ mod tests {
     #[test]
     fn claims_outlive_their_member_and_its_address() {
         let mut view = View::default();
-        let first = record("a", 1, 2, AppState::Up);
-        let mut moved = record("a", 2, 1, AppState::Up);
+        let first = node_state("a", 1, 2, AppState::Up);
+        let mut moved = node_state("a", 2, 1, AppState::Up);
         moved.apps[0].publish = vec!["192.0.2.9".parse().unwrap()];
         step(&mut view, &[("a", 1, Alive, Some(&first))]);
         step(&mut view, &[("a", 2, Alive, Some(&moved))]);

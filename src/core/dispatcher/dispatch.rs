@@ -132,7 +132,7 @@ impl Dispatcher {
         if let Some(book) = self.books.get_mut(&delivery.key.handler) {
             *book.outcomes.entry(outcome.as_str()).or_default() += 1;
         }
-        self.settle_letter(&delivery, outcome);
+        self.settle_stored(&delivery, outcome);
         self.out.notice(Notice::Ended { delivery: Box::new(delivery), outcome, end, took });
     }
 }

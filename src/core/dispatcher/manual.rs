@@ -112,8 +112,8 @@ impl Dispatcher {
             return Err(ManualError::Newer(key.scope().to_owned(), newer.id.clone()));
         }
         let key = self.ledger.redeliver(now.at, id).ok_or_else(|| ManualError::NotDead(id.clone()))?;
-        let letter = self.ledger.letter(now, &key);
-        self.out.outputs(letter.map(Arc::new).map(Output::Keep));
+        let retry = self.ledger.stored_retry(now, &key);
+        self.out.outputs(retry.map(Arc::new).map(Output::Keep));
         Ok(key)
     }
 

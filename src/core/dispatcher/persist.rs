@@ -19,54 +19,54 @@ use crate::types::time::{Now, Wall};
 impl Dispatcher {
     /// Goes on with the deliveries that the last run of the process left. A retry is cancelled if the config has no
     /// place for it any more, or if it is too old. A dead letter stays, as its handler may return.
-    pub(crate) fn restore(&mut self, known: &Known, now: Now, mut letters: Vec<StoredDelivery>) {
-        letters.sort_by_key(|letter| letter.number);
-        for letter in letters {
-            let key = ScopeKey { handler: letter.handler.clone(), app: letter.app.clone() };
-            let is_over = || now.wall.since(letter.happened) >= DEAD_LETTER_AGE;
+    pub(crate) fn restore(&mut self, known: &Known, now: Now, mut stored_deliveries: Vec<StoredDelivery>) {
+        stored_deliveries.sort_by_key(|stored| stored.number);
+        for stored in stored_deliveries {
+            let key = ScopeKey { handler: stored.handler.clone(), app: stored.app.clone() };
+            let is_over = || now.wall.since(stored.happened) >= DEAD_LETTER_AGE;
             let is_idle = || is_over() || !has_place(known, &key);
-            let ended = if letter.outcome == Outcome::Retry && is_idle() {
-                Some((ledger::delivery(now.at, &letter), Outcome::Cancelled))
+            let ended = if stored.outcome == Outcome::Retry && is_idle() {
+                Some((ledger::delivery(now.at, &stored), Outcome::Cancelled))
             } else {
                 self.ledger
-                    .restore(now, letter, backoff_of(known, &key.handler))
+                    .restore(now, stored, backoff_of(known, &key.handler))
                     .map(|before| (before, Outcome::Superseded))
             };
             if let Some((delivery, outcome)) = ended {
                 self.end(delivery, outcome, None, Duration::ZERO);
             }
         }
-        self.expire_letters(now.wall);
+        self.expire_dead_letters(now.wall);
     }
 
     /// Has the disk keep the delivery if the end of its run leaves anything to do.
     pub(super) fn keep(&mut self, now: Now, delivery: &Delivery, outcome: Outcome, end: &RunEnd) {
-        let letter = match outcome {
-            Outcome::Retry | Outcome::Superseded => self.ledger.letter(now, &delivery.key).map(Arc::new),
+        let stored = match outcome {
+            Outcome::Retry | Outcome::Superseded => self.ledger.stored_retry(now, &delivery.key).map(Arc::new),
             Outcome::Dead | Outcome::Permanent => {
                 Some(self.ledger.persist_dead_letter(now.wall, delivery, outcome, end))
             }
             _ => None,
         };
-        self.out.outputs(letter.map(Output::Keep));
-        self.expire_letters(now.wall);
+        self.out.outputs(stored.map(Output::Keep));
+        self.expire_dead_letters(now.wall);
     }
 
     /// Has the disk keep the delivery that waits in a scope, although it was never tried.
     pub(super) fn persist_waiting(&mut self, now: Now, key: &ScopeKey) {
         self.ledger.persist_waiting(key);
-        self.out.outputs(self.ledger.letter(now, key).map(Arc::new).map(Output::Keep));
+        self.out.outputs(self.ledger.stored_retry(now, key).map(Arc::new).map(Output::Keep));
     }
 
     /// Ends a delivery that a newer one has replaced. What was left to do passes to the newer one.
     pub(super) fn supersede(&mut self, now: Now, before: Delivery) {
-        let newer = self.ledger.letter(now, &before.key).map(Arc::new);
+        let newer = self.ledger.stored_retry(now, &before.key).map(Arc::new);
         self.out.outputs(newer.map(Output::Keep));
         self.end(before, Outcome::Superseded, None, Duration::ZERO);
     }
 
     /// Has the disk forget a kept delivery that is settled.
-    pub(super) fn settle_letter(&mut self, delivery: &Delivery, outcome: Outcome) {
+    pub(super) fn settle_stored(&mut self, delivery: &Delivery, outcome: Outcome) {
         let is_kept = matches!(outcome, Outcome::Retry | Outcome::Dead | Outcome::Permanent);
         if delivery.last.is_some() && !is_kept {
             self.out.output(Output::Settled(delivery.id.clone()));
@@ -74,7 +74,7 @@ impl Dispatcher {
     }
 
     /// Drops the dead letters that are too old or too many.
-    pub(crate) fn expire_letters(&mut self, now: Wall) {
+    pub(crate) fn expire_dead_letters(&mut self, now: Wall) {
         for id in self.ledger.expire(now) {
             if let Some(book) = self.books.get_mut(&id.handler) {
                 book.dead_dropped += 1;

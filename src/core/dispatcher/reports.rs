@@ -270,7 +270,7 @@ pub(super) fn handler_of<'a>(known: &'a Known, (tag, _): &Scope) -> Option<&'a H
 fn has_silent_runner(known: &Known, (handler, _): &Scope) -> bool {
     let mut able =
         known.view.members().iter().filter(|(_, it)| it.handler(*handler).is_some() && it.failing.is_empty());
-    able.any(|(name, _)| known.node_states.get(name).is_some_and(|record| record.values.is_none()))
+    able.any(|(name, _)| known.node_states.get(name).is_some_and(|node_state| node_state.values.is_none()))
 }
 
 fn expiry(known: &Known, now: Instant, scope: &Scope) -> Instant {

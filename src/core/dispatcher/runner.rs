@@ -46,8 +46,8 @@ impl Dispatcher {
             // This node knows its own state sooner than its view does. It goes by what it has told the others, so
             // that all choose the same runner.
             let (tag, ready, failing) = if node == own {
-                let record = known.node_states.get(own)?;
-                (record.handler(name)?, record.ready, &record.failing)
+                let node_state = known.node_states.get(own)?;
+                (node_state.handler(name)?, node_state.ready, &node_state.failing)
             } else {
                 (member.handler(name)?, member.ready, &member.failing)
             };

@@ -23,7 +23,7 @@ impl Dispatcher {
             Some((app.clone(), EndpointSet { revision, endpoints, claimed: known.claimed(app), unpublished }))
         });
         let apps: BTreeMap<_, _> = sets.collect();
-        let tags = |name: &NodeName| granted(handler, known.node_states.get(name).map(|record| &record.tags));
+        let tags = |name: &NodeName| granted(handler, known.node_states.get(name).map(|node_state| &node_state.tags));
         let info = |(name, member): (&NodeName, &Member)| MemberInfo {
             name: name.clone(),
             // A mere suspicion must not rewrite a file and reload a service.

@@ -224,7 +224,7 @@ impl Dispatcher {
             let book = self.books.get_mut(&handler.name).filter(|book| !is_switching && book.judgement.is_none());
             let given_up = book.map(|book| std::mem::take(&mut book.given_up)).unwrap_or_default();
             for id in given_up.iter().filter(|_| !known.mode(handler).follows_state()) {
-                // If this node no longer runs the scope, the letter stays for the operator.
+                // If this node no longer runs the scope, the dead letter stays for the operator.
                 let _ = self.redeliver(known, facts, now, id);
             }
         }

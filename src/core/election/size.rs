@@ -80,9 +80,9 @@ impl Election {
 
     fn record_left(&mut self, known: &Known, now: Instant) {
         let is_back = |name: &NodeName| known.view.members().get(name).is_some_and(|it| it.state != MemberState::Left);
-        let left = known.node_states.iter().filter(|record| record.is_gone() && !is_back(&record.node));
+        let left = known.node_states.iter().filter(|node_state| node_state.is_gone() && !is_back(&node_state.node));
         let before = &self.size.left_since;
-        let left = left.map(|record| (record.node.clone(), *before.get(&record.node).unwrap_or(&now)));
+        let left = left.map(|node_state| (node_state.node.clone(), *before.get(&node_state.node).unwrap_or(&now)));
         self.size.left_since = left.filter(|(name, _)| *name != known.settings.name).collect();
         let stopped = known.view.members().iter().filter(|(name, it)| it.is_stopped && **name != known.settings.name);
         let before = &self.size.stopped_since;

@@ -241,8 +241,10 @@ impl Election {
 
     /// Whether a member ended after it had handed over the lead. It voted for nobody else.
     pub(super) fn has_resigned(&self, known: &Known, name: &NodeName) -> bool {
-        let record = known.node_states.get(name).filter(|record| record.leaving.is_some());
-        let is_its = |ballot: &Ballot| record.is_some_and(|record| (&ballot.node, ballot.boot) == (name, record.boot));
+        let node_state = known.node_states.get(name).filter(|node_state| node_state.leaving.is_some());
+        let is_its = |ballot: &Ballot| {
+            node_state.is_some_and(|node_state| (&ballot.node, ballot.boot) == (name, node_state.boot))
+        };
         self.attempts.resigned.as_ref().is_some_and(is_its)
     }
 }

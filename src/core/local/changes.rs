@@ -33,12 +33,12 @@ impl Local {
             address: own.address,
             generation: own.generation,
             state: own_state,
-            record: known.node_states.get(&own.name),
+            node_state: known.node_states.get(&own.name),
             observed: observed.remove(&own.name).unwrap_or_default(),
         };
         let members = known.membership.members().filter(|(identity, _)| dirty.includes(&identity.name));
         let facts = members.map(|(identity, standing)| {
-            let record = known.node_states.get(&identity.name);
+            let node_state = known.node_states.get(&identity.name);
             let state = match (known.node_states.has_left(identity), standing.down, standing.suspect) {
                 (true, ..) => MemberState::Left,
                 (_, true, _) => MemberState::Down,
@@ -48,7 +48,7 @@ impl Local {
             };
             let Identity { name, generation, address } = identity;
             let observed = observed.remove(name).unwrap_or_default();
-            Fact { name, address: *address, generation: *generation, state, record, observed }
+            Fact { name, address: *address, generation: *generation, state, node_state, observed }
         });
         let events = known.view.update(now.wall, &own.name, dirty, std::iter::once(own_fact).chain(facts));
         self.choose_observed(known, now.at);

@@ -47,7 +47,7 @@ impl Local {
             // its last generation.
             None if known.is_forgotten(name) && turn.is_none() => return Ok(()),
             None => match known.node_states.get(name) {
-                Some(record) => record.boot.saturating_add(RENEWALS),
+                Some(node_state) => node_state.boot.saturating_add(RENEWALS),
                 None if is_unseen || turn.is_some() => turn.map_or(0, |(boot, _)| boot.saturating_add(RENEWALS)),
                 None => return Err(ForgetError::Unknown(name.clone())),
             },
@@ -87,11 +87,11 @@ impl Local {
 
     fn gone_state(known: &Known, name: &NodeName, generation: u64) -> NodeState {
         let said = known.node_states.get(name).cloned();
-        let mut record = said.unwrap_or_else(|| NodeState::nothing(name.clone(), generation));
-        record.sequence = record.sequence.saturating_add(1);
-        (record.leaving, record.keeps_vote) = (Some(generation), false);
-        record.departure = Some(Departure::Forgotten);
-        record.holding.clear();
-        record
+        let mut node_state = said.unwrap_or_else(|| NodeState::nothing(name.clone(), generation));
+        node_state.sequence = node_state.sequence.saturating_add(1);
+        (node_state.leaving, node_state.keeps_vote) = (Some(generation), false);
+        node_state.departure = Some(Departure::Forgotten);
+        node_state.holding.clear();
+        node_state
     }
 }

@@ -147,7 +147,7 @@ impl Local {
 
     /// Changes this node's state if what it observes has changed.
     fn publish_observations(&mut self, known: &Known) {
-        let said = known.node_states.get(&known.settings.name).map(|record| &record.sees_down);
+        let said = known.node_states.get(&known.settings.name).map(|node_state| &node_state.sees_down);
         if said.is_some_and(|said| *said != self.sees_down_tags(known)) {
             self.out.push(Effect::Announce);
         }

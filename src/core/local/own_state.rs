@@ -79,7 +79,7 @@ impl Local {
                 AppState::Up if known.addresses.failure(app).is_some() => AppState::Down,
                 state => state,
             };
-            let before = before.and_then(|record| record.apps.iter().find(|it| it.name == app.name));
+            let before = before.and_then(|node_state| node_state.apps.iter().find(|it| it.name == app.name));
             let changed = before.filter(|it| it.state == state).map_or(sequence, |it| it.changed);
             AppReport { state, changed, publish, ..AppReport::new(app) }
         });
@@ -210,8 +210,8 @@ impl Local {
 }
 
 /// Fails if the node state is too large to be sent.
-pub(crate) fn state_fits(record: &NodeState) -> Result<(), SettingsError> {
-    let size = wire::size(&Report::from(record));
+pub(crate) fn state_fits(node_state: &NodeState) -> Result<(), SettingsError> {
+    let size = wire::size(&Report::from(node_state));
     if size > MAX_NODE_STATE { Err(SettingsError::RecordTooLarge(size)) } else { Ok(()) }
 }
 

@@ -62,7 +62,7 @@ impl Local {
         let count = |kept: &OwnedAddresses| kept.values().map(BTreeSet::len).sum::<usize>();
         // A joining node does not know yet which addresses are claimed now.
         if count(kept) + new.len() > MAX_CLAIMED && is_joined {
-            let apps = || known.node_states.iter().flat_map(|record| &record.apps);
+            let apps = || known.node_states.iter().flat_map(|node_state| &node_state.apps);
             let is_claimed =
                 |name: &AppName, address: &IpAddr| apps().any(|app| app.name == *name && app.publish.contains(address));
             new.retain(|(name, (address, _))| is_claimed(name, address));

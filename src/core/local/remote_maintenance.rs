@@ -139,10 +139,11 @@ impl Local {
         let mut finished = Vec::new();
         self.orders.pending.retain(|id, pending| {
             let member = &pending.member;
-            let record = known.node_states.get(member);
-            if let Some(record) = record.filter(|it| pending.applied_in.is_some_and(|version| it.version() >= version))
+            let node_state = known.node_states.get(member);
+            if let Some(node_state) =
+                node_state.filter(|it| pending.applied_in.is_some_and(|version| it.version() >= version))
             {
-                let apps = record.apps.iter().filter(|app| app.state == AppState::Maintenance);
+                let apps = node_state.apps.iter().filter(|app| app.state == AppState::Maintenance);
                 let apps = apps.map(|app| (app.name.clone(), app.maintenance.clone().unwrap_or_default()));
                 finished.push((*id, member.clone(), Ok(apps.collect())));
                 return false;

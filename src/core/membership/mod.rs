@@ -244,7 +244,7 @@ impl Membership {
         result.and(header.map(|header| header.src).map_err(|error| foca::Error::Decode(Box::new(error))))
     }
 
-    /// Runs all timers that are due. A member that has left according to `records` is not expected to answer.
+    /// Runs all timers that are due. A member that has left according to `node_states` is not expected to answer.
     pub fn handle_timeout(&mut self, now: Instant, node_states: &NodeStates) {
         self.record_lateness(now);
         while let Some(timer) = self.timers.pop_due(now) {
@@ -316,8 +316,8 @@ impl Membership {
     }
 
     /// Spreads this node's own state, or notes another node's state that came by an exchange.
-    pub fn broadcast(&mut self, now: Instant, record: &NodeState) {
-        let news = News::NodeState(Report::from(record).within(MAX_BROADCAST - 1));
+    pub fn broadcast(&mut self, now: Instant, node_state: &NodeState) {
+        let news = News::NodeState(Report::from(node_state).within(MAX_BROADCAST - 1));
         let _ = self.foca.add_broadcast(&news.encode());
         self.look_for_gossip(now);
     }

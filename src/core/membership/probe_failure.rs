@@ -304,7 +304,7 @@ impl Membership {
     pub(super) fn apply_broadcasts(&mut self, now: Instant) {
         while let Ok(news) = self.news.try_recv() {
             match news {
-                News::NodeState(record) => self.node_states.push(record),
+                News::NodeState(node_state) => self.node_states.push(node_state),
                 News::Receipt(receipt) => self.receipts.push(receipt),
                 News::Accusation(accusation) => self.hear(now, &accusation),
             }

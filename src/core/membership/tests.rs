@@ -312,8 +312,8 @@ fn a_later_version_still_reads_gossip() {
     let suspect = (identity("c", 1), Standing { generation: 1, down: false, incarnation: 2, suspect: true });
     a.apply(at(0), vec![alive("b", 1), suspect]);
     let release = Release { major: 0, minor: 1, patch: 0 };
-    let record = NodeState { release, ..NodeState::nothing(NodeName::new("a").unwrap(), 1) };
-    a.broadcast(at(0), &record);
+    let node_state = NodeState { release, ..NodeState::nothing(NodeName::new("a").unwrap(), 1) };
+    a.broadcast(at(0), &node_state);
     let receipt = crate::protocol::receipt::tests::receipt("a", 1_700_000_000_000);
     a.broadcast_receipt(at(0), &receipt);
     let (accuser, probe) = (NodeName::new("a").unwrap(), Probe { asked: 3 });
@@ -326,6 +326,6 @@ fn a_later_version_still_reads_gossip() {
     // If this changes, the envelope's version byte must.
     assert_eq!(hex, include_str!("../protocol/golden/gossip-6.hex").trim());
     b.handle_data(at(0), &packet).unwrap();
-    assert_eq!((b.take_news(), b.take_receipts()), (vec![Report::from(&record)], vec![receipt]));
+    assert_eq!((b.take_news(), b.take_receipts()), (vec![Report::from(&node_state)], vec![receipt]));
     assert_eq!(b.suspicion(&NodeName::new("c").unwrap()).map(|held| held.accusers.len()), Some(1));
 }

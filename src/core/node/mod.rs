@@ -94,7 +94,8 @@ pub struct Node {
 impl Node {
     /// Creates a node that starts to look for its cluster at once.
     pub fn new(now: Now, mut settings: Settings) -> Result<Self, SettingsError> {
-        let (letters, notified) = (std::mem::take(&mut settings.letters), std::mem::take(&mut settings.notified));
+        let (stored_deliveries, notified) =
+            (std::mem::take(&mut settings.stored_deliveries), std::mem::take(&mut settings.notified));
         let (values, turns) = (std::mem::take(&mut settings.values), std::mem::take(&mut settings.stored_turns));
         settings.restart_note.take_if(|note| !note.is_for(&settings.name, now.wall));
         let mut seeds = StdRng::from_seed(settings.random);
@@ -117,16 +118,16 @@ impl Node {
             known,
         };
         node.local.resume_checks(&node.known, now.at);
-        let record = node.own_state(1);
-        crate::local::state_fits(&record)?;
-        node.known.membership.broadcast(now.at, &record);
-        node.known.node_states.take(record);
+        let node_state = node.own_state(1);
+        crate::local::state_fits(&node_state)?;
+        node.known.membership.broadcast(now.at, &node_state);
+        node.known.node_states.take(node_state);
         node.timers.push(node.known.membership.next_look(now.at), Tick::Look);
         node.timers.push(now.at + PERIOD, Tick::Exchange);
         node.local(now, Local::end_foreign_maintenance);
         node.dispatcher(now, |it, known, _| {
             known.settings.handlers.iter().for_each(|handler| it.schedule_reconcile(now.at, handler));
-            it.restore(known, now, letters);
+            it.restore(known, now, stored_deliveries);
         });
         Ok(node)
     }
@@ -259,7 +260,7 @@ impl Node {
                     self.refresh_reasons(now.at);
                     self.local.recheck_remote_handlers();
                     self.dispatcher(now, |it, known, _| it.repeat_failures(known));
-                    self.dispatcher(now, |it, _, _| it.expire_letters(now.wall));
+                    self.dispatcher(now, |it, _, _| it.expire_dead_letters(now.wall));
                     self.values(now, |it, known| it.resync(known, now));
                     self.advance_rollouts(now);
                 }

@@ -33,13 +33,13 @@ impl Node {
             state: member.state.to_string(),
             departure: member.departure.map(|departure| departure.as_str().to_owned()),
             generation: member.generation,
-            release: self.known.node_states.get(name).map(|record| record.release.to_string()),
+            release: self.known.node_states.get(name).map(|node_state| node_state.release.to_string()),
             stopping: member.state.is_active() && self.known.is_stopping(name),
             protocol: if *name == self.known.settings.name { Some(VERSION) } else { self.peers.protocol(name) },
             round_trip_us: self.known.membership.round_trip(name).and_then(|took| u64::try_from(took.as_micros()).ok()),
             evidence: self.known.evidence(self.known.seen, name).filter(|_| member.state != MemberState::Left),
             agreed: self.election.agreed_on(&self.known, name, member),
-            tags: self.known.node_states.get(name).map(|record| record.tags.clone()).unwrap_or_default(),
+            tags: self.known.node_states.get(name).map(|node_state| node_state.tags.clone()).unwrap_or_default(),
             keys: self.key_status(name),
             apps: member.apps.keys().map(|app| self.app_status(name, member, app)).collect(),
         });
@@ -126,7 +126,7 @@ impl Node {
     }
 
     fn key_status(&self, member: &NodeName) -> Vec<String> {
-        let keys = self.known.node_states.get(member).and_then(|record| record.keys);
+        let keys = self.known.node_states.get(member).and_then(|node_state| node_state.keys);
         keys.into_iter().flat_map(Fingerprints::iter).map(|key| key.to_string()).collect()
     }
 
@@ -134,7 +134,7 @@ impl Node {
     fn app_status(&self, member: &NodeName, state: &Member, app: &AppName) -> AppStatus {
         let tag = ShortDigest::of_sight(app, member);
         let seen = &state.apps[app];
-        let report = self.known.node_states.get(member).and_then(|record| record.app(app));
+        let report = self.known.node_states.get(member).and_then(|node_state| node_state.app(app));
         let own_failure = self.local.check_failure(&self.known, app).filter(|_| *member == self.known.settings.name);
         let has_failed = state.state.is_active() && (seen.state == AppState::Down || seen.observed.is_some());
         let check_failure = has_failed.then(|| own_failure.or_else(|| self.known.check_failure(app, member)));

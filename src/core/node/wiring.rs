@@ -351,8 +351,11 @@ impl Node {
     }
 
     fn announce(&mut self, now: Instant, at_least: u64) {
-        let next =
-            self.known.node_states.get(&self.known.settings.name).map_or(1, |record| record.sequence.saturating_add(1));
+        let next = self
+            .known
+            .node_states
+            .get(&self.known.settings.name)
+            .map_or(1, |node_state| node_state.sequence.saturating_add(1));
         self.known.spread(now, self.own_state(next.max(at_least)));
     }
 }

@@ -24,14 +24,15 @@ impl Peers {
     ) -> BTreeMap<NodeName, DigestLine> {
         let mut lines: BTreeMap<NodeName, DigestLine> = BTreeMap::new();
         let in_range = |name: &NodeName| from.is_none_or(|from| name >= from) && to.is_none_or(|to| name <= to);
-        let line = |node: &NodeName| DigestLine { node: node.clone(), standing: None, record: None };
+        let line = |node: &NodeName| DigestLine { node: node.clone(), standing: None, node_state: None };
         let own = (known.membership.identity(), known.membership.standing());
         let members = known.membership.reported().chain([own]);
         for (identity, standing) in members.filter(|(identity, _)| in_range(&identity.name)) {
             lines.entry(identity.name.clone()).or_insert_with(|| line(&identity.name)).standing = Some(standing);
         }
-        for record in known.node_states.range(from, to) {
-            lines.entry(record.node.clone()).or_insert_with(|| line(&record.node)).record = Some(record.version());
+        for node_state in known.node_states.range(from, to) {
+            lines.entry(node_state.node.clone()).or_insert_with(|| line(&node_state.node)).node_state =
+                Some(node_state.version());
         }
         lines
     }
@@ -96,7 +97,7 @@ impl Peers {
             // A node knows its own state best.
             *name != own
                 && (line.standing > held.and_then(|held| held.standing)
-                    || line.record > held.and_then(|held| held.record))
+                    || line.node_state > held.and_then(|held| held.node_state))
         });
         let mut lacking = Vec::new();
         // Foca's list is not sorted, and a newcomer lacks all of it.
@@ -108,10 +109,10 @@ impl Peers {
         for (name, line) in &ours {
             let held = theirs.get(name);
             let standing = line.standing > held.and_then(|held| held.standing);
-            let record = line.record > held.and_then(|held| held.record);
-            if standing || record {
+            let node_state = line.node_state > held.and_then(|held| held.node_state);
+            if standing || node_state {
                 let member = line.standing.filter(|_| standing).map(|standing| (identities[name].clone(), standing));
-                lacking.push(Entry { member, ..Self::entry(known, name, false, record) });
+                lacking.push(Entry { member, ..Self::entry(known, name, false, node_state) });
             }
         }
         // A newcomer, or a node that was away, must know what is published before it decides anything.
@@ -123,7 +124,7 @@ impl Peers {
         }
         self.send_entries(known, from, lacking);
         let version = || known.node_states.get(own).map(NodeState::version);
-        if known.is_leaving && theirs.get(own).is_some_and(|line| line.record >= version()) {
+        if known.is_leaving && theirs.get(own).is_some_and(|line| line.node_state >= version()) {
             self.out.push(Effect::KnowsOfLeave(sender.clone()));
         }
         if digest.reply {
@@ -140,7 +141,7 @@ impl Peers {
         }
     }
 
-    pub(crate) fn entry(known: &Known, name: &NodeName, standing: bool, record: bool) -> Entry {
+    pub(crate) fn entry(known: &Known, name: &NodeName, standing: bool, node_state: bool) -> Entry {
         let member = if !standing {
             None
         } else if *name == known.settings.name {
@@ -149,7 +150,7 @@ impl Peers {
             let found = known.membership.reported().find(|(identity, _)| identity.name == *name);
             found.map(|(identity, standing)| (identity.clone(), standing))
         };
-        Entry { member, record: known.node_states.get(name).filter(|_| record).map(Report::from) }
+        Entry { member, node_state: known.node_states.get(name).filter(|_| node_state).map(Report::from) }
     }
 
     pub(super) fn own_entry(known: &Known) -> Entry {
@@ -163,7 +164,7 @@ impl Peers {
         let at_most = if budget > MAX_DATAGRAM { MAX_NODE_STATE } else { MAX_BROADCAST };
         let entries = entries
             .into_iter()
-            .map(|entry| Entry { record: entry.record.map(|report| report.within(at_most)), ..entry });
+            .map(|entry| Entry { node_state: entry.node_state.map(|report| report.within(at_most)), ..entry });
         for entries in in_parts(entries, budget) {
             self.send(to, &Message::Entries(entries));
         }
@@ -175,7 +176,7 @@ impl Peers {
         }
         let own = known.membership.identity().clone();
         let mut members = Vec::new();
-        for Entry { member, record } in entries {
+        for Entry { member, node_state } in entries {
             if let Some((identity, _)) = member.as_ref().filter(|(identity, _)| identity.name == own.name) {
                 self.record_own_name(known, now, identity);
             }
@@ -185,12 +186,12 @@ impl Peers {
                     identity.name != own.name && !(standing.down && self.was_cut_off_too(known, now, identity));
                 is_other || (*identity == own && (standing.down || standing.suspect))
             }));
-            match record {
+            match node_state {
                 Some(report) if *report.node() == own.name => self.refute_own_state(known, now, &report),
                 Some(report) => {
-                    if let Some(record) = self.hear(known, now, report) {
-                        known.membership.broadcast(now, &record);
-                        known.merge_state(record);
+                    if let Some(node_state) = self.hear(known, now, report) {
+                        known.membership.broadcast(now, &node_state);
+                        known.merge_state(node_state);
                     }
                 }
                 None => {}

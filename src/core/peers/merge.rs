@@ -34,8 +34,8 @@ impl Peers {
         if held.is_some_and(|held| held.version() >= version) {
             return None;
         }
-        let record = report.complete(held);
-        if record.is_none() {
+        let node_state = report.complete(held);
+        if node_state.is_none() {
             let lacked = self.lacking.get(&node).copied();
             if lacked.is_none_or(|(lacked, _)| lacked < version) {
                 let asked = lacked.map(|(_, asked)| asked).filter(|asked| now.since(*asked) < ASK_AGAIN);
@@ -45,7 +45,7 @@ impl Peers {
                 }
             }
         }
-        record
+        node_state
     }
 
     fn ask_for(&mut self, known: &Known, now: Instant, node: &NodeName) {
@@ -72,8 +72,8 @@ impl Peers {
         for report in known.membership.take_news() {
             if *report.node() == known.settings.name {
                 self.refute_own_state(known, now.at, &report);
-            } else if let Some(record) = self.hear(known, now.at, report) {
-                known.merge_state(record);
+            } else if let Some(node_state) = self.hear(known, now.at, report) {
+                known.merge_state(node_state);
             }
         }
         let receipts = known.membership.take_receipts();

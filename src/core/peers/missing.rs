@@ -162,8 +162,8 @@ impl Peers {
         if known.node_states.len() <= known.view.members().len() || !self.exchange.is_recent(now) {
             return Vec::new();
         }
-        let hidden = |record: &&NodeState| !record.is_gone() && !known.view.has_seen(&record.node);
-        known.node_states.iter().filter(hidden).map(|record| &record.node).collect()
+        let hidden = |node_state: &&NodeState| !node_state.is_gone() && !known.view.has_seen(&node_state.node);
+        known.node_states.iter().filter(hidden).map(|node_state| &node_state.node).collect()
     }
 
     /// Counts the members.

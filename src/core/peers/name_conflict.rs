@@ -269,8 +269,8 @@ impl Peers {
         let contact = self.contacts.known(name).map(|(boot, _)| boot);
         let members = known.membership.members().filter(|(member, _)| member.name == *name);
         let member = members.map(|(member, _)| member.generation).max();
-        let record = known.node_states.get(name).map(|record| record.boot);
-        [contact, member, record].into_iter().flatten().filter(|boot| *boot < ABSURD).max().unwrap_or_default()
+        let node_state = known.node_states.get(name).map(|node_state| node_state.boot);
+        [contact, member, node_state].into_iter().flatten().filter(|boot| *boot < ABSURD).max().unwrap_or_default()
     }
 
     /// Takes a report that others know a later generation of this node.

@@ -136,7 +136,7 @@ impl Broadcasts {
         (Self { own, versions, receipts, accused, later, later_place: 0, news }, receiver)
     }
 
-    fn receive_record(&mut self, report: Report, is_own_doing: bool) -> Option<BroadcastKey> {
+    fn receive_node_state(&mut self, report: Report, is_own_doing: bool) -> Option<BroadcastKey> {
         let (node, version) = (report.node().clone(), report.version());
         let known = self.versions.get(&node);
         let is_new = known.is_none_or(|known| *known < version);
@@ -225,7 +225,7 @@ impl foca::BroadcastHandler<Identity> for Broadcasts {
             return Ok(None);
         }
         Ok(match News::decode(data) {
-            Some(News::NodeState(report)) => self.receive_record(report, is_own_doing),
+            Some(News::NodeState(report)) => self.receive_node_state(report, is_own_doing),
             Some(News::Accusation(accusation)) => self.receive_accusation(accusation, is_own_doing),
             Some(News::Receipt(receipt)) => self.receive_receipt(receipt, is_own_doing),
             None if News::is_later(data) => self.receive_later(data),
@@ -239,11 +239,11 @@ mod tests {
     use foca::{BroadcastHandler as _, Invalidates as _};
 
     use super::*;
-    use crate::protocol::node_state::tests::record;
+    use crate::protocol::node_state::tests::node_state;
     use crate::protocol::node_state::{AppState, NodeState};
 
-    fn state(record: &NodeState) -> Vec<u8> {
-        News::NodeState(Report::from(record)).encode()
+    fn state(node_state: &NodeState) -> Vec<u8> {
+        News::NodeState(Report::from(node_state)).encode()
     }
 
     fn name(text: &str) -> NodeName {
@@ -263,18 +263,18 @@ mod tests {
     fn broadcasts_pass_on_news_once() {
         let peer = identity("b", 1);
         let (mut broadcasts, news) = Broadcasts::new(name("me"));
-        let bytes = state(&record("a", 1, 1, AppState::Up));
+        let bytes = state(&node_state("a", 1, 1, AppState::Up));
         assert!(broadcasts.receive_item(&bytes, Some(&peer)).unwrap().is_some());
         assert!(broadcasts.receive_item(&bytes, Some(&peer)).unwrap().is_none(), "no longer news");
         assert_eq!(news.try_iter().count(), 1);
         // It came by an exchange: it is noted, but neither passed on nor handed back.
-        assert!(broadcasts.receive_item(&state(&record("c", 1, 1, AppState::Up)), None).unwrap().is_none());
-        assert!(broadcasts.receive_item(&state(&record("c", 1, 1, AppState::Up)), Some(&peer)).unwrap().is_none());
+        assert!(broadcasts.receive_item(&state(&node_state("c", 1, 1, AppState::Up)), None).unwrap().is_none());
+        assert!(broadcasts.receive_item(&state(&node_state("c", 1, 1, AppState::Up)), Some(&peer)).unwrap().is_none());
         // A leave is passed on however it was learnt.
-        let leaving = NodeState { leaving: Some(1), ..record("d", 1, 2, AppState::Up) };
+        let leaving = NodeState { leaving: Some(1), ..node_state("d", 1, 2, AppState::Up) };
         assert!(broadcasts.receive_item(&state(&leaving), None).unwrap().is_some());
         // The node's own state is broadcast.
-        assert!(broadcasts.receive_item(&state(&record("me", 1, 1, AppState::Up)), None).unwrap().is_some());
+        assert!(broadcasts.receive_item(&state(&node_state("me", 1, 1, AppState::Up)), None).unwrap().is_some());
         assert_eq!(news.try_iter().count(), 0);
     }
 

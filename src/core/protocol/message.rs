@@ -301,8 +301,8 @@ pub struct DigestLine {
     pub node: NodeName,
     /// Its standing in foca.
     pub standing: Option<Standing>,
-    /// The version of its own record.
-    pub record: Option<Version>,
+    /// The version of its node state.
+    pub node_state: Option<Version>,
 }
 
 /// All that the sender knows about the names after those of the previous part.
@@ -333,7 +333,7 @@ pub struct Entry {
     /// Its identity and standing.
     pub member: Option<(Identity, Standing)>,
     /// What it says of itself.
-    pub record: Option<Report>,
+    pub node_state: Option<Report>,
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! The node state: what each node reports about itself and its applications. Each node writes only its own.
 //!
-//! A record always has the whole state and replaces the older one, so a lost record does no harm. The record with the
-//! higher (boot, sequence) is newer. Nodes pass on records that are new to them in foca's broadcasts. Now and then each
-//! node also compares its records with those of one other (see [`crate::node`]). A record that is too large for a
+//! A node state always has the whole state and replaces the older one, so a lost node state does no harm. The node state with the
+//! higher (boot, sequence) is newer. Nodes pass on node states that are new to them in foca's broadcasts. Now and then each
+//! node also compares its node states with those of one other (see [`crate::node`]). A node state that is too large for a
 //! datagram travels in parts (see [`crate::protocol::wire`]).
 
 use std::collections::BTreeMap;
@@ -30,20 +30,20 @@ use crate::types::tag::Tags;
 
 /// The maximum length of a broadcast in bytes, so that it fits into one datagram with foca's header.
 pub const MAX_BROADCAST: usize = 820;
-/// The maximum length of a whole record in bytes, so that it fits into one frame with everything around it.
+/// The maximum length of a whole node state in bytes, so that it fits into one frame with everything around it.
 pub const MAX_NODE_STATE: usize =
     (15 << 10) + VALUES_BYTES + KEYS_BYTES + ROLLOUTS_BYTES + LOCAL_BYTES + 1 + Reasons::MAX_SIZE;
-/// The maximum number of failing scopes and handlers that a record names.
+/// The maximum number of failing scopes and handlers that a node state names.
 pub const MAX_FAILING: usize = 8;
 /// The maximum number of applications and members that an operator can hold on one node.
 pub const MAX_HOLDING: usize = 4;
 /// The maximum number of other members' applications that a node reports as unreachable.
 pub const MAX_SEES_DOWN: usize = 4;
-/// The maximum size of a handler in a record, in bytes.
+/// The maximum size of a handler in a node state, in bytes.
 const HANDLER_BYTES: usize = 13;
-/// The maximum size of the summary of values in a record, with the empty list of tags before it.
+/// The maximum size of the summary of values in a node state, with the empty list of tags before it.
 const VALUES_BYTES: usize = 20;
-/// The maximum size of the fingerprints of the cluster's keys in a record.
+/// The maximum size of the fingerprints of the cluster's keys in a node state.
 const KEYS_BYTES: usize = 10;
 /// The maximum size of the digest of a node's report about rollouts.
 const ROLLOUTS_BYTES: usize = 11;
@@ -51,7 +51,7 @@ const ROLLOUTS_BYTES: usize = 11;
 const LOCAL_BYTES: usize = 16;
 /// A process uses at most this many generations above its boot; the boot of the next process is higher.
 pub const RENEWALS: u64 = 1024;
-/// The maximum number of records that a node keeps; a cluster has a few hundred nodes.
+/// The maximum number of node states that a node keeps; a cluster has a few hundred nodes.
 pub const MAX_NODE_STATES: usize = 4096;
 
 /// An application's health, as its own node reports it.
@@ -93,14 +93,14 @@ pub enum LocalHealth {
     Failing,
 }
 
-/// An application in a record.
+/// An application in a node state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AppReport {
     /// Its name.
     pub name: AppName,
     /// Its health.
     pub state: AppState,
-    /// The record's sequence when the state last changed: part of the event's id.
+    /// The node state's sequence when the state last changed: part of the event's id.
     pub changed: u64,
     /// The port of its endpoints; 0 if there is none.
     pub port: u16,
@@ -181,8 +181,8 @@ const _: () = assert!(
     "the condition and the health of all applications fit into a datagram"
 );
 
-/// The first four bytes of a SHA-256, because a record has no room for more. Two different inputs look alike once in
-/// four billion times. That is enough against mistakes, and only holders of the cluster's key can write records.
+/// The first four bytes of a SHA-256, because a node state has no room for more. Two different inputs look alike once in
+/// four billion times. That is enough against mistakes, and only holders of the cluster's key can write node states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ShortDigest([u8; 4]);
 
@@ -282,7 +282,7 @@ impl ShortDigest {
     }
 }
 
-/// A handler in a record: its name, config and component.
+/// A handler in a node state: its name, config and component.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HandlerTag {
     /// Its name.
@@ -389,7 +389,7 @@ pub struct NodeState {
     pub leaving: Option<u64>,
     /// Whether the owner has only stopped, and still counts for the majority. 0.2.0 takes it for one that has left.
     pub keeps_vote: bool,
-    /// Why the owner is `leaving`. `None` if a release that does not say so has written the record.
+    /// Why the owner is `leaving`. `None` if a release that does not say so has written the node state.
     pub departure: Option<Departure>,
     /// The owner's applications.
     pub apps: Vec<AppReport>,
@@ -431,7 +431,7 @@ pub struct NodeState {
 }
 
 impl NodeState {
-    /// The record of a node that has not reported anything yet.
+    /// The node state of a node that has not reported anything yet.
     pub(crate) fn nothing(node: NodeName, boot: u64) -> Self {
         Self {
             node,
@@ -460,7 +460,7 @@ impl NodeState {
         }
     }
 
-    /// The record's version: newer records of the same node have a higher one.
+    /// The node state's version: newer node states of the same node have a higher one.
     pub fn version(&self) -> Version {
         (self.boot, self.sequence)
     }
@@ -494,46 +494,46 @@ impl NodeState {
 /// Boot and sequence: larger is newer.
 pub type Version = (u64, u64);
 
-/// The newest known record of each node.
+/// The newest known node state of each node.
 #[derive(Debug, Default)]
 pub struct NodeStates {
     by_node: BTreeMap<NodeName, NodeState>,
 }
 
 impl NodeStates {
-    /// Stores `record` if it is news. If there are [`MAX_NODE_STATES`], a new node takes the place of the oldest one
+    /// Stores `node state` if it is news. If there are [`MAX_NODE_STATES`], a new node takes the place of the oldest one
     /// that has left, or is refused.
-    pub fn take(&mut self, record: NodeState) -> bool {
-        match self.by_node.get(&record.node) {
-            Some(held) if held.version() >= record.version() => return false,
+    pub fn take(&mut self, node_state: NodeState) -> bool {
+        match self.by_node.get(&node_state.node) {
+            Some(held) if held.version() >= node_state.version() => return false,
             None if self.by_node.len() >= MAX_NODE_STATES => {
                 let left = self.by_node.values().filter(|held| held.leaving.is_some()).min_by_key(|held| held.boot);
-                let is_older = |left: &&NodeState| record.leaving.is_none() || left.boot < record.boot;
+                let is_older = |left: &&NodeState| node_state.leaving.is_none() || left.boot < node_state.boot;
                 let Some(left) = left.filter(is_older).map(|left| left.node.clone()) else { return false };
                 self.by_node.remove(&left);
             }
             _ => {}
         }
-        self.by_node.insert(record.node.clone(), record);
+        self.by_node.insert(node_state.node.clone(), node_state);
         true
     }
 
-    /// The record of `node`.
+    /// The node state of `node`.
     pub fn get(&self, node: &NodeName) -> Option<&NodeState> {
         self.by_node.get(node)
     }
 
     /// Whether the member announced that it stops or leaves, in this generation or a later one.
     pub fn has_left(&self, member: &Identity) -> bool {
-        self.get(&member.name).and_then(|record| record.leaving).is_some_and(|left| left >= member.generation)
+        self.get(&member.name).and_then(|node_state| node_state.leaving).is_some_and(|left| left >= member.generation)
     }
 
-    /// The number of records.
+    /// The number of node states.
     pub fn len(&self) -> usize {
         self.by_node.len()
     }
 
-    /// Whether there are no records.
+    /// Whether there are no node states.
     pub fn is_empty(&self) -> bool {
         self.by_node.is_empty()
     }
@@ -545,7 +545,7 @@ impl NodeStates {
         states.map(|(_, state)| state).take_while(move |state| to.is_none_or(|to| state.node <= *to))
     }
 
-    /// All records, by node.
+    /// All node states, by node.
     pub fn iter(&self) -> impl Iterator<Item = &NodeState> {
         self.by_node.values()
     }
@@ -555,7 +555,7 @@ impl NodeStates {
 pub(crate) mod tests {
     use super::*;
 
-    pub(crate) fn record(node: &str, boot: u64, sequence: u64, state: AppState) -> NodeState {
+    pub(crate) fn node_state(node: &str, boot: u64, sequence: u64, state: AppState) -> NodeState {
         let app = AppReport {
             name: AppName::new("www").unwrap(),
             state,
@@ -575,25 +575,25 @@ pub(crate) mod tests {
     #[test]
     fn only_news_is_taken() {
         let mut node_states = NodeStates::default();
-        assert!(node_states.take(record("a", 1, 5, AppState::Up)));
-        assert!(!node_states.take(record("a", 1, 5, AppState::Down)), "same version");
-        assert!(!node_states.take(record("a", 1, 4, AppState::Down)), "older");
-        assert!(node_states.take(record("a", 2, 1, AppState::Down)), "a new boot starts again");
-        assert!(!node_states.take(record("a", 1, 9, AppState::Up)), "an old boot is over");
+        assert!(node_states.take(node_state("a", 1, 5, AppState::Up)));
+        assert!(!node_states.take(node_state("a", 1, 5, AppState::Down)), "same version");
+        assert!(!node_states.take(node_state("a", 1, 4, AppState::Down)), "older");
+        assert!(node_states.take(node_state("a", 2, 1, AppState::Down)), "a new boot starts again");
+        assert!(!node_states.take(node_state("a", 1, 9, AppState::Up)), "an old boot is over");
         assert_eq!(node_states.iter().count(), 1);
     }
 
     #[test]
-    fn records_of_new_nodes_have_a_limit() {
+    fn node_states_of_new_nodes_have_a_limit() {
         let mut node_states = NodeStates::default();
         for i in 0..MAX_NODE_STATES {
-            assert!(node_states.take(record(&format!("n{i}"), 1, 1, AppState::Up)));
+            assert!(node_states.take(node_state(&format!("n{i}"), 1, 1, AppState::Up)));
         }
-        assert!(!node_states.take(record("late", 1, 1, AppState::Up)));
-        assert!(node_states.take(record("n7", 1, 2, AppState::Up)), "known nodes can still report");
-        let left = |node: &str, boot: u64| NodeState { leaving: Some(boot), ..record(node, boot, 3, AppState::Up) };
+        assert!(!node_states.take(node_state("late", 1, 1, AppState::Up)));
+        assert!(node_states.take(node_state("n7", 1, 2, AppState::Up)), "known nodes can still report");
+        let left = |node: &str, boot: u64| NodeState { leaving: Some(boot), ..node_state(node, boot, 3, AppState::Up) };
         assert!(node_states.take(left("n7", 1)) && node_states.take(left("n8", 2)));
-        assert!(node_states.take(record("late", 1, 1, AppState::Up)), "the first one that left makes room");
+        assert!(node_states.take(node_state("late", 1, 1, AppState::Up)), "the first one that left makes room");
         assert!(!node_states.take(left("n7", 1)), "it does not come back");
         assert!(node_states.get(&NodeName::new("n8").unwrap()).is_some() && node_states.len() == MAX_NODE_STATES);
     }

@@ -108,7 +108,7 @@ impl Asker<'_> {
     /// earlier release, or one that stays silent for longer than it takes to find a dead member.
     fn ask(&mut self, member: &NodeName, question: &mut Question, assumed: bool) -> Option<bool> {
         let (known, now) = (self.known, self.time.at);
-        let can_answer = known.node_states.get(member).is_some_and(|record| record.release.confirms_checks());
+        let can_answer = known.node_states.get(member).is_some_and(|node_state| node_state.release.confirms_checks());
         if !can_answer || now.since(question.heard) >= known.failover_time() {
             question.has_passed.get_or_insert(assumed);
         }

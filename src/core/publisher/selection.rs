@@ -28,7 +28,7 @@ use crate::types::time::Now;
 /// The policy of `app`, from the settings of its members. Where they disagree, a setting wins over the default: the
 /// primary or else the single mode if any member has it, the highest `min_up`, and the first member's fallback.
 fn policy(known: &Known, app: &AppName) -> Option<Policy> {
-    if !known.node_states.iter().any(|record| record.app(app).is_some_and(|it| it.selection.is_some())) {
+    if !known.node_states.iter().any(|node_state| node_state.app(app).is_some_and(|it| it.selection.is_some())) {
         return None;
     }
     let default = Selection::default();

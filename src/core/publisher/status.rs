@@ -39,8 +39,8 @@ impl Publisher {
 fn differences(known: &Known, app: &AppName) -> BTreeMap<String, BTreeMap<String, Vec<String>>> {
     let (default, mut keys) = (Selection::default(), BTreeMap::<_, BTreeMap<_, Vec<_>>>::new());
     let members = known.view.members().iter().filter(|(_, member)| member.state != MemberState::Left);
-    let records = members.filter_map(|(name, _)| known.node_states.get(name)).filter(|it| it.has_selection());
-    for (member, report) in records.filter_map(|record| Some((&record.node, record.app(app)?))) {
+    let node_states = members.filter_map(|(name, _)| known.node_states.get(name)).filter(|it| it.has_selection());
+    for (member, report) in node_states.filter_map(|node_state| Some((&node_state.node, node_state.app(app)?))) {
         let Selection { min_up, mode, fallback, fallback_after, .. } = report.selection.as_deref().unwrap_or(&default);
         let addresses: Vec<_> = fallback.iter().map(ToString::to_string).collect();
         let values = [

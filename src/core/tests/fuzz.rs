@@ -136,7 +136,7 @@ fn settings(text: &str, port: u16) -> Settings {
         maintained_by_clock: false,
         held_by_clock: false,
         values: Default::default(),
-        letters: Vec::new(),
+        stored_deliveries: Vec::new(),
         restart_note: None,
         handlers: vec![handler],
         random: [port as u8; 32],
@@ -287,7 +287,7 @@ impl Fuzz {
         let short = ShortDigest::new(&self.rng.random());
         let handlers = vec![HandlerTag { name: short, config: short, component: Some(short) }];
         let (boot, sequence) = (self.rng.random_range(0..3), self.rng.random());
-        let record = NodeState {
+        let node_state = NodeState {
             node: self.name(),
             boot,
             sequence,
@@ -312,7 +312,7 @@ impl Fuzz {
             reasons: Default::default(),
             later: Later::new(&vec![1; self.rng.random_range(0..3)]),
         };
-        Report::from(&record).within(if self.rng.random() { 0 } else { MAX_DATAGRAM })
+        Report::from(&node_state).within(if self.rng.random() { 0 } else { MAX_DATAGRAM })
     }
 
     fn receipt(&mut self) -> Receipt {
@@ -341,13 +341,14 @@ impl Fuzz {
             6 => Message::Summary(vec![Part { to: Some(self.name()), hash: nonce }, Part { to: None, hash: nonce }]),
             7 => Message::Differing(vec![(None, Some(self.name())), (Some(self.name()), None)]),
             8 => {
-                let line = DigestLine { node: self.name(), standing: Some(self.standing()), record: Some((1, nonce)) };
+                let line =
+                    DigestLine { node: self.name(), standing: Some(self.standing()), node_state: Some((1, nonce)) };
                 let (from, to) = (Some(self.name()), None);
                 Message::Digest(Digest { from, to, reply: true, joined: true, lines: vec![line; 3] })
             }
             9 => {
                 let member = Some((self.identity(), self.standing()));
-                Message::Entries(vec![Entry { member, record: Some(self.report()) }])
+                Message::Entries(vec![Entry { member, node_state: Some(self.report()) }])
             }
             10 => {
                 let told = vec![self.receipt(); self.rng.random_range(0..3)];

@@ -39,7 +39,7 @@ impl Clock {
 impl Values {
     /// The highest counter in the store and in the node states, which cover writes that this node has not pulled yet.
     fn highest_counter(&self, known: &Known) -> u64 {
-        let announced = known.node_states.iter().filter_map(|record| Some(record.values?.counter));
+        let announced = known.node_states.iter().filter_map(|node_state| Some(node_state.values?.counter));
         announced.filter(|counter| *counter <= MAX_COUNTER).fold(self.summary.counter, u64::max)
     }
 

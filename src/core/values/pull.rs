@@ -99,7 +99,8 @@ impl Values {
 
     /// The members that may have something new, each with the digest that it has announced.
     fn sources(&self, known: &Known) -> Vec<(NodeName, u64)> {
-        let announced = known.node_states.iter().filter_map(|record| Some((&record.node, record.values?.digest)));
+        let announced =
+            known.node_states.iter().filter_map(|node_state| Some((&node_state.node, node_state.values?.digest)));
         let unknown = announced.filter(|(node, digest)| {
             ![0, self.summary.digest].contains(digest)
                 && !self.pull.merged.contains(digest)

@@ -58,7 +58,7 @@ impl Values {
             if results.contains_key(name) {
                 continue;
             }
-            let is_too_old = known.node_states.get(name).is_some_and(|record| record.values.is_none());
+            let is_too_old = known.node_states.get(name).is_some_and(|node_state| node_state.values.is_none());
             let result = match poll.answers.get(name) {
                 Some(answer) if matches!(answer.state, ResultState::Done | ResultState::NoHandler) => answer.clone(),
                 _ if state == MemberState::Down => {

@@ -22,10 +22,10 @@ const PREFIX: &str = "delivery/";
 const MAX_DEFERRED: usize = 1024;
 
 /// Reads the deliveries in the journal, and drops those that cannot be parsed.
-pub fn letters(journal: &Journal, values: &Values) -> Vec<StoredDelivery> {
+pub fn stored_deliveries(journal: &Journal, values: &Values) -> Vec<StoredDelivery> {
     let entries = values.iter().filter(|(key, _)| key.starts_with(PREFIX));
     let read = entries.filter_map(|(key, value)| match serde_json::from_slice::<StoredDelivery>(value) {
-        Ok(letter) => Some(letter),
+        Ok(stored) => Some(stored),
         Err(error) => {
             tracing::error!(target: "picored::store", key, %error, "a delivery cannot be read and is forgotten");
             drop(journal.write(key.clone(), None));
@@ -83,9 +83,9 @@ impl DeliveryStore {
         Self { journal, written: 0, durable: 0, open, waits, deferred }
     }
 
-    pub(super) fn persist(&mut self, letter: &StoredDelivery) {
-        let value = serde_json::to_vec(letter).expect("plain data has a JSON form");
-        self.write(letter.id(), Some(value));
+    pub(super) fn persist(&mut self, stored: &StoredDelivery) {
+        let value = serde_json::to_vec(stored).expect("plain data has a JSON form");
+        self.write(stored.id(), Some(value));
     }
 
     pub(super) fn settle(&mut self, id: &DeliveryId) {

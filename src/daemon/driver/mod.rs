@@ -40,7 +40,7 @@ use picored_core::types::time::{Instant, Now, Wall};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::AbortHandle;
 
-pub use self::deliveries::letters;
+pub use self::deliveries::stored_deliveries;
 use self::deliveries::{DeliveryStore, LogEvent};
 use self::handlers::Handlers;
 use self::reload::{Reload, Request};
@@ -425,7 +425,7 @@ impl Driver {
                     self.start(async move { Input::TurnsPersisted { is_saved: written.await } });
                 }
                 Output::Rollout(task) => self.start_task(*task),
-                Output::Keep(letter) => self.deliveries.persist(&letter),
+                Output::Keep(stored) => self.deliveries.persist(&stored),
                 Output::Settled(id) => self.deliveries.settle(&id),
                 Output::Notice(notice) => self.emit_when_durable(LogEvent::Notice(notice), now.wall),
                 Output::Left => self.ended = Some(Ok(())),

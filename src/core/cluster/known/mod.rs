@@ -146,7 +146,7 @@ impl Known {
 
     /// Whether a member has a release that elects leaders, as far as this node knows.
     pub(crate) fn can_answer(&self, name: &NodeName) -> bool {
-        self.node_states.get(name).is_none_or(|record| record.release.has_leader())
+        self.node_states.get(name).is_none_or(|node_state| node_state.release.has_leader())
     }
 
     /// Whether a member has left for good or was forgotten.
@@ -188,15 +188,15 @@ impl Known {
 
     /// Whether `member` drains in order to stop.
     pub(crate) fn is_stopping(&self, member: &NodeName) -> bool {
-        self.node_states.get(member).is_some_and(|record| record.is_stopping)
+        self.node_states.get(member).is_some_and(|node_state| node_state.is_stopping)
     }
 
-    pub(crate) fn merge_state(&mut self, record: NodeState) {
-        let name = record.node.clone();
+    pub(crate) fn merge_state(&mut self, node_state: NodeState) {
+        let name = node_state.node.clone();
         let sees_down =
             |node_states: &NodeStates| node_states.get(&name).map(|it| it.sees_down.clone()).unwrap_or_default();
         let before = sees_down(&self.node_states);
-        if self.node_states.take(record) {
+        if self.node_states.take(node_state) {
             if before == sees_down(&self.node_states) {
                 self.dirty.add(&name);
             } else {
@@ -206,9 +206,9 @@ impl Known {
     }
 
     /// Takes a node state that this node has written, and gossips it.
-    pub(crate) fn spread(&mut self, now: Instant, record: NodeState) {
-        self.membership.broadcast(now, &record);
-        self.merge_state(record);
+    pub(crate) fn spread(&mut self, now: Instant, node_state: NodeState) {
+        self.membership.broadcast(now, &node_state);
+        self.merge_state(node_state);
         self.membership.gossip(now);
     }
 }

@@ -34,18 +34,19 @@ impl Tally<'_> {
 impl Known {
     /// A tally for each failure that an observer reports or the leader upholds. Nearly always there is none.
     pub(crate) fn tallies(&self) -> Vec<Tally<'_>> {
-        if self.verdicts.is_empty() && self.node_states.iter().all(|record| record.sees_down.is_empty()) {
+        if self.verdicts.is_empty() && self.node_states.iter().all(|node_state| node_state.sees_down.is_empty()) {
             return Vec::new();
         }
         let own = self.node_states.get(&self.settings.name).filter(|_| !self.is_leaving);
         let others = self.membership.active().filter(|identity| !self.node_states.has_left(identity));
         let others = others.filter_map(|identity| self.node_states.get(&identity.name));
-        let active: BTreeMap<_, _> = own.into_iter().chain(others).map(|record| (&record.node, record)).collect();
-        let reported: BTreeSet<_> = active.values().flat_map(|record| &record.sees_down).collect();
+        let active: BTreeMap<_, _> =
+            own.into_iter().chain(others).map(|node_state| (&node_state.node, node_state)).collect();
+        let reported: BTreeSet<_> = active.values().flat_map(|node_state| &node_state.sees_down).collect();
         let mut tallies = Vec::new();
-        for record in self.node_states.iter().filter(|record| !record.is_gone()) {
-            let member = &record.node;
-            for report in record.apps.iter().filter(|report| report.observers > 0) {
+        for node_state in self.node_states.iter().filter(|node_state| !node_state.is_gone()) {
+            let member = &node_state.node;
+            for report in node_state.apps.iter().filter(|report| report.observers > 0) {
                 let app = &report.name;
                 let families =
                     Family::ALL.into_iter().filter(|it| report.publish.iter().any(|a| Family::of(*a) == *it));

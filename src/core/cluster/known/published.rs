@@ -36,7 +36,7 @@ impl Known {
         let mut claimed: BTreeSet<_> = self.view.claimed(app).map(|(address, _)| *address).collect();
         let is_checked = |claim: &AppHealth| claim.standing == AppCondition::Up || claim.standing.fails_check();
         let has_server = self.view.claims(app).values().any(is_checked);
-        let mut selections = self.node_states.iter().filter_map(|record| record.app(app)?.selection.as_deref());
+        let mut selections = self.node_states.iter().filter_map(|state| state.app(app)?.selection.as_deref());
         if let Some(kept) = self.claims.get(app).filter(|_| has_server || selections.any(|it| !it.fallback.is_empty()))
         {
             // A member that is back has said what it publishes now, and nobody waits for one that was forgotten.

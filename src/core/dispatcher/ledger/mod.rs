@@ -296,13 +296,13 @@ impl Ledger {
     }
 
     /// The entry to keep on disk for a delivery that waits for another try.
-    pub fn letter(&self, now: Now, key: &ScopeKey) -> Option<StoredDelivery> {
+    pub fn stored_retry(&self, now: Now, key: &ScopeKey) -> Option<StoredDelivery> {
         let line = self.lines.get(key)?;
         let (due, delivery) = line.waiting.as_ref()?;
         let last = LastEnd::clone(delivery.last.as_ref()?);
         let time = now.wall.after(due.since(now.at));
         let paused = line.paused_until >= *due && *due > now.at;
-        Some(StoredDelivery { time, paused, ..letter(delivery, Outcome::Retry, last) })
+        Some(StoredDelivery { time, paused, ..to_stored(delivery, Outcome::Retry, last) })
     }
 
     /// Keeps a delivery that was given up as a dead letter, with its outcome and the end of its last try.
@@ -313,24 +313,24 @@ impl Ledger {
         outcome: Outcome,
         end: &RunEnd,
     ) -> Arc<StoredDelivery> {
-        let letter = Arc::new(StoredDelivery { time: now, ..letter(delivery, outcome, LastEnd::new(end)) });
-        self.dead.push(letter.clone());
-        letter
+        let stored = Arc::new(StoredDelivery { time: now, ..to_stored(delivery, outcome, LastEnd::new(end)) });
+        self.dead.push(stored.clone());
+        stored
     }
 
     /// Drops the dead letters that are too old or too many, and returns their ids.
     pub fn expire(&mut self, now: Wall) -> Vec<DeliveryId> {
         let mut kept: BTreeMap<HandlerName, usize> = BTreeMap::new();
-        for letter in &self.dead {
-            *kept.entry(letter.handler.clone()).or_default() += 1;
+        for stored in &self.dead {
+            *kept.entry(stored.handler.clone()).or_default() += 1;
         }
-        let goes = |letter: &mut Arc<StoredDelivery>| {
-            let kept = kept.entry(letter.handler.clone()).or_default();
-            let goes = *kept > DEAD_LETTERS || now.since(letter.time) >= DEAD_LETTER_AGE;
+        let goes = |stored: &mut Arc<StoredDelivery>| {
+            let kept = kept.entry(stored.handler.clone()).or_default();
+            let goes = *kept > DEAD_LETTERS || now.since(stored.time) >= DEAD_LETTER_AGE;
             *kept -= usize::from(goes);
             goes
         };
-        self.dead.extract_if(.., goes).map(|letter| letter.id()).collect()
+        self.dead.extract_if(.., goes).map(|stored| stored.id()).collect()
     }
 
     /// The dead letters, oldest first.
@@ -341,7 +341,7 @@ impl Ledger {
     /// Queues a dead letter again, due at once and with all its tries. Returns `None` if a delivery already waits,
     /// because that one is newer.
     pub fn redeliver(&mut self, now: Instant, id: &DeliveryId) -> Option<ScopeKey> {
-        let place = self.dead.iter().position(|letter| letter.id() == *id)?;
+        let place = self.dead.iter().position(|stored| stored.id() == *id)?;
         let delivery = Delivery { attempt: 1, ..delivery(now, &self.dead[place]) };
         let key = delivery.key.clone();
         let line = self.lines.entry(key.clone()).or_default();
@@ -357,30 +357,30 @@ impl Ledger {
     /// Takes over a delivery that was kept on disk before a restart. A retry waits for its time again, and replaces the
     /// waiting delivery, which is returned. Its time is a time of day, and the clock may have been set. So a retry
     /// never waits longer than the longest pause of its kind.
-    pub fn restore(&mut self, now: Now, letter: StoredDelivery, backoff: Backoff) -> Option<Delivery> {
-        self.next_number = self.next_number.max(letter.number);
-        if letter.outcome != Outcome::Retry {
-            self.dead.push(Arc::new(letter));
+    pub fn restore(&mut self, now: Now, stored: StoredDelivery, backoff: Backoff) -> Option<Delivery> {
+        self.next_number = self.next_number.max(stored.number);
+        if stored.outcome != Outcome::Retry {
+            self.dead.push(Arc::new(stored));
             return None;
         }
         // The short pause in which changes are coalesced is stored like the one that a provider has asked for.
         let is_requested =
-            letter.paused && letter.last.ended_as == RunEnd::RetryAfter(Duration::ZERO, String::new()).word();
+            stored.paused && stored.last.ended_as == RunEnd::RetryAfter(Duration::ZERO, String::new()).word();
         let at_most = if is_requested { MAX_RETRY_AFTER } else { MAX_BACKOFF };
-        let due = now.at + letter.time.since(now.wall).min(at_most);
-        let delivery = delivery(now.at, &letter);
+        let due = now.at + stored.time.since(now.wall).min(at_most);
+        let delivery = delivery(now.at, &stored);
         let line = self.lines.entry(delivery.key.clone()).or_default();
-        if letter.paused {
+        if stored.paused {
             line.paused_until = due;
         }
-        if backoff == Backoff::OfScope && letter.attempt > 1 {
-            (line.failures, line.retry_at) = (letter.attempt - 1, due);
+        if backoff == Backoff::OfScope && stored.attempt > 1 {
+            (line.failures, line.retry_at) = (stored.attempt - 1, due);
         }
         line.waiting.replace((due, delivery)).map(|(_, old)| old)
     }
 }
 
-fn letter(delivery: &Delivery, outcome: Outcome, last: LastEnd) -> StoredDelivery {
+fn to_stored(delivery: &Delivery, outcome: Outcome, last: LastEnd) -> StoredDelivery {
     let Delivery { id, event, attempt, .. } = delivery;
     StoredDelivery {
         handler: id.handler.clone(),
@@ -399,11 +399,11 @@ fn letter(delivery: &Delivery, outcome: Outcome, last: LastEnd) -> StoredDeliver
     }
 }
 
-/// The delivery of a letter.
-pub fn delivery(since: Instant, letter: &StoredDelivery) -> Delivery {
-    let key = ScopeKey { handler: letter.handler.clone(), app: letter.app.clone() };
-    let (attempt, last) = (letter.attempt, Some(Box::new(letter.last.clone())));
-    Delivery { id: letter.id(), key, event: letter.to_event(), attempt, since, last }
+/// The delivery that was stored.
+pub fn delivery(since: Instant, stored: &StoredDelivery) -> Delivery {
+    let key = ScopeKey { handler: stored.handler.clone(), app: stored.app.clone() };
+    let (attempt, last) = (stored.attempt, Some(Box::new(stored.last.clone())));
+    Delivery { id: stored.id(), key, event: stored.to_event(), attempt, since, last }
 }
 
 impl Line {

@@ -238,8 +238,8 @@ fn give_up(ledger: &mut Ledger, scope: &str, wall: u64) -> (Arc<StoredDelivery>,
     let run = ledger.start(at(0), |_| true).unwrap();
     let end = RunEnd::Permanent("no such zone".into());
     let (delivery, outcome) = ledger.finish(at(0), &run.id, (&end, Backoff::OfDelivery), &mut rng()).unwrap();
-    let letter = ledger.persist_dead_letter(Wall(wall), &delivery, outcome, &end);
-    (letter, ledger.expire(Wall(wall)).pop())
+    let stored = ledger.persist_dead_letter(Wall(wall), &delivery, outcome, &end);
+    (stored, ledger.expire(Wall(wall)).pop())
 }
 
 #[test]
@@ -247,17 +247,17 @@ fn a_retry_keeps_its_time_over_a_restart() {
     let mut ledger = Ledger::default();
     offer(&mut ledger, 0, "www", "e0");
     let run = ledger.start(at(0), |_| true).unwrap();
-    assert_eq!(ledger.letter(now(0, 1000), &key("www")), None, "a delivery is kept only after its first try");
+    assert_eq!(ledger.stored_retry(now(0, 1000), &key("www")), None, "a delivery is kept only after its first try");
     ledger.finish(at(0), &run.id, (&RunEnd::Retry("refused".into()), Backoff::OfDelivery), &mut rng()).unwrap();
     let due = ledger.poll_timeout(|_| true).unwrap();
-    let letter = ledger.letter(now(100, 5000), &key("www")).unwrap();
-    assert_eq!((letter.attempt, letter.paused, letter.last.text.as_str()), (2, false, "refused"));
-    assert_eq!(letter.time, Wall(5000).after(due.since(at(100))));
+    let stored = ledger.stored_retry(now(100, 5000), &key("www")).unwrap();
+    assert_eq!((stored.attempt, stored.paused, stored.last.text.as_str()), (2, false, "refused"));
+    assert_eq!(stored.time, Wall(5000).after(due.since(at(100))));
 
     // The process was down for 300 ms, and its clock starts again.
     let mut next = Ledger::default();
-    assert_eq!(next.restore(now(7, 5300), letter.clone(), Backoff::OfDelivery), None);
-    let wait = letter.time.since(Wall(5300));
+    assert_eq!(next.restore(now(7, 5300), stored.clone(), Backoff::OfDelivery), None);
+    let wait = stored.time.since(Wall(5300));
     assert_eq!(next.poll_timeout(|_| true), Some(at(7) + wait));
     let again = next.start(at(7) + wait, |_| true).unwrap();
     assert_eq!((again.id.clone(), again.attempt, again.event.id.as_str()), (run.id, 2, "e0"));
@@ -272,10 +272,10 @@ fn a_retry_keeps_its_time_over_a_restart() {
         (0, true, "busy", MAX_BACKOFF),
         (0, true, "retry-after", MAX_RETRY_AFTER),
     ] {
-        let last = LastEnd { ended_as: ended_as.into(), ..letter.last.clone() };
-        let time = if wall == 0 { Wall(u64::MAX) } else { letter.time };
+        let last = LastEnd { ended_as: ended_as.into(), ..stored.last.clone() };
+        let time = if wall == 0 { Wall(u64::MAX) } else { stored.time };
         let mut next = Ledger::default();
-        next.restore(now(7, wall), StoredDelivery { time, paused, last, ..letter.clone() }, Backoff::OfDelivery);
+        next.restore(now(7, wall), StoredDelivery { time, paused, last, ..stored.clone() }, Backoff::OfDelivery);
         assert_eq!(next.poll_timeout(|_| true), Some(at(7) + wait));
     }
 }
@@ -287,10 +287,10 @@ fn a_requested_pause_outlives_a_restart() {
     let run = ledger.start(at(0), |_| true).unwrap();
     let end = RunEnd::RetryAfter(Duration::from_secs(30), "429".into());
     ledger.finish(at(0), &run.id, (&end, Backoff::OfDelivery), &mut rng()).unwrap();
-    let letter = ledger.letter(now(0, 1000), &key("www")).unwrap();
-    assert!(letter.paused);
+    let stored = ledger.stored_retry(now(0, 1000), &key("www")).unwrap();
+    assert!(stored.paused);
     let mut next = Ledger::default();
-    next.restore(now(0, 11_000), letter, Backoff::OfDelivery);
+    next.restore(now(0, 11_000), stored, Backoff::OfDelivery);
     assert_eq!(offer(&mut next, 5, "www", "e1"), Some("e0".into()));
     assert_eq!(next.poll_timeout(|_| true), Some(at(20_000)));
 }
@@ -320,19 +320,19 @@ fn dead_letters_are_limited_in_number_and_age() {
 #[test]
 fn a_dead_letter_is_redelivered_unless_a_newer_delivery_waits() {
     let mut ledger = Ledger::default();
-    let letter = give_up(&mut ledger, "www", 7).0;
-    assert_eq!((letter.outcome, letter.attempt, letter.last.ended_as.as_str()), (Outcome::Permanent, 1, "permanent"));
+    let stored = give_up(&mut ledger, "www", 7).0;
+    assert_eq!((stored.outcome, stored.attempt, stored.last.ended_as.as_str()), (Outcome::Permanent, 1, "permanent"));
     offer(&mut ledger, 1, "www", "newer");
-    assert_eq!(ledger.redeliver(at(1), &letter.id()), None);
+    assert_eq!(ledger.redeliver(at(1), &stored.id()), None);
     let newer = ledger.start(at(1), |_| true).unwrap();
-    assert_eq!(ledger.redeliver(at(2), &letter.id()), Some(key("www")));
-    assert_eq!((ledger.redeliver(at(2), &letter.id()), ledger.dead().len()), (None, 0), "once");
-    let kept = ledger.letter(now(2, 9), &key("www")).unwrap();
-    assert_eq!((kept.id(), kept.outcome, kept.attempt, kept.time), (letter.id(), Outcome::Retry, 1, Wall(9)));
+    assert_eq!(ledger.redeliver(at(2), &stored.id()), Some(key("www")));
+    assert_eq!((ledger.redeliver(at(2), &stored.id()), ledger.dead().len()), (None, 0), "once");
+    let kept = ledger.stored_retry(now(2, 9), &key("www")).unwrap();
+    assert_eq!((kept.id(), kept.outcome, kept.attempt, kept.time), (stored.id(), Outcome::Retry, 1, Wall(9)));
     assert_eq!(ledger.start(at(2), |_| true), None, "the scope still runs another delivery");
     ledger.finish(at(3), &newer.id, (&done(), Backoff::OfDelivery), &mut rng()).unwrap();
     let run = ledger.start(at(3), |_| true).unwrap();
-    assert_eq!((run.id.clone(), run.attempt), (letter.id(), 1));
+    assert_eq!((run.id.clone(), run.attempt), (stored.id(), 1));
     let end = RunEnd::Retry("again".into());
     assert_eq!(ledger.finish(at(4), &run.id, (&end, Backoff::OfDelivery), &mut rng()).unwrap().1, Outcome::Retry);
 }

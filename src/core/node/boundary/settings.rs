@@ -80,7 +80,7 @@ pub struct Settings {
     pub values: Store,
     /// Deliveries left over from the last run of the process: those of [`Output::Keep`](super::Output::Keep) without those of
     /// [`Output::Settled`](super::Output::Settled).
-    pub letters: Vec<StoredDelivery>,
+    pub stored_deliveries: Vec<StoredDelivery>,
     /// The note of the life right before this one, as [`crate::node::Node::end_for_restart`] gave it.
     pub restart_note: Option<RestartNote>,
     /// The seed of all its randomness.

@@ -12,10 +12,10 @@ use crate::types::dns_report::DnsReport;
 
 fields!(fixed Identity { name, generation, address });
 fields!(fixed Standing { generation, down, incarnation, suspect });
-fields!(fixed DigestLine { node, standing, record });
+fields!(fixed DigestLine { node, standing, node_state });
 fields!(fixed Digest { from, to, reply, joined, lines });
 fields!(fixed Part { to, hash });
-fields!(fixed Entry { member, record });
+fields!(fixed Entry { member, node_state });
 fields!(fixed Rest { known, unseen });
 fields!(growing DnsReport { foreign, names, ttl, warning, disabled });
 fields!(growing RunFailure { age, is_delay, reason });

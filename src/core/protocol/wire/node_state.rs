@@ -172,8 +172,8 @@ fn with_mode(mut selection: Option<Box<Selection>>, from: Mode, to: Mode) -> Opt
     selection
 }
 
-fn descriptions(record: &NodeState) -> Vec<Description> {
-    let mut node_tags = record.tags.clone();
+fn descriptions(node_state: &NodeState) -> Vec<Description> {
+    let mut node_tags = node_state.tags.clone();
     let describe =
         |AppReport { name, port, publish, observers, maintenance, tags, selection, certificate, later, .. }| {
             Description {
@@ -190,17 +190,17 @@ fn descriptions(record: &NodeState) -> Vec<Description> {
                 later,
             }
         };
-    record.apps.iter().cloned().map(describe).collect()
+    node_state.apps.iter().cloned().map(describe).collect()
 }
 
 impl From<&NodeState> for Report {
     /// The whole state.
-    fn from(record: &NodeState) -> Self {
+    fn from(node_state: &NodeState) -> Self {
         let NodeState { node, boot, sequence, leaving, ready, failing, holding, sees_down, release, later, .. } =
-            record.clone();
-        let health = record.apps.iter().map(|app| (app.state, app.changed)).collect();
-        let apps = List::Whole(descriptions(record));
-        let handlers = List::Whole(record.handlers.clone());
+            node_state.clone();
+        let health = node_state.apps.iter().map(|app| (app.state, app.changed)).collect();
+        let apps = List::Whole(descriptions(node_state));
+        let handlers = List::Whole(node_state.handlers.clone());
         Self {
             node,
             boot,
@@ -214,17 +214,17 @@ impl From<&NodeState> for Report {
             apps,
             handlers,
             release,
-            is_stopping: record.is_stopping,
-            reasons: record.reasons.clone(),
-            values: record.values,
-            keys: record.keys,
-            rollouts: record.rollouts,
-            keeps_vote: record.keeps_vote,
-            has_files: record.has_files,
-            local_health: record.local_health,
-            departure: record.departure,
-            turn: record.turn,
-            tags: if record.apps.is_empty() { record.tags.clone() } else { Tags::new() },
+            is_stopping: node_state.is_stopping,
+            reasons: node_state.reasons.clone(),
+            values: node_state.values,
+            keys: node_state.keys,
+            rollouts: node_state.rollouts,
+            keeps_vote: node_state.keeps_vote,
+            has_files: node_state.has_files,
+            local_health: node_state.local_health,
+            departure: node_state.departure,
+            turn: node_state.turn,
+            tags: if node_state.apps.is_empty() { node_state.tags.clone() } else { Tags::new() },
             later,
         }
     }

@@ -7,7 +7,7 @@ use crate::protocol::job::JobChoice;
 use crate::protocol::keys::{ClusterKey, Fingerprints, Keyring};
 use crate::protocol::message::{Digest, DigestLine, Entry, Message, Part, Rest, Standing};
 use crate::protocol::name_state::NameState;
-use crate::protocol::node_state::tests::record;
+use crate::protocol::node_state::tests::node_state;
 use crate::protocol::node_state::{
     AppState, HandlerTag, LocalHealth, MAX_BROADCAST, MAX_FAILING, MAX_HOLDING, MAX_NODE_STATE, MAX_SEES_DOWN,
     NodeState, ROOM_FOR_APPS, Release,
@@ -33,10 +33,10 @@ fn one_of_each() -> Vec<Message> {
     let address = "203.0.113.5:7946".parse().unwrap();
     let identity = Identity { name: name("web1"), generation: 1_700_000_000_000, address };
     let standing = Standing { generation: 1_700_000_000_000, down: false, incarnation: 3, suspect: true };
-    let line = DigestLine { node: name("web1"), standing: Some(standing), record: Some((1_700_000_000_000, 7)) };
+    let line = DigestLine { node: name("web1"), standing: Some(standing), node_state: Some((1_700_000_000_000, 7)) };
     let (from, to) = (Some(name("web1")), None);
     let release = Release { major: 0, minor: 1, patch: 0 };
-    let record = NodeState { release, ..record("web1", 1_700_000_000_000, 7, AppState::Up) };
+    let node_state = NodeState { release, ..node_state("web1", 1_700_000_000_000, 7, AppState::Up) };
     let ballot = Ballot { time: 1_700_000_000_000, node: name("web1"), boot: 1_700_000_000_000 };
     let tag = ShortDigest::new(&[7; 32]);
     let state = State {
@@ -57,7 +57,7 @@ fn one_of_each() -> Vec<Message> {
         Message::Digest(Digest { from, to, reply: true, joined: false, lines: vec![line] }),
         Message::Entries(vec![Entry {
             member: Some((identity.clone(), standing)),
-            record: Some(Report::from(&record)),
+            node_state: Some(Report::from(&node_state)),
         }]),
         Message::Suspected { identity, incarnation: 3 },
         Message::Summary(vec![Part { to: Some(name("web1")), hash: 1 }, Part { to: None, hash: u64::MAX }]),
@@ -237,7 +237,7 @@ fn a_wrong_length_allocates_nothing() {
 
 /// The state of a node with `apps` applications and a few handlers.
 fn large(apps: usize) -> NodeState {
-    let mut large = record("web1", 1, 7, AppState::Up);
+    let mut large = node_state("web1", 1, 7, AppState::Up);
     large.apps = vec![large.apps[0].clone(); apps];
     let tag = ShortDigest::new(&[1; 32]);
     large.handlers = vec![HandlerTag { name: tag, config: tag, component: Some(tag) }; 5];
@@ -297,7 +297,7 @@ fn the_largest_config_fits() {
 
 #[test]
 fn optional_fields_follow_the_released_bytes() {
-    let plain = record("web1", 1, 7, AppState::Down);
+    let plain = node_state("web1", 1, 7, AppState::Down);
     let reasons = Reasons::new([(ShortDigest::of_sight(&plain.apps[0].name, &plain.node), "status 502")].into_iter());
     let said = NodeState { reasons, ..plain.clone() };
     let (released, bytes) = (bytes(&Report::from(&plain)), bytes(&Report::from(&said)));
@@ -308,7 +308,7 @@ fn optional_fields_follow_the_released_bytes() {
 
 #[test]
 fn departure_follows_the_released_bytes() {
-    let plain = NodeState { leaving: Some(1), keeps_vote: true, ..record("web1", 1, 7, AppState::Up) };
+    let plain = NodeState { leaving: Some(1), keeps_vote: true, ..node_state("web1", 1, 7, AppState::Up) };
     for departure in Departure::ALL {
         let said = NodeState { departure: Some(departure), ..plain.clone() };
         let (released, bytes) = (bytes(&Report::from(&plain)), bytes(&Report::from(&said)));
@@ -320,7 +320,7 @@ fn departure_follows_the_released_bytes() {
 #[test]
 fn primary_mode_travels_as_the_single_mode_and_a_flag() {
     let with = |mode| {
-        let mut state = record("web1", 1, 7, AppState::Down);
+        let mut state = node_state("web1", 1, 7, AppState::Down);
         state.apps[0].selection = Some(Box::new(Selection { mode, ..Selection::default() }));
         state
     };
@@ -340,7 +340,7 @@ fn certificate_follows_the_released_fields_of_an_application() {
 
     let expiring = Certificate::Expiring { host: "www.example.org".into(), until: crate::types::time::Wall(1 << 40) };
     for certificate in [Certificate::Unchecked, expiring] {
-        let mut said = record("web1", 1, 7, AppState::Up);
+        let mut said = node_state("web1", 1, 7, AppState::Up);
         // No observers, and four empty optional fields. Older releases pass on whatever follows them.
         let tail = [bytes(&said.apps[0].publish), vec![0; 5], bytes(&certificate)];
         said.apps[0].certificate = certificate.clone();
@@ -357,7 +357,7 @@ fn largest_turn() -> Turn {
 
 #[test]
 fn files_local_health_and_turn_follow_the_released_bytes() {
-    let plain = NodeState { keys: Some(two_keys()), keeps_vote: true, ..record("web1", 1, 7, AppState::Up) };
+    let plain = NodeState { keys: Some(two_keys()), keeps_vote: true, ..node_state("web1", 1, 7, AppState::Up) };
     let with_files = NodeState { has_files: true, ..plain.clone() };
     let with_fault = NodeState { local_health: LocalHealth::Failing, ..with_files.clone() };
     let with_all = NodeState { turn: Some(largest_turn()), ..with_fault.clone() };
@@ -400,7 +400,7 @@ fn two_keys() -> Fingerprints {
 
 #[test]
 fn fingerprints_follow_the_released_bytes() {
-    let plain = record("web1", 1, 7, AppState::Up);
+    let plain = node_state("web1", 1, 7, AppState::Up);
     for keys in [two_keys(), Fingerprints { secondary: None, ..two_keys() }] {
         let said = NodeState { keys: Some(keys), ..plain.clone() };
         let (released, bytes) = (bytes(&Report::from(&plain)), bytes(&Report::from(&said)));

@@ -391,18 +391,18 @@ pub struct DeliveryStatus {
 }
 
 impl From<&StoredDelivery> for DeliveryStatus {
-    fn from(letter: &StoredDelivery) -> Self {
+    fn from(stored: &StoredDelivery) -> Self {
         Self {
-            delivery: letter.id().to_string(),
-            handler: letter.handler.to_string(),
-            scope: letter.app.as_ref().map_or_else(|| letter.handler.to_string(), ToString::to_string),
-            event: letter.event.to_string(),
-            event_id: letter.event_id.clone(),
-            member: letter.member.as_ref().map(ToString::to_string),
-            state: letter.outcome.as_str().to_owned(),
-            attempt: letter.attempt,
-            time: letter.time.rfc3339(),
-            last: Some(letter.last.clone()),
+            delivery: stored.id().to_string(),
+            handler: stored.handler.to_string(),
+            scope: stored.app.as_ref().map_or_else(|| stored.handler.to_string(), ToString::to_string),
+            event: stored.event.to_string(),
+            event_id: stored.event_id.clone(),
+            member: stored.member.as_ref().map(ToString::to_string),
+            state: stored.outcome.as_str().to_owned(),
+            attempt: stored.attempt,
+            time: stored.time.rfc3339(),
+            last: Some(stored.last.clone()),
         }
     }
 }

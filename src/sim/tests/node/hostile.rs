@@ -86,9 +86,9 @@ fn any_standing(rng: &mut StdRng) -> Standing {
     Standing { generation: any_number(rng), down: rng.random(), incarnation, suspect: rng.random() }
 }
 
-fn any_record(rng: &mut StdRng) -> Report {
+fn any_node_state(rng: &mut StdRng) -> Report {
     let values = maybe(rng, |rng| Summary { digest: any_number(rng), counter: any_number(rng) });
-    let record = NodeState {
+    let node_state = NodeState {
         release: Release::OWN,
         tags: Default::default(),
         values,
@@ -113,7 +113,7 @@ fn any_record(rng: &mut StdRng) -> Report {
         ready: rng.random(),
         handlers: vec![any_tag(rng)],
     };
-    Report::from(&record).within(if rng.random() { 0 } else { MAX_NODE_STATE })
+    Report::from(&node_state).within(if rng.random() { 0 } else { MAX_NODE_STATE })
 }
 
 fn any_tag(rng: &mut StdRng) -> HandlerTag {
@@ -146,12 +146,12 @@ fn any_message(rng: &mut StdRng, overheard: &[Vec<u8>]) -> Message {
             lines: some(rng, |rng| DigestLine {
                 node: any_name(rng),
                 standing: maybe(rng, any_standing),
-                record: maybe(rng, |rng| (any_number(rng), any_number(rng))),
+                node_state: maybe(rng, |rng| (any_number(rng), any_number(rng))),
             }),
         }),
         4 | 5 => Message::Entries(some(rng, |rng| Entry {
             member: maybe(rng, |rng| (any_identity(rng), any_standing(rng))),
-            record: maybe(rng, any_record),
+            node_state: maybe(rng, any_node_state),
         })),
         _ => {
             let mut data = overheard.choose(rng).cloned().unwrap_or_default();
@@ -198,7 +198,7 @@ fn two_nodes_that_call_each_other_dead_cause_no_storm() {
     // A generation of web2 that web2 can never exceed.
     let last = Identity { name: node_name(1), generation: u64::MAX, address: address(1) };
     let standing = Standing { generation: u64::MAX, down: false, incarnation: 0, suspect: false };
-    let entry = Entry { member: Some((last, standing)), record: None };
+    let entry = Entry { member: Some((last, standing)), node_state: None };
     for slot in 0..NODES {
         evil.say(&mut net, slot, &Message::Entries(vec![entry.clone()]));
         evil.listen(&mut net);
@@ -219,7 +219,7 @@ fn a_joining_node_waits_while_it_hears_a_member() {
     (1..3).for_each(|slot| net.start(slot));
     // A member that holds what they lack, but never delivers it.
     let standing = Standing { generation: BORN, down: false, incarnation: 0, suspect: false };
-    let lines = vec![DigestLine { node: name("nobody"), standing: Some(standing), record: None }];
+    let lines = vec![DigestLine { node: name("nobody"), standing: Some(standing), node_state: None }];
     let digest = Message::Digest(Digest { from: None, to: None, reply: false, joined: true, lines });
     for _ in 0..20 {
         for slot in 1..3 {

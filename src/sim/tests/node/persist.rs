@@ -34,8 +34,8 @@ fn start(net: &mut Net) {
 }
 
 fn kept(net: &Net) -> Vec<(DeliveryId, Outcome, u32)> {
-    let letters = net.disk(0).deliveries.iter();
-    letters.map(|(id, letter)| (id.clone(), letter.outcome, letter.attempt)).collect()
+    let stored_deliveries = net.disk(0).deliveries.iter();
+    stored_deliveries.map(|(id, stored)| (id.clone(), stored.outcome, stored.attempt)).collect()
 }
 
 fn fail(net: &mut Net) -> DeliveryId {
@@ -96,7 +96,7 @@ fn a_dead_letter_survives_a_crash_and_can_be_redelivered() {
     net.run_until("its application is up", 60_000, |net| net.all_see_up(1));
     net.run(30_000);
     assert_eq!(
-        net.node(0).status().dead.iter().map(|letter| letter.id()).collect::<Vec<_>>(),
+        net.node(0).status().dead.iter().map(|stored| stored.id()).collect::<Vec<_>>(),
         std::slice::from_ref(&id)
     );
     net.trace.lines.clear();

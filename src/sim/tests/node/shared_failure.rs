@@ -61,10 +61,10 @@ fn a_server_of_an_earlier_release_is_not_asked() {
     let (leader, failed) = (leader(&net), (leader(&net) + 1) % 3);
     // Its check passes, so it would stay if it were asked.
     let node = net.node_mut(leader);
-    let mut record = node.node_state(&node_name(failed)).unwrap().clone();
-    record.apps[0].state = picored_core::protocol::node_state::AppState::Down;
+    let mut node_state = node.node_state(&node_name(failed)).unwrap().clone();
+    node_state.apps[0].state = picored_core::protocol::node_state::AppState::Down;
     let release = Release { major: 0, minor: 2, patch: 0 };
-    node.merge_state(NodeState { release, sequence: record.sequence + 1, ..record });
+    node.merge_state(NodeState { release, sequence: node_state.sequence + 1, ..node_state });
     net.run_until("it is out", 1500, |net| net.record().len() == 2);
 }
 

@@ -234,7 +234,7 @@ fn single_server_stays_until_it_fails() {
         assert_eq!(site.maintain(1, true), ["web1"]);
         assert_eq!(site.maintain(1, false), NOTHING);
         site.after(|site| (1..3).for_each(|slot| site.net.set_apps(slot, false)));
-        assert_eq!(site.set_app(0, false), NOTHING, "the record is never emptied");
+        assert_eq!(site.set_app(0, false), NOTHING, "the node_state is never emptied");
         assert_eq!(site.set_app(2, true), ["web3"]);
     }
 }
@@ -340,8 +340,8 @@ fn status_names_a_leader_of_an_older_release() {
     let leader = node_name(site.leader());
     let node = site.net.node_mut(2);
     assert_eq!(node.status().selections[0].ignored_by, None);
-    let record = node.node_state(&leader).unwrap().clone();
-    node.merge_state(NodeState { sequence: record.sequence + 1, values: None, ..record });
+    let node_state = node.node_state(&leader).unwrap().clone();
+    node.merge_state(NodeState { sequence: node_state.sequence + 1, values: None, ..node_state });
     assert_eq!(node.status().selections[0].ignored_by, Some(leader.to_string()));
 }
 
