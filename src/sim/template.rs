@@ -142,6 +142,32 @@ impl Template {
         }
     }
 
+    /// Adds a notifier, a managed file, a deploy of the value `release`, and an operator's key to a website.
+    #[must_use]
+    pub fn with_all_handlers(mut self) -> Self {
+        let like_dns = self.handlers[0].clone();
+        let stock = |name: &str, source: &str, run_on| Handler {
+            name: name.parse().expect("a name"),
+            source: Source::Builtin(source.into()),
+            run_on,
+            apps: Vec::new(),
+            config: Default::default(),
+            ..like_dns.clone().without_grants()
+        };
+        self.handlers.extend([
+            stock("chat", "notify", RunOn::One),
+            Handler { files: vec!["backends".parse().expect("a name")], ..stock("backends", "template", RunOn::Every) },
+            Handler {
+                actions: vec!["deploy".parse().expect("a name")],
+                values: vec!["release".parse().expect("a name")],
+                ..stock("deploy", "on-change", RunOn::Every)
+            },
+        ]);
+        // Nodes compare the versions of this one.
+        self.handlers[0].source = Source::File("dns.wasm".into());
+        Self { has_operator_key: true, ..self }
+    }
+
     /// Machines without applications and handlers: membership only.
     pub fn membership() -> Self {
         Self { apps: Vec::new(), handlers: Vec::new(), ..Self::website() }

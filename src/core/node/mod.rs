@@ -44,7 +44,6 @@ use rand::rngs::StdRng;
 
 use self::described::Originals;
 use self::effect::{Effect, Tick};
-use crate::cluster::dirty::Dirty;
 use crate::cluster::known::{Known, PERIOD};
 use crate::dispatcher::Dispatcher;
 use crate::election::Election;
@@ -307,8 +306,8 @@ impl Node {
             self.carry_out(now, Effect::Announce);
         }
         // Before this node runs handlers, it waits for a time that may come without any change.
-        if !self.known.has_settled_in {
-            self.known.dirty = Dirty::All;
+        if !self.known.has_settled_in && now.at >= self.next_look {
+            self.known.dirty.add(&self.known.settings.name);
         }
         self.timers.push(self.known.membership.next_look(now.at), Tick::Look);
     }

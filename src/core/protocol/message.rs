@@ -137,7 +137,7 @@ pub enum Message {
     DescribeHandlers(Vec<ShortDigest>),
     /// The answer to that.
     Handlers(Vec<HandlerInfo>),
-    /// A node's list of reported incidents: the answer to [`Self::ExchangeNotified`], or from or to a release without that.
+    /// A node's list of reported incidents: the answer to [`Self::ExchangeNotified`], or one that asks for no answer.
     Notified(Notified),
     /// To a member that has other cluster-wide values: asks for a page of them.
     ValuesRequest {

@@ -81,8 +81,9 @@ impl Publisher {
         facts: &Facts<'_>,
         now: Instant,
         app: &AppName,
+        mut claims: BTreeMap<NodeName, AppHealth>,
     ) -> BTreeMap<NodeName, AppHealth> {
-        let (mut claims, timeout) = (known.view.claims(app), Self::decided_within(known));
+        let timeout = Self::decided_within(known);
         let published: BTreeSet<_> = self.governor.published(app).cloned().collect();
         let is_unchecked = |member: &NodeName| known.view.members()[member].apps[app].state == AppState::Unknown;
         for (member, claim) in &mut claims {
@@ -175,7 +176,8 @@ impl Publisher {
             let claims = known.view.claims(&app);
             self.adopt_with_policy(known, facts, time, &app, &claims);
             self.governor.set_abandoned(&app, is_abandoned(known, time, &app, &claims));
-            let mut claims = if role == Role::Leads { self.app_claims(known, facts, now, &app) } else { claims };
+            let mut claims =
+                if role == Role::Leads { self.app_claims(known, facts, now, &app, claims) } else { claims };
             self.compare(known, role, time, &app, &mut claims);
             let is_single = self.governor.policy(&app).is_some_and(|policy| policy.mode == Mode::Single);
             if let Some(unusable) = facts.unusable.get(&app).filter(|_| is_single) {

@@ -8,6 +8,7 @@
 //! A decision lists only the members that are out. A member that it does not list is either published or unknown to
 //! the leader, and [`take_over`] tells the two apart. For applications with a policy, `selection` then narrows the result.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -109,8 +110,9 @@ fn decided(
         let Some((age, receipt)) = receipt.filter(|(_, it)| !it.has_published(member)) else { return Past::Published };
         return receipt.failure(age, member).map_or(Past::Out, |(ago, weight)| Past::Failed(ago, weight));
     }
-    let member = ShortDigest::of_node(member);
-    match state.out.iter().find(|out| (out.app, out.member) == (app, member)) {
+    // Mostly no member is out, and the digest is not needed.
+    let member = LazyCell::new(|| ShortDigest::of_node(member));
+    match state.out.iter().find(|out| out.app == app && out.member == *member) {
         None => Past::Published,
         Some(Out { weight: 0, .. }) => Past::Out,
         Some(Out { since, weight, .. }) => {
@@ -153,7 +155,7 @@ impl Publisher {
         self.record_receipt_at_start(known, time, app);
         let position = self.position(facts.role);
         let met = self.met.entry(app.clone()).or_default();
-        let new: BTreeSet<_> = claims.keys().filter(|member| met.insert((*member).clone())).collect();
+        let new: BTreeSet<_> = claims.keys().filter(|it| !met.contains(*it) && met.insert((*it).clone())).collect();
         if position == Position::Leader && new.is_empty() {
             // The table would leave every member as it is.
             return;

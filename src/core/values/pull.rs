@@ -15,6 +15,7 @@ use crate::protocol::message::Message;
 use crate::protocol::route::Route;
 use crate::protocol::values::{Page, Store};
 use crate::types::name::{NodeName, ValueKey};
+use crate::types::snapshot::MemberState;
 use crate::types::time::{Instant, Now};
 
 /// After this many requests for one page, the node tries any member again.
@@ -134,7 +135,15 @@ impl Values {
         transfer.requests += 1;
         transfer.retry_at = now + known.membership.probe_period() / 2;
         let (request, after) = (transfer.request, transfer.received.entries.keys().next_back().cloned());
-        self.out.push(Effect::Tell(transfer.member.clone(), Message::ValuesRequest { request, after }));
+        let request = Message::ValuesRequest { request, after };
+        // A node that gets no datagrams takes longer to notice that than its handlers wait for the values.
+        let is_repeated = transfer.requests > 1 || !self.pull.silent.is_empty();
+        if let Some(member) = known.view.members().get(&transfer.member).filter(|it| it.state != MemberState::Degraded)
+            && is_repeated
+        {
+            self.out.push(Effect::Fetch(member.address, request.clone()));
+        }
+        self.out.push(Effect::Tell(transfer.member.clone(), request));
         self.pull.transfer = Some(transfer);
     }
 

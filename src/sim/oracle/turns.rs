@@ -84,7 +84,7 @@ impl Turns {
     }
 
     pub(crate) fn on_reboot(&mut self, now: Instant, machine: usize) {
-        if self.holders.get(&machine).is_some_and(|holder| holder.is_reboot) {
+        if self.holders.get(&machine).is_some_and(|holder| holder.is_reboot && holder.done.is_none()) {
             self.on_work_done(now, machine);
         }
     }

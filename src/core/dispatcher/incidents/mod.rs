@@ -238,7 +238,7 @@ impl Dispatcher {
             notified.open.retain(|(subject, _)| subjects.contains(subject));
         }
         self.persist_notified();
-        self.replicate(known, handler);
+        self.spread_list(known, handler);
     }
 
     fn persist_notified(&mut self) {

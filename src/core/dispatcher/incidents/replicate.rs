@@ -84,6 +84,15 @@ impl Dispatcher {
         }
     }
 
+    /// Sends a list that has just changed. A node that has ceased to be the runner during its run sends it once.
+    pub(super) fn spread_list(&mut self, known: &Known, handler: &Handler) {
+        if self.incidents.notifiers.get(&handler.name).is_some_and(|it| it.replication.is_some()) {
+            self.replicate(known, handler);
+        } else if known.mode(handler).has_one_runner() {
+            self.send_to_all(known, &Message::Notified(self.list(ShortDigest::of_name(&handler.name))));
+        }
+    }
+
     /// Sends the list of `handler` to the members that may lack it, if this node is the runner.
     pub(super) fn replicate(&mut self, known: &Known, handler: &Handler) {
         let list = self.list(ShortDigest::of_name(&handler.name));
@@ -122,7 +131,7 @@ impl Dispatcher {
         self.out.send(from, Message::Notified(if own.epoch > theirs.epoch { own } else { theirs }));
     }
 
-    /// Takes a member's answer, or the list of a runner of an earlier release.
+    /// Takes a member's answer, or the list of a runner that expects no answer.
     pub(crate) fn on_notified(&mut self, known: &Known, (from, sender): (Route, &NodeName), theirs: &Notified) {
         self.out.push(Effect::Close(from));
         self.adopt_list(known, theirs);

@@ -11,7 +11,7 @@ use picored_core::types::snapshot::Snapshot;
 use picored_core::types::status::Phase;
 use picored_sim::{Command, Invariant, Order, Simulation, System, Template};
 
-use crate::mixed::{dns, keys_after, release, with_all_handlers, with_interface};
+use crate::mixed::{dns, keys_after, release, with_interface};
 use crate::setting::{secs, settled};
 use crate::turns::with_turns;
 
@@ -19,7 +19,7 @@ use crate::turns::with_turns;
 fn site(invariant: Invariant) -> Simulation {
     use Invariant::{TurnCover, TurnDrained, TurnLimit, TurnsEnded};
     let has_turns = matches!(invariant, TurnLimit | TurnCover | TurnDrained | TurnsEnded);
-    let with_handlers = if has_turns { with_turns } else { with_all_handlers };
+    let with_handlers = if has_turns { with_turns } else { Template::with_all_handlers };
     let mut template = with_handlers(with_interface(Template::website()));
     if invariant == Invariant::NoReplica {
         template.apps[0].selection.mode = Mode::Primary;

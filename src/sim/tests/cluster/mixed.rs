@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use picored_core::config::{AddressSource, Handler, RunOn, Source};
+use picored_core::config::AddressSource;
 use picored_core::node::Node;
 use picored_core::protocol::keys::{ClusterKey, Keyring};
 use picored_core::protocol::message::MaintenanceOrder;
@@ -28,31 +28,6 @@ pub(crate) fn dns() -> HandlerName {
 
 pub(crate) fn release() -> ValueKey {
     "release".parse().unwrap()
-}
-
-/// Adds a notifier, a managed file, a deploy and an operator's key to a website.
-pub(crate) fn with_all_handlers(mut template: Template) -> Template {
-    let like_dns = template.handlers[0].clone();
-    let stock = |name: &str, source: &str, run_on| Handler {
-        name: name.parse().unwrap(),
-        source: Source::Builtin(source.into()),
-        run_on,
-        apps: Vec::new(),
-        config: Default::default(),
-        ..like_dns.clone().without_grants()
-    };
-    template.handlers.extend([
-        stock("chat", "notify", RunOn::One),
-        Handler { files: vec!["backends".parse().unwrap()], ..stock("backends", "template", RunOn::Every) },
-        Handler {
-            actions: vec!["deploy".parse().unwrap()],
-            values: vec![release()],
-            ..stock("deploy", "on-change", RunOn::Every)
-        },
-    ]);
-    // Nodes compare the versions of this one.
-    template.handlers[0].source = Source::File("dns.wasm".into());
-    Template { has_operator_key: true, ..template }
 }
 
 /// Publishes the addresses of an interface, in both families.
@@ -84,7 +59,7 @@ fn template(seed: u64) -> Template {
         1 => template.apps[0].publish = published(0, 0).into(),
         _ => {}
     }
-    with_all_handlers(perhaps_with_backups(seed, template))
+    Template::with_all_handlers(perhaps_with_backups(seed, template))
 }
 
 /// What an operator does with the features, and the faults that only they meet.

@@ -6,7 +6,8 @@ use picored_core::config::{App, MAX_APPS};
 use picored_core::types::name::AppName;
 use picored_sim::{Report, Scenario, Simulation, System, Template};
 
-use crate::setting::{lossy, number, secs, seeds};
+use crate::setting::{lossy, number, secs, seeds, settled};
+use crate::troubles::publishes;
 
 /// Starts `count` machines, lets them run for a while, and kills one. Returns the bytes that a node sends per second,
 /// and the report.
@@ -87,5 +88,17 @@ fn a_cold_start_of_a_hundred_is_complete_in_twelve_seconds() {
             simulation.run(Duration::from_millis(100));
         }
         simulation.settle(secs(2)).expect("all see each other two seconds after the last start");
+    }
+}
+
+#[test]
+fn a_site_that_handles_changes_in_batches_follows_the_death_of_a_tenth() {
+    for seed in seeds(1) {
+        let mut simulation = settled(seed, System::Picored, Template::website(), 60);
+        publishes(&mut simulation, &Vec::from_iter(0..60), 0);
+        (54..60).for_each(|machine| simulation.kill(machine));
+        publishes(&mut simulation, &Vec::from_iter(0..54), 15);
+        (54..60).for_each(|machine| simulation.start(machine));
+        publishes(&mut simulation, &Vec::from_iter(0..60), 15);
     }
 }

@@ -10,7 +10,7 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 
 use crate::known::storms;
-use crate::mixed::{release, with_all_handlers};
+use crate::mixed::release;
 use crate::setting::{perhaps_with_backups, secs, settled, with_observers, without_holds};
 use crate::troubles::{Troubles, is_right, publishes, were_judged};
 
@@ -24,7 +24,7 @@ const COMMANDS: [Command; 10] = {
 
 /// Makes the deploy a rolling action. Turns are short, so that a storm has many of them.
 pub(crate) fn with_turns(template: Template) -> Template {
-    let mut template = Template { has_operator_key: false, ..with_all_handlers(template) };
+    let mut template = Template { has_operator_key: false, ..template.with_all_handlers() };
     let turns = &mut template.turns;
     turns.rolling.insert("deploy".parse().unwrap());
     (turns.healthy_for, turns.recover_within, turns.reboot_within) = (secs(5), secs(30), secs(90));
