@@ -22,11 +22,11 @@ fn cpu_time() -> Duration {
 
 /// Causes `event`, lets the cluster run, and prints one row.
 fn measure(simulation: &mut Simulation, size: usize, name: &str, event: impl FnOnce(&mut Simulation)) {
-    let (time, bytes, cpu) = (simulation.elapsed(), simulation.network.packets.bytes, cpu_time());
+    let (time, bytes, cpu) = (simulation.elapsed(), simulation.network.packets().bytes, cpu_time());
     event(simulation);
     simulation.run(PHASE);
     let cpu = (cpu_time() - cpu).as_secs_f64() * 1000.0 / size as f64;
-    let sent = (simulation.network.packets.bytes - bytes) as f64 / 1000.0 / size as f64;
+    let sent = (simulation.network.packets().bytes - bytes) as f64 / 1000.0 / size as f64;
     println!("| {size} | {name} | {} | {cpu:.1} | {sent:.1} |", (simulation.elapsed() - time).as_secs());
 }
 
