@@ -102,6 +102,8 @@ pub(crate) enum Tick {
     Look,
     Exchange,
     SpreadLeave,
+    /// A new runner of a notifier may be ready to send.
+    Notices,
     /// The time for a connection that this node opened is over.
     HangUp(u64),
 }

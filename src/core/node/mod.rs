@@ -263,6 +263,7 @@ impl Node {
                     self.values(now, |it, known| it.resync(known, now));
                     self.advance_rollouts(now);
                 }
+                Tick::Notices => self.dispatcher.review_incidents(),
                 Tick::SpreadLeave => self.local(now, |it, _| it.spread_leave(now.at)),
                 Tick::HangUp(number) => self.peers(now, |it, known| it.close_expired(known, now.at, number)),
             }

@@ -11,7 +11,7 @@ use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::{Dispatcher, Facts};
-use crate::node::effect::Effect;
+use crate::node::effect::{Effect, Tick};
 use crate::protocol::message::Message;
 use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::LAST_EPOCH;
@@ -79,9 +79,15 @@ impl Dispatcher {
             None => {
                 notifier.replication =
                     Some(Replication { since: now, has_caught_up: false, replicas: BTreeMap::new() });
+                self.out.wake(now + MIN_CATCH_UP, Tick::Notices);
                 self.replicate(known, handler);
             }
         }
+    }
+
+    /// Has the notices assessed again.
+    pub(crate) const fn review_incidents(&mut self) {
+        self.incidents.mark_changed();
     }
 
     /// Sends a list that has just changed. A node that has ceased to be the runner during its run sends it once.
@@ -138,6 +144,7 @@ impl Dispatcher {
         let mut notifiers = self.incidents.notifiers.iter_mut();
         let notifier = notifiers.find(|(name, _)| ShortDigest::of_name(name) == theirs.handler);
         if let Some(replica) = notifier.and_then(|(_, it)| it.replication.as_mut()?.replicas.get_mut(sender)) {
+            self.incidents.is_changed |= replica.answered.is_none();
             replica.answered = replica.answered.max(Some(theirs.epoch));
         }
     }
