@@ -180,6 +180,7 @@ def follow_recipe(site: Site) -> None:
     assert internet.record() == [web1.ipv4, web2.ipv4], "the new server is in DNS without a certificate"
     site.order(new)
     internet.wait_for_record(web1, web2, new)
+    assert internet.validations() == (4, 1), "only the control may fail"
     report("a new server with an HTTPS check got its certificate, and then entered DNS")
 
     for server in site.servers:
@@ -202,7 +203,8 @@ def follow_recipe(site: Site) -> None:
     if isinstance(recipe, Nginx):
         assert "503" in site.answer(web1, "/.well-known/acme-challenge/[1-500]")
         report("nginx limits the rate of unknown tokens")
-    assert internet.validations() == (8, 1), f"only the control may fail: {internet.validations()}"
+    # pebble now and then reuses an account's validation for a renewal, so the successes are not counted here.
+    assert internet.validations()[1] == 1, "only the control may fail"
 
 
 def main() -> None:

@@ -74,7 +74,7 @@ class Internet:
         machine.write("/var/lib/bind/letsencrypt.org", f"{ZONE}{ACME}. A {machine.ipv4}\n")
         machine.write("/etc/nginx/nginx.conf", NGINX)
         machine.write("/etc/pebble.json", json.dumps({"pebble": PEBBLE}))
-        # Each order is validated anew, and pebble adds no delays or errors of its own.
+        # pebble adds no delays or errors of its own, and reuses as few validations as it can.
         machine.run(f"""
             ip address add {SERVICES} dev eth0
             tsig-keygen picored > /etc/bind/picored.key
