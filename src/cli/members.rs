@@ -9,14 +9,15 @@ use picored_core::types::tag::{Tags, Text};
 
 use super::client::Daemon;
 use crate::admin::client;
-use crate::diagnostics::explain;
+use crate::diagnostics::explain::{self, order};
 use crate::telemetry::log::printable;
 
 /// List the servers of the cluster
 ///
 /// STATE is `alive`, `degraded` (answers over TCP alone), `suspect` (has just stopped answering), `down`, `stopped`,
 /// `left` or `forgotten`. APPS are the applications of a running server, each with its health and the addresses that it
-/// publishes. With --verbose also why a server is suspected or down: which servers it did not answer, and since when.
+/// publishes. With --verbose also why a server is suspected or down: which servers it did not answer, and since when. Of
+/// more than 20 servers, those with a problem come first.
 ///
 /// While a new release is being installed, RELEASE shows what each server runs. While the cluster key is being rotated,
 /// KEYS shows the fingerprints of each server's keys; it sends with the first. TAGS appears if a server has tags; those of
@@ -86,7 +87,7 @@ fn table(members: &[MemberStatus]) -> String {
     let is_rotating = keys.collect::<BTreeSet<_>>().len() > 1;
     let header = ["NAME", "ADDRESS", "STATE", "RELEASE", "KEYS", "GENERATION", "APPS", "TAGS"];
     let is_shown = [true, true, true, releases.len() > 1, is_rotating, true, true, has_tags];
-    let rows = members.iter().map(|member| {
+    let rows = order::problems_first(members, order::has_problem).into_iter().map(|member| {
         // The application states of a member that is gone are outdated.
         let apps = member.apps.iter().filter(|_| is_there(member)).map(app).collect::<Vec<_>>().join(", ");
         let MemberStatus { name, address, release, keys, generation, .. } = member.clone();

@@ -18,6 +18,7 @@ use super::client::Daemon;
 use super::maintenance::duration;
 use super::operator::{Server, SigningArgs, now_ms, pause};
 use crate::admin::{PollResults, SetValue, UnsetValue, client};
+use crate::diagnostics::explain::order::problems_first;
 use crate::telemetry::log::printable;
 
 /// How often `--wait` asks the daemon for the results.
@@ -196,7 +197,9 @@ fn report(server: &Server, daemon: &Daemon, write: &ValueStatus, wait: &Wait) ->
         super::print_json(&results)?;
     } else {
         let row = |it: &NodeResult| [it.node.to_string(), it.result.state.as_str().to_owned(), it.result.text.clone()];
-        super::print(&super::table(["SERVER", "RESULT", "DETAILS"], results.results.iter().map(row)))?;
+        let is_open = |it: &NodeResult| !matches!(it.result.state, ResultState::Done | ResultState::NoHandler);
+        let rows = problems_first(&results.results, is_open).into_iter().map(row);
+        super::print(&super::table(["SERVER", "RESULT", "DETAILS"], rows))?;
     }
     let unread = unread(&results);
     if !wait.strict {

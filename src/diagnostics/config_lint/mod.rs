@@ -10,6 +10,7 @@ mod fallback;
 mod managed;
 mod records;
 mod seeds;
+mod size;
 pub(crate) mod template;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,6 +65,7 @@ pub(crate) fn without_asking(config: &Config, known: Option<usize>) -> Vec<Strin
         .chain(fallback::warnings(config, size))
         .chain(addresses::warnings(config, size))
         .chain(managed::warnings(config))
+        .chain(size::warnings(config, size))
         .collect()
 }
 

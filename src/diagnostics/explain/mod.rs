@@ -4,6 +4,7 @@
 pub(crate) mod attention;
 mod key_rotation;
 pub(crate) mod names;
+pub(crate) mod order;
 pub(crate) mod rollouts;
 pub(crate) mod selection;
 pub(crate) mod standing;
@@ -123,7 +124,7 @@ pub(crate) struct Site<'a> {
     apps: Vec<Application>,
     /// What is wrong, and what to do.
     attention: Vec<(String, String)>,
-    members: &'a [MemberStatus],
+    members: Vec<&'a MemberStatus>,
     handlers: &'a [HandlerStatus],
 }
 
@@ -141,7 +142,7 @@ impl<'a> Site<'a> {
             cut_off: cut_off(status),
             apps: apps(status).into_iter().map(|app| Application::of(status, app, now)).collect(),
             attention: attention::of(status, &deliveries, now),
-            members: &status.members,
+            members: order::problems_first(&status.members, order::has_problem),
             handlers: &status.handlers,
         }
     }

@@ -198,8 +198,9 @@ pub struct LeaderStatus {
 impl LeaderStatus {
     /// `with web1 and web3`
     pub fn company(&self) -> String {
+        const MAX_NAMES: usize = 10;
         let others: Vec<_> = self.voters.iter().filter(|name| **name != self.name).map(String::as_str).collect();
-        if others.is_empty() { "alone".into() } else { format!("with {}", all(&others)) }
+        if others.is_empty() { "alone".into() } else { format!("with {}", super::text::list(&others, MAX_NAMES)) }
     }
 }
 
