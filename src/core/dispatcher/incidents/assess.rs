@@ -112,7 +112,9 @@ impl<'a> Assessment<'a> {
     pub(super) fn server(&mut self, server: &'a NodeName, member: &'a Member) -> Option<Notice> {
         let apps = member.apps.keys().filter(|app| self.handler.sees(app)).map(Some);
         // A handler for certain applications only hears of the servers that have them.
-        let itself = (member.apps.is_empty() && self.handler.apps.is_empty()).then_some(None);
+        let is_subject = member.apps.is_empty() && self.handler.apps.is_empty();
+        // A sender that lacked the server's node state has reported the server itself.
+        let itself = (is_subject || self.open.contains_key(&subject(server, None))).then_some(None);
         let of = |app| Condition::of(self.known, self.facts, (self.records, self.dead), (server, member), app);
         let conditions: Vec<_> = apps.chain(itself).map(of).collect();
         let failure = self.failure(server, &conditions);
@@ -130,12 +132,23 @@ impl<'a> Assessment<'a> {
         kinds.into_iter().find(|kind| self.handler.on.contains(kind))
     }
 
+    /// What was reported about this failure. That of a whole server counts for all its applications, because a sender may
+    /// not know them.
+    fn reported(&self, condition: &Condition<'_>, cause: Cause<'_>) -> Option<Reported> {
+        let of = |app| self.open.get(&subject(condition.server, app)).copied();
+        let of_server = || match condition.app {
+            Some(_) => of(None),
+            None => self.known.view.all_apps().find_map(|app| of(Some(app))),
+        };
+        of(condition.app).or_else(|| of_server().filter(|it| it.is_server_wide && cause.is_server_wide()))
+    }
+
     /// New failures. Their notice waits until it can say what has happened to DNS.
     fn failure(&mut self, server: &NodeName, conditions: &[Condition<'_>]) -> Option<Notice> {
         let (mut new, mut changes, mut kind, mut is_unsettled) = (Vec::new(), Changes::new(), None, false);
         for condition in conditions {
             let Health::Down(cause) = condition.health else { continue };
-            let before = self.open.get(&key(condition));
+            let before = self.reported(condition, cause);
             let is_new = match before {
                 _ if is_part_of_turn(self.known, server, cause) => false,
                 // A server that left long ago is no news.
