@@ -149,6 +149,11 @@ impl Node {
         self.known.is_joined()
     }
 
+    /// Whether this node knows enough to decide.
+    pub fn is_ready(&self) -> bool {
+        self.known.is_ready()
+    }
+
     /// Whether this node is the leader.
     pub fn leads(&self, now: Instant) -> bool {
         self.election.leads(now)

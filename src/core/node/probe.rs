@@ -19,11 +19,6 @@ impl Node {
         &self.known.settings
     }
 
-    /// Whether this node knows enough to decide.
-    pub fn is_ready(&self) -> bool {
-        self.known.is_ready()
-    }
-
     /// Whether this node waits to hear what happened while it was cut off.
     pub fn is_reuniting(&self) -> bool {
         self.peers.is_reuniting()

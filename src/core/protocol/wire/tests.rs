@@ -216,7 +216,7 @@ fn a_message_that_is_cut_off_is_refused_and_bytes_of_a_later_release_are_skipped
     }
     bytes.extend(b"a later field");
     assert_eq!(Message::decode(&bytes), Some(message));
-    assert!(!Message::is_later(&bytes) && Message::is_later(&[43]) && !Message::is_later(&[]));
+    assert!(!Message::is_later(&bytes) && Message::is_later(&[46]) && !Message::is_later(&[]));
 }
 
 #[test]
