@@ -110,6 +110,7 @@ pub struct MemberApp {
 #[derive(Debug, Default)]
 pub struct View {
     members: BTreeMap<NodeName, Member>,
+    revision: u64,
     /// All names that were ever members, including forgotten ones.
     seen: BTreeSet<NodeName>,
     claimed: BTreeMap<AppName, BTreeSet<(IpAddr, NodeName)>>,
@@ -122,6 +123,11 @@ impl View {
     /// All members, by name.
     pub fn members(&self) -> &BTreeMap<NodeName, Member> {
         &self.members
+    }
+
+    /// A number that changes whenever [`Self::members`] may have changed.
+    pub const fn revision(&self) -> u64 {
+        self.revision
     }
 
     /// Whether a node with this name was ever a member.
@@ -232,6 +238,7 @@ impl View {
         dirty: &Dirty,
         facts: impl Iterator<Item = Fact<'a>>,
     ) -> Vec<Event> {
+        self.revision += 1;
         let mut events = Vec::new();
         let before = match dirty {
             Dirty::These(names) => names.iter().filter_map(|name| self.members.remove_entry(name)).collect(),

@@ -54,6 +54,7 @@ mod unusable;
 mod upgrade;
 mod value_result;
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use rand::rngs::StdRng;
@@ -140,6 +141,7 @@ pub(crate) struct Dispatcher {
     drafts: BTreeMap<DeliveryId, Receipt>,
     books: BTreeMap<HandlerName, HandlerBook>,
     scopes: scope::Scopes,
+    runners: RefCell<runner::RunnerCache>,
     /// Events for handlers that subscribe to single events only, until this node or another one has delivered them.
     undelivered: VecDeque<one_shot::Undelivered>,
     /// The members in maintenance about which this node asks the proxies.
@@ -164,6 +166,7 @@ impl Dispatcher {
             drafts: BTreeMap::new(),
             books: BTreeMap::new(),
             scopes: scope::Scopes::default(),
+            runners: RefCell::default(),
             undelivered: VecDeque::new(),
             inquiries: BTreeMap::new(),
             next_local_event: 0,

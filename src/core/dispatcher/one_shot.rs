@@ -66,13 +66,14 @@ impl Dispatcher {
         shared.cloned().unwrap_or(current)
     }
 
-    /// The node that delivers the event: the scope's runner, chosen among those that can have seen it.
+    /// The node that delivers the event: the scope's runner, or another node if that cannot have seen the event.
     fn deliverer<'a>(&self, known: &'a Known, facts: &Facts<'_>, it: &Undelivered) -> Option<&'a NodeName> {
         // A doubtful event is true at least if its own subject has restarted.
         let is_certain = |node: &NodeName| !it.is_doubtful || it.event.member.as_ref() == Some(node);
         let has_seen =
             |node: &NodeName| *node == known.settings.name || !(is_certain(node) && it.has_restarted(known, node));
-        self.runner_among(known, facts, &it.key, has_seen)
+        let runner = self.runner(known, facts, &it.key)?;
+        if has_seen(runner) { Some(runner) } else { self.runner_among(known, facts, &it.key, has_seen) }
     }
 
     /// How long other nodes remember an event that hangs on one node: by then they know whether that node is dead.

@@ -12,11 +12,11 @@ use crate::cluster::known::Known;
 use crate::config::Handler;
 use crate::dispatcher::agreement::{Agreed, Difference, agreed};
 use crate::dispatcher::ledger::ScopeKey;
-use crate::dispatcher::mode::Runners;
+use crate::dispatcher::mode::{Mode, Runners};
 use crate::dispatcher::rendezvous;
 use crate::node::boundary::Notice;
 use crate::node::effect::Effect;
-use crate::protocol::node_state::{HandlerTag, ShortDigest};
+use crate::protocol::node_state::{HandlerTag, NodeState, ShortDigest, Version};
 use crate::types::name::{HandlerName, NodeName};
 
 /// A live node's claim about a handler that it has.
@@ -26,6 +26,15 @@ struct Candidate<'a> {
     tag: &'a HandlerTag,
     ready: bool,
     failing: &'a [ShortDigest],
+}
+
+/// The runners of scopes that one node runs for all. To choose one takes all members, and while events wait to be delivered,
+/// the choice is needed after every message.
+#[derive(Debug, Default)]
+pub(super) struct RunnerCache {
+    /// The revision of the view, the version of this node's state, and the leader.
+    basis: (u64, Option<Version>, Option<NodeName>),
+    runners: BTreeMap<ScopeKey, Option<NodeName>>,
 }
 
 fn agreed_among<'a>(claims: impl Iterator<Item = Candidate<'a>> + Clone) -> Option<Agreed> {
@@ -80,7 +89,22 @@ impl Dispatcher {
     /// handler, a node that writes something else does as much harm as a second runner of one scope. The exception is
     /// a handler that works for its own node alone.
     pub(super) fn runner<'a>(&self, known: &'a Known, facts: &Facts<'_>, key: &ScopeKey) -> Option<&'a NodeName> {
-        self.runner_among(known, facts, key, |_| true)
+        let choose = || self.runner_among(known, facts, key, |_| true);
+        if !known.scope_mode(key).is_some_and(Mode::has_one_runner) {
+            return choose();
+        }
+        let own = known.node_states.get(&known.settings.name).map(NodeState::version);
+        let basis = (known.view.revision(), own, facts.leader.cloned());
+        let mut cache = self.runners.borrow_mut();
+        if cache.basis != basis {
+            *cache = RunnerCache { basis, runners: BTreeMap::new() };
+        }
+        if !cache.runners.contains_key(key) {
+            cache.runners.insert(key.clone(), choose().cloned());
+        }
+        let runner = cache.runners[key].as_ref().and_then(|name| Some(known.view.members().get_key_value(name)?.0));
+        debug_assert_eq!(runner, choose(), "the cache's basis has all that the choice depends on");
+        runner
     }
 
     /// Like [`Self::runner`], but if one node runs the scope for all, it is one of those that are eligible.

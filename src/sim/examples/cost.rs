@@ -1,11 +1,14 @@
 //! Prints what a cold start and single events cost each node of a simulated cluster, as a Markdown table.
 //!
-//! Every node has a website, a DNS handler, a notifier, a managed file with all members, and a deploy. The arguments are
-//! the sizes of the clusters. CPU time includes the simulator's own, and leaves out the kernel's work for sockets.
+//! Every node has a website, a DNS handler, a handler for single events, a notifier, a managed file with all members, and a
+//! deploy. The arguments are the sizes of the clusters. CPU time includes the simulator's own, and leaves out the kernel's
+//! work for sockets.
 #![expect(clippy::print_stdout, reason = "the output is all that this program is for")]
 
 use std::time::Duration;
 
+use picored_core::config::Handler;
+use picored_core::types::event::EventKind;
 use picored_core::types::rollout::Probation;
 use picored_sim::{Order, Simulation, System, Template};
 
@@ -31,7 +34,9 @@ fn measure(simulation: &mut Simulation, size: usize, name: &str, event: impl FnO
 }
 
 fn run(size: usize) {
-    let template = Template::website().with_all_handlers();
+    let mut template = Template::website().with_all_handlers();
+    let on = [EventKind::AppUp, EventKind::AppDown].into();
+    template.handlers.push(Handler { name: "log".parse().expect("a name"), on, ..template.handlers[0].clone() });
     let (app, dns) = (template.apps[0].name.clone(), template.handlers[0].name.clone());
     let simulation = &mut Simulation::new(1, System::Picored, template, size);
     measure(simulation, size, "cold start", |simulation| {
