@@ -27,10 +27,11 @@ impl Assessment<'_> {
         let is_open = |place: Place<'_>| !self.open.is_empty() && self.open.contains_key(&key(place));
         let (mut new, mut over, mut open, mut first) = (Vec::new(), Vec::new(), Vec::new(), None);
         for (server, member) in known.view.members().iter().filter(|(server, _)| concerns(server)) {
-            let apps = known.node_states.get(server).into_iter().flat_map(|state| &state.apps);
-            for app in apps.filter(|app| self.handler.sees(&app.name)) {
-                let place = (&app.name, server);
-                match &app.certificate {
+            let state = known.node_states.get(server);
+            for app in known.view.all_apps().filter(|app| state.is_some() && self.handler.sees(app)) {
+                let place = (app, server);
+                // An application that was removed has no certificate to renew.
+                match state.and_then(|state| state.app(app)).map_or(&Certificate::Fine, |app| &app.certificate) {
                     seen if is_open(place) && (*seen == Certificate::Fine || member.is_gone()) => over.push(place),
                     _ if is_open(place) => open.push(place),
                     Certificate::Expiring { host, until } if member.state.is_active() && *until > known.seen.wall => {

@@ -185,7 +185,7 @@ impl Dispatcher {
         };
         let is_subject = known.mode(handler).is_for_subject;
         let mut first = if is_subject { None } else { assessment.updates(&others).or_else(|| assessment.fallback()) };
-        for app in known.view.apps().filter(|app| !is_subject && handler.sees(app)) {
+        for app in known.view.all_apps().filter(|app| !is_subject && handler.sees(app)) {
             first = first.or(assessment.primary(app));
         }
         // Every server is assessed, so that each wait continues.

@@ -29,7 +29,10 @@ impl Assessment<'_> {
         let passing: Vec<_> = passing.map(|(server, _)| server).collect();
         let records: Vec<_> = self.records.iter().filter(|it| it.scope.1 == *app && it.has_receipts).collect();
         let (names, are_several) = (wording::servers(&passing), passing.len() > 1);
-        let (state, text) = if !follows_primary {
+        let (state, text) = if claims.is_empty() {
+            open.filter(|_| self.facts.unseen.is_empty())?;
+            ("resolved", format!("All clear: no server has {app} any more."))
+        } else if !follows_primary {
             ("resolved", format!("All clear: {app} no longer has the primary mode."))
         } else if passing.len() == 1 {
             open?;

@@ -115,6 +115,16 @@ fn check_without_tls_ends_the_incident() {
 }
 
 #[test]
+fn removal_of_the_application_ends_the_incident() {
+    let (mut net, _) = reported(1, &[2], 86_400);
+    let mut config = net.running_config(2);
+    config.apps.clear();
+    net.with_node(2, |node, now| node.reconfigure(now, config)).unwrap();
+    let messages = net.messages(60);
+    assert!(messages.contains(&"All clear: no certificate expires soon for www on web3.".into()), "{messages:?}");
+}
+
+#[test]
 fn unchanged_certificate_causes_no_gossip() {
     let sent = |repeats: bool| {
         let mut net = Net::with_chat(1, HTTPS);

@@ -137,6 +137,20 @@ fn current_primary_stays_when_the_former_one_returns_from_a_split() {
 }
 
 #[test]
+fn removal_of_the_application_ends_the_incident() {
+    let mut net = database(1, 3);
+    net.set_apps(0, false);
+    assert_eq!(net.messages(120), [NO_PRIMARY]);
+    for machine in 0..3 {
+        let mut config = net.running_config(machine);
+        config.apps.clear();
+        net.with_node(machine, |node, now| node.reconfigure(now, config)).unwrap();
+    }
+    let messages = net.messages(60);
+    assert!(matches!(&messages[..], [it] if it.starts_with("All clear: no server has www any more.")), "{messages:?}");
+}
+
+#[test]
 fn cut_off_replica_does_not_publish_itself() {
     let mut net = database(1, 3);
     net.isolate(2);
