@@ -203,9 +203,9 @@ fn pace(app: &App) -> Option<String> {
     let (refused, hanging) = app.time_to_down()?;
     let (name, fall, interval) = (&app.name, app.fall, Spoken(app.interval));
     let (refused, hanging) = (Spoken(refused), Spoken(hanging));
-    let checks = if fall == 1 { "check" } else { "checks in a row" };
+    let checks = if fall == 1 { "check, which takes" } else { "checks in a row, which take" };
     Some(format!(
-        "app {name}: down after {fall} bad {checks}, which take {refused} if it refuses them and {hanging} if it \
-         hangs; the first one comes within {interval}\n"
+        "app {name}: down after {fall} bad {checks} {refused} if it refuses them and {hanging} if it hangs; \
+         the first one comes within {interval}\n"
     ))
 }

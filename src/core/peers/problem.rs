@@ -204,12 +204,12 @@ impl Peers {
             let holders: Vec<_> = members().filter(|(name, _)| has_some(name)).collect();
             return match holders[..] {
                 [(holder, _), ..] if holders.iter().all(|(_, member)| member.state == MemberState::Down) => {
-                    let text = "all servers with handlers are down: nothing updates the DNS node_state".to_owned();
+                    let text = "all servers with handlers are down: nothing updates the DNS record".to_owned();
                     let remedy = format!("Repair {holder}, or give this server its [[handler]] sections and reload.");
                     vec![(Subject::NoHandler, (text, remedy))]
                 }
                 [(holder, _)] => {
-                    let text = format!("only {holder} has handlers: if it dies, nothing updates the DNS node_state");
+                    let text = format!("only {holder} has handlers: if it dies, nothing updates the DNS record");
                     vec![(Subject::Handler(None), (text, remedy("")))]
                 }
                 _ => Vec::new(),

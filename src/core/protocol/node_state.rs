@@ -501,7 +501,7 @@ pub struct NodeStates {
 }
 
 impl NodeStates {
-    /// Stores `node state` if it is news. If there are [`MAX_NODE_STATES`], a new node takes the place of the oldest one
+    /// Stores `node_state` if it is news. If there are [`MAX_NODE_STATES`], a new node takes the place of the oldest one
     /// that has left, or is refused.
     pub fn take(&mut self, node_state: NodeState) -> bool {
         match self.by_node.get(&node_state.node) {

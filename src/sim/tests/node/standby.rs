@@ -234,7 +234,7 @@ fn single_server_stays_until_it_fails() {
         assert_eq!(site.maintain(1, true), ["web1"]);
         assert_eq!(site.maintain(1, false), NOTHING);
         site.after(|site| (1..3).for_each(|slot| site.net.set_apps(slot, false)));
-        assert_eq!(site.set_app(0, false), NOTHING, "the node_state is never emptied");
+        assert_eq!(site.set_app(0, false), NOTHING, "the record is never emptied");
         assert_eq!(site.set_app(2, true), ["web3"]);
     }
 }
