@@ -271,7 +271,7 @@ impl Standing {
                 let turn = self.turn.as_ref().map(|turn| format!(", and {turn}")).unwrap_or_default();
                 Some(in_maintenance(self.maintenance.as_ref()) + &turn)
             }
-            _ => Some("picored has just started there and has not checked it yet".into()),
+            _ => Some("picored has just started or resumed there and has not checked it yet".into()),
         }
     }
 
