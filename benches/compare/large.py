@@ -29,7 +29,6 @@ from network import MAX_NODES, Namespace, network
 from serf import FAILURE_REACTIONS, PAUSE_SECONDS, PROBE_SECONDS, executable, median_and_range
 from usage import cpu_seconds, idle_usage
 
-BATCH_SECONDS = 2
 QUIET_SECONDS = 1
 SEED = 1
 CHECKED_PORT = 8080
@@ -147,10 +146,10 @@ def wait_until_joined(cluster: Cluster) -> tuple[float, float]:
     return joined_at, cpu
 
 
-def measure_start(cluster: Cluster, batch: int, settle: int) -> Rows:
+def measure_start(cluster: Cluster, batch: int, pause: int, settle: int) -> Rows:
     started_at, own_cpu = time.monotonic(), time.process_time()
     for index, node in enumerate(cluster.hosts):
-        time.sleep(max(0, started_at + index // batch * BATCH_SECONDS - time.monotonic()))
+        time.sleep(max(0, started_at + index // batch * pause - time.monotonic()))
         cluster.start(node)
     last_started_at = time.monotonic()
     progress("all nodes are started")
@@ -230,7 +229,7 @@ def measure(agent: Agent, args: argparse.Namespace) -> tuple[dict[str, str], boo
         contextlib.closing(Cluster(agent, hosts)) as cluster,
     ):
         phases = {
-            f"starting {args.nodes} nodes": measure_start(cluster, args.batch, args.idle),
+            f"starting {args.nodes} nodes": measure_start(cluster, args.batch, args.pause, args.idle),
             f"measuring idle nodes for {args.idle} s": measure_idle(cluster, args.idle),
             "sending values": measure_broadcasts(cluster, args.rounds),
             "killing nodes": measure_kills(cluster, args.rounds, killed_at),
@@ -255,7 +254,8 @@ def main() -> None:
     parser.add_argument("picored", type=executable, help="the binary to measure, such as target/dist/picored")
     parser.add_argument("--serf", type=executable, default="serf", help="the serf binary")
     parser.add_argument("--nodes", type=int, default=200, help="cluster size (default: 200)")
-    parser.add_argument("--batch", type=int, default=20, help=f"nodes to start every {BATCH_SECONDS} s (default: 20)")
+    parser.add_argument("--batch", type=int, default=10, help="nodes to start at once (default: 10)")
+    parser.add_argument("--pause", type=int, default=10, metavar="SECONDS", help="time between batches (default: 10)")
     parser.add_argument(
         "--idle", type=int, default=120, metavar="SECONDS", help="settle, then measure for as long again (default: 120)"
     )
@@ -276,7 +276,7 @@ def main() -> None:
     progress("serf")
     serf, serf_is_complete = measure(Serf(args.serf), args)
 
-    print(f"| {args.nodes} nodes, {args.batch} started every {BATCH_SECONDS} s | picored | serf |\n|---|---|---|")
+    print(f"| {args.nodes} nodes, {args.batch} started every {args.pause} s | picored | serf |\n|---|---|---|")
     for row in sorted(picored | serf, key=lambda row: row == DECLARED_DEAD):
         print(f"| {row} | {picored.get(row, '')} | {serf.get(row, '')} |")
     print("\npicored's handlers were compiled before the start.")
