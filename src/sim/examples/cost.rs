@@ -17,7 +17,6 @@ const STAGGER: Duration = Duration::from_millis(100);
 /// How long the cluster runs after each event.
 const PHASE: Duration = Duration::from_secs(30);
 
-#[expect(clippy::disallowed_methods, reason = "this program measures the simulator")]
 fn cpu_time() -> Duration {
     let statistics = std::fs::read_to_string("/proc/self/schedstat").expect("Linux has scheduler statistics");
     Duration::from_nanos(statistics.split(' ').next().and_then(|it| it.parse().ok()).expect("they start with a number"))
