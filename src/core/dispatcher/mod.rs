@@ -182,7 +182,7 @@ impl Dispatcher {
     }
 
     /// Whether this node runs a handler for any application.
-    #[cfg(feature = "controls")]
+    #[cfg(debug_assertions)]
     pub(crate) fn runs_an_app(&self) -> bool {
         self.scopes.own().any(|key| key.app.is_some())
     }

@@ -60,16 +60,16 @@ impl Safeguard {
 /// The defences that are on: all, unless the simulator switched one off.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Safeguards {
-    #[cfg(feature = "controls")]
+    #[cfg(debug_assertions)]
     missing: Option<Safeguard>,
 }
 
 impl Safeguards {
     /// Whether this defence is on.
     pub(crate) fn has(self, safeguard: Safeguard) -> bool {
-        #[cfg(feature = "controls")]
+        #[cfg(debug_assertions)]
         return self.missing != Some(safeguard);
-        #[cfg(not(feature = "controls"))]
+        #[cfg(not(debug_assertions))]
         {
             let _ = safeguard;
             true
@@ -77,7 +77,7 @@ impl Safeguards {
     }
 
     /// All defences but one.
-    #[cfg(feature = "controls")]
+    #[cfg(debug_assertions)]
     pub const fn without(safeguard: Safeguard) -> Self {
         Self { missing: Some(safeguard) }
     }

@@ -173,7 +173,7 @@ impl Membership {
     }
 
     /// Switches off all defences but these.
-    #[cfg(feature = "controls")]
+    #[cfg(debug_assertions)]
     pub fn set_safeguards(&mut self, safeguards: Safeguards) {
         self.safeguards = safeguards;
         let _ = self.foca.set_config(self.foca_config(self.sized_for));
@@ -323,7 +323,7 @@ impl Membership {
     }
 
     /// Spreads something that this release cannot read.
-    #[cfg(any(feature = "controls", debug_assertions))]
+    #[cfg(debug_assertions)]
     pub fn broadcast_later(&mut self, now: Instant, text: &[u8]) {
         let _ = self.foca.add_broadcast(text);
         self.look_for_gossip(now);

@@ -27,7 +27,7 @@ pub(crate) mod effect;
 mod jobs;
 mod keys;
 mod orders;
-#[cfg(feature = "controls")]
+#[cfg(debug_assertions)]
 mod probe;
 mod reconfigure;
 mod restart;
@@ -132,14 +132,14 @@ impl Node {
     }
 
     /// Keeps only these defences on from now on.
-    #[cfg(feature = "controls")]
+    #[cfg(debug_assertions)]
     pub fn set_safeguards(&mut self, safeguards: crate::membership::ablation::Safeguards) {
         self.known.safeguards = safeguards;
         self.known.membership.set_safeguards(safeguards);
     }
 
     /// Makes this node one of a later release.
-    #[cfg(any(feature = "controls", debug_assertions))]
+    #[cfg(debug_assertions)]
     pub fn fake_future_release(&mut self, at: Instant) {
         self.peers(Now { at, ..self.known.seen }, Peers::fake_future_release);
     }

@@ -10,13 +10,13 @@
 mod compare;
 mod datagram;
 mod exchange;
-#[cfg(any(feature = "controls", debug_assertions))]
+#[cfg(debug_assertions)]
 mod future_release;
 mod last_heard;
 mod merge;
 mod missing;
 mod name_conflict;
-#[cfg(feature = "controls")]
+#[cfg(debug_assertions)]
 mod probe;
 mod problem;
 mod range;
@@ -173,7 +173,7 @@ impl Peers {
         self.probe_reachability(known, now.at);
         self.detect_problems(known, now);
         self.ask_again(known, now.at);
-        #[cfg(any(feature = "controls", debug_assertions))]
+        #[cfg(debug_assertions)]
         self.speak_of_tomorrow(known, now.at);
     }
 

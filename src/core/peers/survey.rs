@@ -59,7 +59,7 @@ impl Peers {
     }
 
     /// The number of the questions that are being asked.
-    #[cfg(feature = "controls")]
+    #[cfg(debug_assertions)]
     pub(crate) fn survey_nonce(&self) -> Option<u64> {
         self.survey.round.as_ref().map(|round| round.nonce)
     }

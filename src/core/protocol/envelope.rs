@@ -274,7 +274,7 @@ impl Sealer {
     }
 
     /// Claims to speak this version.
-    #[cfg(any(feature = "controls", debug_assertions))]
+    #[cfg(debug_assertions)]
     pub fn speak(&mut self, version: u8) {
         self.header[0] = version;
     }

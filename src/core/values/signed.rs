@@ -192,7 +192,7 @@ impl Values {
     }
 }
 
-#[cfg(feature = "controls")]
+#[cfg(debug_assertions)]
 impl Values {
     /// Writes any entry without a check, as a faulty member could.
     pub(crate) fn overwrite(&mut self, now: Wall, key: &ValueKey, text: &str) {

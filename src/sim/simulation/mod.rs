@@ -120,13 +120,13 @@ pub struct Simulation {
     /// The deliveries that have started and not ended, by machine and life.
     open: BTreeSet<(usize, u32, DeliveryId)>,
     /// The defences of nodes that start from now on.
-    #[cfg(feature = "controls")]
+    #[cfg(debug_assertions)]
     pub safeguards: picored_core::membership::ablation::Safeguards,
     /// The machines that run a later release, from their next start on.
-    #[cfg(feature = "controls")]
+    #[cfg(debug_assertions)]
     pub of_tomorrow: BTreeSet<usize>,
     /// A bug in all nodes: it replaces each of their effects.
-    #[cfg(feature = "controls")]
+    #[cfg(debug_assertions)]
     pub bug: Option<fn(picored_core::node::Output) -> Vec<picored_core::node::Output>>,
 }
 
@@ -172,11 +172,11 @@ impl Simulation {
             runs: BTreeMap::new(),
             ended: BTreeSet::new(),
             open: BTreeSet::new(),
-            #[cfg(feature = "controls")]
+            #[cfg(debug_assertions)]
             safeguards: Default::default(),
-            #[cfg(feature = "controls")]
+            #[cfg(debug_assertions)]
             of_tomorrow: BTreeSet::new(),
-            #[cfg(feature = "controls")]
+            #[cfg(debug_assertions)]
             bug: None,
         }
     }
@@ -386,7 +386,7 @@ impl Simulation {
             self.record_change();
         }
         while let Some(output) = self.machines[machine].program.as_mut().and_then(Program::poll_output) {
-            #[cfg(feature = "controls")]
+            #[cfg(debug_assertions)]
             if let Some(bug) = self.bug {
                 bug(output).into_iter().for_each(|output| self.effect(machine, output));
                 continue;

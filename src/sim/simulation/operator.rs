@@ -127,7 +127,7 @@ impl Simulation {
         let now = self.now_on(machine);
         let Machine { program, disk, .. } = &mut self.machines[machine];
         let Some(node) = program.as_mut().and_then(Program::node_mut) else { return };
-        #[cfg(feature = "controls")]
+        #[cfg(debug_assertions)]
         {
             node.set_safeguards(self.safeguards);
             if self.of_tomorrow.contains(&machine) {
