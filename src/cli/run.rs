@@ -27,7 +27,6 @@ pub(super) struct Args {
 
 #[inline(never)]
 pub(super) fn run(args: Args) -> anyhow::Result<ExitCode> {
-    crate::sys::memory::restart_without_caches();
     let config = config_file::read(&args.config)?;
     log::init(args.log_format, args.log_level)?;
     crate::sys::memory::forbid_core_dumps();

@@ -180,7 +180,7 @@ impl Drop for Using {
     fn drop(&mut self) {
         let mut usage = self.code.usage();
         usage.running -= 1;
-        crate::sys::memory::release_if_high();
+        crate::sys::memory::release_throttled();
         if !std::mem::replace(&mut usage.watched, true) {
             tokio::spawn(Code::watch(Arc::downgrade(&self.code), self.code.host.limits.quiet));
         }
