@@ -33,7 +33,7 @@ fn trusting(name: &str) -> Trust {
 }
 
 fn acceptor(certificate: &str) -> TlsAcceptor {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = crate::net::tls::crypto_provider();
     let config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()

@@ -28,6 +28,12 @@ pub(crate) use self::errors::{NOT_TLS, SET_CA_FILE, of_connection};
 use self::expiring::Expiring;
 pub(crate) use self::expiring::end_if_soon;
 use self::pinned::Pinned;
+
+/// The algorithms of all TLS connections. They come from ring, like those of the gossip.
+#[expect(deprecated, reason = "ring lacks post-quantum key exchange, which would need a second cryptography library")]
+pub fn crypto_provider() -> Arc<rustls::crypto::CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
 use crate::sys::small_file;
 
 /// A transport that TLS can run on.
@@ -177,7 +183,7 @@ fn with_roots(roots: RootCertStore) -> Result<Arc<ClientConfig>, String> {
 }
 
 fn builder() -> Result<rustls::ConfigBuilder<ClientConfig, rustls::WantsVerifier>, String> {
-    ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    ClientConfig::builder_with_provider(crypto_provider())
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())
 }
@@ -217,7 +223,7 @@ impl ServerCertVerifier for Anyone {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms;
+        let algorithms = crypto_provider().signature_verification_algorithms;
         algorithms.supported_schemes()
     }
 }
@@ -239,7 +245,7 @@ mod tests {
 
     /// Starts a TLS server with that certificate, which greets one client.
     async fn serve() -> std::net::SocketAddr {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = crypto_provider();
         let server = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .unwrap()

@@ -26,7 +26,7 @@ pub(super) struct Pinned {
 impl Pinned {
     /// `certificates` are those that `roots` were made from.
     pub(super) fn new(roots: RootCertStore, certificates: &[CertificateDer<'_>]) -> Result<Self, String> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = super::crypto_provider();
         let usual = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
         let listed = certificates.iter().map(|certificate| fingerprint(certificate)).collect();
         Ok(Self { usual: usual.map_err(|error| error.to_string())?, listed })
