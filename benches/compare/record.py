@@ -23,6 +23,7 @@ import sys
 import tempfile
 import threading
 import time
+from collections.abc import Sequence
 from typing import Any
 
 CONFIG = """
@@ -92,15 +93,21 @@ class Site(http.server.ThreadingHTTPServer):
         if not isinstance(sys.exception(), ConnectionError):
             super().handle_error(*request)
 
-    def start(self, number: int) -> None:
+    def start(self, number: int, launcher: Sequence[str | pathlib.Path] = ()) -> None:
+        """Starts a node. A `launcher` is a command that takes the place of the program."""
         config = self.folder / f"{number}.toml"
         config.write_text(CONFIG.format(number=number, port=self.server_port, folder=self.folder))
+        command = [*(launcher or [self.program]), "run", "--config", config]
         with open(self.folder / "log", "a") as log:
-            self.nodes[number] = subprocess.Popen([self.program, "run", "--config", config], stdout=log, stderr=log)
+            self.nodes[number] = subprocess.Popen(command, stdout=log, stderr=log)
 
     def kill(self, number: int) -> None:
         self.nodes[number].kill()
         self.nodes.pop(number).wait()
+
+    def kill_all(self) -> None:
+        for number in list(self.nodes):
+            self.kill(number)
 
     def writer(self) -> int:
         status = subprocess.check_output([self.program, "status", "--json", "--config", self.folder / "1.toml"])
@@ -150,8 +157,7 @@ def measure(program: str, count: int, kills: int) -> list[tuple[float, bool]]:
             site.wait_until_converged()
             times.append((time.monotonic() - since, writer in victims))
     finally:
-        for number in list(site.nodes):
-            site.kill(number)
+        site.kill_all()
     shutil.rmtree(site.folder)
     return times
 
