@@ -23,6 +23,7 @@ mod scenario;
 mod simulation;
 mod template;
 mod trace;
+mod visitors;
 
 pub use disk::{Disk, DiskState};
 pub use handlers::{ChatMessage, Component, Handlers, version};
@@ -35,3 +36,4 @@ pub use scenario::{Fault, FaultKind, Progress, Scenario, ScenarioError};
 pub use simulation::{Caller, Checks, Command, EPOCH_MS, Jobs, Order, Rollouts, Simulation, Turns, component};
 pub use template::{Template, address, fallback_name, node_name, published};
 pub use trace::{Line, Trace, What};
+pub use visitors::Served;

@@ -17,6 +17,7 @@ use crate::program::Program;
 use crate::provider::Asked;
 use crate::simulation::{CallerStep, EPOCH_MS, Run, Turn};
 use crate::template::{address, node_name};
+use crate::visitors::Load;
 
 /// How many datagrams wait for a program that stands still, as in a socket's buffer.
 const BUFFERED: usize = 256;
@@ -108,6 +109,9 @@ pub(crate) struct Machine {
     pub(crate) held: Option<Vec<Arrival>>,
     /// Whether its applications answer.
     pub(crate) app_answers: bool,
+    /// Whether they refuse connections.
+    pub(crate) refuses: bool,
+    pub(crate) load: Load,
     /// Whether a rolling action or the command of a turn is restarting them.
     pub(crate) runs_action: bool,
     pub(crate) runs_command: bool,
@@ -163,6 +167,8 @@ impl Machine {
             unread: Vec::new(),
             held: None,
             app_answers: true,
+            refuses: false,
+            load: Load::default(),
             runs_action: false,
             runs_command: false,
             is_broken: false,
@@ -212,7 +218,7 @@ impl Machine {
 
     /// Whether its applications answer their own checks.
     pub(crate) const fn serves(&self) -> bool {
-        self.app_answers && !self.runs_action && !self.runs_command && !self.is_broken
+        self.app_answers && !self.refuses && !self.runs_action && !self.runs_command && !self.is_broken
     }
 
     /// Whether other nodes can reach its applications.

@@ -15,6 +15,7 @@ use crate::oracle::Oracle;
 use crate::provider::Sets;
 use crate::report::Report;
 use crate::trace::What;
+use crate::visitors::Served;
 
 /// A member that has been away for this long is known to be down wherever there is a majority.
 const KNOWN_DEAD: Duration = Duration::from_secs(60);
@@ -318,7 +319,7 @@ impl Measures {
         self.changes.values().all(|change| change.news.waiting.is_empty())
     }
 
-    pub(crate) fn report(&self, seed: u64, truth: &Truth<'_>, oracle: &Oracle) -> Report {
+    pub(crate) fn report(&self, seed: u64, truth: &Truth<'_>, oracle: &Oracle, served: Option<Served>) -> Report {
         let sorted = |figures: &[Duration]| {
             let mut sorted = figures.to_vec();
             sorted.sort_unstable();
@@ -331,6 +332,7 @@ impl Measures {
         let undelivered = self.changes.values().filter(|change| !change.news.waiting.is_empty()).count() as u64;
         let (settled_records, stranded_records) = oracle.record_counts(truth, &self.records);
         Report {
+            served,
             seed,
             nodes: truth.machines.len(),
             node_time: truth.machines.iter().map(|machine| machine.up_in_all(truth.now)).sum(),

@@ -14,7 +14,7 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 
 /// The TTL of a record whose handler has none in its config.
-const DEFAULT_TTL: &str = "60";
+const DEFAULT_TTL: Duration = Duration::from_secs(60);
 /// How long the handlers of a simulation may run.
 pub const RUN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long after a run's timeout its requests may still be carried out.
@@ -153,7 +153,7 @@ impl Zone {
             for name in domain::records(&handler.config) {
                 let zone = setting("zone").filter(|zone| !name.ends_with(zone));
                 attributes.push(("dns-record".into(), zone.map_or(name.into(), |zone| format!("{name}.{zone}"))));
-                attributes.push(("dns-ttl".into(), setting("ttl").unwrap_or(DEFAULT_TTL).into()));
+                attributes.push(("dns-ttl".into(), ttl(handler).as_secs().to_string()));
                 let is_foreign = |entry: &&_| !change.wanted.contains(*entry) && !change.removes(entry);
                 let foreign = self.entries(app).filter(is_foreign);
                 attributes.extend(foreign.map(|(address, _)| ("dns-foreign".into(), address.to_string())));
@@ -161,6 +161,11 @@ impl Zone {
         }
         attributes
     }
+}
+
+/// The TTL of the records that `handler` writes.
+pub(crate) fn ttl(handler: &Handler) -> Duration {
+    handler.config.get("ttl").and_then(|ttl| ttl.parse().ok()).map_or(DEFAULT_TTL, Duration::from_secs)
 }
 
 /// Decides how the provider treats the next run, with one of `moods` or none.

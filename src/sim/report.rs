@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::network::Packets;
 use crate::oracle::Removals;
+use crate::visitors::Served;
 
 /// The figures of one simulation.
 #[derive(Clone, Debug, PartialEq)]
@@ -54,6 +55,8 @@ pub struct Report {
     pub writes: u64,
     /// The longest time that a machine was in a DNS record while it was down or stood still.
     pub dead_published: Duration,
+    /// The shares of the visits that were served, if there were any.
+    pub served: Option<Served>,
     /// The datagrams.
     pub packets: Packets,
 }

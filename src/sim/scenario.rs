@@ -146,7 +146,9 @@ impl Scenario {
         loop {
             let elapsed = simulation.elapsed();
             while simulation.len() < self.nodes && self.starts(simulation.len()) <= elapsed {
-                simulation.add();
+                if simulation.add() + 1 == self.nodes {
+                    simulation.admit_visitors();
+                }
             }
             while let Some((_, turn)) = turns.next_if(|(at, _)| *at <= elapsed) {
                 self.turn(&mut simulation, &turn, &mut cuts);

@@ -35,9 +35,10 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// see each other), `unhealed`, `judged_removals` (how often a server was removed from DNS), `excused_removals` (those
 /// with a documented cause), `removal_causes` (their number for each cause), `wrong_removals` (those without a cause or a
 /// majority), `empty_records`, `writes` (changes of DNS records), `dead_published_max_s` (how long a dead server stayed in
-/// DNS at most), `renewals` (how often a live node had to join again), `bytes_per_node_s`, `packets_offered`,
-/// `packets_dropped`, `packets_delivered`, `nodes`, `hours`, `baseline` and `seed`. A value is null where there was nothing
-/// to measure.
+/// DNS at most), `visits_served` and `visits_served_fixed` (the share of visits that reached a working server, from 0 to 1,
+/// with picored and with a fixed record), `renewals` (how often a live node had to join again), `bytes_per_node_s`,
+/// `packets_offered`, `packets_dropped`, `packets_delivered`, `nodes`, `hours`, `baseline` and `seed`. A value is null
+/// where there was nothing to measure.
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  picored sim --config picored.toml --nodes 5 --loss 10% --hours 10\n  picored sim \

@@ -11,6 +11,10 @@ fn seconds(duration: Option<Duration>) -> Value {
     duration.map_or(Value::Null, |duration| json!((duration.as_secs_f64() * 1000.0).round() / 1000.0))
 }
 
+fn share(share: f64) -> f64 {
+    (share * 1e5).round() / 1e5
+}
+
 pub(super) fn as_json(system: System, length: Duration, report: &Report) -> Value {
     // Without handler runs there are no DNS records.
     let ran = report.runs > 0;
@@ -30,6 +34,8 @@ pub(super) fn as_json(system: System, length: Duration, report: &Report) -> Valu
         "empty_records": ran.then_some(report.empty_records),
         "writes": ran.then_some(report.writes),
         "dead_published_max_s": seconds(ran.then_some(report.dead_published)),
+        "visits_served": report.served.map(|served| share(served.picored)),
+        "visits_served_fixed": report.served.map(|served| share(served.fixed)),
         "renewals": report.renewals,
         "bytes_per_node_s": report.bytes_per_node_second().round(),
         "packets_offered": report.packets.offered,
@@ -66,6 +72,10 @@ pub(super) fn as_text(system: System, length: Duration, loss: f64, report: &Repo
             ),
         ];
         lines.splice(2..2, records);
+    }
+    if let Some(served) = report.served {
+        let (picored, fixed) = (served.picored * 100.0, served.fixed * 100.0);
+        lines.push(format!("visits served     {picored:.2} %, and {fixed:.2} % with a fixed record"));
     }
     if !report.detections.is_empty() || report.undetected > 0 {
         let (half, nearly_all) = (of(&report.detections, 0.5), of(&report.detections, 0.99));

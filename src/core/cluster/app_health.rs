@@ -1,5 +1,6 @@
 //! What the view says about an application on one member: whether it should be published, and its endpoints.
 
+use crate::protocol::node_state::Symptom;
 use crate::types::address::Family;
 use crate::types::snapshot::Endpoint;
 
@@ -49,6 +50,8 @@ impl AppCondition {
 pub struct AppHealth {
     /// Its standing.
     pub standing: AppCondition,
+    /// How its own checks fail.
+    pub symptom: Symptom,
     /// Whether its member is neither down nor stopped.
     pub is_running: bool,
     /// Whether all other members have shared its current failure.

@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::dirty::Dirty;
-use crate::protocol::node_state::{AppState, HandlerTag, NodeState, ShortDigest, Version};
+use crate::protocol::node_state::{AppState, HandlerTag, NodeState, ShortDigest, Symptom, Version};
 use crate::types::address::Family;
 use crate::types::event::{Event, EventKind};
 use crate::types::name::{AppName, NodeName};
@@ -92,6 +92,8 @@ impl Member {
 pub struct MemberApp {
     /// The state that the owner reports.
     pub state: AppState,
+    /// How its checks fail.
+    pub symptom: Symptom,
     /// Whether it counts as up.
     pub up: bool,
     /// When `up` last changed; unknown if that was before this node first saw the application.
@@ -184,6 +186,7 @@ impl View {
                 name.clone(),
                 AppHealth {
                     standing,
+                    symptom: app.symptom,
                     is_running,
                     is_shared: false,
                     is_unusable: false,
@@ -300,6 +303,7 @@ fn apps_after(wall: Wall, before: Option<&Member>, fact: &Fact<'_>) -> BTreeMap<
     let apps = fact.node_state.into_iter().flat_map(|node_state| &node_state.apps);
     // A report from an earlier generation says nothing about this one.
     let is_said_now = fact.node_state.is_some_and(|node_state| node_state.is_of_life(fact.generation));
+    let has_symptoms = fact.node_state.is_some_and(|node_state| node_state.release.reports_symptoms());
     apps.map(|app| {
         let was_up = before.and_then(|member| member.apps.get(&app.name)).filter(|before| before.up);
         let is_there = fact.state.is_active();
@@ -307,6 +311,7 @@ fn apps_after(wall: Wall, before: Option<&Member>, fact: &Fact<'_>) -> BTreeMap<
         let observed = fact.observed.get(&app.name).copied().filter(|_| said == AppState::Up && is_there);
         let after = MemberApp {
             state: said,
+            symptom: if has_symptoms { app.symptom } else { Symptom::Unreported },
             up: said == AppState::Up && is_there && observed.is_none(),
             since: None,
             port: app.port,

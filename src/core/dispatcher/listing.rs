@@ -9,6 +9,11 @@ use crate::node::effect::Listing;
 use crate::types::name::AppName;
 
 impl Dispatcher {
+    /// The longest known TTL among the records of `app`.
+    pub(crate) fn ttl(&self, known: &Known, app: &AppName) -> Duration {
+        self.records(known).iter().filter(|it| it.scope.1 == *app).filter_map(|it| it.ttl).max().unwrap_or_default()
+    }
+
     /// Where this node is published with the applications that `is_one` accepts, according to the receipts and, while
     /// runs fail, the state of each name.
     pub(crate) fn listing(&self, known: &Known, facts: &Facts<'_>, is_one: impl Fn(&AppName) -> bool) -> Listing {

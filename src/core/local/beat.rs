@@ -35,6 +35,8 @@ impl Local {
         let Check::Ttl(ttl) = own.check else { return Err(BeatError::IsChecked(app.clone())) };
         if health.beat(now.at, own, ttl, result) {
             self.verdict_changed(known, index);
+        } else {
+            self.announce_symptoms(known);
         }
         self.answer_check_requests(known, now.at);
         let state = self.health[index].state();

@@ -17,7 +17,7 @@ use std::time::Duration;
 use rand::RngExt;
 
 use crate::config::{App, Check, Spoken};
-use crate::protocol::node_state::AppState;
+use crate::protocol::node_state::{AppState, Symptom};
 use crate::protocol::restart::Checked;
 use crate::types::time::Instant;
 
@@ -26,11 +26,17 @@ const STALL_THRESHOLD: Duration = Duration::from_millis(100);
 /// The time to read such a beat.
 const TO_READ: Duration = Duration::from_secs(1);
 
+/// Checks are intermittent if at least [`MIN_FAILURES`] of this many results have failed, and not all in a row.
+const HISTORY: u32 = 12;
+const MIN_FAILURES: u32 = 3;
+
 /// The health of one application.
 #[derive(Debug)]
 pub struct Health {
     state: AppState,
     in_a_row: u32,
+    /// A bit for each of the last [`HISTORY`] results, set for a failure. The lowest is the latest.
+    history: u16,
     last_was_good: Option<bool>,
     /// When the check with that result started, or the beat came.
     last_started: Option<Instant>,
@@ -85,6 +91,7 @@ impl Health {
         Self {
             state: AppState::Unknown,
             in_a_row: 0,
+            history: 0,
             last_was_good: None,
             last_started: None,
             reason: String::new(),
@@ -121,7 +128,7 @@ impl Health {
     /// count, even if one is still running.
     pub fn start_over(&mut self, now: Instant, check: &Check) {
         (self.in_a_row, self.last_was_good, self.turn) = (0, None, Turn::first(now, check));
-        (self.running, self.overlap) = (Vec::new(), None);
+        (self.running, self.overlap, self.history) = (Vec::new(), None, 0);
     }
 
     /// Makes an application that is up unknown after this node was paused, until one good result. A beat cannot be asked
@@ -143,6 +150,18 @@ impl Health {
     /// The application's state.
     pub fn state(&self) -> AppState {
         self.state
+    }
+
+    /// What the latest results show beyond the state.
+    pub fn symptom(&self) -> Symptom {
+        let runs = (self.history & !(self.history << 1)).count_ones();
+        if self.state == AppState::Down && self.reason.ends_with(Symptom::REFUSAL) {
+            Symptom::Refused
+        } else if runs > 1 && self.history.count_ones() >= MIN_FAILURES {
+            Symptom::Intermittent
+        } else {
+            Symptom::Steady
+        }
     }
 
     /// The last result, if its check started at `since` or later. The first failures of an application that is still up
@@ -273,6 +292,9 @@ impl Health {
         let good = result.is_ok();
         self.in_a_row = if self.last_was_good == Some(good) { self.in_a_row.saturating_add(1) } else { 1 };
         self.last_was_good = Some(good);
+        // Refusals come from restarts, which are no errors that others could share.
+        let is_error = result.as_ref().is_err_and(|reason| !reason.ends_with(Symptom::REFUSAL));
+        self.history = (self.history << 1 | u16::from(is_error)) & ((1 << HISTORY) - 1);
         if let Err(reason) = result {
             self.reason.clone_from(reason);
         }

@@ -36,8 +36,18 @@ impl Local {
         let (mut apps, rng) = (known.settings.apps.iter().zip(&mut self.health), &mut self.rng);
         if let Some(index) = apps.position(|(app, health)| health.finish_check(now, number, app, &result, rng)) {
             self.verdict_changed(known, index);
+        } else {
+            self.announce_symptoms(known);
         }
         self.answer_check_requests(known, now);
+    }
+
+    /// Announces a symptom that has changed without a new verdict.
+    pub(super) fn announce_symptoms(&mut self, known: &Known) {
+        let announced = known.node_states.get(&known.settings.name).into_iter().flat_map(|own| &own.apps);
+        if announced.zip(&self.health).any(|(app, health)| app.symptom != health.symptom()) {
+            self.out.push(Effect::Announce);
+        }
     }
 
     /// Withdraws the good results from before a pause, so that they do not put this node back into DNS.
@@ -81,7 +91,7 @@ impl Local {
             };
             let before = before.and_then(|node_state| node_state.apps.iter().find(|it| it.name == app.name));
             let changed = before.filter(|it| it.state == state).map_or(sequence, |it| it.changed);
-            AppReport { state, changed, publish, ..AppReport::new(app) }
+            AppReport { state, symptom: health.symptom(), changed, publish, ..AppReport::new(app) }
         });
         let apps = self.with_details(known, apps.collect());
         NodeState {

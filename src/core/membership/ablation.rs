@@ -1,8 +1,8 @@
 //! The measures that keep a node's view true, most of them added to foca. Each has a name, so that the simulator can
 //! switch one off and show what it is good for.
 //!
-//! In a daemon all of them are on, and this module does nothing. Only the feature `controls`, which only the
-//! simulator's tests enable, can switch one off.
+//! In a daemon all of them are on, and this module does nothing. Only the simulator's tests switch one off, which
+//! needs a build with debug assertions.
 
 /// One thing that keeps this node's view true.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,11 +35,13 @@ pub enum Safeguard {
     TurnCover,
     /// No server is chosen for jobs before the lease of the previous one has ended.
     JobLease,
+    /// Servers stay published when removals do not help.
+    Stay,
 }
 
 impl Safeguard {
     /// All defences.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::DownNoticeFilter,
         Self::BuddyNotice,
         Self::Confirmations,
@@ -54,6 +56,7 @@ impl Safeguard {
         Self::TurnRecords,
         Self::TurnCover,
         Self::JobLease,
+        Self::Stay,
     ];
 }
 

@@ -146,7 +146,8 @@ impl Node {
         let awake = self.peers.awake_since();
         let was_away = awake > self.known.started && now.at.since(awake) < PERIOD;
         let unusable = &self.dispatcher.passed_over(&self.known);
-        let facts = &publisher::Facts { role, was_away, decisions, given_up: &given_up, heard, unusable };
+        let ttl = &|app: &AppName| self.dispatcher.ttl(&self.known, app);
+        let facts = &publisher::Facts { role, was_away, decisions, given_up: &given_up, heard, unusable, ttl };
         let changed = self.publisher.govern(&self.known, facts, now);
         self.publisher.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
         changed

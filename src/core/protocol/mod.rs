@@ -7,6 +7,7 @@ pub(crate) mod accepted;
 pub mod broadcast;
 pub(crate) mod chosen;
 pub mod envelope;
+pub(crate) mod episode;
 pub mod identity;
 pub mod job;
 pub mod keys;

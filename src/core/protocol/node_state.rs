@@ -32,7 +32,7 @@ use crate::types::tag::Tags;
 pub const MAX_BROADCAST: usize = 820;
 /// The maximum length of a whole node state in bytes, so that it fits into one frame with everything around it.
 pub const MAX_NODE_STATE: usize =
-    (15 << 10) + VALUES_BYTES + KEYS_BYTES + ROLLOUTS_BYTES + LOCAL_BYTES + 1 + Reasons::MAX_SIZE;
+    (15 << 10) + VALUES_BYTES + KEYS_BYTES + ROLLOUTS_BYTES + LOCAL_BYTES + SYMPTOMS_BYTES + 1 + Reasons::MAX_SIZE;
 /// The maximum number of failing scopes and handlers that a node state names.
 pub const MAX_FAILING: usize = 8;
 /// The maximum number of applications and members that an operator can hold on one node.
@@ -49,6 +49,8 @@ const KEYS_BYTES: usize = 10;
 const ROLLOUTS_BYTES: usize = 11;
 /// The maximum size of what a node says about its departure, files, actions and turn.
 const LOCAL_BYTES: usize = 16;
+/// The maximum size of the symptoms of all applications: two numbers with a bit for each.
+const SYMPTOMS_BYTES: usize = 20;
 /// A process uses at most this many generations above its boot; the boot of the next process is higher.
 pub const RENEWALS: u64 = 1024;
 /// The maximum number of node states that a node keeps; a cluster has a few hundred nodes.
@@ -79,6 +81,25 @@ impl AppState {
     }
 }
 
+/// What an application's latest checks show beyond its state. It tells a broken server from a shared failure.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Symptom {
+    /// Nothing more.
+    #[default]
+    Steady,
+    /// They pass and fail in turn, whatever the state is.
+    Intermittent,
+    /// The application is down, and refuses connections.
+    Refused,
+    /// The node's release does not say.
+    Unreported,
+}
+
+impl Symptom {
+    /// The reason of a failed check ends with this if nothing listens.
+    pub const REFUSAL: &str = "connection refused";
+}
+
 /// Whether the files and actions of a node work, from good to bad.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LocalHealth {
@@ -100,6 +121,8 @@ pub struct AppReport {
     pub name: AppName,
     /// Its health.
     pub state: AppState,
+    /// How its checks fail.
+    pub symptom: Symptom,
     /// The node state's sequence when the state last changed: part of the event's id.
     pub changed: u64,
     /// The port of its endpoints; 0 if there is none.
@@ -126,6 +149,7 @@ impl AppReport {
         Self {
             name: app.name.clone(),
             state: AppState::Unknown,
+            symptom: Symptom::Steady,
             changed: 0,
             port: app.endpoint_port(),
             publish: app.publish.clone(),
@@ -174,6 +198,7 @@ const CONDITION: usize = crate::types::name::MAX_LEN
     + KEYS_BYTES
     + ROLLOUTS_BYTES
     + LOCAL_BYTES
+    + SYMPTOMS_BYTES
     + 30;
 
 const _: () = assert!(
@@ -276,6 +301,11 @@ impl ShortDigest {
         Self::of_bytes(&[b"\0primary\0", app.as_str().as_bytes()].concat())
     }
 
+    /// The digest of a failure that the members of `app` share.
+    pub(crate) fn of_shared_failure(app: &AppName) -> Self {
+        Self::of_bytes(&[b"\0shared\0", app.as_str().as_bytes()].concat())
+    }
+
     fn of_bytes(bytes: &[u8]) -> Self {
         let hash = digest::digest(&digest::SHA256, bytes);
         Self::new(hash.as_ref().try_into().expect("SHA-256 has 32 bytes"))
@@ -335,6 +365,11 @@ impl Release {
     /// Whether nodes of this release elect a leader. Earlier ones each decide by themselves.
     pub fn has_leader(self) -> bool {
         (self.major, self.minor) >= (0, 2)
+    }
+
+    /// Whether nodes of this release report the symptoms of their applications.
+    pub fn reports_symptoms(self) -> bool {
+        (self.major, self.minor) >= (0, 5)
     }
 
     /// Whether nodes of this release record turns, and wait for their own.
@@ -566,6 +601,7 @@ pub(crate) mod tests {
             maintenance: None,
             tags: Tags::new(),
             selection: None,
+            symptom: Symptom::Steady,
             certificate: Certificate::Fine,
             later: Later::default(),
         };

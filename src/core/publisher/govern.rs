@@ -8,12 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::comparison::Asker;
+use super::takeover::Position;
 use super::{Facts, Publisher, Unheard};
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::known::Known;
 use crate::config::Mode;
+use crate::membership::ablation::Safeguard;
 use crate::node::boundary::Notice;
 use crate::node::effect::Effect;
+use crate::protocol::episode::Episode;
 use crate::protocol::node_state::{AppState, ShortDigest};
 use crate::publisher::governor::{Conditions, Role};
 use crate::types::name::{AppName, NodeName};
@@ -136,7 +139,8 @@ impl Publisher {
         comparison.mark_shared(claims, role != Role::Waits && !self.governor.follows_primary(app));
         if role == Role::Leads && claims.values().any(|claim| claim.standing.fails_check()) {
             let asker = &mut Asker { known, app, time, last_id: &mut self.last_request, out: &mut self.out };
-            comparison.update(asker, claims, &self.governor.published(app).collect(), self.governor.policy(app));
+            let removable = self.governor.published(app).filter(|member| !self.governor.stays(app, member)).collect();
+            comparison.update(asker, claims, &removable, self.governor.policy(app));
         } else {
             comparison.cancel();
         }
@@ -175,6 +179,12 @@ impl Publisher {
         for app in apps {
             let claims = known.view.claims(&app);
             self.adopt_with_policy(known, facts, time, &app, &claims);
+            if self.position(role) != Position::Leader {
+                self.governor.adopt_episode(now, &app, Episode::find(&facts.decisions.out, &app));
+            }
+            if known.safeguards.has(Safeguard::Stay) {
+                self.governor.watch_shared_failure(now, role == Role::Leads, &app, &claims);
+            }
             self.governor.set_abandoned(&app, is_abandoned(known, time, &app, &claims));
             let mut claims =
                 if role == Role::Leads { self.app_claims(known, facts, now, &app, claims) } else { claims };
@@ -189,6 +199,7 @@ impl Publisher {
         self.unconfirmed.retain(|name, _| !self.given_up.contains(name));
         let conditions = Conditions { now, role, rules: known.settings.governor };
         let updates = self.governor.update(&conditions, seen.into_iter());
+        self.governor.record_removals(now, facts.ttl);
         let mut changed = Vec::new();
         for (app, update) in updates {
             for (member, reason, standing) in update.delayed {

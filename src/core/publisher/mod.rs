@@ -9,6 +9,7 @@ mod takeover;
 mod verdicts;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use crate::cluster::known::Known;
 use crate::node::effect::{GivenUp, Outbox};
@@ -31,6 +32,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) heard: &'a BTreeMap<NodeName, Instant>,
     /// The members of each application that a handler cannot publish.
     pub(crate) unusable: &'a BTreeMap<AppName, BTreeSet<NodeName>>,
+    /// For how long resolvers may cache an application's records.
+    pub(crate) ttl: &'a dyn Fn(&AppName) -> Duration,
 }
 
 /// A member that may return, and that the leader has not heard itself since it failed.

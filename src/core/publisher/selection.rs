@@ -2,7 +2,7 @@
 //!
 //! A decision lists the members that are out, so a member that the leader has not met yet counts as published. That is
 //! wrong for a backup. For these applications the leader therefore also lists the members that are in ([`Chosen`]).
-//! It does the same while no member is healthy, because other nodes do not add a failing member by themselves.
+//! It does the same during a shared failure, because other nodes do not add a failing member by themselves.
 //!
 //! Health does not tell which member was chosen, and decisions do not survive a restart of all nodes. So each choice has
 //! a receipt, which a node persists as soon as it has the decision. No handler runs before a majority has the decision,
@@ -134,7 +134,8 @@ impl Publisher {
         epochs: &BTreeMap<AppName, u64>,
     ) -> Vec<Out> {
         let is_listed = |app: &&AppName| {
-            self.governor.policy(app).is_some() || self.governor.delays(app).any(|(_, gate)| gate == Gate::NeverEmpty)
+            self.governor.policy(app).is_some()
+                || self.governor.delays(app).any(|(_, gate)| matches!(gate, Gate::NeverEmpty | Gate::Shared))
         };
         let apps = known.view.apps().filter(|app| is_listed(app) && !self.waiting.contains(*app));
         let list = |app| {
@@ -149,6 +150,7 @@ impl Publisher {
                 entries.extend(chosen);
             }
         }
+        entries.extend(known.view.apps().filter_map(|app| Some(self.governor.episode(app)?.entry(app))));
         entries.extend(self.outs(known, facts, time));
         entries.extend(self.verdicts(known, time));
         entries.truncate(MAX_OUT);

@@ -272,6 +272,7 @@ impl Fuzz {
             observers: self.rng.random_range(0..3),
             maintenance: None,
             certificate: Default::default(),
+            symptom: Default::default(),
             tags: BTreeMap::new(),
             selection: self.rng.random_bool(0.5).then(|| {
                 Box::new(picored_core::config::Selection {

@@ -41,11 +41,13 @@ pub enum Invariant {
     TurnsEnded,
     /// `picored chosen` is true on no server whose check fails, and never on two servers within the promised gap.
     OneChosen,
+    /// Over a fault of ten TTLs or more, at most 5% of all visits are lost that a fixed record would have served.
+    NoWorseThanFixed,
 }
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::OneVersion,
         Self::RolloutMajority,
         Self::OneValue,
@@ -64,6 +66,7 @@ impl Invariant {
         Self::TurnDrained,
         Self::TurnsEnded,
         Self::OneChosen,
+        Self::NoWorseThanFixed,
     ];
 
     pub(crate) fn broken(self, text: impl Into<String>) -> Violation {

@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use picored_core::config::App;
 use picored_core::node::Input;
+use picored_core::protocol::node_state::Symptom;
 use picored_core::types::name::AppName;
+use rand::RngExt;
 
 use super::Simulation;
 
-/// How long a successful check takes. One that fails takes its timeout.
+/// How long a check takes that gets an answer without waiting in a queue.
 const GOOD_CHECK: Duration = Duration::from_millis(5);
 
 /// Faults of single checks, beyond [`Simulation::set_apps`] and [`Simulation::set_hidden`], and what nodes have checked.
@@ -41,8 +43,7 @@ impl Simulation {
         *self.checks.started.entry(machine).or_default() += 1;
         self.machines[machine].app_answers ^= self.checks.flapping.contains(&machine);
         let is_good = self.machines[machine].serves() && !self.checks.failing.contains(&(machine, app.name.clone()));
-        self.oracle.on_check(self.now, (machine, machine), &app.name, is_good);
-        self.answer_check(machine, number, app, is_good);
+        self.serve_check((machine, machine), number, app, is_good);
     }
 
     pub(super) fn ask_witness(&mut self, machine: usize, number: u64, witness: &App) {
@@ -60,8 +61,24 @@ impl Simulation {
             && app.publish.iter().any(is_routed)
             && !checks.blind.contains(&observer)
             && !checks.unreached.contains(&(observer, subject));
-        self.oracle.on_check(self.now, (observer, subject), &app.name, is_good);
-        self.answer_check(observer, number, app, is_good);
+        self.serve_check((observer, subject), number, app, is_good);
+    }
+
+    /// Treats a check like a visit to `subject`.
+    fn serve_check(&mut self, (checker, subject): (usize, usize), number: u64, app: &App, is_answered: bool) {
+        let server = &self.machines[subject];
+        let wait = GOOD_CHECK + Duration::from_secs_f64(server.load.queue);
+        let (took, result) = if server.refuses {
+            (GOOD_CHECK, Err(Symptom::REFUSAL))
+        } else if !is_answered || wait > app.timeout {
+            (app.timeout, Err("timed out"))
+        } else if server.load.errors > 0.0 && self.rng.random_bool(server.load.errors) {
+            (wait, Err("status 502"))
+        } else {
+            (wait, Ok(()))
+        };
+        self.oracle.on_check(self.now, (checker, subject), &app.name, result.is_ok());
+        self.schedule_input(checker, took, Input::CheckDone { number, result: result.map_err(Into::into) });
     }
 
     fn answer_check(&mut self, machine: usize, number: u64, app: &App, is_good: bool) {

@@ -7,6 +7,7 @@ mod checks;
 mod effects;
 mod fault;
 mod jobs;
+mod load;
 mod operator;
 mod rollouts;
 mod runs;
@@ -36,6 +37,7 @@ use crate::program::{Program, System};
 use crate::provider::{Mood, Zone};
 use crate::template::Template;
 use crate::trace::{Line, Trace, What};
+use crate::visitors::Visitors;
 
 pub use self::checks::Checks;
 pub use self::jobs::Jobs;
@@ -85,6 +87,7 @@ pub struct Simulation {
     /// What has happened.
     pub trace: Trace,
     zone: Zone,
+    visitors: Option<Visitors>,
     writer: Option<usize>,
     /// How checks are answered.
     pub checks: Checks,
@@ -155,6 +158,7 @@ impl Simulation {
             violations: Vec::new(),
             trace: Trace::default(),
             zone: Zone::default(),
+            visitors: None,
             writer: None,
             checks: Checks::default(),
             handlers: Handlers::default(),
@@ -242,7 +246,7 @@ impl Simulation {
     pub fn run(&mut self, time: Duration) {
         let end = self.now + time;
         while self.step(end) {}
-        self.now = end;
+        self.advance_to(end);
     }
 
     /// Lets time pass until `done`, but at most for `limit`. Returns how long it took, or `None` if it was not done in
@@ -251,7 +255,7 @@ impl Simulation {
         let (start, end) = (self.now, self.now + limit);
         while !done(self) {
             if !self.step(end) {
-                self.now = end;
+                self.advance_to(end);
                 return done(self).then_some(limit);
             }
         }
@@ -282,7 +286,7 @@ impl Simulation {
         else {
             return false;
         };
-        self.now = self.now.max(next);
+        self.advance_to(next);
         match wake {
             Some((at, machine)) if arrival.is_none_or(|arrival| at < arrival) => self.call(machine),
             _ => {

@@ -198,6 +198,9 @@ impl Simulation {
         if let Some(mistake) = self.measures.on_written(&truth, sets, share == 1.0, is_late) {
             self.note(machine, mistake);
         }
+        if changed {
+            self.show_record_to_visitors();
+        }
         changed
     }
 }

@@ -16,6 +16,7 @@ use crate::oracle::{Oracle, Violation};
 use crate::report::Report;
 use crate::template::Template;
 use crate::trace::{Line, What};
+use crate::visitors::Visitors;
 
 impl Simulation {
     /// The config that all machines have in common.
@@ -160,7 +161,7 @@ impl Simulation {
 
     /// The figures so far.
     pub fn report(&self) -> Report {
-        self.measures.report(self.seed, &self.truth(), &self.oracle)
+        self.measures.report(self.seed, &self.truth(), &self.oracle, self.visitors.as_ref().and_then(Visitors::served))
     }
 
     /// How often a node that was up was called down.

@@ -63,6 +63,8 @@ pub(super) struct Assessment<'a> {
 pub(super) enum Subject {
     Server(NodeName),
     Primary(AppName),
+    /// The servers whose failures a shared one covers.
+    Covered,
     Dns,
     LocalWork,
     Certificates,
@@ -150,6 +152,7 @@ impl<'a> Assessment<'a> {
             let Health::Down(cause) = condition.health else { continue };
             let before = self.reported(condition, cause);
             let is_new = match before {
+                _ if self.is_covered(condition, before) => false,
                 _ if is_part_of_turn(self.known, server, cause) => false,
                 // A server that left long ago is no news.
                 None => !cause.is_planned() || self.recent.contains(server),
@@ -181,10 +184,11 @@ impl<'a> Assessment<'a> {
                 Some(Obstacle::Gate(Gate::NeverEmpty)) => true,
                 Some(_) => continue,
             };
-            if let (Health::Down(cause), Some(before)) = (condition.health, self.open.get(&key(condition)))
+            if let (Health::Down(cause), Some(before)) = (condition.health, self.open.get(&key(condition)).copied())
                 && before.is_in_dns != is_in_dns
+                && !self.is_covered(condition, Some(before))
             {
-                changes.push((key(condition), Some(Reported { is_in_dns, ..*before })));
+                changes.push((key(condition), Some(Reported { is_in_dns, ..before })));
                 moved.push(condition);
                 kind = kind.or(self.failure_kind(condition, cause));
             }
@@ -197,9 +201,11 @@ impl<'a> Assessment<'a> {
 
     /// Incidents that are over. A flapping server has its all-clear when it is back in DNS.
     fn recovery(&mut self, server: &NodeName, conditions: &[Condition<'_>]) -> Option<Notice> {
-        let open = conditions.iter().filter(|it| self.open.contains_key(&key(it)));
-        let (over, left): (Vec<_>, Vec<_>) = open.partition(|it| {
-            matches!(it.health, Health::Up | Health::Standby) && it.obstacle != Some(Obstacle::Gate(Gate::Flap))
+        let open: Vec<_> = conditions.iter().filter(|it| self.open.contains_key(&key(it))).collect();
+        let (over, left): (Vec<_>, Vec<_>) = open.into_iter().partition(|it| {
+            matches!(it.health, Health::Up | Health::Standby)
+                && it.obstacle != Some(Obstacle::Gate(Gate::Flap))
+                && !self.is_covered(it, Some(self.open[&key(it)]))
         });
         let kind = if over.first()?.app.is_some() && self.handler.on.contains(&EventKind::AppUp) {
             EventKind::AppUp

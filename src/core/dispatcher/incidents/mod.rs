@@ -11,6 +11,7 @@ mod condition;
 mod local;
 mod primary;
 mod replicate;
+mod shared;
 mod turns;
 mod wording;
 
@@ -186,7 +187,7 @@ impl Dispatcher {
         let is_subject = known.mode(handler).is_for_subject;
         let mut first = if is_subject { None } else { assessment.updates(&others).or_else(|| assessment.fallback()) };
         for app in known.view.all_apps().filter(|app| !is_subject && handler.sees(app)) {
-            first = first.or(assessment.primary(app));
+            first = first.or(assessment.primary(app)).or_else(|| assessment.shared_failure(app));
         }
         // Every server is assessed, so that each wait continues.
         for (server, member) in known.view.members().iter().filter(|(it, _)| !is_subject || **it == known.settings.name)
@@ -326,6 +327,7 @@ fn subjects(known: &Known, reports: &super::reports::Reports) -> BTreeSet<ShortD
     servers
         .chain(fallbacks)
         .chain(known.view.apps().map(ShortDigest::of_primary))
+        .chain(known.view.apps().map(ShortDigest::of_shared_failure))
         .chain(reports.keys().map(|(handler, app)| ShortDigest::of_records(*handler, app)))
         .collect()
 }

@@ -14,7 +14,7 @@ use super::{Later, Wire, bytes, fields, kinds, read_sized, short_hash, size, wri
 use crate::config::{Mode, Selection};
 use crate::protocol::keys::Fingerprints;
 use crate::protocol::node_state::{
-    AppReport, AppState, HandlerTag, LocalHealth, NodeState, Release, ShortDigest, Version,
+    AppReport, AppState, HandlerTag, LocalHealth, NodeState, Release, ShortDigest, Symptom, Version,
 };
 use crate::protocol::reasons::Reasons;
 use crate::protocol::turn::Turn;
@@ -53,6 +53,9 @@ pub struct Report {
     local_health: LocalHealth,
     departure: Option<Departure>,
     turn: Option<Turn>,
+    /// A bit for each application with this symptom.
+    refused: u64,
+    intermittent: u64,
     later: Later,
 }
 
@@ -85,7 +88,8 @@ struct Description {
 
 fields!(growing Report {
     node, boot, sequence, leaving, ready, failing, holding, sees_down, health, apps, handlers, release;
-    optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, departure, has_files, local_health, turn;
+    optional is_stopping, reasons, tags, values, keys, rollouts, keeps_vote, departure, has_files, local_health, turn,
+        refused, intermittent;
     later
 });
 fields!(growing Description {
@@ -193,6 +197,17 @@ fn descriptions(node_state: &NodeState) -> Vec<Description> {
     node_state.apps.iter().cloned().map(describe).collect()
 }
 
+const _: () = assert!(crate::config::MAX_APPS <= u64::BITS as usize, "each application has a bit for a symptom");
+
+/// The bit of the application at `index`. A report with more applications than any config has none for the rest.
+fn bit(index: usize) -> u64 {
+    u32::try_from(index).map_or(0, |index| 1_u64.unbounded_shl(index))
+}
+
+fn apps_with(node_state: &NodeState, symptom: Symptom) -> u64 {
+    node_state.apps.iter().enumerate().filter(|(_, app)| app.symptom == symptom).map(|(index, _)| bit(index)).sum()
+}
+
 impl From<&NodeState> for Report {
     /// The whole state.
     fn from(node_state: &NodeState) -> Self {
@@ -224,6 +239,8 @@ impl From<&NodeState> for Report {
             local_health: node_state.local_health,
             departure: node_state.departure,
             turn: node_state.turn,
+            refused: apps_with(node_state, Symptom::Refused),
+            intermittent: apps_with(node_state, Symptom::Intermittent),
             tags: if node_state.apps.is_empty() { node_state.tags.clone() } else { Tags::new() },
             later,
         }
@@ -262,7 +279,12 @@ impl Report {
         let apps = self.apps.complete(|| known.map(descriptions))?;
         let handlers = self.handlers.complete(|| known.map(|known| known.handlers.clone()))?;
         let tags = apps.first().map_or(self.tags, |first| first.node_tags.clone());
-        let apps = apps.into_iter().zip(self.health).map(|(app, (state, changed))| {
+        let apps = apps.into_iter().zip(self.health).enumerate().map(|(index, (app, (state, changed)))| {
+            let symptom = match bit(index) {
+                bit if self.refused & bit != 0 => Symptom::Refused,
+                bit if self.intermittent & bit != 0 => Symptom::Intermittent,
+                _ => Symptom::Steady,
+            };
             let Description {
                 name, port, publish, observers, maintenance, tags, selection, certificate, later, ..
             } = app;
@@ -271,6 +293,7 @@ impl Report {
             AppReport {
                 name,
                 state,
+                symptom,
                 changed,
                 port,
                 publish,

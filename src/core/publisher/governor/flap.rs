@@ -82,7 +82,8 @@ impl Governed {
     /// Takes back the last failure of each member that is published again because all others share that failure.
     pub(super) fn forgive_shared_failures(&mut self, claims: &BTreeMap<NodeName, AppHealth>, published: &Published) {
         for (member, failure) in self.failures.iter_mut().filter(|(_, failure)| !failure.is_back) {
-            if published.contains_key(member) && claims.get(member).is_some_and(|claim| claim.is_shared) {
+            let is_shared = self.shared.is_staying() || claims.get(member).is_some_and(|claim| claim.is_shared);
+            if published.contains_key(member) && is_shared {
                 (failure.weight, failure.is_back) = (SHARED_WEIGHT.max(failure.weight - 1.0), true);
             }
         }

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | an operator wants it (a leave, maintenance, an application that is gone from its node's config) | never empty |
 //! | its member is down | also: operator, quorum |
-//! | its own node reports that its check fails | also: panic |
+//! | its own node reports that its check fails | also: shared, panic |
 //! | most of its observers do not reach it | also: budget |
 //!
 //! Additions pass at once, except for a member that has failed several times lately (`flap`) and is not a primary. A gate
@@ -28,6 +28,7 @@ mod family;
 mod flap;
 mod outage;
 mod policy;
+mod shared;
 mod standby;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,6 +57,8 @@ pub enum Gate {
     Operator,
     /// There is no leader, or no majority finds that the member is down.
     Quorum,
+    /// The members share the failure, so a removal would not help.
+    Shared,
     /// The member failed more than once lately, and has not been up for long enough since.
     Flap,
     /// Too many members were removed lately.
@@ -66,7 +69,8 @@ pub enum Gate {
 
 impl Gate {
     /// All gates, in order.
-    pub const ALL: [Self; 6] = [Self::NeverEmpty, Self::Operator, Self::Quorum, Self::Flap, Self::Budget, Self::Panic];
+    pub const ALL: [Self; 7] =
+        [Self::NeverEmpty, Self::Operator, Self::Quorum, Self::Shared, Self::Flap, Self::Budget, Self::Panic];
 
     /// The gate's name in JSON, events and metrics.
     pub const fn as_str(self) -> &'static str {
@@ -74,6 +78,7 @@ impl Gate {
             Self::NeverEmpty => "never-empty",
             Self::Operator => "operator",
             Self::Quorum => "quorum",
+            Self::Shared => "shared",
             Self::Flap => "flap",
             Self::Budget => "budget",
             Self::Panic => "panic",
@@ -91,6 +96,7 @@ impl Gate {
             Self::NeverEmpty => "no server is healthy, and a record is never emptied",
             Self::Operator => "an operator holds it",
             Self::Quorum => "no majority of the cluster agrees that it is down",
+            Self::Shared => "the servers have shared a failure lately, such as an overload, and removals did not help",
             Self::Flap => "it failed repeatedly, and must stay healthy for a while first",
             Self::Budget => "only its observers report it down, and too many others were removed within 5 minutes",
             Self::Panic => "too many checks fail at once to be believed",
@@ -160,6 +166,7 @@ struct Governed {
     /// What `wanted` was after the last update, if it has been set since.
     reported: Option<Vec<Endpoint>>,
     standby: standby::State,
+    shared: shared::State,
     /// The failed members that this update removes.
     displaced: Vec<NodeName>,
     /// Whether the leader is about to publish or remove a member.
@@ -350,6 +357,7 @@ impl Governed {
                 }
                 _ if is_held => Some(Gate::Operator),
                 _ if conditions.role == Role::Waits || is_unconfirmed => Some(Gate::Quorum),
+                _ if self.shared.keeps(member) => Some(Gate::Shared),
                 AppCondition::Unreached if budget == 0 => Some(Gate::Budget),
                 AppCondition::CheckFailed | AppCondition::Unreached
                     if is_panic(&conditions.rules, size(claims), left - 1) =>
@@ -411,7 +419,7 @@ impl Governed {
 
     fn may_return(&self, conditions: &Conditions, member: &NodeName) -> bool {
         let returns_at = self.failures.get(member).and_then(|failure| failure.returns_at(&conditions.rules));
-        self.standby.follows_primary() || returns_at.is_none_or(|at| at <= conditions.now)
+        self.standby.follows_primary() || self.shared.is_staying() || returns_at.is_none_or(|at| at <= conditions.now)
     }
 
     /// How many more members may be removed, if those in `published` stay.
@@ -433,8 +441,9 @@ impl Governed {
         let ends = self.delays.iter().filter_map(|(member, gate)| match gate {
             Gate::Flap => self.failures.get(member)?.returns_at(&conditions.rules),
             Gate::Budget => self.spent(conditions.now).map(|(_, at)| at + BUDGET_WINDOW).min(),
-            Gate::NeverEmpty | Gate::Operator | Gate::Quorum | Gate::Panic => None,
+            Gate::NeverEmpty | Gate::Operator | Gate::Quorum | Gate::Shared | Gate::Panic => None,
         });
+        let ends = ends.chain(self.shared.deadlines().into_iter().flatten());
         ends.chain(self.standby.fallback_at()).filter(|end| *end > conditions.now).min()
     }
 }

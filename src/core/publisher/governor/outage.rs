@@ -7,6 +7,8 @@
 //! 2. The other running members, as far as the policy would publish them.
 //! 3. The last members, although they are off.
 //!
+//! A member that refuses connections counts as off, as long as another one is known to accept them.
+//!
 //! A member that an operator has taken out may stay, but is never added. In the primary mode no member is added,
 //! because a failed check means that it is a replica.
 
@@ -16,6 +18,7 @@ use std::time::Duration;
 use super::{Governed, Governor, Published, Role};
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::config::Mode;
+use crate::protocol::node_state::Symptom;
 use crate::types::name::{AppName, NodeName};
 
 /// Removals that follow each other within this time belong to one failure, as when load moves from server to server.
@@ -44,6 +47,12 @@ impl Governed {
         if role == Role::Leads && !self.standby.follows_primary() && self.may_add(claims) {
             let added = self.additions(claims, &running);
             running.extend(added.into_iter().map(|member| (member.clone(), claims[member].endpoints.clone())));
+        }
+        let accepts = |it: &AppHealth| {
+            it.standing == AppCondition::CheckFailed && matches!(it.symptom, Symptom::Steady | Symptom::Intermittent)
+        };
+        if running.keys().any(|member| accepts(&claims[member])) {
+            running.retain(|member, _| claims[member].symptom != Symptom::Refused);
         }
         for (member, endpoints) in &mut running {
             // A server that has moved is not at its old addresses.

@@ -521,7 +521,7 @@ pub struct HoldStatus {
     pub app: String,
     /// The member.
     pub member: String,
-    /// `never-empty`, `operator`, `quorum`, `settle`, `flap`, `budget` or `panic`.
+    /// `never-empty`, `operator`, `quorum`, `shared`, `settle`, `flap`, `budget` or `panic`.
     pub reason: String,
 }
 

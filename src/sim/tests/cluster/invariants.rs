@@ -326,6 +326,19 @@ fn without_a_lease_the_next_server_is_chosen_too_soon() {
 }
 
 #[test]
+fn without_stays_an_overload_costs_visits() {
+    control(Invariant::NoWorseThanFixed, |simulation, has_bug| {
+        restart(simulation, 0..3, has_bug.then_some(Safeguards::without(Safeguard::Stay)));
+        simulation.admit_visitors();
+        [0.3, 0.27, 0.34].into_iter().enumerate().for_each(|(machine, it)| simulation.set_capacity(machine, it));
+        simulation.run(secs(600));
+        simulation.judge_visits();
+        simulation.set_demand(0.1);
+        simulation.run(secs(300));
+    });
+}
+
+#[test]
 fn every_invariant_has_its_control() {
     for invariant in Invariant::ALL {
         assert!(include_str!("invariants.rs").contains(&format!("control(Invariant::{invariant:?},")), "{invariant:?}");

@@ -5,6 +5,8 @@
 //! seeds each test tries, and `PICORED_HOURS` how many node-hours the long tests simulate for each seed. With
 //! `PICORED_TRACE=1` a failure prints all that the nodes reported too.
 
+// Only builds with debug assertions let tests look inside a node.
+#![cfg(debug_assertions)]
 #![allow(clippy::unwrap_used, reason = "clippy knows tests, not the functions that they share")]
 
 mod accuracy;
@@ -32,4 +34,5 @@ mod takeover;
 mod troubles;
 mod turns;
 mod two;
+mod visitors;
 mod world;

@@ -15,18 +15,21 @@ use crate::setting::{perhaps_with_backups, secs, seeds, settled, with_observers}
 use crate::troubles::{Troubles, explained, nothing_is_wrong, publishes, were_judged, what_was_done};
 
 /// A site with observers for half of the seeds, and with the checks of `init`, the default ones or slow ones.
-fn drawn_checks(seed: u64) -> Template {
+pub(crate) fn drawn_checks(seed: u64) -> Template {
     let mut template = if seed.is_multiple_of(2) { with_observers() } else { Template::website() };
-    let (app, millis) = (&mut template.apps[0], Duration::from_millis);
+    let app = &mut template.apps[0];
     match seed / 2 % 3 {
-        0 => {
-            let mut check = with_observers().apps.remove(0).observe.unwrap().check;
-            check.options.overlap = true;
-            (app.check, app.interval, app.retry_interval) = (Check::Http(check), secs(1), Some(millis(500)));
-        }
+        0 => return with_checks_of_init(template),
         1 => (app.interval, app.retry_interval, app.fall) = (secs(20), Some(secs(1)), 2),
         _ => {}
     }
+    template
+}
+
+pub(crate) fn with_checks_of_init(mut template: Template) -> Template {
+    let (app, mut check) = (&mut template.apps[0], with_observers().apps.remove(0).observe.unwrap().check);
+    check.options.overlap = true;
+    (app.check, app.interval, app.retry_interval) = (Check::Http(check), secs(1), Some(Duration::from_millis(500)));
     template
 }
 
@@ -34,13 +37,13 @@ fn set_all_apps(simulation: &mut Simulation, answer: bool) {
     (0..simulation.len()).for_each(|machine| simulation.set_apps(machine, answer));
 }
 
-fn record(simulation: &Simulation) -> BTreeSet<usize> {
+pub(crate) fn record(simulation: &Simulation) -> BTreeSet<usize> {
     let record = simulation.record(&simulation.template().apps[0].name).unwrap();
     (0..simulation.len()).filter(|machine| record.contains(&node_name(*machine))).collect()
 }
 
 #[track_caller]
-fn record_becomes(simulation: &mut Simulation, expected: &[usize], within: u64) {
+pub(crate) fn record_becomes(simulation: &mut Simulation, expected: &[usize], within: u64) {
     let took = simulation.run_until(secs(within), |simulation| record(simulation).iter().eq(expected));
     assert!(took.is_some(), "{}", explained(simulation, expected));
 }

@@ -2,6 +2,8 @@
 //!
 //! A failing test prints what happened, and the command that replays its seed.
 
+// Only builds with debug assertions let tests look inside a node.
+#![cfg(debug_assertions)]
 #![allow(clippy::unwrap_used, reason = "clippy knows tests, not the functions that they share")]
 
 mod accuracy;

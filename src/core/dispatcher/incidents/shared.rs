@@ -1,0 +1,66 @@
+//! The incident of a failure that an application's servers share. While it is open, it stands for their failed checks,
+//! which come and go.
+
+use super::assess::{Assessment, Notice, Subject};
+use super::condition::{Cause, Condition, Health};
+use super::wording;
+use crate::protocol::node_state::ShortDigest;
+use crate::protocol::reports::Reported;
+use crate::types::event::EventKind;
+use crate::types::name::AppName;
+
+impl Assessment<'_> {
+    fn is_shared_failure_open(&self, app: &AppName) -> bool {
+        !self.open.is_empty() && self.open.contains_key(&ShortDigest::of_shared_failure(app))
+    }
+
+    /// Whether the incident of a shared failure covers `condition`, so that the server gets no notice of its own.
+    pub(super) fn is_covered(&mut self, condition: &Condition<'_>, reported: Option<Reported>) -> bool {
+        let Some(app) = condition.app.filter(|app| self.is_shared_failure_open(app)) else { return false };
+        // The answer changes with time alone.
+        self.waited(Subject::Covered);
+        match condition.health {
+            Health::Down(Cause::Check(_) | Cause::Observers(_)) => {
+                self.facts.governor.may_share_failure(self.known.seen.at, app, condition.server)
+            }
+            // A passing check is no all-clear yet.
+            Health::Up => reported.is_some_and(|it| !it.is_server_wide && !it.is_planned),
+            _ => false,
+        }
+    }
+
+    /// The next notice about a shared failure of `app`.
+    pub(super) fn shared_failure(&self, app: &AppName) -> Option<Notice> {
+        let (known, governor) = (self.known, self.facts.governor);
+        let is_shared = governor.has_shared_failure(app);
+        if is_shared == self.is_shared_failure_open(app) {
+            return None;
+        }
+        let claims = known.view.claims(app);
+        let failed: Vec<_> = claims.iter().filter(|(_, it)| it.standing.has_failed()).map(|(name, _)| name).collect();
+        let text = if is_shared {
+            let example = failed.iter().find_map(|it| Some(format!(" ({it}: {})", known.check_failure(app, it)?)));
+            format!(
+                "The servers of {app} share a failure{}, so taking some out does not help. They stay published while their \
+                 checks fail. Look for an overload, or a fault in something that they all use.",
+                example.unwrap_or_default()
+            )
+        } else if failed.is_empty() {
+            format!("All clear: the shared failure of {app} is over.")
+        } else {
+            format!(
+                "Update: failed checks take servers of {app} out again. It is still down on {}.",
+                wording::servers(&failed)
+            )
+        };
+        Some(Notice {
+            kind: EventKind::Reconcile,
+            app: Some(app.clone()),
+            server: None,
+            incident: format!("shared/{app}"),
+            state: if is_shared { "open" } else { "resolved" },
+            attributes: vec![("cause".into(), "shared".into()), wording::message(&text)],
+            changes: vec![(ShortDigest::of_shared_failure(app), is_shared.then(Reported::default))],
+        })
+    }
+}

@@ -1,0 +1,250 @@
+//! The gate `shared`: a removal that does not help is undone, and the members then stay for a while.
+//!
+//! A failed check does not say whether the server is broken or has too many visitors. Its removal shows which: if the
+//! server recovers while most of the remaining ones have begun to fail, the failure has moved with the visitors. Errors that
+//! come and go on most servers need no removal to show that.
+//!
+//! During a stay, a server that breaks looks like an overloaded one. So each stay ends, and removals test the failure
+//! again. That costs visits, which is why the next stay is twice as long.
+//!
+//! Every node follows the removals, because it may lead next. Only the leader changes the [`Episode`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::{Governor, Published};
+use crate::cluster::app_health::{AppCondition, AppHealth};
+use crate::config::Mode;
+use crate::protocol::episode::{Episode, Phase};
+use crate::protocol::node_state::Symptom;
+use crate::types::name::{AppName, NodeName};
+use crate::types::time::Instant;
+
+/// The length of the first stay.
+const FIRST_STAY: Duration = Duration::from_secs(300);
+/// A shared failure is over when the published members have been healthy for the stay's length divided by this.
+const CALM_DIVISOR: u32 = 5;
+/// It is also over when most of them are healthy this long after the stay.
+const RETEST_TIME: Duration = Duration::from_secs(180);
+/// For this long afterwards, the next stay is longer.
+const REPEAT_WINDOW: Duration = Duration::from_secs(1800);
+/// A failure that begins within the TTL and this time after a removal may be caused by it.
+const EFFECT_MARGIN: Duration = Duration::from_secs(60);
+
+type Claims = BTreeMap<NodeName, AppHealth>;
+
+/// The removal of a failed member, until its effect is known.
+#[derive(Debug)]
+struct Removal {
+    /// The members that took over its visitors.
+    remaining: Vec<NodeName>,
+    /// Failures that begin later are not its effect.
+    until: Instant,
+    has_recovered: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct State {
+    /// The latest episode, and since when this node knows its phase.
+    episode: Option<(Episode, Instant)>,
+    /// Since when each member has been failing in a way that others can share.
+    ailing: BTreeMap<NodeName, Instant>,
+    /// The members that have failed in any way, and since when.
+    failed: BTreeMap<NodeName, Instant>,
+    /// Those of them that were published at the last update.
+    leaving: BTreeSet<NodeName>,
+    removals: BTreeMap<NodeName, Removal>,
+    /// Since when no published member has failed.
+    calm_since: Option<Instant>,
+}
+
+/// Whether a member fails in a way that load or a common dependency can cause.
+fn is_ailing(claim: &AppHealth) -> bool {
+    claim.standing.fails_check() && claim.symptom != Symptom::Refused || is_intermittent(claim)
+}
+
+fn is_intermittent(claim: &AppHealth) -> bool {
+    claim.symptom == Symptom::Intermittent && (claim.standing == AppCondition::Up || claim.standing.fails_check())
+}
+
+/// Whether `holds` for more than half of those `members` that can take visitors.
+fn most<'a>(members: impl Iterator<Item = &'a NodeName>, claims: &Claims, holds: impl Fn(&NodeName) -> bool) -> bool {
+    let serves =
+        |member: &&NodeName| claims.get(*member).is_some_and(|it| it.standing == AppCondition::Up || is_ailing(it));
+    members.filter(serves).map(|member| if holds(member) { 1 } else { -1 }).sum::<i32>() > 0
+}
+
+/// Updates since when `holds` is true of each member.
+fn track(times: &mut BTreeMap<NodeName, Instant>, now: Instant, claims: &Claims, holds: fn(&AppHealth) -> bool) {
+    let members = claims.iter().filter(|(_, claim)| holds(claim));
+    *times = members.map(|(name, _)| (name.clone(), times.get(name).copied().unwrap_or(now))).collect();
+}
+
+fn stay_length(episode: Episode) -> Duration {
+    FIRST_STAY * (1 << episode.doublings)
+}
+
+impl Governor {
+    /// The current or latest shared failure of `app`.
+    pub(crate) fn episode(&self, app: &AppName) -> Option<Episode> {
+        Some(self.apps.get(app)?.shared.episode?.0)
+    }
+
+    /// Whether the members of `app` share a failure.
+    pub(crate) fn has_shared_failure(&self, app: &AppName) -> bool {
+        self.episode(app).is_some_and(|episode| episode.phase != Phase::Over)
+    }
+
+    /// Whether the failure of `member` may be the shared one: it has not gone on without visitors.
+    pub(crate) fn may_share_failure(&self, now: Instant, app: &AppName, member: &NodeName) -> bool {
+        self.apps.get(app).filter(|it| it.shared.ailing.contains_key(member)).is_some_and(|governed| {
+            governed.published.contains_key(member)
+                || governed.shared.removals.get(member).is_some_and(|it| now < it.until)
+        })
+    }
+
+    /// Whether a stay keeps `member` published although it has failed.
+    pub(crate) fn stays(&self, app: &AppName, member: &NodeName) -> bool {
+        self.apps.get(app).is_some_and(|governed| governed.shared.keeps(member))
+    }
+
+    /// Takes over the leader's episode.
+    pub(crate) fn adopt_episode(&mut self, now: Instant, app: &AppName, episode: Option<Episode>) {
+        if self.episode(app) != episode {
+            self.apps.entry(app.clone()).or_default().shared.episode = episode.map(|episode| (episode, now));
+        }
+    }
+
+    /// Follows the members' health before an update. `claims` must include the failures that are not confirmed yet.
+    pub(crate) fn watch_shared_failure(&mut self, now: Instant, leads: bool, app: &AppName, claims: &Claims) {
+        let governed = self.apps.entry(app.clone()).or_default();
+        let (state, published) = (&mut governed.shared, &governed.published);
+        // The other modes publish one member, so no load can be spread.
+        if claims.is_empty() || governed.standby.policy.as_ref().is_some_and(|policy| policy.mode != Mode::All) {
+            *state = State::default();
+            return;
+        }
+        state.record_health(now, claims, published);
+        if leads {
+            state.advance(now, claims, published);
+        }
+        let ailing = &state.ailing;
+        state.removals.retain(|member, removal| {
+            let is_back =
+                removal.has_recovered && (published.contains_key(member) || governed.standby.members.contains(member));
+            !is_back && (now <= removal.until || removal.remaining.iter().any(|it| removal.affects(ailing, it)))
+        });
+    }
+
+    /// Records the removals of an update. `ttl` gives the time that an application's visitors take to follow.
+    pub(crate) fn record_removals(&mut self, now: Instant, ttl: &dyn Fn(&AppName) -> Duration) {
+        for (app, governed) in &mut self.apps {
+            let (state, published) = (&mut governed.shared, &governed.published);
+            for member in state.leaving.extract_if(.., |member| !published.contains_key(member)) {
+                let remaining = published.keys().filter(|it| !state.failed.contains_key(*it)).cloned().collect();
+                let until = now + ttl(app) + EFFECT_MARGIN;
+                state.removals.insert(member, Removal { remaining, until, has_recovered: false });
+            }
+        }
+    }
+}
+
+impl Removal {
+    fn affects(&self, ailing: &BTreeMap<NodeName, Instant>, member: &NodeName) -> bool {
+        ailing.get(member).is_some_and(|since| *since <= self.until)
+    }
+}
+
+impl State {
+    /// When the current stay began.
+    fn stay(&self) -> Option<Instant> {
+        self.episode.filter(|(episode, _)| episode.phase == Phase::Stay).map(|(_, since)| since)
+    }
+
+    pub(super) fn is_staying(&self) -> bool {
+        self.stay().is_some()
+    }
+
+    /// Whether `member` has failed, and the stay covers it. It does not cover a member that has failed ever since its
+    /// removal, nor one that fails for so long that a removal is worth the test.
+    pub(super) fn keeps(&self, member: &NodeName) -> bool {
+        self.stay().zip(self.failed.get(member)).is_some_and(|(stay, failed)| stay.since(*failed) < FIRST_STAY)
+            && self.ailing.contains_key(member)
+            && self.removals.get(member).is_none_or(|removal| removal.has_recovered)
+    }
+
+    fn record_health(&mut self, now: Instant, claims: &Claims, published: &Published) {
+        track(&mut self.ailing, now, claims, is_ailing);
+        track(&mut self.failed, now, claims, |claim| claim.standing.has_failed());
+        self.leaving.retain(|member| self.failed.contains_key(member));
+        self.leaving.extend(self.failed.keys().filter(|member| published.contains_key(*member)).cloned());
+        for (member, removal) in &mut self.removals {
+            // While a gate keeps a healthy member out, the others may fail for lack of it at any time.
+            if removal.has_recovered {
+                removal.until = removal.until.max(now);
+            }
+            removal.has_recovered = claims.get(member).is_some_and(|claim| claim.standing == AppCondition::Up);
+        }
+        let is_calm = self.episode.is_some()
+            && self.leaving.iter().all(|member| claims[member].is_held)
+            && self.is_mostly_healthy(claims, published);
+        self.calm_since = self.calm_since.or(Some(now)).filter(|_| is_calm);
+    }
+
+    fn is_mostly_healthy(&self, claims: &Claims, published: &Published) -> bool {
+        published.keys().any(|member| !self.failed.contains_key(member))
+            && !most(published.keys(), claims, |member| self.ailing.contains_key(member))
+    }
+
+    /// Whether a removed member has recovered, while most of those that took over its visitors have begun to fail.
+    fn has_failure_moved(&self, claims: &Claims, published: &Published) -> bool {
+        self.removals.values().filter(|removal| removal.has_recovered).any(|removal| {
+            let is_affected = |member: &NodeName| removal.affects(&self.ailing, member);
+            // If all of them have left too, the record is healthy and their removals have helped.
+            removal.remaining.iter().any(|member| is_affected(member) && published.contains_key(member))
+                && most(removal.remaining.iter(), claims, is_affected)
+        })
+    }
+
+    /// Whether a member is about to leave for errors that come and go, on it and on most of the others.
+    fn are_errors_everywhere(&self, claims: &Claims, published: &Published) -> bool {
+        self.leaving.iter().find(|member| is_intermittent(&claims[*member])).is_some_and(|member| {
+            most(published.keys().filter(|other| *other != member), claims, |other| is_intermittent(&claims[other]))
+        })
+    }
+
+    fn advance(&mut self, now: Instant, claims: &Claims, published: &Published) {
+        if let Some((episode, _)) = self.episode {
+            let [is_due, is_calm] = self.deadlines().map(|at| at.is_some_and(|at| at <= now));
+            let enter = |phase| Some((Episode { phase, ..episode }, now));
+            self.episode = match episode.phase {
+                Phase::Over if is_due => None,
+                Phase::Stay | Phase::Retest if is_calm => enter(Phase::Over),
+                Phase::Stay if is_due => enter(Phase::Retest),
+                Phase::Retest if is_due && self.is_mostly_healthy(claims, published) => enter(Phase::Over),
+                _ => self.episode,
+            };
+        }
+        if self.is_staying() {
+            return;
+        }
+        let has_moved = self.has_failure_moved(claims, published);
+        if has_moved || self.are_errors_everywhere(claims, published) {
+            let (number, doublings) = self.episode.map_or((0, 0), |(last, _)| {
+                (last.number.wrapping_add(1), (last.doublings + u8::from(has_moved)).min(Episode::MAX_DOUBLINGS))
+            });
+            (self.episode, self.calm_since) = (Some((Episode { number, phase: Phase::Stay, doublings }, now)), None);
+        }
+    }
+
+    /// When the phase's time is up, and when the members have been healthy for long enough.
+    pub(super) fn deadlines(&self) -> [Option<Instant>; 2] {
+        let Some((episode, since)) = self.episode else { return [None; 2] };
+        let calm = self.calm_since.map(|calm| calm + stay_length(episode) / CALM_DIVISOR);
+        match episode.phase {
+            Phase::Stay => [Some(since + stay_length(episode)), calm],
+            Phase::Retest => [Some(since + RETEST_TIME), calm],
+            Phase::Over => [Some(since + REPEAT_WINDOW), None],
+        }
+    }
+}
