@@ -29,6 +29,8 @@ const TO_READ: Duration = Duration::from_secs(1);
 /// Checks are intermittent if at least [`MIN_FAILURES`] of this many results have failed, and not all in a row.
 const HISTORY: u32 = 12;
 const MIN_FAILURES: u32 = 3;
+/// This many failures in a row are an outage, after which the results count anew.
+const OUTAGE: u32 = 6;
 
 /// The health of one application.
 #[derive(Debug)]
@@ -294,7 +296,8 @@ impl Health {
         self.last_was_good = Some(good);
         // Refusals come from restarts, which are no errors that others could share.
         let is_error = result.as_ref().is_err_and(|reason| !reason.ends_with(Symptom::REFUSAL));
-        self.history = (self.history << 1 | u16::from(is_error)) & ((1 << HISTORY) - 1);
+        let history = (self.history << 1 | u16::from(is_error)) & ((1 << HISTORY) - 1);
+        self.history = if self.failures() < OUTAGE { history } else { 0 };
         if let Err(reason) = result {
             self.reason.clone_from(reason);
         }

@@ -139,8 +139,7 @@ impl Publisher {
         comparison.mark_shared(claims, role != Role::Waits && !self.governor.follows_primary(app));
         if role == Role::Leads && claims.values().any(|claim| claim.standing.fails_check()) {
             let asker = &mut Asker { known, app, time, last_id: &mut self.last_request, out: &mut self.out };
-            let removable = self.governor.published(app).filter(|member| !self.governor.stays(app, member)).collect();
-            comparison.update(asker, claims, &removable, self.governor.policy(app));
+            comparison.update(asker, claims, &self.governor.published(app).collect(), self.governor.policy(app));
         } else {
             comparison.cancel();
         }
@@ -183,7 +182,7 @@ impl Publisher {
                 self.governor.adopt_episode(now, &app, Episode::find(&facts.decisions.out, &app));
             }
             if known.safeguards.has(Safeguard::Stay) {
-                self.governor.watch_shared_failure(now, role == Role::Leads, &app, &claims);
+                self.governor.watch_shared_failure(now, &app, &claims);
             }
             self.governor.set_abandoned(&app, is_abandoned(known, time, &app, &claims));
             let mut claims =

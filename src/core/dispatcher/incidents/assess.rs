@@ -107,7 +107,9 @@ impl<'a> Assessment<'a> {
 
     /// Whether a notice about `condition` would soon be outdated.
     fn is_unsettled(&self, condition: &Condition<'_>) -> bool {
-        condition.obstacle == Some(Obstacle::Pending) || condition.records.iter().any(|it| self.is_changing(it))
+        condition.obstacle == Some(Obstacle::Pending)
+            || self.may_become_shared(condition)
+            || condition.records.iter().any(|it| self.is_changing(it))
     }
 
     /// The next notice about one server.

@@ -4,7 +4,7 @@
 use super::assess::{Assessment, Notice, Subject};
 use super::condition::{Cause, Condition, Health};
 use super::wording;
-use crate::protocol::node_state::ShortDigest;
+use crate::protocol::node_state::{ShortDigest, Symptom};
 use crate::protocol::reports::Reported;
 use crate::types::event::EventKind;
 use crate::types::name::AppName;
@@ -27,6 +27,15 @@ impl Assessment<'_> {
             Health::Up => reported.is_some_and(|it| !it.is_server_wide && !it.is_planned),
             _ => false,
         }
+    }
+
+    /// Whether checks come and go on another server, so that this failed check may soon be part of a shared failure.
+    pub(super) fn may_become_shared(&self, condition: &Condition<'_>) -> bool {
+        let (Some(app), Health::Down(Cause::Check(_))) = (condition.app, condition.health) else { return false };
+        let members = self.known.view.members().iter();
+        let mut others = members.filter(|(name, member)| *name != condition.server && member.state.is_active());
+        self.facts.governor.may_share_failure(self.known.seen.at, app, condition.server)
+            && others.any(|(_, member)| member.apps.get(app).is_some_and(|it| it.symptom == Symptom::Intermittent))
     }
 
     /// The next notice about a shared failure of `app`.

@@ -277,6 +277,9 @@ impl Governed {
         let now = conditions.now;
         self.is_undecided = false;
         let leads = conditions.role == Role::Leads;
+        if leads {
+            self.shared.advance(now, claims, &self.published);
+        }
         self.update_failures(now, claims);
         let standing = |member: &NodeName| claims.get(member).map_or(AppCondition::TakenOut, |claim| claim.standing);
         let mut delays = BTreeMap::new();

@@ -12,7 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{Governor, Published};
+use super::{Governed, Governor, Published};
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::config::Mode;
 use crate::protocol::episode::{Episode, Phase};
@@ -40,7 +40,9 @@ struct Removal {
     remaining: Vec<NodeName>,
     /// Failures that begin later are not its effect.
     until: Instant,
-    has_recovered: bool,
+    is_up: bool,
+    /// Whether it has been healthy and in service again since.
+    is_back: bool,
 }
 
 #[derive(Debug, Default)]
@@ -60,18 +62,10 @@ pub(super) struct State {
 
 /// Whether a member fails in a way that load or a common dependency can cause.
 fn is_ailing(claim: &AppHealth) -> bool {
-    claim.standing.fails_check() && claim.symptom != Symptom::Refused || is_intermittent(claim)
-}
-
-fn is_intermittent(claim: &AppHealth) -> bool {
-    claim.symptom == Symptom::Intermittent && (claim.standing == AppCondition::Up || claim.standing.fails_check())
-}
-
-/// Whether `holds` for more than half of those `members` that can take visitors.
-fn most<'a>(members: impl Iterator<Item = &'a NodeName>, claims: &Claims, holds: impl Fn(&NodeName) -> bool) -> bool {
-    let serves =
-        |member: &&NodeName| claims.get(*member).is_some_and(|it| it.standing == AppCondition::Up || is_ailing(it));
-    members.filter(serves).map(|member| if holds(member) { 1 } else { -1 }).sum::<i32>() > 0
+    match claim.standing {
+        AppCondition::Up => claim.symptom == Symptom::Intermittent,
+        standing => standing.fails_check() && claim.symptom != Symptom::Refused,
+    }
 }
 
 /// Updates since when `holds` is true of each member.
@@ -103,11 +97,6 @@ impl Governor {
         })
     }
 
-    /// Whether a stay keeps `member` published although it has failed.
-    pub(crate) fn stays(&self, app: &AppName, member: &NodeName) -> bool {
-        self.apps.get(app).is_some_and(|governed| governed.shared.keeps(member))
-    }
-
     /// Takes over the leader's episode.
     pub(crate) fn adopt_episode(&mut self, now: Instant, app: &AppName, episode: Option<Episode>) {
         if self.episode(app) != episode {
@@ -116,7 +105,7 @@ impl Governor {
     }
 
     /// Follows the members' health before an update. `claims` must include the failures that are not confirmed yet.
-    pub(crate) fn watch_shared_failure(&mut self, now: Instant, leads: bool, app: &AppName, claims: &Claims) {
+    pub(crate) fn watch_shared_failure(&mut self, now: Instant, app: &AppName, claims: &Claims) {
         let governed = self.apps.entry(app.clone()).or_default();
         let (state, published) = (&mut governed.shared, &governed.published);
         // The other modes publish one member, so no load can be spread.
@@ -125,15 +114,7 @@ impl Governor {
             return;
         }
         state.record_health(now, claims, published);
-        if leads {
-            state.advance(now, claims, published);
-        }
-        let ailing = &state.ailing;
-        state.removals.retain(|member, removal| {
-            let is_back =
-                removal.has_recovered && (published.contains_key(member) || governed.standby.members.contains(member));
-            !is_back && (now <= removal.until || removal.remaining.iter().any(|it| removal.affects(ailing, it)))
-        });
+        governed.follow_removals(now, claims);
     }
 
     /// Records the removals of an update. `ttl` gives the time that an application's visitors take to follow.
@@ -143,9 +124,30 @@ impl Governor {
             for member in state.leaving.extract_if(.., |member| !published.contains_key(member)) {
                 let remaining = published.keys().filter(|it| !state.failed.contains_key(*it)).cloned().collect();
                 let until = now + ttl(app) + EFFECT_MARGIN;
-                state.removals.insert(member, Removal { remaining, until, has_recovered: false });
+                state.removals.insert(member, Removal { remaining, until, is_up: false, is_back: false });
             }
         }
+    }
+}
+
+impl Governed {
+    fn follow_removals(&mut self, now: Instant, claims: &Claims) {
+        let is_staying = self.shared.is_staying();
+        let State { removals, ailing, .. } = &mut self.shared;
+        removals.retain(|member, removal| {
+            let is_in_service = self.published.contains_key(member) || self.standby.members.contains(member);
+            if removal.is_up && !is_in_service {
+                // While a gate keeps a healthy member out, the others may fail for lack of it at any time.
+                removal.until = removal.until.max(now);
+            }
+            let was_up = removal.is_up;
+            removal.is_up = claims.get(member).is_some_and(|claim| claim.standing == AppCondition::Up);
+            removal.is_back |= is_in_service && (was_up || removal.is_up);
+            // The load moves back slowly. But one failure after another's end is too common to mean anything.
+            let is_open = now <= removal.until && !(removal.is_back && removal.remaining.len() < 2);
+            let has_effect = removal.remaining.iter().any(|other| removal.affects(ailing, other));
+            (is_open || has_effect) && !(is_staying && removal.is_back)
+        });
     }
 }
 
@@ -170,7 +172,7 @@ impl State {
     pub(super) fn keeps(&self, member: &NodeName) -> bool {
         self.stay().zip(self.failed.get(member)).is_some_and(|(stay, failed)| stay.since(*failed) < FIRST_STAY)
             && self.ailing.contains_key(member)
-            && self.removals.get(member).is_none_or(|removal| removal.has_recovered)
+            && self.removals.get(member).is_none_or(|removal| removal.is_back)
     }
 
     fn record_health(&mut self, now: Instant, claims: &Claims, published: &Published) {
@@ -178,42 +180,58 @@ impl State {
         track(&mut self.failed, now, claims, |claim| claim.standing.has_failed());
         self.leaving.retain(|member| self.failed.contains_key(member));
         self.leaving.extend(self.failed.keys().filter(|member| published.contains_key(*member)).cloned());
-        for (member, removal) in &mut self.removals {
-            // While a gate keeps a healthy member out, the others may fail for lack of it at any time.
-            if removal.has_recovered {
-                removal.until = removal.until.max(now);
-            }
-            removal.has_recovered = claims.get(member).is_some_and(|claim| claim.standing == AppCondition::Up);
-        }
         let is_calm = self.episode.is_some()
             && self.leaving.iter().all(|member| claims[member].is_held)
             && self.is_mostly_healthy(claims, published);
         self.calm_since = self.calm_since.or(Some(now)).filter(|_| is_calm);
     }
 
+    /// Whether `holds` for more than half of those `members` that can take visitors.
+    fn most<'a>(
+        &self,
+        members: impl Iterator<Item = &'a NodeName>,
+        claims: &Claims,
+        holds: impl Fn(&NodeName) -> bool,
+    ) -> bool {
+        let is_up = |member: &NodeName| claims.get(member).is_some_and(|claim| claim.standing == AppCondition::Up);
+        let serving = members.filter(|member| is_up(member) || self.ailing.contains_key(*member));
+        serving.map(|member| if holds(member) { 1 } else { -1 }).sum::<i32>() > 0
+    }
+
     fn is_mostly_healthy(&self, claims: &Claims, published: &Published) -> bool {
         published.keys().any(|member| !self.failed.contains_key(member))
-            && !most(published.keys(), claims, |member| self.ailing.contains_key(member))
+            && !self.most(published.keys(), claims, |member| self.ailing.contains_key(member))
     }
 
     /// Whether a removed member has recovered, while most of those that took over its visitors have begun to fail.
     fn has_failure_moved(&self, claims: &Claims, published: &Published) -> bool {
-        self.removals.values().filter(|removal| removal.has_recovered).any(|removal| {
+        let is_retest = self.episode.is_some_and(|(episode, _)| episode.phase == Phase::Retest);
+        self.removals.values().filter(|removal| removal.is_up).any(|removal| {
+            let remaining = || removal.remaining.iter();
             let is_affected = |member: &NodeName| removal.affects(&self.ailing, member);
-            // If all of them have left too, the record is healthy and their removals have helped.
-            removal.remaining.iter().any(|member| is_affected(member) && published.contains_key(member))
-                && most(removal.remaining.iter(), claims, is_affected)
+            // At the start and the end of an outage, members only seem to differ until they are compared.
+            let mut confirmed =
+                remaining().filter(|it| is_affected(it) && claims[*it].standing != AppCondition::Unknown);
+            if is_retest || remaining().all(is_affected) {
+                return confirmed.next().is_some();
+            }
+            // If the others have left too and the rest carries the load, the removals have helped.
+            confirmed.any(|member| published.contains_key(member)) && self.most(remaining(), claims, is_affected)
         })
     }
 
     /// Whether a member is about to leave for errors that come and go, on it and on most of the others.
     fn are_errors_everywhere(&self, claims: &Claims, published: &Published) -> bool {
-        self.leaving.iter().find(|member| is_intermittent(&claims[*member])).is_some_and(|member| {
-            most(published.keys().filter(|other| *other != member), claims, |other| is_intermittent(&claims[other]))
+        let is_intermittent =
+            |member: &NodeName| self.ailing.contains_key(member) && claims[member].symptom == Symptom::Intermittent;
+        self.leaving.iter().find(|member| is_intermittent(member)).is_some_and(|member| {
+            let others = published.keys().filter(|other| *other != member);
+            self.most(others, claims, is_intermittent)
         })
     }
 
-    fn advance(&mut self, now: Instant, claims: &Claims, published: &Published) {
+    /// Starts and ends the phases on the leader. In `claims`, failures that are not confirmed yet are unknown.
+    pub(super) fn advance(&mut self, now: Instant, claims: &Claims, published: &Published) {
         if let Some((episode, _)) = self.episode {
             let [is_due, is_calm] = self.deadlines().map(|at| at.is_some_and(|at| at <= now));
             let enter = |phase| Some((Episode { phase, ..episode }, now));

@@ -104,7 +104,8 @@ fn servers_that_fail_one_after_the_other_return_and_do_not_flap() {
             simulation.set_apps(order[0], false);
             record_becomes(&mut simulation, &all, 15);
             set_all_apps(&mut simulation, true);
-            simulation.run(secs(20));
+            // Until then, the next failures would count as the effect of these removals.
+            simulation.run(secs(100));
         }
         simulation.set_apps(0, false);
         record_becomes(&mut simulation, &all[1..], 20);
