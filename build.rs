@@ -1,5 +1,5 @@
 //! Names the target and the commit of a build for `picored --version`, lists the built-in handlers, and embeds the guest
-//! languages for `picored handler new` and `build`.
+//! languages for `picored handler new` and `build`. Stops a build for any system but Linux.
 //!
 //! The commit comes from the file that `cargo package` adds to a crate, otherwise from git. Debug builds do not ask git:
 //! a commit that changes no code then rebuilds nothing.
@@ -19,6 +19,13 @@ const BUILTIN: &str = "src/handler/builtin";
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     let target = env::var("TARGET").expect("cargo names the target");
+    if env::var("CARGO_CFG_TARGET_OS").is_ok_and(|system| system != "linux") {
+        println!(
+            "cargo::error=picored runs only on Linux, and this build is for {target}. To use its command line in a \
+             container, see \"On macOS and Windows\" in docs/install.md"
+        );
+        return;
+    }
     let commit =
         packed().or_else(|| if env::var("PROFILE").is_ok_and(|it| it == "release") { checked_out() } else { None });
     let build = commit.map_or_else(|| target.clone(), |commit| format!("{commit:.7}, {target}"));

@@ -190,7 +190,7 @@ async fn views_reflect_the_published_status() {
     let first = client::status(&fixture.path()).await.unwrap();
     assert_eq!(first.status, *fixture.publish.borrow());
     assert_eq!((first.version.as_str(), first.pid), (env!("CARGO_PKG_VERSION"), std::process::id()));
-    assert_eq!(first.resident_bytes.is_some(), cfg!(target_os = "linux"));
+    assert!(first.resident_bytes.is_some());
 
     fixture.publish.send_modify(|status| status.members[0].state = "suspect".into());
     assert_eq!(client::members(&fixture.path()).await.unwrap(), fixture.publish.borrow().members);
@@ -362,7 +362,6 @@ async fn readers_do_not_block_each_other_or_commands() {
     assert!(response.starts_with("HTTP/1.1 403 ") && response.contains("it has a name"), "{response}");
 }
 
-#[cfg(target_os = "linux")]
 #[tokio::test]
 async fn client_retries_while_the_listen_queue_is_full() {
     let fixture = Fixture::new();

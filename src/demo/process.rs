@@ -47,7 +47,6 @@ impl Process {
         command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         // A group of its own: Ctrl-C in the terminal reaches the demo alone, which then ends its processes in order.
         command.process_group(0).kill_on_drop(true);
-        #[cfg(target_os = "linux")]
         die_with_parent(&mut command);
         let mut child = command.spawn().with_context(|| format!("{} cannot be started", program.display()))?;
         let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed())).context("the new process has no id")?;
@@ -90,7 +89,6 @@ impl Drop for Process {
 }
 
 /// Has the kernel kill the process when its parent exits for any reason.
-#[cfg(target_os = "linux")]
 #[allow(unsafe_code)]
 fn die_with_parent(command: &mut Command) {
     let parent = rustix::process::getpid();

@@ -109,7 +109,6 @@ mod tests {
         }
     }
 
-    #[cfg(target_os = "linux")]
     #[tokio::test]
     async fn unresponsive_address_does_not_block_the_others() {
         // Fill a backlog of one, which holds two connections on Linux, and never accept.
