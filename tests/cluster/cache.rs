@@ -1,13 +1,19 @@
-//! Compiled handlers are kept over a restart, and damaged ones are replaced at the next start.
+//! Compiled handlers are kept over a restart, and damaged ones are replaced. Neither a problem of the cache nor a
+//! limit on the address space stops a handler.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
 
+use picored::handler::Limits;
 use rustix::process::Signal;
 
-use super::node::Line;
+use super::node::{Line, has_ended, program};
 use super::site::{Setup, Site, fixture};
+use super::website::{Answer, Website};
+use crate::support::{done, handler, host_in, run};
 
 /// The only entry of the cache.
 fn entry(setup: &Setup) -> PathBuf {
@@ -66,4 +72,44 @@ async fn code_is_compiled_once_and_again_when_it_is_damaged() {
     let said = start_once(&site, &setup).await;
     assert!(said[0].contains("MAC is wrong") && said[1..] == ["handler compiled"], "{said:?}");
     assert_eq!(start_once(&site, &setup).await, [""; 0]);
+}
+
+#[tokio::test]
+async fn code_that_is_truncated_while_mapped_is_compiled_again() {
+    let cache = tempfile::tempdir().unwrap();
+    let limits = Limits { quiet: Duration::from_secs(60), ..Limits::default() };
+    let loaded = host_in(cache.path(), limits).load(&handler(fixture("ok"))).await.unwrap();
+    assert_eq!(done(run(&loaded).await), "done");
+    for entry in fs::read_dir(&cache).unwrap() {
+        fs::write(entry.unwrap().path(), "").unwrap();
+    }
+    assert_eq!(done(run(&loaded).await), "done");
+}
+
+#[tokio::test]
+async fn handlers_run_concurrently_in_2_gib_of_address_space() {
+    const ON: &str = "on = [\"reconcile\"]\ntimeout = \"60s\"";
+    const HANDLERS: usize = 16;
+    const APPS: usize = 4;
+    let site = Site::cold();
+    let mut setup = site.setup("n1", "127.0.0.1:0");
+    let website = Website::start(|_| Answer::Good).await;
+    for number in 0..APPS {
+        setup = setup.app_called(&format!("app{number}"), &website, "192.0.2.1", "rise = 1");
+    }
+    for number in 0..HANDLERS {
+        let keys = format!("{ON}\nconfig.milliseconds = \"2000\"");
+        setup = setup.handler(&format!("sleep{number}"), &fixture("sleep"), &keys);
+    }
+    setup = setup.handler("grows", &fixture("bomb-memory"), &format!("{ON}\napps = [\"app0\"]"));
+    let mut command = Command::new("sh");
+    command.args(["-c", "ulimit -v 2097152 && exec \"$0\" \"$@\""]).arg(program());
+    let node = site.start_by(command, &setup);
+
+    for number in 0..HANDLERS {
+        let ends = node.logs("its runs", APPS, |line| has_ended(line, &format!("sleep{number}"))).await;
+        assert!(ends.iter().all(|line| line["ended_as"] == "done"), "{ends:?}");
+    }
+    let ends = node.logs("the end of its growth", 1, |line| has_ended(line, "grows")).await;
+    assert!(format!("{ends:?}").contains("bytes of memory; the limit is 67108864"), "{ends:?}");
 }

@@ -5,7 +5,9 @@
 //! opened, it is read in full and its MAC is verified. After that the daemon maps the same open file and verifies it
 //! again only if its metadata changed. This protects against corruption, truncation and files copied from elsewhere,
 //! but not against an attacker who can write as the daemon's user. Entries are written to a temporary file and renamed.
-//! If the write fails, the code stays in memory, so a full disk never stops a handler.
+//!
+//! The cache only saves time and memory. Code that cannot be written stays in memory, an entry that cannot be mapped is
+//! copied, and an entry that cannot be read or verified is compiled again.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, Seek};
@@ -245,9 +247,14 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
+    /// Whether the file may have changed since its last verification.
+    pub(crate) fn has_changed(&self) -> bool {
+        !self.file.metadata().is_ok_and(|found| Stamp::of(&found) == self.stamp)
+    }
+
     /// Maps the code, verifying the file again if it changed since the last verification.
     pub(crate) fn map(&mut self, cache: &Cache, engine: &Engine) -> Result<Component, String> {
-        if Stamp::of(&self.file.metadata().map_err(|error| error.to_string())?) != self.stamp {
+        if self.has_changed() {
             self.stamp = cache.verify(&self.file, &self.component).map_err(|invalid| invalid.to_string())?;
         }
         // Map the file that is open, even if its path now names another. wasmtime has no way to take it directly.
@@ -256,7 +263,23 @@ impl Entry {
         // with these settings. Only the daemon's user can write to the directory, and the daemon only renames and
         // removes whole entries there.
         #[allow(unsafe_code)]
-        unsafe { Component::deserialize_file(engine, path) }.map_err(|error| format!("{error:#}"))
+        let mapped = unsafe { Component::deserialize_file(engine, path) };
+        mapped.or_else(|_| self.copy(engine)).map_err(|error| format!("{error:#}"))
+    }
+
+    /// Loads the verified code into anonymous memory. This also works where a `noexec` mount or a security module
+    /// forbids executing the file.
+    fn copy(&self, engine: &Engine) -> wasmtime::Result<Component> {
+        let mut code = vec![0; usize::try_from(self.file.metadata()?.len())?];
+        self.file.read_exact_at(&mut code, 0)?;
+        if self.has_changed() {
+            return Err(InvalidEntry::Mac.into());
+        }
+        // SAFETY: as in `map`, and the file has not changed between its verification and the end of the read.
+        #[allow(unsafe_code)]
+        unsafe {
+            Component::deserialize(engine, code)
+        }
     }
 }
 

@@ -14,6 +14,7 @@ use wasmtime::component::Component;
 
 use crate::handler::load::cache::{Cache, Entry};
 use crate::handler::load::compile::compile;
+use crate::handler::load::engine::Layout;
 use crate::handler::load::link::{self, Linked};
 use crate::handler::load::queue::{Priority, Turn};
 use crate::handler::load::source::Wasm;
@@ -96,7 +97,7 @@ impl Code {
         wasm: &Wasm,
         priority: Priority,
     ) -> Result<Component, LoadError> {
-        let map = || self.usage().entry.map(&self.host.cache, &self.host.engine);
+        let map = || self.checked_usage().entry.map(&self.host.cache, &self.host.engine);
         if let Ok(component) = map() {
             return Ok(component);
         }
@@ -113,7 +114,7 @@ impl Code {
 
     /// Keeps the code mapped and linked until the result is dropped.
     pub(crate) async fn using(self: &Arc<Self>, handler: &Handler, wasm: &Wasm) -> Result<Using, LoadError> {
-        let mapped = self.usage().mapped.clone();
+        let mapped = self.checked_usage().mapped.clone();
         let pre = match mapped {
             Some(pre) => pre,
             None => link(&self.host, handler, &self.component(handler, wasm, Priority::blocking(handler)).await?)?.0,
@@ -141,6 +142,15 @@ impl Code {
 
     fn usage(&self) -> MutexGuard<'_, Usage> {
         self.usage.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Like `usage`, but forgets the mapping of a file that has changed: running damaged code would crash the daemon.
+    fn checked_usage(&self) -> MutexGuard<'_, Usage> {
+        let mut usage = self.usage();
+        if usage.entry.has_changed() && usage.mapped.take().is_some() {
+            self.host.mapped.fetch_sub(1, Ordering::Relaxed);
+        }
+        usage
     }
 
     /// Unmaps the code once it is idle. Each `Code` has at most one such task.
@@ -195,7 +205,7 @@ async fn compiled(host: &Arc<Shared>, turn: &mut Turn<'_>, handler: &Handler, wa
         let output = code.try_clone().map_err(|error| failed(error.to_string()))?;
         let started = Instant::now();
         tokio::select! {
-            result = compile(&host.compiler, wasm, output, turn.is_background()) => {
+            result = compile(&host.compiler, Layout::of(&host.engine), wasm, output, turn.is_background()) => {
                 result.map_err(|error| LoadError::Compile { source_text: handler.source.to_string(), error })?;
                 break (code, started);
             }

@@ -17,7 +17,7 @@ use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, setpriority_proc
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{ChildStderr, ChildStdin, Command};
 
-use crate::handler::load::engine;
+use crate::handler::load::engine::{self, Layout};
 use crate::handler::load::proposals;
 use crate::handler::load::size_check;
 use crate::handler::load::source::Wasm;
@@ -32,6 +32,8 @@ const INFO: &str = ".wasmtime.info";
 const MAX_MESSAGE_BYTES: usize = 4 << 10;
 /// The nice value of a background compilation.
 const BACKGROUND_NICE: i32 = 19;
+/// The environment variable that asks for [`Layout::Compact`]. The compiler's own limits say nothing about the daemon's.
+const COMPACT_LAYOUT: &str = "COMPACT_LAYOUT";
 
 /// Why compilation failed.
 #[derive(Debug, thiserror::Error)]
@@ -81,6 +83,7 @@ pub enum CompileError {
 /// `is_background`. Dropping the future kills it.
 pub(crate) async fn compile(
     program: &Path,
+    layout: Layout,
     component: &Wasm,
     output: File,
     is_background: bool,
@@ -89,6 +92,7 @@ pub(crate) async fn compile(
     command
         .arg("compile-component")
         .env_clear()
+        .envs((layout == Layout::Compact).then_some((COMPACT_LAYOUT, "1")))
         .current_dir("/")
         .stdin(Stdio::piped())
         .stdout(output)
@@ -194,7 +198,8 @@ fn precompile() -> Result<(), String> {
         return Err(format!("the component is larger than {} MiB", MAX_COMPONENT_BYTES >> 20));
     }
     size_check::check(&component)?;
-    let code = engine::engine().and_then(|engine| engine.precompile_component(&component));
+    let layout = if std::env::var_os(COMPACT_LAYOUT).is_some() { Layout::Compact } else { Layout::Reserved };
+    let code = engine::with_layout(layout).and_then(|engine| engine.precompile_component(&component));
     let code = code.map_err(|error| proposals::explain(&component).unwrap_or_else(|| format!("{error:#}")))?;
     // A small component can produce huge metadata, for example with instances that export each other's instances.
     let info = object::File::parse(&*code).ok().and_then(|file| Some(file.section_by_name(INFO)?.size()));

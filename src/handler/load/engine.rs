@@ -1,6 +1,6 @@
 //! The wasmtime engine: its settings, their digest, and the ticker that makes guests yield.
 //!
-//! The daemon and the compiler process both build their engine with [`engine`]. Every setting that affects code
+//! The daemon and the compiler process both build their engine with [`with_layout`]. Every setting that affects code
 //! generation is there, so the two cannot disagree. Nothing here runs a guest.
 
 use std::hash::{Hash, Hasher};
@@ -10,6 +10,7 @@ use std::thread::{JoinHandle, Thread};
 use std::time::Duration;
 
 use ring::digest;
+use rustix::process::{Resource, getrlimit};
 use wasmparser::WasmFeatures;
 use wasmtime::{Config, Engine};
 
@@ -23,9 +24,40 @@ const TICK: Duration = Duration::from_millis(2);
 const RUN_STACK_BYTES: usize = GUEST_STACK_BYTES + (128 << 10);
 const GUEST_STACK_BYTES: usize = 512 << 10;
 
-/// Builds the engine for the daemon and for the compiler.
+/// How far a compact memory can grow before it is moved. The 128 runs that a daemon can have at once reserve 1 GiB.
+const COMPACT_GROWTH_BYTES: u64 = 8 << 20;
+const COMPACT_GUARD_BYTES: u64 = 64 << 10;
+
+/// How a guest's memories and GC heap use the address space. Code is compiled for one layout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Layout {
+    /// Each memory reserves the 4 GiB that a guest can address, so the code needs no bounds checks.
+    Reserved,
+    /// Each memory takes little more than its size, and the code checks each access.
+    Compact,
+}
+
+impl Layout {
+    pub(crate) fn of(engine: &Engine) -> Self {
+        if engine.get_memory_reservation() == 0 { Self::Compact } else { Self::Reserved }
+    }
+}
+
+/// Builds the engine that runs guests in this process. Concurrent runs can reserve hundreds of GiB, so any limit on the
+/// address space selects the compact layout.
 pub(crate) fn engine() -> wasmtime::Result<Engine> {
+    with_layout(if getrlimit(Resource::As).current.is_some() { Layout::Compact } else { Layout::Reserved })
+}
+
+/// Builds the engine for the daemon and for the compiler.
+pub(crate) fn with_layout(layout: Layout) -> wasmtime::Result<Engine> {
     let mut config = Config::new();
+    if layout == Layout::Compact {
+        config
+            .memory_reservation(0)
+            .memory_reservation_for_growth(COMPACT_GROWTH_BYTES)
+            .memory_guard_size(COMPACT_GUARD_BYTES);
+    }
     config
         .wasm_features(WasmFeatures::all(), false)
         .wasm_features(proposals::SERVED, true)
@@ -130,6 +162,14 @@ mod tests {
     #[test]
     fn two_engines_agree_on_their_settings() {
         assert_eq!(settings_digest(&engine().unwrap()), settings_digest(&engine().unwrap()));
+    }
+
+    #[test]
+    fn layouts_do_not_share_code() {
+        let layouts = [Layout::Reserved, Layout::Compact];
+        let engines = layouts.map(|layout| with_layout(layout).unwrap());
+        assert_eq!(engines.each_ref().map(Layout::of), layouts);
+        assert_ne!(settings_digest(&engines[0]), settings_digest(&engines[1]));
     }
 
     #[test]
