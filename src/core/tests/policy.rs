@@ -312,7 +312,8 @@ const CLOSED: &[(&str, &str)] = &[
     ("::ffff:8.8.8.8", "IPv4-mapped"),
     ("::ffff:0:127.0.0.1", "IPv4-translated"),
     ("64:ff9b::7f00:1", "NAT64"),
-    ("64:ff9b::808:808", "NAT64"),
+    ("64:ff9b::1:808:808", "reserved"),
+    ("64:ff9b:1::808:808", "local NAT64"),
     ("64:ff9b:1::1", "local NAT64"),
     ("100::1", "discard"),
     ("2001::1", "Teredo"),
@@ -375,6 +376,20 @@ fn closed_addresses_are_dropped_unless_their_very_range_is_granted() {
     for address in PUBLIC {
         let address: IpAddr = address.parse().unwrap();
         assert_eq!(allowed_addresses(&name, &[address]), Ok(vec![address]));
+    }
+}
+
+#[test]
+fn nat64_addresses_are_judged_by_their_inner_address() {
+    let plain = grant("http://a.example", &["GET"], &["/"], &[]);
+    let translated = |inner: &str| format!("64:ff9b::{inner}").parse::<IpAddr>().unwrap();
+    for address in PUBLIC.iter().filter(|inner| !inner.contains(':')).map(|inner| translated(inner)) {
+        assert_eq!(allowed_addresses(&plain, &[address]), Ok(vec![address]));
+        assert_eq!(picored_core::config::Reach::of(address), None, "`auto` must never publish {address}");
+    }
+    for (inner, range) in CLOSED.iter().filter(|(inner, _)| !inner.contains(':')) {
+        let refusal = allowed_addresses(&plain, &[translated(inner)]).unwrap_err();
+        assert!(refusal.reason.contains(&format!("(NAT64) for {inner} ({range})")), "{refusal}");
     }
 }
 

@@ -10,6 +10,18 @@ pub(crate) struct EgressError {
     pub(crate) reason: String,
 }
 
+impl EgressError {
+    /// Adds the addresses that the filter dropped to a failure to connect: one of them might have answered.
+    pub(crate) fn with_dropped(self, dropped: Option<&str>) -> Self {
+        match (self.kind, dropped) {
+            (Kind::Connect | Kind::Timeout, Some(dropped)) => {
+                self.kind.because(format!("{}; not allowed, so not tried: {dropped}", self.reason))
+            }
+            _ => self,
+        }
+    }
+}
+
 /// The kinds of errors, as `wit/handler.wit` lists them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {

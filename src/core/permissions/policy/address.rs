@@ -1,7 +1,7 @@
 //! Address ranges: those that are closed to handlers unless granted, and the notation to grant one.
 //!
-//! Ranges are compared by bits and only within their own family. No address is converted into another, so there is no
-//! second reading of it. Used for resolved addresses and by the config.
+//! Ranges are compared by bits and only within their own family. Only [`behind_nat64`] converts an address into
+//! another. Used for resolved addresses and by the config.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -100,6 +100,15 @@ impl FromStr for Cidr {
     }
 }
 
+/// The well-known prefix of NAT64 (RFC 6052).
+const NAT64: Cidr = Cidr::v6([0x64, 0xff9b, 0, 0, 0, 0, 0, 0], 96);
+
+/// The IPv4 address that a NAT64 gateway connects to for `address`, if it has the well-known prefix.
+pub(super) fn behind_nat64(address: IpAddr) -> Option<IpAddr> {
+    let [.., a, b, c, d] = bits(address).to_be_bytes();
+    NAT64.contains(address).then(|| [a, b, c, d].into())
+}
+
 /// The closed ranges and their names. A narrower range comes before a wider one.
 const CLOSED: [(Cidr, &str); 41] = [
     (Cidr::v4(0, 0, 0, 0, 32), "unspecified"),
@@ -126,7 +135,7 @@ const CLOSED: [(Cidr, &str); 41] = [
     (Cidr::v6([0; 8], 96), "IPv4-compatible"),
     (Cidr::v6([0, 0, 0, 0, 0, 0xffff, 0, 0], 96), "IPv4-mapped"),
     (Cidr::v6([0, 0, 0, 0, 0xffff, 0, 0, 0], 96), "IPv4-translated"),
-    (Cidr::v6([0x64, 0xff9b, 0, 0, 0, 0, 0, 0], 96), "NAT64"),
+    (NAT64, "NAT64"),
     (Cidr::v6([0x64, 0xff9b, 1, 0, 0, 0, 0, 0], 48), "local NAT64"),
     (Cidr::v6([0x100, 0, 0, 0, 0, 0, 0, 0], 64), "discard"),
     (Cidr::v6([0x2001, 0, 0, 0, 0, 0, 0, 0], 32), "Teredo"),
@@ -148,7 +157,7 @@ const CLOSED: [(Cidr, &str); 41] = [
 
 /// The name of the range that closes `address` to handlers, if there is one. Every address is closed that is not
 /// clearly public unicast: loopback, private and link-local networks, cloud metadata, and each IPv6 form that contains
-/// an IPv4 address.
+/// an IPv4 address. The [address filter](super::allowed_addresses) asks about the inner address of a NAT64 address.
 pub fn closed_range(address: IpAddr) -> Option<&'static str> {
     CLOSED.iter().find(|(range, _)| range.contains(address)).map(|(_, name)| *name)
 }

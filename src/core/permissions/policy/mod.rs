@@ -110,17 +110,19 @@ pub fn check<'g>(grants: &'g [Grant], method: &str, target: &Target) -> Result<&
 /// The `resolved` addresses of a host that `grant` opens, in their order. Addresses in [closed ranges](closed_range)
 /// stay only if the grant's own `allow_private` contains them.
 ///
-/// An IPv6 address that contains an IPv4 address (v4-mapped, NAT64, 6to4 and similar) is itself in a closed range. It
-/// needs a range in its own IPv6 form; a grant for the inner address does not open it.
+/// A NAT64 address is open if its inner IPv4 address is public. Any other IPv6 address that contains an IPv4 address
+/// needs a range in its own IPv6 form. A grant for the inner address does not open it, because a gateway's loopback and
+/// private networks are not this server's.
 ///
 /// `Resolve`, with the dropped addresses and their ranges, if none is left.
 pub fn allowed_addresses(grant: &Grant, resolved: &[IpAddr]) -> Result<Vec<IpAddr>, Refusal> {
     filter_addresses(&grant.origin, &grant.allow_private, resolved)
 }
 
-/// Whether `address` is in no [closed range](closed_range), or in `allow_private`.
+/// Whether `address` leads to no [closed range](closed_range), or is in `allow_private`.
 fn is_open(address: IpAddr, allow_private: &[Cidr]) -> bool {
-    closed_range(address).is_none() || allow_private.iter().any(|range| range.contains(address))
+    let destination = address::behind_nat64(address).unwrap_or(address);
+    closed_range(destination).is_none() || allow_private.iter().any(|range| range.contains(address))
 }
 
 /// The address filter of a grant for `server`.
@@ -129,27 +131,34 @@ fn filter_addresses(
     allow_private: &[Cidr],
     resolved: &[IpAddr],
 ) -> Result<Vec<IpAddr>, Refusal> {
-    let (allowed, dropped): (Vec<IpAddr>, Vec<IpAddr>) =
-        resolved.iter().partition(|address| is_open(**address, allow_private));
+    let allowed: Vec<IpAddr> = resolved.iter().copied().filter(|address| is_open(*address, allow_private)).collect();
     if !allowed.is_empty() {
         return Ok(allowed);
     }
-    let refuse = |reason| Err(Refusal { kind: RefusalKind::Resolve, reason });
-    let Some(first) = dropped.first() else {
-        return refuse(format!("the host of the grant for {server} has no address"));
+    let reason = match dropped_addresses(server, resolved, &allowed) {
+        Some(dropped) => format!("no address of the host is allowed: {dropped}"),
+        None => format!("the host of the grant for {server} has no address"),
     };
-    let mut named: Vec<String> = dropped
-        .iter()
-        .take(MAX_NAMED)
-        .map(|address| format!("{address} ({})", closed_range(*address).unwrap_or("public")))
-        .collect();
+    Err(Refusal { kind: RefusalKind::Resolve, reason })
+}
+
+/// Names the `resolved` addresses that are not `allowed`, and how the grant for `server` can open them. `None` if the
+/// filter dropped none.
+pub fn dropped_addresses(server: &dyn fmt::Display, resolved: &[IpAddr], allowed: &[IpAddr]) -> Option<String> {
+    let dropped: Vec<IpAddr> = resolved.iter().copied().filter(|address| !allowed.contains(address)).collect();
+    let first = Cidr::single(*dropped.first()?);
+    let with_range = |address| format!("{address} ({})", closed_range(address).unwrap_or("public"));
+    let name = |address: &IpAddr| match address::behind_nat64(*address) {
+        Some(inner) => format!("{} for {}", with_range(*address), with_range(inner)),
+        None => with_range(*address),
+    };
+    let mut named: Vec<String> = dropped.iter().take(MAX_NAMED).map(name).collect();
     if dropped.len() > MAX_NAMED {
         named.push(format!("{} more", dropped.len() - MAX_NAMED));
     }
-    refuse(format!(
-        "no address of the host is allowed: {}; to allow the first add allow_private = [\"{}\"] to the grant for {server}",
-        named.join(", "),
-        Cidr::single(*first),
+    Some(format!(
+        "{}; to allow the first add allow_private = [\"{first}\"] to the grant for {server}",
+        named.join(", ")
     ))
 }
 

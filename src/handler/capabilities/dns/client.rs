@@ -10,7 +10,7 @@ use hickory_proto::ProtoError;
 use hickory_proto::op::{Message, OpCode, ResponseCode};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use picored_core::config::case::DnsRecord;
-use picored_core::permissions::policy::{DnsGrant, DnsName};
+use picored_core::permissions::policy::{DnsGrant, DnsName, dropped_addresses};
 use ring::rand::{SystemRandom, generate};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -26,8 +26,10 @@ use crate::telemetry::log;
 
 /// Carries out `operation`, which `grant` allows. Never call it on the guest's stack.
 pub(super) async fn send(egress: &Egress, limits: &HttpLimits, grant: &DnsGrant, operation: &Operation) -> Answer {
+    let mut dropped = None;
     let work = async {
-        let mut session = Session::open(egress, limits, grant).await?;
+        let mut session = Session::open(egress, limits, grant, &mut dropped).await?;
+        dropped = None;
         match operation {
             Operation::Query(name) => session.records(name).await,
             Operation::Update(changes) => {
@@ -47,7 +49,8 @@ pub(super) async fn send(egress: &Egress, limits: &HttpLimits, grant: &DnsGrant,
             true => "before the run's time was over: if it is slow, raise `timeout` in this [[handler]]".to_owned(),
             false => format!("within {:?}", limits.total),
         };
-        return Err(Kind::Timeout.because(format!("{} did not answer {when}", grant.server)).into());
+        let error = Kind::Timeout.because(format!("{} did not answer {when}", grant.server));
+        return Err(error.with_dropped(dropped.as_deref()).into());
     };
     answer
 }
@@ -61,12 +64,22 @@ struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    async fn open(egress: &'a Egress, limits: &HttpLimits, grant: &'a DnsGrant) -> Result<Self, Error> {
+    /// `dropped` receives the addresses that the filter drops, so that the caller has them after a timeout too.
+    async fn open(
+        egress: &'a Egress,
+        limits: &HttpLimits,
+        grant: &'a DnsGrant,
+        dropped: &mut Option<String>,
+    ) -> Result<Self, Error> {
         let secret = grant.secret.as_ref().ok_or_else(|| Kind::Denied.because("the grant has no `secret`"))?;
         let (key, server) = (Key::of(egress.secrets(), secret)?, &grant.server);
-        let addresses = grant.allowed_addresses(&egress.resolve(&server.host, server.port, limits.resolve).await?)?;
+        let resolved = egress.resolve(&server.host, server.port, limits.resolve).await?;
+        let addresses = grant.allowed_addresses(&resolved)?;
+        *dropped = dropped_addresses(server, &resolved, &addresses);
         let stream = egress.dial(&addresses, server.port, limits.connect).await.map_err(|error| match error.kind {
-            Kind::Connect => Kind::Connect.because(format!("{}; {server} must be reachable over TCP", error.reason)),
+            Kind::Connect => Kind::Connect
+                .because(format!("{}; {server} must be reachable over TCP", error.reason))
+                .with_dropped(dropped.as_deref()),
             _ => error,
         })?;
         // After an ordinary close the kernel would retransmit an update that timed out, long after the fence.

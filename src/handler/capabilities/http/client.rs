@@ -225,8 +225,10 @@ impl Client {
         let _lock = if is_write { Some(self.write_locks.acquire(Origin::of(target), until).await) } else { None };
         let limit = Instant::now() + self.limits.total;
         let deadline = until.min(limit);
+        let mut dropped = None;
         let work = async {
-            let stream = self.connection(target, grant).await?;
+            let stream = self.connection(target, grant, &mut dropped).await?;
+            dropped = None;
             match target.scheme() {
                 Scheme::Http => self.exchange(stream, message).await,
                 Scheme::Https => {
@@ -246,9 +248,10 @@ impl Client {
             if self.egress.fence().stood_still().is_some() {
                 self.egress.check_fence()?;
             }
-            return Err(if deadline < limit { out_of_time() } else { self.late(target) });
+            let error = if deadline < limit { out_of_time() } else { self.late(target) };
+            return Err(error.with_dropped(dropped.as_deref()));
         };
-        result
+        result.map_err(|error| error.with_dropped(dropped.as_deref()))
     }
 
     /// The grant for `request`, and its `Host` header if the guest has set one, which is removed from `request`.
@@ -343,10 +346,17 @@ impl Client {
     }
 
     /// The connection for a request that `grant` allows: to the server, or to the grant's proxy, which passes it on.
-    async fn connection(&self, target: &Target, grant: &Grant) -> Result<Metered, EgressError> {
+    /// `dropped` receives the addresses that the filter drops, so that the caller has them after a timeout too.
+    async fn connection(
+        &self,
+        target: &Target,
+        grant: &Grant,
+        dropped: &mut Option<String>,
+    ) -> Result<Metered, EgressError> {
         let Some(proxy) = &grant.proxy else {
-            let (host, port) = (target.host(), target.port());
-            let addresses = self.egress.resolve_allowed(host, port, grant, self.limits.resolve).await?;
+            let resolved = self.egress.resolve(target.host(), target.port(), self.limits.resolve).await?;
+            let addresses = policy::allowed_addresses(grant, &resolved)?;
+            *dropped = policy::dropped_addresses(&grant.origin, &resolved, &addresses);
             return self.dial(&addresses, target.port()).await;
         };
         // The proxy resolves names, so only an address in the URL can be looked at here.
