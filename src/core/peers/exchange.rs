@@ -347,6 +347,9 @@ impl Peers {
     }
 
     pub(super) fn on_welcome(&mut self, known: &mut Known, now: Instant, from: Route, nonce: u64, identity: Identity) {
+        if let Some(&(_, greeted)) = self.exchange.greetings.get(&nonce) {
+            self.record_advertised(greeted, identity.address);
+        }
         let was_greeted = self.take_greeted(nonce);
         if !was_greeted || identity.name == known.settings.name || known.is_leaving {
             return;

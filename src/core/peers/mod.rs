@@ -10,6 +10,7 @@
 mod compare;
 mod datagram;
 mod exchange;
+mod families;
 #[cfg(debug_assertions)]
 mod future_release;
 mod last_heard;
@@ -60,6 +61,7 @@ pub(crate) struct Peers {
     namesakes: name_conflict::State,
     problems: problem::State,
     reach: reachability::State,
+    families: families::State,
     streams: stream::State,
     survey: survey::State,
     /// How many datagrams and frames had which fate.
@@ -143,6 +145,7 @@ impl Peers {
             namesakes: name_conflict::State::default(),
             problems: problem::State::default(),
             reach: reachability::State::default(),
+            families: families::State::default(),
             streams: stream::State::default(),
             survey: survey::State::default(),
             datagrams: BTreeMap::new(),

@@ -204,3 +204,54 @@ fn loss_restarts_and_upgrades_are_no_problem() {
         }
     }
 }
+
+fn ipv6(slot: usize) -> SocketAddr {
+    format!("[2001:db8::{}]:7946", slot + 1).parse().unwrap()
+}
+
+/// Starts a node that can be reached only at `at`.
+fn start_with(net: &mut Net, slot: usize, at: SocketAddr, advertise: SocketAddr, seed: SocketAddr) {
+    let settings = Settings { advertise, seeds: vec![Seed::Address(seed)], ..net.settings(slot) };
+    net.start_at(slot, at, settings);
+}
+
+#[test]
+fn a_seed_that_advertises_an_unreachable_family_is_reported_until_that_changes() {
+    let mut net = Net::new(1);
+    start_with(&mut net, 0, ipv6(0), address(9), address(9));
+    start_with(&mut net, 1, ipv6(1), ipv6(1), ipv6(0));
+    net.run(15_000);
+    let expected = "the seed gossips over IPv4, at 10.0.0.10:7946, and this server over IPv6";
+    assert!(text(&net, 1).contains(expected), "{}", text(&net, 1));
+    start_with(&mut net, 0, ipv6(0), ipv6(0), ipv6(0));
+    net.run(30_000);
+    assert_eq!(kinds(&net, 1), [""; 0]);
+}
+
+#[test]
+fn a_silent_seed_names_the_family_only_if_it_can_be_the_cause() {
+    for (own, seed, hint) in [
+        (ipv6(0), ipv6(1), Some("over IPv6, and the seed may listen only on IPv4")),
+        (ipv6(0), address(1), Some("over IPv6, and the seed has an IPv4 address")),
+        (address(0), ipv6(1), Some("over IPv4, and the seed has an IPv6 address")),
+        (address(0), address(1), None),
+    ] {
+        let mut net = Net::new(1);
+        start_with(&mut net, 0, own, own, seed);
+        net.run(15_000);
+        assert_eq!(kinds(&net, 0), ["seed"]);
+        assert_eq!(text(&net, 0).contains(hint.unwrap_or("IPv")), hint.is_some(), "{}", text(&net, 0));
+    }
+}
+
+#[test]
+fn mixed_families_that_reach_each_other_are_no_problem_even_if_the_seed_dies() {
+    for (seed, lifetime) in seeds(2).flat_map(|seed| [(seed, 300), (seed, 30_000)]) {
+        let mut net = Net::settled(seed, 3);
+        start_with(&mut net, 3, ipv6(3), ipv6(3), address(0));
+        net.run(lifetime);
+        net.kill(0);
+        net.run(60_000);
+        assert_eq!(logged(&net), []);
+    }
+}
