@@ -11,7 +11,7 @@ use picored::admin::client;
 use picored::storage::journal::Journal;
 use picored::storage::state_dir::read_key;
 use picored_core::protocol::restart::RestartNote;
-use picored_core::types::status::Status;
+use picored_core::types::status::{Status, TurnPhase};
 use serde_json::Value;
 
 use super::node::{Line, Node, has_ended, program};
@@ -26,8 +26,20 @@ const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released");
 /// An event that does not come: a handler does what it owes, and nothing else.
 const QUIET: &str = "on = [\"member-left\"]";
 const APP: &str = "interval = \"100ms\"\nrise = 1";
-/// The key that signed the order and the value in the directory of 0.3.0.
-const OPERATOR_KEY: &str = "RWT6UsSkk0tcuEPl1aDe7L4oguAhVKYtKoJidCscdFWhRgdA9XLYnmsh";
+
+/// The directory of a node that ended for a restart.
+struct Release {
+    release: &'static str,
+    /// The key that signed its order and its value.
+    operator_key: &'static str,
+    /// The number of checks in its restart note.
+    checks: usize,
+}
+
+const V0_3_0: Release =
+    Release { release: "0.3.0", operator_key: "RWT6UsSkk0tcuEPl1aDe7L4oguAhVKYtKoJidCscdFWhRgdA9XLYnmsh", checks: 3 };
+const V0_4_0: Release =
+    Release { release: "0.4.0", operator_key: "RWS+bq/Hg7s/Yp6f2xH3fVq0tDSzr4/0Vem+NJuCoFs+PD2C+/KCNtFD", checks: 2 };
 
 /// Copies a folder with the permissions that a daemon gives its files: git does not keep them.
 fn copy(from: &Path, to: &Path) {
@@ -124,11 +136,13 @@ async fn state_directory_of_0_1_0_opens_whole() {
     assert_undamaged(&node, &setup.state_dir);
 }
 
-/// The node ended for a restart while `www` was down on `web3`, which it had reported. It also had values, one of them
-/// signed, and a script from a signed order.
-#[tokio::test]
-async fn state_directory_of_0_3_0_opens_whole() {
-    let (site, website, (_zone, api)) = (Site::new(), Website::start(|_| Answer::Good).await, provider().await);
+/// Restores a directory whose node ended for a restart, and returns a config with the same handlers.
+async fn restarted(
+    site: &Site,
+    website: &Website,
+    api: &str,
+    Release { release, operator_key, checks }: Release,
+) -> Setup {
     let url = format!("http://{}", website.address());
     let grant = |origin: &str| {
         format!(
@@ -139,29 +153,55 @@ async fn state_directory_of_0_3_0_opens_whole() {
     let dns = format!(
         "apps = [\"www\"]\nconfig = {{ api = \"{api}\", zone = \"example.org.\", record = \"{RECORD}\" }}\n{}\n\
          auth = {{ header = \"X-API-Key\", secret = \"pdns\" }}\n[secrets]\npdns = {{ file = {:?} }}\n\
-         [operator]\nkeys = [\"{OPERATOR_KEY}\"]\nsigned_values = [\"release\"]",
-        grant(&api),
-        secret(&site, "pdns.key", KEY)
+         [operator]\nkeys = [\"{operator_key}\"]\nsigned_values = [\"release\"]",
+        grant(api),
+        secret(site, "pdns.key", KEY)
     );
     let chat = format!("config = {{ service = \"ntfy\", url = \"{url}/chat\" }}\n{}", grant(&url));
     let setup = site
         .setup("web1", "127.0.0.1:0")
-        .app_called("www", &website, "192.0.2.1", APP)
-        .app_called("shop", &website, "192.0.2.1", APP)
+        .app_called("www", website, "192.0.2.1", APP)
+        .app_called("shop", website, "192.0.2.1", APP)
         .handler_from("people", "builtin:notify", &format!("on = [\"app-*\"]\napps = [\"www\"]\n{chat}"))
         .handler_from("counter", "file:counter.wasm", "on = [\"reconcile\"]\napps = [\"www\"]")
         .handler_from("hook", "builtin:webhook", &format!("{QUIET}\nconfig = {{ url = \"{url}/\" }}\n{}", grant(&url)))
         .handler_from("broken", "builtin:webhook", QUIET)
         .handler_from("dns", "builtin:dns-powerdns", &dns);
-    restore("0.3.0", &setup.state_dir).await;
+    restore(release, &setup.state_dir).await;
     // This directory has the node key of the tests' compiled code.
     script_engine::copy_to(&setup.state_dir.join("cache"));
     warm_cache::copy_to(&setup.state_dir.join("cache"));
     // The daemon silently ignores a note that it cannot read, or that is older than ten seconds.
     let path = setup.state_dir.join("restart");
     let note = redated(&fs::read(&path).unwrap(), &["ended"]);
-    assert_eq!(serde_json::from_slice::<RestartNote>(&note).unwrap().checks.len(), 3);
+    assert_eq!(serde_json::from_slice::<RestartNote>(&note).unwrap().checks.len(), checks);
     fs::write(path, note).unwrap();
+    setup
+}
+
+/// Checks the hold, the maintenance, the values and the history of such a directory.
+async fn assert_orders_and_history(node: &Node<'_>) {
+    let status = node.shows("a hold", |status| (!status.operator_holds.is_empty()).then(|| status.clone())).await;
+    assert_eq!(status.operator_holds.iter().map(|hold| hold.name.as_str()).collect::<Vec<_>>(), ["web2"]);
+    let own = status.members.iter().find(|member| member.name == "web1").unwrap();
+    let maintenance =
+        own.apps.iter().find_map(|app| Some((app.name.as_str(), app.maintenance.as_ref()?.note.as_deref())));
+    assert_eq!(maintenance, Some(("shop", Some("new disk"))));
+    // A value whose signature does not count would come with a warning.
+    for (key, value) in [("motd", "hello\n"), ("release", "v2\n")] {
+        assert_eq!(node.told(&["get", key]).await, (Some(0), value.into(), String::new()));
+    }
+    assert_eq!(node.told(&["get", "old"]).await.0, Some(1));
+    let (_, history, _) = node.told(&["events", "--since", "36500d"]).await;
+    assert!(history.contains("config key `url` is missing"), "{history}");
+}
+
+/// The node ended for a restart while `www` was down on `web3`, which it had reported. It also had values, one of them
+/// signed, and a script from a signed order.
+#[tokio::test]
+async fn state_directory_of_0_3_0_opens_whole() {
+    let (site, website, (_zone, api)) = (Site::new(), Website::start(|_| Answer::Good).await, provider().await);
+    let setup = restarted(&site, &website, &api, V0_3_0).await;
     let node = start(&site, &setup);
 
     let owed = site.until("its deliveries", found(async || client::deliveries(&setup.socket).await.ok())).await;
@@ -188,18 +228,42 @@ async fn state_directory_of_0_3_0_opens_whole() {
     node.logs("what it owed", 1, is_delivered).await;
     // A hold is shown once its server is a member.
     let _held = site.start(&site.setup("web2", "127.0.0.1:0").seed(node.address().await));
-    let status = node.shows("a hold", |status| (!status.operator_holds.is_empty()).then(|| status.clone())).await;
-    assert_eq!(status.operator_holds.iter().map(|hold| hold.name.as_str()).collect::<Vec<_>>(), ["web2"]);
-    let own = status.members.iter().find(|member| member.name == "web1").unwrap();
-    let maintenance =
-        own.apps.iter().find_map(|app| Some((app.name.as_str(), app.maintenance.as_ref()?.note.as_deref())));
-    assert_eq!(maintenance, Some(("shop", Some("new disk"))));
-    // A value whose signature does not count would come with a warning.
-    for (key, value) in [("motd", "hello\n"), ("release", "v2\n")] {
-        assert_eq!(node.told(&["get", key]).await, (Some(0), value.into(), String::new()));
+    assert_orders_and_history(&node).await;
+    assert_undamaged(&node, &setup.state_dir);
+}
+
+/// Like that of 0.3.0, but the reported incident is the node's own turn, whose command has failed.
+#[tokio::test]
+async fn state_directory_of_0_4_0_opens_whole() {
+    let (site, website, (_zone, api)) = (Site::new(), Website::start(|_| Answer::Good).await, provider().await);
+    let setup = restarted(&site, &website, &api, V0_4_0).await;
+    let node = start(&site, &setup);
+
+    let owed = site.until("its deliveries", found(async || client::deliveries(&setup.socket).await.ok())).await;
+    assert!(owed.pending.iter().any(|it| it.delivery == "hook/20"), "{owed:?}");
+    assert_eq!(owed.dead.iter().map(|it| it.delivery.as_str()).collect::<Vec<_>>(), ["broken/21"]);
+    node.shows("who was there", |status| (status.known_size == 3).then_some(())).await;
+    let receipt = |status: &Status| status.receipts.iter().find(|it| it.handler.as_deref() == Some("dns")).cloned();
+    assert_eq!(node.shows("what was published", receipt).await.revision, "aca66bd56342205c");
+
+    let other =
+        site.start(&site.setup("web2", "127.0.0.1:0").seed(node.address().await).app(&website, "192.0.2.2", APP));
+    let turn = other.shows("the turn", |status| status.turns.first().cloned()).await;
+    assert_eq!((turn.node.as_str(), turn.phase), ("web1", TurnPhase::Failed));
+    assert!(turn.failure.as_ref().is_some_and(|it| it.contains("false exited with status 1")), "{turn:?}");
+    let says = |line: &Line, handler: &str, text: &str| {
+        has_ended(line, handler) && line["ended_as"] == "done" && line["text"].as_str().unwrap().contains(text)
+    };
+    for (handler, text) in [("greeter", "hello from a script of 0.4.0"), ("dns", "A: 192.0.2.2")] {
+        node.logs(text, 1, |line| says(line, handler, text)).await;
     }
-    assert_eq!(node.told(&["get", "old"]).await.0, Some(1));
-    let (_, history, _) = node.told(&["events", "--since", "36500d"]).await;
-    assert!(history.contains("config key `url` is missing"), "{history}");
+    assert_eq!(node.logs("its next run", 1, |line| says(line, "counter", "")).await[0]["text"], "run 6");
+    node.logs("what it owed", 1, |line| says(line, "hook", "") && line["delivery"] == "hook/20").await;
+    assert_orders_and_history(&node).await;
+
+    assert_eq!(node.told(&["maintenance", "off", "--server", "web1"]).await.0, Some(0));
+    node.logs("its return to DNS", 1, |line| says(line, "dns", "A: 192.0.2.1 192.0.2.2")).await;
+    node.logs("the incident's end", 1, |line| says(line, "people", "turn")).await;
+    assert_eq!(node.logged(|line| says(line, "people", "exited with")), Vec::<Line>::new(), "it was reported before");
     assert_undamaged(&node, &setup.state_dir);
 }
