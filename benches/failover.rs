@@ -4,17 +4,14 @@
 //! `cargo bench --bench failover` prints each round, the median and the maximum. It fails above 5.5 s in the median or
 //! 10 s in any round. `-- --rounds 5` is quicker, and `-- --picored FILE` measures another binary.
 
-mod cluster;
-
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
 use clap::Parser;
+use picored_testkit::cluster::{Cluster, local_addresses, name};
 use ring::rand::{SecureRandom, SystemRandom};
-
-use cluster::{Cluster, local_addresses, name};
 
 const NODES: usize = 3;
 const MEDIAN_WANTED: f64 = 5.5;

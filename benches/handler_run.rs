@@ -8,19 +8,20 @@
 //! mapped, or twice as fast when loaded. Without optimisation it only prints.
 
 use std::collections::BTreeMap;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use http_body_util::BodyExt;
 use picored::handler::{Host, HostConfig, Limits, Loaded, Secrets};
 use picored_core::config::{Config, Handler, RunOn, Source};
 use picored_core::types::event::{Event, EventKind, RunEnd};
 use picored_core::types::name::{AppName, HandlerName, NodeName};
 use picored_core::types::snapshot::{Endpoint, EndpointSet, MemberInfo, MemberState, Snapshot};
 use picored_core::types::time::Wall;
+use picored_testkit::{http, tcp};
 
 const ROUNDS: usize = 30;
 const MAPPED_WANTED: f64 = 7.0;
@@ -153,26 +154,15 @@ fn power_dns(content: &str) -> SocketAddr {
         r#"{{"name": "example.org.", "rrsets": [{{"name": "www.example.org.", "type": "A", "ttl": 30,
         "records": [{{"content": "{content}", "disabled": false}}]}}]}}"#
     );
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let address = listener.local_addr().expect("an address");
-    std::thread::spawn(move || {
-        for stream in listener.incoming() {
-            let mut stream = BufReader::new(stream.expect("a connection"));
-            let (mut line, mut body) = (String::new(), 0);
-            while stream.read_line(&mut line).is_ok_and(|read| read > 0) {
-                if let Some(length) = line.to_ascii_lowercase().strip_prefix("content-length:") {
-                    body = length.trim().parse().expect("a length");
-                }
-                if line == "\r\n" {
-                    stream.read_exact(&mut vec![0; std::mem::take(&mut body)]).expect("the whole body");
-                    let answer = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{record}", record.len());
-                    stream.get_mut().write_all(answer.as_bytes()).expect("the client waits");
-                }
-                line.clear();
-            }
+    let _entered = tcp::background().enter();
+    http::serve(move |request| {
+        let response = hyper::Response::new(record.clone().into());
+        async {
+            request.collect().await.expect("the whole body");
+            response
         }
-    });
-    address
+    })
+    .address()
 }
 
 fn dns_powerdns(source: &Path, api: SocketAddr) -> Handler {

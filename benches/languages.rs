@@ -4,13 +4,8 @@
 //! `cargo bench --bench languages` prints one Markdown table; `-- script go` measures only these. A language whose
 //! tools are missing is listed with the build's error, and the command then fails.
 
-mod cluster;
-#[allow(dead_code, reason = "only the memory figures are used here")]
-#[path = "footprint/process.rs"]
-mod process;
-
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::io::BufRead;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
@@ -20,8 +15,9 @@ use clap::Parser;
 use picored::admin::client;
 use picored_core::types::event::EventKind;
 use picored_core::types::name::HandlerName;
-
-use crate::cluster::{CEILING, Cluster, local_addresses};
+use picored_testkit::cluster::{CEILING, Cluster, local_addresses};
+use picored_testkit::http::{Recorder, response};
+use picored_testkit::{environment, usage};
 
 const LANGUAGES: [&str; 9] = ["script", "js", "ts", "rust", "c", "cpp", "zig", "go", "python"];
 const NAME: &str = "notify";
@@ -47,7 +43,7 @@ struct Args {
 fn main() -> anyhow::Result<ExitCode> {
     let args = Args::parse();
     let picored = args.picored.canonicalize().with_context(|| args.picored.display().to_string())?;
-    let receiver = start_receiver()?;
+    let receiver = Recorder::start(|_| response(204, "", "")).address();
     let mut missing = Vec::new();
     println!("| `--lang` | size, KB | compile, s | run, ms | peak resident, MiB | idle anonymous, KiB |");
     println!("|---|--:|--:|--:|--:|--:|");
@@ -85,6 +81,7 @@ fn build(picored: &Path, language: &str, folder: &Path) -> anyhow::Result<PathBu
 
 /// The standard output of a command. Its failure is the last line of its standard error.
 fn output(command: &mut Command) -> anyhow::Result<String> {
+    environment::restore(command);
     let output = command.stdin(Stdio::null()).output()?;
     let stderr = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{}", stderr.trim_end().lines().last().unwrap_or("it failed"));
@@ -134,7 +131,7 @@ allow_private = ["127.0.0.1/32"]
 
     let pid = cluster.process(0)?.id();
     let deadline = Instant::now() + CEILING;
-    while process::mappings(pid)?.keys().any(|file| file.ends_with(".code")) {
+    while usage::mappings(pid)?.keys().any(|file| file.ends_with(".code")) {
         ensure!(Instant::now() < deadline, "the code is still mapped after {CEILING:?}");
         std::thread::sleep(SETTLE / 10);
     }
@@ -143,27 +140,7 @@ allow_private = ["127.0.0.1/32"]
         "{} | {compile_seconds:.1} | {:.1} | {:.1} | {}",
         handler.metadata()?.len().div_ceil(1000),
         run_ms[run_ms.len() / 2],
-        process::peak(pid)? as f64 / 1024.0,
-        process::sum(&process::mappings(pid)?).anonymous,
+        usage::peak(pid)? as f64 / 1024.0,
+        usage::sum(&usage::mappings(pid)?).anonymous,
     ))
-}
-
-/// Starts a server that accepts every request, until the process ends.
-fn start_receiver() -> anyhow::Result<SocketAddr> {
-    let listener = TcpListener::bind("127.0.0.1:0")?;
-    let address = listener.local_addr()?;
-    // The check closes its connection without a request.
-    std::thread::spawn(move || listener.incoming().flatten().for_each(|stream| _ = answer(&stream)));
-    Ok(address)
-}
-
-fn answer(mut stream: &TcpStream) -> anyhow::Result<()> {
-    let (mut request, mut length) = (BufReader::new(stream), 0);
-    for line in request.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty()) {
-        if let Some(value) = line.to_ascii_lowercase().strip_prefix("content-length:") {
-            length = value.trim().parse()?;
-        }
-    }
-    request.read_exact(&mut vec![0; length])?;
-    Ok(stream.write_all(b"HTTP/1.1 204 No Content\r\nconnection: close\r\n\r\n")?)
 }

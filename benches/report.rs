@@ -6,8 +6,6 @@
 //! starts with one handler. It also fails if the other handlers add more than 10 ms to that handler's start in the 99th
 //! percentile. `-- --picored FILE` measures another binary.
 
-mod cluster;
-
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
@@ -16,8 +14,7 @@ use anyhow::{Context, ensure};
 use clap::Parser;
 use picored::admin::{Beat, client};
 use picored_core::types::name::AppName;
-
-use cluster::{Cluster, local_addresses};
+use picored_testkit::cluster::{Cluster, Line, local_addresses};
 
 const LARGEST_WANTED: f64 = 5.0;
 const ADDED_WANTED: f64 = 10.0;
@@ -82,9 +79,8 @@ fn measure(args: &Args, what: &str, others: &[&str]) -> anyhow::Result<Vec<f64>>
         let (fails, sent) = (round % 2 == 0, Instant::now());
         beat(fails)?;
         let event = if fails { "app-down" } else { "app-up" };
-        let is_it = |line: &cluster::Line, message| {
-            line.is_run(message) && line.text("handler") == "ok" && line.text("event") == event
-        };
+        let is_it =
+            |line: &Line, message| line.is_run(message) && line.text("handler") == "ok" && line.text("event") == event;
         let started = cluster.find("the start of a handler", |line| is_it(line, "started").then_some(line.at))?;
         all.push(started.duration_since(sent).as_secs_f64() * 1e3);
         cluster.find("its end", |line| is_it(line, "ended").then_some(()))?;

@@ -18,3 +18,7 @@ pub mod storage;
 pub mod sys;
 pub mod telemetry;
 pub mod web;
+
+// Gives the unit tests the same environment as all others.
+#[cfg(test)]
+use picored_testkit as _;

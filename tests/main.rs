@@ -11,14 +11,9 @@ mod demo;
 mod docs;
 mod handlers;
 mod promises;
+mod testkit;
 
-// Shared by the folders above. They have no tests.
-mod debian_powerdns;
-mod executable;
-mod ports;
-mod proxy;
-mod script_engine;
-mod shelf;
-mod support;
+// Shared by the folders above. It has no tests.
 mod surface;
-mod wait;
+
+use picored_testkit::{executable, ports, proxy, script_engine, shelf, support, wait};

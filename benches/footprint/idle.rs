@@ -8,10 +8,10 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-
-use crate::cluster::{Cluster, name};
-use crate::network::{Held, Network, address};
-use crate::process::{mappings, processor_time, sent, sum};
+use picored_testkit::cluster::{Cluster, name};
+use picored_testkit::network::{Network, address};
+use picored_testkit::process::Process;
+use picored_testkit::usage::{mappings, processor_time, sent, sum};
 
 const NODES: u8 = 3;
 const HANDLERS: [&str; 3] = ["ok", "echo", "state"];
@@ -49,7 +49,7 @@ pub(crate) fn measure(picored: &Path) -> anyhow::Result<bool> {
         let machine = network.machine(node + 1, &others)?;
         let mut site = machine.command(picored);
         site.args(["demo", "web", "--listen", "127.0.0.1:8080", "--name", &name(node.into())]);
-        sites.push(Held(site.stdout(Stdio::null()).spawn().context("nsenter")?));
+        sites.push(Process::new(site.stdout(Stdio::null()).spawn().context("nsenter")?));
         cluster.start_by(node.into(), machine.command(picored))?;
         pids.push(cluster.process(node.into())?.id());
         machines.push(machine);

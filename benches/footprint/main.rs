@@ -5,14 +5,9 @@
 //! argument all run. Each prints its results beside the limits, and fails above them. `--picored FILE` measures another
 //! binary than the one that Cargo has just built.
 
-#[path = "../cluster.rs"]
-mod cluster;
 mod idle;
 mod memory;
-#[path = "../network.rs"]
-mod network;
 mod page;
-mod process;
 
 use std::path::PathBuf;
 use std::process::ExitCode;

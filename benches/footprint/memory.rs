@@ -4,18 +4,19 @@
 //!
 //! The same deliveries to a single handler in each language show the cost of the language.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::{SocketAddr, TcpListener};
+use std::io::{BufRead, BufReader};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, ensure};
-
-use crate::cluster::{CEILING, Cluster, local_addresses};
-use crate::process::{Mappings, Memory, mappings, peak, sum};
+use picored_testkit::cluster::{CEILING, Cluster, local_addresses};
+use picored_testkit::http::{self, Recorder, response};
+use picored_testkit::process::Process;
+use picored_testkit::usage::{Mappings, Memory, mappings, peak, sum};
 
 const NODES: usize = 3;
 const HANDLERS: [&str; 5] = ["dns", "echo", "fetch", "ok", "state"];
@@ -104,7 +105,7 @@ fn deliver(picored: &Path, handlers: &[&str], deliveries: usize) -> anyhow::Resu
     // program may be cached. Here all of them are, which gives the highest possible figure.
     std::fs::read(picored).with_context(|| picored.display().to_string())?;
     let dns = Dns::start(picored)?;
-    let apps = Apps::start()?;
+    let apps = Apps::start();
     let more = |node| config(node, handlers, &apps, &dns);
     let mut cluster = Cluster::new(picored, &local_addresses::<NODES>()?, more)?;
     for node in 0..NODES {
@@ -209,26 +210,14 @@ struct Apps {
 
 impl Apps {
     /// Answers until the process ends.
-    fn start() -> anyhow::Result<Self> {
-        let listener = TcpListener::bind("127.0.0.1:0")?;
-        let (address, down) = (listener.local_addr()?, Arc::new(AtomicUsize::new(NONE_DOWN)));
+    fn start() -> Self {
+        let down = Arc::new(AtomicUsize::new(NONE_DOWN));
         let seen = down.clone();
-        std::thread::spawn(move || {
-            for stream in listener.incoming().flatten() {
-                let mut path = String::new();
-                let mut lines = BufReader::new(&stream).lines().map_while(Result::ok);
-                if let Some(first) = lines.next() {
-                    first.split(' ').nth(1).unwrap_or_default().clone_into(&mut path);
-                }
-                // The whole head must be read, or closing the connection would reset it.
-                lines.take_while(|line| !line.is_empty()).for_each(drop);
-                let is_down = path.trim_start_matches('/').parse() == Ok(seen.load(Ordering::Relaxed));
-                let status = if is_down { "503 Service Unavailable" } else { "200 OK" };
-                // The client may have gone.
-                let _ = write!(&stream, "HTTP/1.1 {status}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
-            }
+        let server = Recorder::start(move |request| {
+            let is_down = http::path(request).trim_start_matches('/').parse() == Ok(seen.load(Ordering::Relaxed));
+            response(if is_down { 503 } else { 200 }, "", "")
         });
-        Ok(Self { address, down })
+        Self { address: server.address(), down }
     }
 }
 
@@ -237,7 +226,7 @@ const API_KEY: &str = "key-of-the-bench";
 
 /// The demo's DNS server, used for its API.
 struct Dns {
-    child: Child,
+    _process: Process,
     api: String,
 }
 
@@ -248,7 +237,7 @@ impl Dns {
         command.args(["demo", "dns", "--listen", local, "--api", local, "--api-key", API_KEY, "--zone", ZONE]);
         let mut child = command.stdout(Stdio::piped()).spawn().with_context(|| format!("{command:?}"))?;
         let mut lines = BufReader::new(child.stdout.take().context("the child has no pipe")?).lines();
-        let mut dns = Self { child, api: String::new() };
+        let mut dns = Self { _process: Process::new(child), api: String::new() };
         let said = lines.next().context("the DNS server ended")??;
         said.rsplit_once("http://")
             .context("the DNS server did not print its API's address")?
@@ -257,12 +246,5 @@ impl Dns {
         // The server keeps printing the zone's contents, and would end if its output were closed.
         std::thread::spawn(move || lines.for_each(drop));
         Ok(dns)
-    }
-}
-
-impl Drop for Dns {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

@@ -5,10 +5,9 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::Context;
-
-use crate::cluster::{Cluster, local_addresses, name};
-use crate::network::Held;
-use crate::process::{Memory, mappings, sum};
+use picored_testkit::cluster::{Cluster, local_addresses, name};
+use picored_testkit::process::Process;
+use picored_testkit::usage::{Memory, mappings, sum};
 
 const NODES: usize = 10;
 /// Nodes are equal only some time after their start.
@@ -35,7 +34,7 @@ pub(crate) fn measure(picored: &Path) -> anyhow::Result<bool> {
     };
     let mut command = Command::new(picored);
     command.args(["demo", "web", "--listen", &website.to_string(), "--name", "www"]).stdout(Stdio::null());
-    let _website = Held(command.spawn().with_context(|| format!("{command:?}"))?);
+    let _website = Process::new(command.spawn().with_context(|| format!("{command:?}"))?);
     let mut cluster = Cluster::new(picored, gossip, config)?;
     (0..NODES).try_for_each(|node| cluster.start(node))?;
     cluster.wait_until_whole()?;

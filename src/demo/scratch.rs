@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 
 /// The longest path of a Unix socket, in bytes; the shortest limit among today's systems.
 const MAX_SOCKET_PATH_BYTES: usize = 103;
@@ -19,21 +19,18 @@ pub struct Scratch {
 }
 
 impl Scratch {
-    /// Makes `picored-demo-ID` in the system's folder for temporary files, open to this user alone.
+    /// Creates `picored-demo-ID` in `TMPDIR`, open only to this user. Falls back to `/tmp` if that path is not UTF-8, or is
+    /// too long for a socket called `longest_socket`.
     ///
     /// # Errors
-    /// If it cannot be made, or its path is too long for a socket called `longest_socket`.
+    /// If the directory cannot be created.
     pub fn new(id: &str, longest_socket: &str) -> anyhow::Result<Self> {
-        let path = std::env::temp_dir().join(format!("picored-demo-{id}"));
-        ensure!(
-            path.join(longest_socket).as_os_str().len() <= MAX_SOCKET_PATH_BYTES,
-            "{} is too long a path for sockets: set TMPDIR to a shorter one",
-            path.display()
-        );
-        ensure!(path.to_str().is_some(), "{} is not UTF-8: set TMPDIR to a folder that is", path.display());
-        let made = DirBuilder::new().mode(0o700).create(&path);
-        made.with_context(|| {
-            format!("cannot make the folder {}: set TMPDIR to a folder that you can write to", path.display())
+        let name = format!("picored-demo-{id}");
+        let preferred = std::env::temp_dir().join(&name);
+        let fits = preferred.join(longest_socket).to_str().is_some_and(|path| path.len() <= MAX_SOCKET_PATH_BYTES);
+        let path = if fits { preferred } else { Path::new("/tmp").join(name) };
+        DirBuilder::new().mode(0o700).create(&path).with_context(|| {
+            format!("cannot make the folder {}: set TMPDIR to a short path that you can write to", path.display())
         })?;
         Ok(Self { path })
     }

@@ -2,10 +2,11 @@
 //! also the [`Site`], a directory with all that a good config needs, for the verbs that take a config.
 
 use std::fs;
-use std::io::{Read, Write};
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::PathBuf;
 use std::process::Command;
+
+use picored_testkit::http::{Recorder, response};
 
 use super::{command, complaint, names, said};
 
@@ -197,16 +198,7 @@ fn check_warns_of_doubtful_fallbacks() {
 
 #[test]
 fn check_warns_of_a_url_that_only_redirects() {
-    let website = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = website.local_addr().unwrap();
-    std::thread::spawn(move || {
-        for stream in website.incoming() {
-            let mut stream = stream.unwrap();
-            let _ = stream.read(&mut [0; 1024]);
-            let _ = stream
-                .write_all(b"HTTP/1.1 301 Moved\r\nLocation: https://www.example.org/\r\nContent-Length: 0\r\n\r\n");
-        }
-    });
+    let address = Recorder::start(|_| response(301, "location: https://www.example.org/\r\n", "")).address();
     let site = Site::new();
     let check = |more: &str| {
         let text = site.good().replace("127.0.0.1:8080/health\"", &format!("{address}/\"{more}"));

@@ -2,7 +2,8 @@
 
 use std::fs::{self, File};
 use std::path::Path;
-use std::process::Child;
+
+use picored_testkit::process::Process;
 
 use super::command;
 use crate::executable::write_script;
@@ -26,14 +27,6 @@ expect = { done = \"changed\" }
 request = \"POST {url}\"
 ";
 
-struct Dev(Child);
-
-impl Drop for Dev {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
-}
-
 #[test]
 fn each_save_is_built_and_tested_once() {
     let folder = tempfile::tempdir().unwrap();
@@ -52,7 +45,8 @@ fn each_save_is_built_and_tested_once() {
     save("cases.toml", CASES);
     let log = File::create(at(".log")).unwrap();
     let mut dev = command(&["handler", "dev"]);
-    let _dev = Dev(dev.current_dir(folder.path()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap());
+    let _dev =
+        Process::new(dev.current_dir(folder.path()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap());
 
     // Returns the output since the previous wait, and the number of builds so far.
     let mut waits = 0;

@@ -2,15 +2,15 @@
 //! server of the test's own on a loopback address.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
-use std::net::{SocketAddr, TcpListener};
+use std::io::{BufRead, Write};
+use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::{Output, Stdio};
-use std::sync::{Arc, Mutex};
 
 use picored_core::config::Config;
+use picored_testkit::http::{self, Recorder, response};
 use rustix::net::{AddressFamily, SocketType, bind, getsockname, socket};
 
 use super::terminal::{Ended, Terminal};
@@ -25,39 +25,26 @@ const FILES: [&str; 5] = ["init", "--out", "p.toml", "--key", "etc/key"];
 /// A website, and at the same address the API of a PowerDNS that has the zone example.org and this [`KEY`].
 struct Server {
     address: String,
-    seen: Arc<Mutex<Vec<String>>>,
+    recorder: Recorder,
 }
 
 impl Server {
     fn start() -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let (address, seen) = (listener.local_addr().unwrap().to_string(), Arc::<Mutex<Vec<String>>>::default());
-        let kept = seen.clone();
-        std::thread::spawn(move || {
-            for stream in listener.incoming() {
-                let mut stream = stream.unwrap();
-                let lines = BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
-                let request: Vec<String> = lines.collect();
-                // Whoever only connects says nothing.
-                let Some(first) = request.first() else { continue };
-                let has_key = request.iter().any(|line| line.to_lowercase() == format!("x-api-key: {KEY}"));
-                let (status, body) = match first.contains("/api/") {
-                    true if !has_key => ("401 Unauthorized", r#"{"error": "Unauthorized"}"#),
-                    true => ("200 OK", ZONE),
-                    false => ("200 OK", "well"),
-                };
-                let head = format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\nconnection: close\r\n\r\n", body.len());
-                kept.lock().unwrap().push(first.clone());
-                let _ = stream.write_all((head + body).as_bytes());
+        let recorder = Recorder::start(|request| {
+            let has_key = request.lines().any(|line| line.to_lowercase() == format!("x-api-key: {KEY}"));
+            match http::path(request).contains("/api/") {
+                true if !has_key => response(401, "", r#"{"error": "Unauthorized"}"#),
+                true => response(200, "", ZONE),
+                false => response(200, "", "well"),
             }
         });
-        Self { address, seen }
+        Self { address: recorder.address().to_string(), recorder }
     }
 
     /// The methods of all requests to the API, in order.
     fn asked_of_api(&self) -> Vec<String> {
-        let seen = self.seen.lock().unwrap();
-        let of_api = seen.iter().filter(|line| line.contains("/api/"));
+        let seen = self.recorder.seen();
+        let of_api = seen.iter().filter(|request| http::path(request).contains("/api/"));
         of_api.map(|line| line.split(' ').next().unwrap().to_owned()).collect()
     }
 }

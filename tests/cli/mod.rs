@@ -27,8 +27,7 @@ use std::process::{Command, Output, Stdio};
 
 pub(crate) fn command(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_picored"));
-    command.args(args).stdin(Stdio::null()).env_remove("NO_COLOR");
-    command.env("XDG_CACHE_HOME", env!("CARGO_TARGET_TMPDIR"));
+    command.args(args).stdin(Stdio::null());
     command
 }
 

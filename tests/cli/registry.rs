@@ -15,50 +15,33 @@ use serde_json::json;
 
 use super::check::Site;
 use super::{command, complaint, names, said};
-use crate::shelf::{MANIFEST, Reply, Server, Shelf, WASM_CONFIG, digest, file, reply};
+use crate::shelf::{COMPONENT, MANIFEST, Reply, Server, Shelf, WASM_CONFIG, digest, file, reply};
 
-/// The preamble of a component, and nothing in it: what `tests/signatures` has a signature of.
-const COMPONENT: &[u8] = b"\0asm\x0d\0\x01\0";
-
-impl Shelf {
-    /// With the component under the tag `1.0`.
-    pub(crate) fn new() -> Self {
-        let mut shelf = Self::default();
-        shelf.artifact("1.0", WASM_CONFIG, "application/wasm", COMPONENT, &json!({}));
-        shelf
-    }
-
-    /// The bytes of the component are answered for like this.
-    fn blob(mut self, reply: Reply) -> Self {
-        self.put(&format!("blobs/{}", digest(COMPONENT)), reply);
-        self
-    }
+/// Runs `picored handler verify` against a registry. `rules` are further lines of its `[[registry]]`.
+pub(super) trait Verify {
+    fn verify(&self, reference: &str, rules: &str, environment: &[(&str, &str)]) -> Output;
+    fn takes(&self, reference: &str, rules: &str) -> String;
+    fn refuses(&self, reference: &str, rules: &str) -> String;
 }
 
-impl Server {
-    /// What `picored handler verify` says of the reference. `rules` are further lines of its `[[registry]]`.
-    pub(crate) fn verify(&self, reference: &str, rules: &str, environment: &[(&str, &str)]) -> Output {
+impl Verify for Server {
+    fn verify(&self, reference: &str, rules: &str, environment: &[(&str, &str)]) -> Output {
         let (site, temp) = (Site::new(), tempfile::tempdir().unwrap());
         let config = site.config(&(site.good() + &self.section(rules)));
         let mut command = command(&["handler", "verify", &self.reference(reference), "--config", &config]);
         command.env("TMPDIR", temp.path()).env("HOME", temp.path()).env("XDG_RUNTIME_DIR", temp.path());
-        for name in
-            ["DOCKER_CONFIG", "REGISTRY_AUTH_FILE", "XDG_CONFIG_HOME", "HTTPS_PROXY", "https_proxy", "SUDO_USER"]
-        {
-            command.env_remove(name);
-        }
         let output = command.envs(environment.iter().copied()).output().unwrap();
         assert_eq!(names(temp.path()), Vec::<std::ffi::OsString>::new(), "nothing is left");
         output
     }
 
-    pub(crate) fn takes(&self, reference: &str, rules: &str) -> String {
+    fn takes(&self, reference: &str, rules: &str) -> String {
         let output = self.verify(reference, rules, &[]);
         assert_eq!(output.status.code(), Some(0), "{output:?}");
         String::from_utf8(output.stdout).unwrap()
     }
 
-    pub(crate) fn refuses(&self, reference: &str, rules: &str) -> String {
+    fn refuses(&self, reference: &str, rules: &str) -> String {
         let output = self.verify(reference, rules, &[]);
         assert_eq!((output.status.code(), output.stdout.len()), (Some(1), 0), "{output:?}");
         String::from_utf8(output.stderr).unwrap()

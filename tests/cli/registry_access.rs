@@ -10,7 +10,7 @@ use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::json;
 
-use super::registry::pem;
+use super::registry::{Verify, pem};
 use crate::proxy::Proxy;
 use crate::shelf::{MANIFEST, Reply, Server, Shelf, digest, reply};
 

@@ -10,17 +10,17 @@ use base64::prelude::BASE64_STANDARD;
 use picored::daemon::driver::wall;
 use picored_core::types::status::CertificateStatus;
 use picored_core::types::time::Wall;
+use picored_testkit::http::{read, response};
+use picored_testkit::tcp::Listener;
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::io::AsyncWriteExt;
-use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
 use super::chat::Chat;
 use super::node::Line;
 use super::site::{Site, fixture};
-use super::website::read_head;
 
 const APP: &str = "interval = \"100ms\"\ntimeout = \"30s\"\nrise = 1\nfall = 1";
 
@@ -38,22 +38,19 @@ fn acceptor(certificate: &Path) -> TlsAcceptor {
 }
 
 /// A website that reads its certificate for each connection. The key is that of `tests/tls`. It ends with the test.
-async fn website(certificate: &Path) -> SocketAddr {
+fn website(certificate: &Path) -> SocketAddr {
     let certificate = certificate.to_owned();
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    tokio::spawn(async move {
-        loop {
-            let (stream, _) = listener.accept().await.unwrap();
+    let serving = Listener::new().serve(move |stream| {
+        let handshake = acceptor(&certificate).accept(stream);
+        async {
             // A client that does not trust the certificate closes the connection.
-            let Ok(mut stream) = acceptor(&certificate).accept(stream).await else { continue };
-            if read_head(&mut stream).await {
-                let _ = stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await;
-                let _ = stream.shutdown().await;
-            }
+            let mut stream = handshake.await.ok()?;
+            read(&mut stream).await?;
+            stream.write_all(response(200, "", "").as_bytes()).await.ok()?;
+            stream.shutdown().await.ok()
         }
     });
-    address
+    serving.address()
 }
 
 #[tokio::test]
@@ -61,7 +58,7 @@ async fn a_reload_reads_a_renewed_ca_file() {
     let site = Site::new();
     let ca = site.path("ca.pem");
     fs::copy(file("ca.pem"), &ca).unwrap();
-    let check = format!("{{ http = \"https://{}/\", ca_file = {ca:?} }}", website(&file("address.pem")).await);
+    let check = format!("{{ http = \"https://{}/\", ca_file = {ca:?} }}", website(&file("address.pem")));
     let node = site.start(&site.setup("n1", "127.0.0.1:0").app_checked(&check, APP));
     let has_state = |line: &Line, state: &str| line["target"] == "picored::health" && line["state"] == state;
     let down = node.logs("that it is down", 1, |line| has_state(line, "down")).await;
@@ -94,7 +91,7 @@ async fn a_certificate_that_ends_soon_is_listed_and_still_good() {
     let day = in_days(9);
     let certificate = site.path("soon.pem");
     fs::write(&certificate, valid(-81, &day)).unwrap();
-    let address = website(&certificate).await;
+    let address = website(&certificate);
     let grant = format!(
         "[[handler.http]]\nallow = \"https://{address}\"\nallow_private = [\"127.0.0.1/32\"]\nca_file = {certificate:?}\n\
          [handler.config]\nurl = \"https://{address}/\""
@@ -125,7 +122,7 @@ async fn overdue_renewal_is_an_incident_until_a_fresh_six_day_certificate_is_ser
     fs::write(&served, &old).unwrap();
     fs::write(&next, &fresh).unwrap();
     fs::write(&trusted, old + &fresh).unwrap();
-    let check = format!("{{ http = \"https://{}/\", ca_file = {trusted:?} }}", website(&served).await);
+    let check = format!("{{ http = \"https://{}/\", ca_file = {trusted:?} }}", website(&served));
     let node = site.start(&site.setup("n1", "127.0.0.1:0").app_checked(&check, &format!("{APP}\n{}", chat.section())));
     chat.until(&site, &format!("The certificate of 127.0.0.1 on n1 is valid until {end} 00:00 UTC")).await;
     assert_eq!(node.told(&["status", "--check"]).await.0, Some(1));

@@ -13,6 +13,7 @@ use picored_core::protocol::envelope::{Cluster, ClusterKey, Sealer};
 use picored_core::protocol::message::Message;
 use picored_core::types::name::{ClusterName, NodeName};
 use picored_core::types::status::Status;
+use picored_testkit::tcp::Listener;
 use rustix::process::Signal;
 
 use super::node::{Node, is, is_event};
@@ -134,9 +135,9 @@ async fn a_used_tcp_port_is_reported_with_a_remedy() {
 /// A relay in front of `node`. It always relays connections, and datagrams only while `datagrams` is set.
 fn between(ip: &str, node: SocketAddr, datagrams: &Arc<AtomicBool>) -> SocketAddr {
     let address = free_address(ip);
-    let (socket, listener) = (UdpSocket::bind(address).unwrap(), std::net::TcpListener::bind(address).unwrap());
+    let socket = UdpSocket::bind(address).unwrap();
     let pass = Arc::clone(datagrams);
-    // The threads end with the test's process.
+    // The thread ends with the test's process.
     thread::spawn(move || {
         let (mut peer, mut buffer) = (None, vec![0; 2000]);
         loop {
@@ -150,17 +151,7 @@ fn between(ip: &str, node: SocketAddr, datagrams: &Arc<AtomicBool>) -> SocketAdd
             }
         }
     });
-    thread::spawn(move || {
-        for stream in listener.incoming() {
-            let (Ok(stream), Ok(behind)) = (stream, TcpStream::connect(node)) else { continue };
-            for (mut from, mut to) in [(stream.try_clone().unwrap(), behind.try_clone().unwrap()), (behind, stream)] {
-                thread::spawn(move || {
-                    let _ = std::io::copy(&mut from, &mut to);
-                    let _ = to.shutdown(std::net::Shutdown::Write);
-                });
-            }
-        }
-    });
+    Listener::at(address).relay_to(node);
     address
 }
 

@@ -3,17 +3,18 @@
 use std::path::Path;
 use std::time::Duration;
 
+use picored_testkit::tcp::Listener;
 use rustix::process::Signal;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 
 use super::node::{Line, Node, has_ended};
 use super::site::Site;
 use super::website::Website;
 
 /// Starts n1, whose runs update a record at `provider` and may take `timeout`.
-fn start<'s>(site: &'s Site, website: &Website, provider: &TcpListener, timeout: Duration) -> Node<'s> {
-    let url = format!("http://{}", provider.local_addr().unwrap());
+fn start<'s>(site: &'s Site, website: &Website, provider: &Listener, timeout: Duration) -> Node<'s> {
+    let url = provider.origin();
     let dns = Path::new(env!("CARGO_MANIFEST_DIR")).join("handlers-wasm/dist/dns-powerdns.wasm");
     let lines = format!(
         "on = [\"app-*\", \"reconcile\"]\ntimeout = \"{}s\"\n[handler.config]\napi = \"{url}\"\n\
@@ -26,15 +27,15 @@ fn start<'s>(site: &'s Site, website: &Website, provider: &TcpListener, timeout:
 }
 
 /// The method and connection of the next request.
-async fn next(provider: &TcpListener) -> (String, TcpStream) {
-    let (mut stream, _) = provider.accept().await.unwrap();
+async fn next(provider: &Listener) -> (String, TcpStream) {
+    let mut stream = provider.connection().await;
     let mut head = [0; 4];
     stream.read_exact(&mut head).await.unwrap();
     (String::from_utf8_lossy(&head).trim().to_owned(), stream)
 }
 
 /// Waits until a run reads the zone, and does not answer yet.
-async fn reads(site: &Site, provider: &TcpListener) -> TcpStream {
+async fn reads(site: &Site, provider: &Listener) -> TcpStream {
     let (method, stream) = site.until("the handler reads", next(provider)).await;
     assert_eq!(method, "GET");
     stream
@@ -57,7 +58,7 @@ async fn is_fenced(node: &Node<'_>, runs: usize) {
 #[tokio::test]
 async fn a_runner_that_was_suspended_before_its_write_writes_nothing() {
     let (site, (website, _)) = (Site::new(), Website::switched().await);
-    let provider = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let provider = Listener::new();
     let timeout = Duration::from_secs(2);
     let node = start(&site, &website, &provider, timeout);
     let mut stream = reads(&site, &provider).await;
@@ -74,7 +75,7 @@ async fn a_runner_that_was_suspended_before_its_write_writes_nothing() {
 #[tokio::test]
 async fn a_runner_that_loses_its_majority_writes_nothing() {
     let (site, (website, _)) = (Site::new(), Website::switched().await);
-    let provider = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let provider = Listener::new();
     let n1 = start(&site, &website, &provider, Duration::from_secs(60));
     let mut stream = reads(&site, &provider).await;
     let n2 = site.start(&site.setup("n2", "127.0.0.1:0").seed(n1.address().await));
@@ -87,6 +88,6 @@ async fn a_runner_that_loses_its_majority_writes_nothing() {
     answer(&mut stream).await;
     is_fenced(&n1, 1).await;
     // The next connection is this one, so no run has sent anything more.
-    let own = TcpStream::connect(provider.local_addr().unwrap()).await.unwrap();
-    assert_eq!(provider.accept().await.unwrap().1, own.local_addr().unwrap());
+    let own = TcpStream::connect(provider.address()).await.unwrap();
+    assert_eq!(provider.connection().await.peer_addr().unwrap(), own.local_addr().unwrap());
 }

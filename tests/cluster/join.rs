@@ -1,5 +1,6 @@
 //! Nodes find each other with IPv4 and IPv6, by the address or the name of a seed.
 
+use picored_testkit::needs::has_ipv6;
 use serde_json::Value;
 
 use super::node::Node;
@@ -32,7 +33,9 @@ async fn three_nodes_join_over_ipv4() {
 
 #[tokio::test]
 async fn three_nodes_join_over_ipv6() {
-    join_three(["[::1]:0"; 3]).await;
+    if has_ipv6() {
+        join_three(["[::1]:0"; 3]).await;
+    }
 }
 
 #[tokio::test]

@@ -1,17 +1,14 @@
 //! Runs in a real daemon are exported as cases, and replayed by `picored handler test` without the servers.
 
-use std::convert::Infallible;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
-use hyper::service::service_fn;
 use hyper::{Request, Response};
-use hyper_util::rt::TokioIo;
 use picored::storage::state_dir::create_key_file;
-use tokio::net::TcpListener;
+use picored_testkit::http;
 
 use super::node::{Node, has_ended, on_a_full_disk};
 use super::site::{Setup, Site, fixture};
@@ -78,7 +75,7 @@ fn script(is_fixed: bool) -> String {
 }
 
 /// A provider that repeats the credentials that it gets.
-async fn provider(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
+async fn provider(request: Request<Incoming>) -> Response<Full<Bytes>> {
     let (head, body) = request.into_parts();
     let body = String::from_utf8(body.collect().await.unwrap().to_bytes().into()).unwrap();
     let echo = format!("{:?}", (&head.uri, &head.headers, &body));
@@ -96,23 +93,11 @@ async fn provider(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, I
         _ => (200, Bytes::new()),
     };
     let response = Response::builder().status(status).header("link", "a").header("link", "b");
-    Ok(response.header("set-cookie", format!("id={}; Path=/", SECRETS[4])).body(Full::new(body)).unwrap())
-}
-
-async fn start_provider() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let origin = format!("http://{}", listener.local_addr().unwrap());
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            let server = hyper::server::conn::http1::Builder::new();
-            tokio::spawn(server.serve_connection(TokioIo::new(stream), service_fn(provider)));
-        }
-    });
-    origin
+    response.header("set-cookie", format!("id={}; Path=/", SECRETS[4])).body(Full::new(body)).unwrap()
 }
 
 async fn setup(site: &Site, website: &Website) -> Setup {
-    let (api, [key, password, token, hook, ..]) = (start_provider().await, SECRETS);
+    let (api, [key, password, token, hook, ..]) = (http::serve(provider).origin(), SECRETS);
     fs::write(site.path("secret"), key).unwrap();
     fs::write(site.path("hook.js"), script(false)).unwrap();
     let section = format!(

@@ -35,9 +35,15 @@ async fn releases_run_side_by_side() {
                 command.env("PICORED_OF_TOMORROW", "1");
             }
             nodes.insert(index, site.start_by(command, setup));
-            nodes[index].sees(&NAMES).await;
+            let members = nodes[index].sees(&NAMES).await;
             let other = &nodes[(index + 1) % 3];
             let (name, protocol) = (NAMES[index], today + u8::from(!is_way_back));
+            let own = members[index].protocol;
+            assert_eq!(
+                own,
+                Some(protocol),
+                "this test needs a debug build of picored: others ignore PICORED_OF_TOMORROW"
+            );
             let is_shown = |status: &Status| {
                 let member = status.members.iter().find(|member| member.name == name)?;
                 alive(status, name).filter(|_| member.protocol == Some(protocol))

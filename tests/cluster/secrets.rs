@@ -4,17 +4,16 @@
 use std::fmt::Write as _;
 use std::fs::{self, File};
 use std::io::{Read, Write as _};
-use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, Mutex};
+use std::process::{Command, Stdio};
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use picored_testkit::http::Recorder;
+use picored_testkit::process::Process;
+use tokio::io::AsyncReadExt;
 
 use super::node::isolate;
 use super::site::{Site, fixture};
@@ -129,47 +128,11 @@ impl Search {
 
 /// A server that records each request. It returns each line of `said` as a header and in the body. The body also has
 /// the whole request, and is sent in chunks of three bytes.
-struct Echo {
-    address: SocketAddr,
-    seen: Arc<Mutex<Vec<String>>>,
+fn echo(said: Vec<String>) -> Recorder {
+    Recorder::start(move |request| answer(request, &said))
 }
 
-impl Echo {
-    async fn start(said: Vec<String>) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (address, seen) = (listener.local_addr().unwrap(), Arc::<Mutex<Vec<String>>>::default());
-        let kept = seen.clone();
-        tokio::spawn(async move {
-            while let Ok((stream, _)) = listener.accept().await {
-                // The client may have gone.
-                let _ = answer(stream, &said, &kept).await;
-            }
-        });
-        Self { address, seen }
-    }
-
-    fn seen(&self) -> String {
-        self.seen.lock().unwrap().join("\n")
-    }
-}
-
-async fn answer(mut stream: TcpStream, said: &[String], seen: &Mutex<Vec<String>>) -> std::io::Result<()> {
-    let mut request = Vec::new();
-    let request = loop {
-        let mut part = [0; 4096];
-        let count = stream.read(&mut part).await?;
-        if count == 0 {
-            return Ok(());
-        }
-        request.extend_from_slice(&part[..count]);
-        let text = String::from_utf8_lossy(&request);
-        let Some((head, body)) = text.split_once("\r\n\r\n") else { continue };
-        let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok()).unwrap_or(0);
-        if body.len() >= length {
-            break text.into_owned();
-        }
-    };
-    seen.lock().unwrap().push(request.clone());
+fn answer(request: &str, said: &[String]) -> Vec<u8> {
     let mut head = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n".to_owned();
     let is_name = |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
     for (number, line) in said.iter().enumerate() {
@@ -178,27 +141,15 @@ async fn answer(mut stream: TcpStream, said: &[String], seen: &Mutex<Vec<String>
             let _ = write!(head, "x-{number}-{line}: name\r\n");
         }
     }
-    stream.write_all((head + "\r\n").as_bytes()).await?;
     let body = format!("{request}\n{}", said.join("\n"));
     let chunks = body.as_bytes().chunks(3).map(|chunk| (format!("{:x}\r\n", chunk.len()), chunk));
     let chunks: Vec<u8> = chunks.flat_map(|(size, chunk)| [size.as_bytes(), chunk, b"\r\n"].concat()).collect();
-    stream.write_all(&chunks).await?;
-    stream.write_all(b"0\r\n\r\n").await
-}
-
-/// A daemon, which is killed when it is dropped.
-struct Daemon(Child);
-
-impl Drop for Daemon {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+    [head.as_bytes(), b"\r\n", &chunks, b"0\r\n\r\n"].concat()
 }
 
 /// The config of a daemon. One handler for each case does not know its secret, and sends all that it sees to `other`.
 /// One handler for each way to end knows every secret.
-fn config(site: &Site, name: &str, echoes: &[Echo], other: &Echo) -> (String, Vec<String>) {
+fn config(site: &Site, name: &str, echoes: &[Recorder], other: &Recorder) -> (String, Vec<String>) {
     let mut text = format!(
         "[node]\nname = \"n1\"\nbind = \"127.0.0.1:0\"\nstate_dir = {:?}\nadmin_socket = {:?}\n\
          [cluster]\nname = \"test\"\nkey_file = {:?}\n[secrets]\n",
@@ -227,12 +178,15 @@ fn config(site: &Site, name: &str, echoes: &[Echo], other: &Echo) -> (String, Ve
     let private = "allow_private = [\"127.0.0.0/8\"]\nmethods = [\"POST\"]";
     for (case, echo) in CASES.iter().zip(echoes) {
         let path = if case.name == "path" { "/bot{secret}/a" } else { "/a" };
-        let url = format!("http://{}{path}", echo.address);
-        let settings = format!("url = {url:?}\nother = \"http://{}/\"\nend = {:?}\n", other.address, case.end);
+        let url = format!("http://{}{path}", echo.address());
+        let settings = format!("url = {url:?}\nother = \"http://{}/\"\nend = {:?}\n", other.address(), case.end);
         let grants = format!(
             "[[handler.http]]\nallow = \"http://{}\"\npaths = [{path:?}]\n{private}\nauth = {{ {}, secret = {:?} }}\n\
              [[handler.http]]\nallow = \"http://{}\"\n{private}\n",
-            echo.address, case.auth, case.name, other.address
+            echo.address(),
+            case.auth,
+            case.name,
+            other.address()
         );
         handler(format!("sees-{}", case.name), settings, grants);
     }
@@ -280,9 +234,9 @@ async fn a_handler_that_tries_to_leak_secrets_leaks_none() {
     for format in ["json", "text"] {
         let mut echoes = Vec::new();
         for case in &CASES {
-            echoes.push(Echo::start(forms(case.value)).await);
+            echoes.push(echo(forms(case.value)));
         }
-        let other = Echo::start(vec!["nothing".into()]).await;
+        let other = echo(vec!["nothing".into()]);
         let (config, handlers) = config(&site, format, &echoes, &other);
         let (path, log) = (site.path(&format!("{format}.toml")), site.path(&format!("{format}.log")));
         fs::write(&path, config).unwrap();
@@ -297,7 +251,7 @@ async fn a_handler_that_tries_to_leak_secrets_leaks_none() {
         let mut command = picored(&arguments);
         command.stdout(output.try_clone().unwrap()).stderr(output);
         isolate(&mut command);
-        let daemon = Daemon(command.spawn().unwrap());
+        let daemon = Process::new(command.spawn().unwrap());
         let has_ended = |line: &&str| line.contains("run_ms") && line.contains("ended") && !line.contains("fenced");
         let is_about = |line: &str, handler: &str| {
             let named = [format!("handler={handler} "), format!("\"handler\":\"{handler}\"")];
@@ -331,7 +285,7 @@ async fn a_handler_that_tries_to_leak_secrets_leaks_none() {
             told.push((arguments.join(" "), String::from_utf8_lossy(&output.stderr).into_owned()));
         }
         // A process that crashes must leave no core dump.
-        let limits = fs::read_to_string(format!("/proc/{}/limits", daemon.0.id())).unwrap();
+        let limits = fs::read_to_string(format!("/proc/{}/limits", daemon.id())).unwrap();
         let core = limits.lines().find(|line| line.starts_with("Max core file size")).unwrap();
         assert!(matches!(core.split_whitespace().nth(4), Some("0" | "1")), "{core}");
         drop(daemon);
@@ -341,11 +295,13 @@ async fn a_handler_that_tries_to_leak_secrets_leaks_none() {
         assert!(said.contains("no grant allows POST http://127.0.0.1:9/[secret]"), "{said}");
         told.push((log.display().to_string(), said));
         files(&site.path(&format!("{format}.state")), &mut told);
-        let sent = other.seen();
+        let sent = other.seen().join("\n");
         assert!(sent.contains("%5Bsecret%5D"), "the handler sent on what it had seen: {sent}");
         told.push(("what another server got".into(), sent));
         // The secret was there and could have leaked.
-        let got = |index: usize, text: &str| assert!(echoes[index].seen().contains(text), "{}", echoes[index].seen());
+        let got = |index: usize, text: &str| {
+            assert!(echoes[index].seen().join("\n").contains(text), "{}", echoes[index].seen().join("\n"))
+        };
         got(0, &format!("authorization: Bearer {}\r\n", CASES[0].value));
         got(1, &format!("authorization: Basic {}\r\n", STANDARD.encode(format!("web:{}", CASES[1].value))));
         got(2, &format!("x-api-key: {}\r\n", CASES[2].value));

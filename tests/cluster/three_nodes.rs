@@ -7,25 +7,17 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{ChildStdout, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
+
+use picored_testkit::process::Process;
 
 use super::node::isolate;
 use crate::ports;
 use crate::wait::CEILING;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/three-nodes");
-
-/// A process that ends with the test, whatever its result.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 fn lines(output: ChildStdout) -> Receiver<String> {
     let (sender, receiver) = mpsc::channel();
@@ -73,7 +65,7 @@ fn the_commands_of_the_readme_work() {
                     assert!(lines.recv_timeout(CEILING).unwrap().starts_with("DNS for example.org. on "));
                     zone = Some(lines);
                 }
-                running.push(Running(child));
+                running.push(Process::new(child));
             }
             verb => {
                 if running.len() == 7 && !seen.contains("members") {

@@ -1,7 +1,7 @@
 //! One of two nodes dies. The witness decides what the other one does.
 
+use picored_testkit::tcp::Listener;
 use rustix::process::Signal;
-use tokio::net::TcpListener;
 
 use super::node::{holds, is};
 use super::site::{Site, fixture, free_address};
@@ -13,9 +13,8 @@ const HANDLER: &str = "on = [\"app-*\", \"reconcile\"]";
 #[tokio::test]
 async fn the_survivor_of_two_acts_while_the_witness_answers() {
     let site = Site::new();
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let witness = listener.local_addr().unwrap();
-    let answering = tokio::spawn(async move { while listener.accept().await.is_ok() {} });
+    let answering = Listener::new().serve_nothing();
+    let witness = answering.address();
     let ((first, _), (second, _)) = (Website::switched().await, Website::switched().await);
     let line = format!("witness = \"{witness}\"");
     let of = |name: &str, website: &Website, address: &str| {
@@ -33,8 +32,7 @@ async fn the_survivor_of_two_acts_while_the_witness_answers() {
     let n2 = site.start(&setup);
     holds(&n1, &["n1", "n2"]).await;
 
-    answering.abort();
-    assert!(answering.await.unwrap_err().is_cancelled());
+    answering.stop().await;
     n2.signal(Signal::KILL);
     n2.end().await;
     n1.logs("that it is silent", 1, |line| is(line, "picored::governor", "witness-down")).await;

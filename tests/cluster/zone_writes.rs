@@ -7,11 +7,8 @@ use std::time::Duration;
 
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
-use hyper_util::rt::TokioIo;
-use tokio::net::TcpListener;
+use picored_testkit::http;
 use tokio::sync::{Barrier, Mutex};
 
 use super::site::Site;
@@ -30,44 +27,35 @@ struct Api {
 }
 
 impl Api {
-    async fn start() -> (Arc<Self>, SocketAddr) {
+    fn start() -> (Arc<Self>, SocketAddr) {
         let (readers, database) = (Barrier::new(RECORDS.len()), Mutex::new(()));
         let api = Arc::new(Self { readers, database, accepted: 0.into(), refused: 0.into() });
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let started = (api.clone(), listener.local_addr().unwrap());
-        tokio::spawn(async move {
-            while let Ok((stream, _)) = listener.accept().await {
-                let api = api.clone();
-                let service = service_fn(move |request| api.clone().answer(request));
-                tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
-            }
-        });
-        started
+        (api.clone(), http::serve(move |request| api.clone().answer(request)).address())
     }
 
-    async fn answer(self: Arc<Self>, request: Request<Incoming>) -> hyper::http::Result<Response<Full<Bytes>>> {
+    async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Response<Full<Bytes>> {
         if request.method() == Method::GET {
             if request.uri().query().is_none() {
                 self.readers.wait().await;
             }
-            return Response::builder().body(r#"{"name": "example.org.", "rrsets": []}"#.into());
+            return Response::builder().body(r#"{"name": "example.org.", "rrsets": []}"#.into()).unwrap();
         }
         request.collect().await.unwrap();
         let Ok(_transaction) = self.database.try_lock() else {
             self.refused.fetch_add(1, Ordering::SeqCst);
-            return Response::builder().status(500).body("database is locked".into());
+            return Response::builder().status(500).body("database is locked".into()).unwrap();
         };
         // Nothing is waited for: a write that takes a moment is what this server stands for.
         tokio::time::sleep(Duration::from_millis(100)).await;
         self.accepted.fetch_add(1, Ordering::SeqCst);
-        Response::builder().status(204).body(Full::default())
+        Response::builder().status(204).body(Full::default()).unwrap()
     }
 }
 
 #[tokio::test]
 async fn writes_of_several_handlers_do_not_overlap() {
     let site = Site::new();
-    let ((api, address), website) = (Api::start().await, Website::start(|_| Answer::Good).await);
+    let ((api, address), website) = (Api::start(), Website::start(|_| Answer::Good).await);
     let mut setup = site.setup("n1", "127.0.0.1:0").app(&website, "192.0.2.1", "interval = \"200ms\"\nrise = 1");
     for (number, record) in RECORDS.iter().enumerate() {
         let section = format!(

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use tokio::net::{TcpListener, TcpStream};
+use picored_testkit::tcp::Listener;
 
 use crate::namespaces::Namespace;
 use crate::node::{Node, is, program};
@@ -35,16 +35,9 @@ fn set_nat(router: &Namespace, public: &str) {
 }
 
 /// Makes PowerDNS's API, which listens on loopback, reachable at [`HUB`]. Returns its URL there.
-async fn expose_api(trio: &Trio) -> String {
+fn expose_api(trio: &Trio) -> String {
     let api: SocketAddr = trio.dns.origin().trim_start_matches("http://").parse().unwrap();
-    let listener = TcpListener::bind((HUB, 8081)).await.unwrap();
-    tokio::spawn(async move {
-        while let Ok((mut client, _)) = listener.accept().await {
-            let mut server = TcpStream::connect(api).await.unwrap();
-            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut server).await });
-        }
-    });
-    format!("http://{HUB}:8081")
+    Listener::at((HUB, 8081)).relay_to(api).origin()
 }
 
 /// A node that follows `source` for both `advertise` and `publish`.
@@ -78,7 +71,7 @@ async fn the_record_follows_an_interface_and_a_nat() {
     web2.run(DISTRACTIONS);
 
     let trio = Trio::new(100).await;
-    let api = expose_api(&trio).await;
+    let api = expose_api(&trio);
     let (website, _) = Website::switched_at(format!("{HUB}:80").parse().unwrap()).await;
     let start = |machine: &Namespace, name: &str, source: &str| -> Node<'_> {
         // As under the systemd unit, the daemon has no rights over the network.

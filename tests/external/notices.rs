@@ -9,9 +9,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use picored_core::types::status::all;
+use picored_testkit::http::{read, response};
+use picored_testkit::tcp::Listener;
 use rustix::process::Signal;
 use tokio::io::AsyncWriteExt;
-use tokio::net::TcpListener;
+use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
 use crate::node::Node;
@@ -28,14 +30,10 @@ async fn record(dns: &Server) -> Vec<String> {
 }
 
 /// Passes on each message with the record at that moment.
-async fn chat(listener: TcpListener, dns: Arc<Server>, messages: mpsc::UnboundedSender<(String, Vec<String>)>) {
-    loop {
-        let mut stream = listener.accept().await.unwrap().0;
-        let Some(request) = crate::server::read(&mut stream).await else { continue };
-        let message = (request.split_once("\r\n\r\n").unwrap().1.to_owned(), record(&dns).await);
-        let _ = stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await;
-        let _ = messages.send(message);
-    }
+async fn chat(mut stream: TcpStream, dns: Arc<Server>, messages: mpsc::UnboundedSender<(String, Vec<String>)>) {
+    let Some(request) = read(&mut stream).await else { return };
+    let _ = messages.send((request.split_once("\r\n\r\n").unwrap().1.to_owned(), record(&dns).await));
+    let _ = stream.write_all(response(204, "", "").as_bytes()).await;
 }
 
 /// Waits until the chat has confirmed everything, so that a kill cannot cause a repeated message.
@@ -51,11 +49,12 @@ async fn until_idle(nodes: &[Node<'_>]) {
 #[tokio::test]
 async fn kills_and_a_revoked_token_are_reported_truthfully() {
     let kills = std::env::var("PICORED_KILLS").map_or(1, |count| count.parse().unwrap());
-    let (site, dns) = (Site::new(), Arc::new(Server::start(Kind::Debian).await));
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (api, url, token) = (dns.origin(), format!("http://{}", listener.local_addr().unwrap()), site.path("token"));
+    let (site, dns) = (Site::new().on_lan(), Arc::new(Server::start(Kind::Debian).await));
+    let listener = Listener::new();
+    let (api, url, token) = (dns.origin(), listener.origin(), site.path("token"));
     let (sender, mut messages) = mpsc::unbounded_channel();
-    tokio::spawn(chat(listener, dns.clone(), sender));
+    let watched = dns.clone();
+    listener.serve(move |stream| chat(stream, watched.clone(), sender.clone()));
     let set_token = |text: &str| {
         fs::write(site.path("new"), text).unwrap();
         fs::set_permissions(site.path("new"), fs::Permissions::from_mode(0o600)).unwrap();

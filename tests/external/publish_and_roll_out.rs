@@ -12,7 +12,7 @@ const NAMES: [&str; 5] = ["web1", "web2", "web3", "web4", "web5"];
 
 #[tokio::test]
 async fn published_handler_is_installed_upgraded_and_rolled_back_on_five_servers() {
-    let (registry, site) = (Registry::start(), Site::new());
+    let (registry, site) = (Registry::start(), Site::new().on_lan());
     let (author, laptop) = (Laptop::new(&site, "author"), Laptop::new(&site, "laptop"));
     author.keygen("acme.key");
     let trust = format!("--ca-file={}", file("ca2.pem").display());

@@ -6,7 +6,7 @@
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -14,6 +14,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::header::LOCATION;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use picored_testkit::process::Process;
 use rustix::process::Signal;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -41,16 +42,9 @@ pub(crate) fn file(name: &str) -> PathBuf {
 
 /// An empty registry, which is removed when it is dropped.
 pub(crate) struct Registry {
-    process: Child,
+    _process: Process,
     port: u16,
     folder: TempDir,
-}
-
-impl Drop for Registry {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
 }
 
 impl Registry {
@@ -68,7 +62,7 @@ impl Registry {
         let mut command = Command::new(PROGRAM);
         command.arg("serve").arg(&path).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
         die_with_test(&mut command);
-        let mut process = command.spawn().expect(NEEDED);
+        let mut process = Process::new(command.spawn().expect(NEEDED));
         let mut log = BufReader::new(process.stderr.take().unwrap()).lines().map_while(Result::ok);
         let port = log.by_ref().find_map(|line| {
             let (_, rest) = line.split_once("listening on 127.0.0.1:")?;
@@ -76,7 +70,7 @@ impl Registry {
         });
         // The log must be read, or the registry would block.
         std::thread::spawn(move || log.for_each(drop));
-        Self { process, port: port.expect("it says where it listens"), folder }
+        Self { _process: process, port: port.expect("it says where it listens"), folder }
     }
 
     pub(crate) fn reference(&self, tag: &str) -> String {

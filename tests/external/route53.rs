@@ -12,13 +12,13 @@ use picored::handler::Loaded;
 use picored_core::config::Handler;
 use picored_core::permissions::policy::AuthScheme;
 use picored_core::types::event::RunEnd;
+use picored_testkit::http::read;
+use picored_testkit::process::Process;
+use picored_testkit::tcp::Listener;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::process::Child;
-use tokio::task::JoinSet;
+use tokio::net::TcpStream;
 
 use crate::powerdns::own_addresses;
-use crate::server::read;
 use crate::support::{cluster, grant, guest, handler, host_with_secret, run_in};
 use crate::wait::{found, until};
 
@@ -50,20 +50,19 @@ struct Scene {
     seen: Arc<Mutex<Vec<String>>>,
     /// Has somebody else do the next change first.
     outrun: Arc<AtomicBool>,
-    _relay: JoinSet<()>,
-    _moto: Child,
+    _moto: Process,
 }
 
 impl Scene {
     async fn start() -> Self {
         let programs = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/moto/bin");
         let (address, _) = own_addresses();
-        let moto = tokio::process::Command::new(programs.join("moto_server"))
+        let moto = Command::new(programs.join("moto_server"))
             .args(["-H", &address.ip().to_string(), "-p", &address.port().to_string()])
             .stdout(Stdio::null())
             .stderr(Stdio::null())
-            .kill_on_drop(true)
             .spawn()
+            .map(Process::new)
             .unwrap_or_else(|error| panic!("no moto in {}, run .ci/install: {error}", programs.display()));
         until("moto takes connections", String::new, found(async || TcpStream::connect(address).await.ok())).await;
         let zone = "<CreateHostedZoneRequest xmlns=\"https://route53.amazonaws.com/doc/2013-04-01/\">\
@@ -79,10 +78,9 @@ impl Scene {
         let id = made.split_once("/hostedzone/").and_then(|(_, rest)| rest.split(['\r', '<']).next()).unwrap();
 
         let (seen, outrun) = (Arc::<Mutex<Vec<String>>>::default(), Arc::<AtomicBool>::default());
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let api = format!("http://{}", listener.local_addr().unwrap());
-        let mut relay = JoinSet::new();
-        relay.spawn(pass_on(listener, address, seen.clone(), outrun.clone()));
+        let shared = (seen.clone(), outrun.clone());
+        let api =
+            Listener::new().serve(move |stream| pass_on(stream, address, shared.0.clone(), shared.1.clone())).origin();
 
         let config = [("api", api.as_str()), ("zone", "example.org"), ("zone_id", id), ("record", "www.example.org")];
         let config = config.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
@@ -92,7 +90,7 @@ impl Scene {
         let scheme = AuthScheme::SigV4 { access_key_id, region, service };
         let (host, configured) = host_with_secret(KEY, scheme, configured);
         let loaded = host.load(&configured).await.unwrap();
-        Self { programs, loaded, seen, outrun, _relay: relay, _moto: moto }
+        Self { programs, loaded, seen, outrun, _moto: moto }
     }
 
     /// Runs once. What it says, after whether it changed something.
@@ -139,17 +137,15 @@ fn amazons_signature(programs: &Path, request: &str) -> String {
     String::from_utf8(child.wait_with_output().unwrap().stdout).unwrap()
 }
 
-/// Hands each request to `address` and its answer back.
-async fn pass_on(listener: TcpListener, address: SocketAddr, seen: Arc<Mutex<Vec<String>>>, outrun: Arc<AtomicBool>) {
-    while let Ok((mut stream, _)) = listener.accept().await {
-        let Some(request) = read(&mut stream).await else { continue };
-        seen.lock().unwrap().push(request.clone());
-        if request.starts_with("POST ") && outrun.swap(false, Ordering::Relaxed) {
-            exchange(address, &request).await;
-        }
-        let answer = exchange(address, &request).await;
-        stream.write_all(answer.as_bytes()).await.unwrap();
+/// Hands a request to `address` and its answer back.
+async fn pass_on(mut stream: TcpStream, address: SocketAddr, seen: Arc<Mutex<Vec<String>>>, outrun: Arc<AtomicBool>) {
+    let Some(request) = read(&mut stream).await else { return };
+    seen.lock().unwrap().push(request.clone());
+    if request.starts_with("POST ") && outrun.swap(false, Ordering::Relaxed) {
+        exchange(address, &request).await;
     }
+    let answer = exchange(address, &request).await;
+    stream.write_all(answer.as_bytes()).await.unwrap();
 }
 
 /// One request and its whole answer; moto closes each connection.

@@ -2,29 +2,17 @@
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
-use std::sync::{Arc, Mutex};
 
+use picored_testkit::http::{Recorder, response};
 use tokio::io::AsyncWriteExt;
-use tokio::net::TcpListener;
 
 use crate::trio::Trio;
 use crate::wait::found;
 
-/// Accepts every request, and records it.
-async fn imitate(listener: TcpListener, requests: Arc<Mutex<Vec<String>>>) {
-    loop {
-        let mut stream = listener.accept().await.unwrap().0;
-        let Some(request) = crate::server::read(&mut stream).await else { continue };
-        let _ = stream.write_all(b"HTTP/1.1 202 Accepted\r\ncontent-length: 0\r\nconnection: close\r\n\r\n").await;
-        requests.lock().unwrap().push(request);
-    }
-}
-
 #[tokio::test]
 async fn short_sections_keep_the_record_and_notify_each_service() {
-    let (trio, listener) = (Trio::new(90).await, TcpListener::bind("127.0.0.1:0").await.unwrap());
-    let (url, requests) = (format!("http://{}", listener.local_addr().unwrap()), Arc::<Mutex<Vec<String>>>::default());
-    tokio::spawn(imitate(listener, requests.clone()));
+    let (trio, services) = (Trio::new(90).await, Recorder::start(|_| response(202, "", "")));
+    let url = services.origin();
     let (api, key, token) = (trio.dns.origin(), trio.site.path("token"), trio.site.path("chat-token"));
     fs::write(&token, "123:chat-token\n").unwrap();
     fs::set_permissions(&token, Permissions::from_mode(0o600)).unwrap();
@@ -47,7 +35,7 @@ async fn short_sections_keep_the_record_and_notify_each_service() {
     let _nodes = setups.each_ref().map(|setup| trio.site.start(setup));
     let until_request = async |parts: &[&str]| {
         let is_it = |request: &String| parts.iter().all(|part| request.contains(part));
-        let arrived = found(async || requests.lock().unwrap().iter().any(is_it).then_some(()));
+        let arrived = found(async || services.seen().iter().any(is_it).then_some(()));
         trio.site.until(&format!("a request with {parts:?}"), arrived).await;
     };
     trio.until_record(&["192.0.2.1", "192.0.2.2", "192.0.2.3"]).await;

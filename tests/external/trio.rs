@@ -28,7 +28,7 @@ pub(crate) struct Trio {
 impl Trio {
     /// The nodes gossip at `127.0.SUBNET.1` to `.3`. Give each test its own subnet.
     pub(crate) async fn new(subnet: u8) -> Self {
-        let (site, dns) = (Site::new(), Server::start(Kind::Debian).await);
+        let (site, dns) = (Site::new().on_lan(), Server::start(Kind::Debian).await);
         fs::write(site.path("token"), KEY).unwrap();
         fs::set_permissions(site.path("token"), Permissions::from_mode(0o600)).unwrap();
         let addresses = [1, 2, 3].map(|number| free_address(&format!("127.0.{subnet}.{number}")));

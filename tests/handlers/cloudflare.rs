@@ -5,7 +5,6 @@
 //! is sent in vain. It lets somebody else write in between where a test says so.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -14,13 +13,10 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE};
-use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
-use hyper_util::rt::TokioIo;
+use picored_testkit::http;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::net::TcpListener;
-use tokio::task::JoinSet;
 use url::form_urlencoded;
 
 pub(crate) const ZONE: &str = "example.org";
@@ -44,7 +40,6 @@ pub(crate) struct Record {
 pub(crate) struct Cloudflare {
     pub(crate) address: SocketAddr,
     state: Arc<Mutex<State>>,
-    _server: JoinSet<()>,
 }
 
 #[derive(Default)]
@@ -91,26 +86,9 @@ struct Fields {
 
 impl Cloudflare {
     pub(crate) async fn start() -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (address, state) = (listener.local_addr().unwrap(), Arc::<Mutex<State>>::default());
-        let (served, mut server) = (state.clone(), JoinSet::new());
-        server.spawn(async move {
-            let mut connections = JoinSet::new();
-            while let Ok((stream, _)) = listener.accept().await {
-                let state = served.clone();
-                let service = service_fn(move |request| {
-                    let state = state.clone();
-                    async move { Ok::<_, Infallible>(respond(&state, request).await) }
-                });
-                connections.spawn(async move {
-                    // A client that breaks off is seen by the test as what it did.
-                    _ = hyper::server::conn::http1::Builder::new()
-                        .serve_connection(TokioIo::new(stream), service)
-                        .await;
-                });
-            }
-        });
-        Self { address, state, _server: server }
+        let state = Arc::<Mutex<State>>::default();
+        let served = state.clone();
+        Self { address: http::serve(move |request| respond(served.clone(), request)).address(), state }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -358,7 +336,7 @@ fn bad(code: i64, message: impl Into<String>) -> Refused {
     (StatusCode::BAD_REQUEST, code, message.into())
 }
 
-async fn respond(state: &Mutex<State>, request: Request<Incoming>) -> Response<Full<Bytes>> {
+async fn respond(state: Arc<Mutex<State>>, request: Request<Incoming>) -> Response<Full<Bytes>> {
     let target = request.uri().path_and_query().unwrap().to_string();
     let (parts, body) = request.into_parts();
     let Ok(body) = body.collect().await else { return Response::new(Full::default()) };

@@ -5,29 +5,20 @@ use std::sync::{Arc, Mutex};
 use picored::handler::Limits;
 use picored_core::config::Handler;
 use picored_core::types::event::RunEnd;
+use picored_testkit::http::{Recorder, path, response};
 use serde_json::{Value, json};
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpListener;
 
-use super::server::read;
 use crate::support::{cluster, event, grant, guest, handler, host};
 
 /// Runs a second try against a zone that already lists the right address, while action 7 is still applying it and later
 /// ends with `status`. Returns the end of the run and the actions that it polled.
 async fn second_try(status: &'static str) -> (RunEnd, Vec<u64>) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let origin = format!("http://{}", listener.local_addr().unwrap());
     let polled = Arc::<Mutex<Vec<u64>>>::default();
     let seen = polled.clone();
-    tokio::spawn(async move {
-        while let Ok((mut stream, _)) = listener.accept().await {
-            let request = read(&mut stream).await.unwrap();
-            let path = request.split([' ', '?']).nth(1).unwrap();
-            let body = answer(path, status, &mut seen.lock().unwrap()).to_string();
-            let response = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-            stream.write_all(response.as_bytes()).await.unwrap();
-        }
+    let api = Recorder::start(move |request| {
+        response(200, "", &answer(path(request), status, &mut seen.lock().unwrap()).to_string())
     });
+    let origin = api.origin();
     let config = [("api", origin.as_str()), ("zone", "example.org"), ("record", "www")];
     let config = config.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
     let http = vec![grant(&origin, &["GET"], &["/zones/example.org/rrsets", "/zones/actions"], &["127.0.0.1/32"])];

@@ -5,6 +5,7 @@ use std::time::Duration;
 use picored::handler::{HttpLimits, Limits};
 use picored_core::permissions::policy::Grant;
 use picored_core::types::event::{RunEnd, StopReason};
+use picored_testkit::tcp::closed_port;
 
 use super::server::Server;
 use crate::support::{configured, done, grant, host, run, run_fixture};
@@ -308,7 +309,7 @@ async fn all_bodies_of_a_run_together_are_bounded() {
 #[tokio::test]
 async fn a_failed_connection_says_why() {
     let server = Server::start("").await;
-    let (address, _socket) = super::server::closed_port();
+    let (address, _socket) = closed_port();
     let origin = format!("http://{address}");
     let said = ask(&[("url", &format!("{origin}/"))], &[grant(&origin, &["GET"], &["/"], LOOPBACK)]).await;
     refused(&said, "connect", "ConnectionRefused");

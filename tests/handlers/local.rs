@@ -10,9 +10,9 @@ use picored::handler::{Host, Limits, Loaded, Managed, Secrets};
 use picored_core::config::Config;
 use picored_core::config::case::Cases;
 use picored_core::types::event::{RunEnd, StopReason};
+use picored_testkit::tcp::Listener;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
 
 use crate::script_engine;
 use crate::support::{done, event, fixture, guest, handler, host, run, run_in, snapshot};
@@ -57,8 +57,8 @@ impl Scene {
 
 /// Runs an action that outlasts the handler's timeout, then a request. Returns the end and whether the request arrived.
 async fn after_long_action(run_on: &str, sleep_ms: u32) -> (RunEnd, bool) {
-    let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", server.local_addr().unwrap());
+    let server = Listener::new();
+    let url = server.origin();
     let scene = Scene::new(&format!(
         "run_on = \"{run_on}\"\ntimeout = \"2s\"\nactions = [\"slow\"]\n\
          config = {{ action = \"slow\", url = \"{url}/\", sleep_ms = {sleep_ms} }}\n\
@@ -68,7 +68,7 @@ async fn after_long_action(run_on: &str, sleep_ms: u32) -> (RunEnd, bool) {
     .await;
     let mut has_arrived = false;
     let serve = async {
-        let (mut stream, _) = server.accept().await.unwrap();
+        let mut stream = server.connection().await;
         has_arrived = stream.read(&mut [0; 1024]).await.unwrap() > 0;
         stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await.unwrap();
         std::future::pending().await

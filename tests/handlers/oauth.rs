@@ -8,12 +8,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use picored::handler::{Host, Loaded, Secrets};
 use picored_core::config::Config;
+use picored_testkit::http::{Recorder, response};
 use serde_json::json;
 use tempfile::NamedTempFile;
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpListener;
 
-use super::server::read;
 use crate::proxy::Proxy;
 use crate::support::{done, event, fixture, host_of, run, snapshot};
 
@@ -32,18 +30,12 @@ pub(crate) struct Servers {
 }
 
 /// Serves `answer`, which maps a path and the whole request to a status, a `Location` and a body.
-async fn serve(answer: impl Fn(&str, &str) -> (u16, String, String) + Send + 'static) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let origin = format!("http://{}", listener.local_addr().unwrap());
-    tokio::spawn(async move {
-        while let Ok((mut stream, _)) = listener.accept().await {
-            let Some(request) = read(&mut stream).await else { continue };
-            let (status, location, body) = answer(request.split(' ').nth(1).unwrap(), &request);
-            let head = format!("HTTP/1.1 {status} \r\nlocation: {location}\r\ncontent-length: {}", body.len());
-            _ = stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await;
-        }
+fn serve(answer: impl Fn(&str, &str) -> (u16, String, String) + Send + Sync + 'static) -> String {
+    let server = Recorder::start(move |request| {
+        let (status, location, body) = answer(request.split(' ').nth(1).unwrap(), request);
+        response(status, &format!("location: {location}\r\n"), &body)
     });
-    origin
+    server.origin()
 }
 
 impl Servers {
@@ -76,7 +68,7 @@ impl Servers {
             let status = if path == "/unauthorized" || (path == "/revoked" && number == 0) { 401 } else { 200 };
             (status, format!("/login?state={}", STANDARD.encode(header)), header.to_owned())
         });
-        Self { issuer: issuer.await, api: api.await, exchanges, used }
+        Self { issuer, api, exchanges, used }
     }
 
     /// A grant for `path` of the API, with tokens from `token_path` for the secret `key`. `more` are keys of `auth`.

@@ -9,10 +9,12 @@ use picored_core::config::Handler;
 use picored_core::config::case::Cases;
 use picored_core::permissions::policy::Grant;
 use picored_core::types::event::{RunEnd, StopReason};
+use picored_testkit::http::read;
+use picored_testkit::tcp::Listener;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 
-use super::server::{Server, read};
+use super::server::Server;
 use crate::support::{configured, done, fixture, grant, handler, host, run, run_fixture};
 use crate::wait::until;
 
@@ -29,17 +31,17 @@ async fn start(name: &str, origin: &str, method: &str, [times, awaited]: [&str; 
     done(run_fixture(name, &config, grants(origin), limits).await)
 }
 
-async fn listen() -> (TcpListener, String) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let origin = format!("http://{}", listener.local_addr().unwrap());
+fn listen() -> (Listener, String) {
+    let listener = Listener::new();
+    let origin = listener.origin();
     (listener, origin)
 }
 
 /// Accepts `count` requests without answering them.
-async fn hold(listener: &TcpListener, count: usize) -> Vec<TcpStream> {
+async fn hold(listener: &Listener, count: usize) -> Vec<TcpStream> {
     let mut held = Vec::new();
     while held.len() < count {
-        let (mut stream, _) = until("a request comes", String::new, listener.accept()).await.unwrap();
+        let mut stream = until("a request comes", String::new, listener.connection()).await;
         read(&mut stream).await.unwrap();
         held.push(stream);
     }
@@ -55,7 +57,7 @@ async fn answer(streams: impl IntoIterator<Item = impl AsyncWriteExt + Unpin>) {
 #[tokio::test]
 async fn four_reads_or_writes_are_in_flight_and_the_rest_follow() {
     for (name, method) in FIXTURES.into_iter().flat_map(|name| [(name, "GET"), (name, "POST")]) {
-        let (listener, origin) = listen().await;
+        let (listener, origin) = listen();
         let serve = async {
             answer(hold(&listener, 4).await).await;
             answer(hold(&listener, 2).await).await;
@@ -68,7 +70,7 @@ async fn four_reads_or_writes_are_in_flight_and_the_rest_follow() {
 #[tokio::test]
 async fn a_fifth_request_waits_and_unfinished_ones_end_with_the_run() {
     for name in FIXTURES {
-        let (listener, origin) = listen().await;
+        let (listener, origin) = listen();
         let serve = async {
             let mut held = hold(&listener, 4).await;
             answer([held.remove(0)]).await;
@@ -80,15 +82,14 @@ async fn a_fifth_request_waits_and_unfinished_ones_end_with_the_run() {
             let read = until("the connection closes", String::new, stream.read(&mut [0; 1])).await;
             assert_eq!(read.unwrap_or(0), 0);
         }
-        let listener = listener.into_std().unwrap();
-        let later = std::iter::from_fn(|| listener.accept().ok()).count();
+        let later = listener.count_waiting();
         assert!(later <= 1, "{name}: one slot became free, but {later} more requests were sent");
     }
 }
 
 #[tokio::test]
 async fn cancelled_requests_free_their_places_and_waiting_ones_are_not_sent() {
-    let (listener, origin) = listen().await;
+    let (listener, origin) = listen();
     let serve = async {
         let mut held = hold(&listener, 4).await;
         answer([held.remove(0)]).await;
@@ -99,7 +100,7 @@ async fn cancelled_requests_free_their_places_and_waiting_ones_are_not_sent() {
         // The run goes on until all three are answered. Request 4 may have begun in the place of the answered one.
         let mut later = Vec::new();
         while later.len() < 3 {
-            let (mut stream, _) = until("a request comes", String::new, listener.accept()).await.unwrap();
+            let mut stream = until("a request comes", String::new, listener.connection()).await;
             let mut line = [0; 7];
             if stream.read_exact(&mut line).await.is_ok() && &line != b"POST /4" {
                 later.push((line, stream));

@@ -2,6 +2,7 @@
 
 use picored::handler::Limits;
 use picored_core::permissions::policy::Grant;
+use picored_testkit::tcp::closed_port;
 
 use super::server::Server;
 use crate::proxy::Proxy;
@@ -51,7 +52,7 @@ async fn a_proxy_opens_no_private_address_and_not_itself() {
 
 #[tokio::test]
 async fn a_proxy_that_does_not_answer_is_named() {
-    let (closed, _socket) = super::server::closed_port();
+    let (closed, _socket) = closed_port();
     let origin = "http://api.example.invalid";
     let proxy = format!("http://{closed}");
     let granted = Grant { proxy: Some(proxy.parse().unwrap()), ..grant(origin, &["GET"], &["/"], &[]) };

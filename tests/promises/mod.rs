@@ -15,6 +15,7 @@ use picored::admin::{
 };
 use picored::telemetry::events::Happening;
 use picored_core::config::case::Cases;
+use picored_testkit::process::Process;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -171,17 +172,6 @@ fn verbs_print_the_released_json() {
     }
 }
 
-/// A daemon of this machine alone, which is ended with this.
-struct Daemon(std::process::Child);
-
-impl Drop for Daemon {
-    fn drop(&mut self) {
-        // It may have ended by itself.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 /// The status and the body of an answer.
 fn ask(socket: &Path, method: &str, target: &str) -> (u16, String) {
     let mut stream = UnixStream::connect(socket).unwrap();
@@ -202,7 +192,7 @@ fn requests_are_understood() {
     fs::write(folder.path().join("picored.toml"), config).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_picored"));
     command.args(["run", "--config", "picored.toml"]).current_dir(folder.path()).stdout(Stdio::null());
-    let _daemon = Daemon(command.spawn().unwrap());
+    let _daemon = Process::new(command.spawn().unwrap());
     wait::until_done(wait::CEILING, "the admin socket answers", || UnixStream::connect(&socket).is_ok());
     let unknown = ask(&socket, "GET", "/v1/nonsense");
     assert_eq!(unknown.0, 404);

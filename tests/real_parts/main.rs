@@ -8,13 +8,7 @@
 //! `PICORED_SEED` changes the faults, and `PICORED` names another binary.
 #![cfg(target_os = "linux")]
 
-#[path = "../../benches/cluster.rs"]
-mod cluster;
-#[path = "../debian_powerdns/mod.rs"]
-mod debian_powerdns;
 mod metrics;
-#[path = "../../benches/network.rs"]
-mod network;
 mod powerdns;
 mod site;
 mod watch;
@@ -22,6 +16,7 @@ mod watch;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use picored_testkit::cluster;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 

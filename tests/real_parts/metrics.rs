@@ -12,12 +12,9 @@ use crate::site::Site;
 /// Lets promtool check the metrics of the first node, from both places.
 pub(crate) fn are_good(site: &Site) -> anyhow::Result<()> {
     let (network, address, socket) = site.metrics_of(0)?;
-    // A thread that enters the network's namespace stays there, so this needs its own thread.
-    let over_tcp = std::thread::spawn(move || {
-        network.enter()?;
-        page(TcpStream::connect(address)?)
-    });
-    let over_tcp = over_tcp.join().expect("it does not panic").context("over TCP")?;
+    let entered = network.enter();
+    let over_tcp = page(TcpStream::connect(address)?).context("over TCP")?;
+    drop(entered);
     let at_socket = page(UnixStream::connect(socket)?).context("at the admin socket")?;
     for page in [over_tcp, at_socket] {
         ensure!(

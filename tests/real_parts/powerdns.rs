@@ -8,10 +8,11 @@ use std::process::Stdio;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, ensure};
+use picored_testkit::debian_powerdns::{NEEDED, PROGRAM, arguments, create_database, sql};
+use picored_testkit::network::Machine;
+use picored_testkit::process::Process;
 use rustix::process::Signal;
 
-use crate::debian_powerdns::{NEEDED, PROGRAM, arguments, create_database, sql};
-use crate::network::{Held, Machine};
 use crate::site::signal;
 
 pub(crate) const ZONE: &str = "site.example.";
@@ -28,7 +29,7 @@ const OTHERS: [(&str, &str, &str); 4] = [
 
 /// A running server, which ends when it is dropped.
 pub(crate) struct PowerDns {
-    process: Held,
+    process: Process,
     database: PathBuf,
 }
 
@@ -58,12 +59,12 @@ impl PowerDns {
         // Without a cache, each visitor sees the current record.
         command.args(["--cache-ttl=0", "--query-cache-ttl=0", "--negquery-cache-ttl=0"]);
         let process = command.stdout(Stdio::null()).stderr(log).spawn().context("pdns_server")?;
-        Ok(Self { process: Held(process), database })
+        Ok(Self { process: Process::new(process), database })
     }
 
     /// Suspends the server for `time`, starting now. Clients wait or give up.
     pub(crate) fn hang(&self, time: Duration) -> anyhow::Result<()> {
-        let pid = self.process.0.id();
+        let pid = self.process.id();
         signal(pid, Signal::STOP)?;
         std::thread::spawn(move || {
             std::thread::sleep(time);

@@ -8,11 +8,13 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use picored_testkit::cluster::{CEILING, Cluster, name};
+use picored_testkit::namespaces::Namespace;
+use picored_testkit::network::{Machine, Network, address};
+use picored_testkit::process::Process;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::cluster::{CEILING, Cluster, name};
-use crate::network::{Held, Machine, Namespace, Network, address};
 use crate::powerdns::{API_KEY, API_PORT, PowerDns, RECORD, ZONE};
 use crate::watch::Watch;
 
@@ -118,7 +120,7 @@ impl Trouble {
 
 struct Server {
     machine: Machine,
-    web: Option<Held>,
+    web: Option<Process>,
     trouble: Option<Trouble>,
     /// The last round in which it got trouble or was repaired.
     touched: u32,
@@ -399,7 +401,7 @@ impl Site {
     /// admin socket.
     pub(crate) fn metrics_of(&self, server: usize) -> anyhow::Result<(Namespace, SocketAddr, PathBuf)> {
         let address = (address(number(server)), METRICS_PORT).into();
-        Ok((self.network.bridge()?, address, self.cluster.admin_socket(server)))
+        Ok((self.network.bridge(), address, self.cluster.admin_socket(server)))
     }
 
     fn start_node(&mut self, server: usize) -> anyhow::Result<()> {
@@ -421,13 +423,13 @@ impl Site {
     fn start_web(&mut self, server: usize) -> anyhow::Result<()> {
         let mut command = self.servers[server].machine.command(std::env::current_exe()?);
         let process = command.args(["web", &name(server)]).stdout(Stdio::null()).spawn().context("nsenter")?;
-        self.servers[server].web = Some(Held(process));
+        self.servers[server].web = Some(Process::new(process));
         Ok(())
     }
 
     fn signal_web(&self, server: usize, what: Signal) -> anyhow::Result<()> {
         let web = self.servers[server].web.as_ref().context("it has a web server")?;
-        signal(web.0.id(), what)
+        signal(web.id(), what)
     }
 }
 

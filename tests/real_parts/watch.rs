@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use hickory_proto::rr::Name;
 use picored::demo::client::{Tally, Visit, resolve, visit_repeatedly};
+use picored_testkit::network::Network;
 use tokio::sync::watch;
 
-use crate::network::Network;
 use crate::powerdns::RECORD;
 
 /// The pause between two checks of the record.
@@ -65,11 +65,12 @@ impl Watch {
         let seen = Arc::new(Mutex::new(Seen::default()));
         let (tally, visits) = watch::channel(Tally::default());
         let name: Name = RECORD.parse()?;
-        let (namespace, found) = (network.bridge()?, Arc::clone(&seen));
+        let (namespace, found) = (network.bridge(), Arc::clone(&seen));
         let (ready, entered) = std::sync::mpsc::sync_channel(1);
         std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-            match namespace.enter().and_then(|()| Ok(runtime?)) {
+            let _entered = namespace.enter();
+            match runtime {
                 Ok(runtime) => {
                     let _ = ready.send(Ok(()));
                     let visit = Visit { dns, name: name.clone(), port: 80, timeout: picored::demo::client::TIMEOUT };

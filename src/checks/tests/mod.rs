@@ -8,6 +8,7 @@ mod tls;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use picored_testkit::needs::has_ipv6;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::oneshot;
@@ -175,6 +176,9 @@ async fn good_response_passes_and_the_request_identifies_picored() {
 #[tokio::test]
 async fn names_and_ipv6_are_reached() {
     for (bind, host) in [("127.0.0.1:0", "localhost"), ("[::1]:0", "[::1]")] {
+        if host.contains(':') && !has_ipv6() {
+            continue;
+        }
         let (mut check, task) = server_at(bind, "HTTP/1.1 200 OK\r\n\r\n", None).await;
         check.url.set_host(Some(host)).unwrap();
         assert_eq!(probe(&check, PATIENT).await, Ok(()), "{host}");
@@ -312,6 +316,9 @@ async fn connecting_counts_against_the_timeout() {
 #[tokio::test]
 async fn tcp_check_connects_and_closes_without_sending() {
     for (bind, host) in [("127.0.0.1:0", "127.0.0.1"), ("127.0.0.1:0", "localhost"), ("[::1]:0", "::1")] {
+        if host.contains(':') && !has_ipv6() {
+            continue;
+        }
         let listener = TcpListener::bind(bind).await.unwrap();
         let port = listener.local_addr().unwrap().port();
         assert_eq!(probe_tcp(host, port, PATIENT).await, Ok(()), "{host}");

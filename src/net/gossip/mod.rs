@@ -148,6 +148,9 @@ mod tests {
 
     #[tokio::test]
     async fn the_unspecified_v6_address_takes_both_families() {
+        if !picored_testkit::needs::has_ipv6() {
+            return;
+        }
         let (udp, tcp) = bind_both("[::]:0".parse().unwrap()).await.unwrap();
         assert!(!ipv6_v6only(&udp).unwrap() && !ipv6_v6only(&tcp).unwrap());
         let port = udp.local_addr().unwrap().port();
@@ -158,6 +161,9 @@ mod tests {
 
     #[tokio::test]
     async fn v6_socket_reports_unmapped_addresses_for_both_families() {
+        if !picored_testkit::needs::has_ipv6() {
+            return;
+        }
         let both = bind("[::]:0").await;
         let port = both.local_address().unwrap().port();
         for ip in ["127.0.0.1", "::1"] {

@@ -21,9 +21,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Child, Command};
+use std::process::Command;
 
 use picored::apply::{Client, Error, ErrorKind};
+use picored_testkit::needs::is_root;
+use picored_testkit::process::Process;
 use rustix::fs::{XattrFlags, setxattr};
 use rustix::process::Uid;
 use serde_json::{Value, json};
@@ -78,23 +80,9 @@ fn recover() -> Value {
     json!({ "recover": {} })
 }
 
-/// Whether the parts of a test that need root can run. If not, the test's output says so even when it passes.
-fn is_root() -> bool {
-    let is_root = rustix::process::geteuid().is_root();
-    if !is_root {
-        let test = std::thread::current().name().unwrap_or_default().to_owned();
-        assert!(std::env::var_os("PICORED_NEEDS_ROOT").is_none(), "{test} is complete only as root");
-        // The test harness captures only the printing macros.
-        std::io::Write::write_all(&mut std::io::stderr(), format!("{test}: skips what needs root\n").as_bytes())
-            .unwrap();
-    }
-    is_root
-}
-
 impl Host {
     fn new(sections: &str) -> Self {
-        // `TMPDIR` may be below a directory that the group can write.
-        let host = Self { dir: tempfile::tempdir_in(fs::canonicalize("/tmp").unwrap()).unwrap(), mounts: Vec::new() };
+        let host = Self { dir: tempfile::tempdir().unwrap(), mounts: Vec::new() };
         host.chmod("", 0o755);
         host.mkdir("etc");
         host.configure(sections);
@@ -248,7 +236,7 @@ impl Host {
 
 /// One `picored apply`, connected as systemd connects it. Killed on drop.
 struct Server {
-    child: Child,
+    child: Process,
     stream: UnixStream,
 }
 
@@ -256,7 +244,10 @@ impl Server {
     fn spawn(mut command: Command, (stream, theirs): (UnixStream, UnixStream)) -> Self {
         let theirs = OwnedFd::from(theirs);
         stream.set_read_timeout(Some(CEILING)).unwrap();
-        Self { child: command.stdin(theirs.try_clone().unwrap()).stdout(theirs).spawn().unwrap(), stream }
+        Self {
+            child: command.stdin(theirs.try_clone().unwrap()).stdout(theirs).spawn().map(Process::new).unwrap(),
+            stream,
+        }
     }
 
     /// A server that refuses the request may not read all of it.
@@ -273,13 +264,6 @@ impl Server {
             Some(value) => Ok(value.take()),
             None => Err(serde_json::from_value(response["error"].take()).unwrap()),
         }
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -4,8 +4,9 @@ use std::fs::File;
 use std::io;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
+use picored_testkit::process::Process;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -13,14 +14,14 @@ use tokio::net::TcpStream;
 use crate::node::die_with_test;
 
 /// A running program. It is killed with its workers when it is dropped.
-pub(crate) struct Program(Child);
+pub(crate) struct Program(Process);
 
 impl Program {
     pub(crate) fn start(command: &mut Command, log: &Path) -> Self {
         let log = File::options().create(true).append(true).open(log).unwrap();
         command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).process_group(0);
         die_with_test(command);
-        Self(command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}")))
+        Self(command.spawn().map(Process::new).unwrap_or_else(|error| panic!("{command:?}: {error}")))
     }
 
     pub(crate) fn pid(&self) -> u32 {
@@ -31,7 +32,6 @@ impl Program {
 impl Drop for Program {
     fn drop(&mut self) {
         let _ = kill_process_group(Pid::from_child(&self.0), Signal::KILL);
-        let _ = self.0.wait();
     }
 }
 

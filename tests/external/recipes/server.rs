@@ -121,7 +121,8 @@ impl<'s> Server<'s> {
     pub(super) fn setup(&self, sections: &[String]) -> Setup {
         let is_first = |(at, section): &(usize, &String)| !sections[..*at].contains(section);
         let text: String = sections.iter().enumerate().filter(is_first).map(|(_, it)| self.adapt(it)).collect();
-        let setup = self.site.setup(&self.name, format!("{}:7946", self.address));
+        let mut setup = self.site.setup(&self.name, format!("{}:7946", self.address));
+        setup.profile = "lan";
         let cache = setup.state_dir.join("cache");
         DirBuilder::new().recursive(true).mode(0o700).create(&cache).unwrap();
         create_key_file(&setup.state_dir.join("node.key"), &NODE_KEY).unwrap();

@@ -5,8 +5,9 @@ use std::fs;
 use std::io::ErrorKind;
 use std::process::Command;
 
+use picored_testkit::tcp::Listener;
 use serde_json::Value;
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::TcpSocket;
 
 use super::programs::{Program, get, output};
 use super::server::{Server, assert_no_failed_run, block, sections};
@@ -63,8 +64,7 @@ impl<'s> Services<'s> {
         becomes(site, "the address of ns2", "203.0.113.2", async || dig(&["ns2.example.org", "A"]).join(" ")).await;
         server.register("nsd", &nsd);
 
-        let database = TcpListener::bind(DATABASE).await.unwrap();
-        tokio::spawn(async move { while database.accept().await.is_ok() {} });
+        Listener::at(DATABASE).serve_nothing();
         Self { site, server, _programs: [prometheus, nsd] }
     }
 

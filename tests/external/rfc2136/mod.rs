@@ -54,7 +54,7 @@ async fn until_published(site: &Site, servers: &[Primary], numbers: &[usize]) {
 #[tokio::test]
 async fn records_stay_right_while_servers_are_killed() {
     let kills = std::env::var("PICORED_KILLS").map_or(1, |count| count.parse().unwrap());
-    let (site, servers) = (Site::new(), Primary::both("www A 198.51.100.9").await);
+    let (site, servers) = (Site::new().on_lan(), Primary::both("www A 198.51.100.9").await);
     let (website, _) = Website::switched().await;
     let addresses = [1, 2, 3].map(|number| free_address(&format!("127.0.53.{number}")));
     let setup = |(number, address)| {
@@ -83,7 +83,7 @@ async fn records_stay_right_while_servers_are_killed() {
 
 #[tokio::test]
 async fn dry_run_changes_nothing_and_replays_as_a_case() {
-    let (site, servers) = (Site::new(), Primary::both("www A 198.51.100.9").await);
+    let (site, servers) = (Site::new().on_lan(), Primary::both("www A 198.51.100.9").await);
     let (website, _) = Website::switched().await;
     let setup = with_handlers(site.setup("web1", "127.0.53.4:0").app(&website, "192.0.2.1", APP), &servers);
     let node = site.start(&setup);
@@ -121,7 +121,7 @@ async fn dry_run_changes_nothing_and_replays_as_a_case() {
 
 #[tokio::test]
 async fn skewed_clock_is_reported_with_its_size_and_recorded() {
-    let (site, servers) = (Site::new(), Primary::both("").await);
+    let (site, servers) = (Site::new().on_lan(), Primary::both("").await);
     let (website, _) = Website::switched().await;
     let setup = with_handlers(site.setup("web1", "127.0.53.5:0").app(&website, "192.0.2.1", APP), &servers);
     let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketime.so.1", std::env::consts::ARCH);

@@ -7,8 +7,9 @@ use std::fs::{self, File, Permissions};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
-use std::process::{Child, Command};
+use std::process::Command;
 
+use picored_testkit::process::Process;
 use tempfile::TempDir;
 
 use crate::node::die_with_test;
@@ -31,15 +32,8 @@ pub(super) enum Kind {
 pub(super) struct Primary {
     pub(super) kind: Kind,
     pub(super) address: SocketAddr,
+    _process: Process,
     folder: TempDir,
-    child: Child,
-}
-
-impl Drop for Primary {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 impl Primary {
@@ -66,7 +60,7 @@ impl Primary {
         let (mut command, log) = (Command::new(program), File::create(folder.path().join("log")).unwrap());
         command.args(arguments).arg(folder.path().join("config")).stdout(log.try_clone().unwrap()).stderr(log);
         die_with_test(&mut command);
-        let server = Self { kind, address, child: command.spawn().expect(NEEDED), folder };
+        let server = Self { kind, address, _process: Process::new(command.spawn().expect(NEEDED)), folder };
         let is_ready = found(async || server.dig(&["example.org", "SOA"]).await.filter(|lines| !lines.is_empty()));
         until("the zone is loaded", || server.log(), is_ready).await;
         server

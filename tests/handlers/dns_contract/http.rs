@@ -7,13 +7,14 @@ use std::sync::Arc;
 use percent_encoding::percent_decode_str;
 use picored::handler::{Limits, Loaded};
 use picored_core::config::Handler;
+use picored_testkit::http::{read, response};
+use picored_testkit::tcp::Listener;
 use serde_json::Value;
 use tokio::io::AsyncWriteExt;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 
 use super::zone::{Provider, Refused, Zone};
 use super::{CONFIG, Writes, check, check_duplicates};
-use crate::handlers::server::read;
 use crate::script_engine;
 use crate::support::{grant, guest, handler, host};
 
@@ -101,8 +102,8 @@ pub(super) async fn fulfils_with_ids(name: &str, more: &[(&str, &str)], writes: 
 
 /// Runs `test` with the handler `name`, which talks to `api`.
 async fn against(name: &str, more: &[(&str, &str)], api: Api, test: impl AsyncFnOnce(&Arc<Loaded>, &Provider)) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (origin, provider) = (format!("http://{}", listener.local_addr().unwrap()), Provider::default());
+    let listener = Listener::new();
+    let (origin, provider) = (listener.origin(), Provider::default());
     let config = CONFIG.iter().chain(more).copied().chain([("api", origin.as_str())]);
     let config = config.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
     let http = vec![grant(&origin, &["GET", "POST", "PUT", "PATCH", "DELETE"], &["/"], &["127.0.0.1/32"])];
@@ -111,11 +112,7 @@ async fn against(name: &str, more: &[(&str, &str)], api: Api, test: impl AsyncFn
         false => (host(Limits::default()), guest(name)),
     };
     let loaded = host.load(&Handler { config, http, ..handler(source) }).await.unwrap();
-    let server = async {
-        loop {
-            serve(listener.accept().await.unwrap().0, &provider, api).await;
-        }
-    };
+    let server = listener.serve_inline(async |stream| serve(stream, &provider, api).await);
     tokio::select! {
         () = test(&loaded, &provider) => {}
         () = server => {}
@@ -130,7 +127,6 @@ async fn serve(mut stream: TcpStream, provider: &Provider, api: Api) {
         Some(Ok(Value::String(body))) => (200, body),
         Some(Ok(body)) => (200, body.to_string()),
     };
-    let response = format!("HTTP/1.1 {status} \r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len());
     // The run may have ended.
-    _ = stream.write_all(response.as_bytes()).await;
+    _ = stream.write_all(response(status, "", &body).as_bytes()).await;
 }

@@ -12,9 +12,10 @@ use hickory_proto::serialize::binary::BinEncoder;
 use picored::handler::{Host, Loaded, Secrets};
 use picored_core::config::Config;
 use picored_core::types::event::{RunEnd, StopReason};
+use picored_testkit::tcp::Listener;
 use ring::hmac;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 
 use super::zone::{Provider, Refused, Zone, relative};
 use super::{CONFIG, Writes, check};
@@ -26,12 +27,11 @@ const OPEN: &str = "allow_private = [\"127.0.0.1/32\"]";
 
 /// Starts a server that signs its responses with `key`.
 async fn start(key: &'static [u8]) -> (SocketAddr, Provider) {
-    let (listener, provider) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Provider::default());
-    let (address, served) = (listener.local_addr().unwrap(), provider.clone());
-    tokio::spawn(async move {
-        loop {
-            serve(listener.accept().await.unwrap().0, &served, key).await;
-        }
+    let (listener, provider) = (Listener::new(), Provider::default());
+    let (address, served) = (listener.address(), provider.clone());
+    listener.serve(move |stream| {
+        let served = served.clone();
+        async move { serve(stream, &served, key).await }
     });
     (address, provider)
 }
@@ -166,16 +166,13 @@ async fn a_run_has_a_limited_number_of_calls() {
 
 #[tokio::test]
 async fn run_that_loses_its_right_to_act_sends_nothing_more_on_an_open_connection() {
-    let (listener, provider) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Provider::default());
-    let (host, loaded) = stock(&listener.local_addr().unwrap().to_string(), OPEN).await;
-    let server = async {
-        loop {
-            let stream = listener.accept().await.unwrap().0;
-            stream.peek(&mut [0]).await.unwrap();
-            host.may_act_until(Duration::ZERO);
-            serve(stream, &provider, KEY).await;
-        }
-    };
+    let (listener, provider) = (Listener::new(), Provider::default());
+    let (host, loaded) = stock(&listener.address().to_string(), OPEN).await;
+    let server = listener.serve_inline(async |stream| {
+        stream.peek(&mut [0]).await.unwrap();
+        host.may_act_until(Duration::ZERO);
+        serve(stream, &provider, KEY).await;
+    });
     let end = tokio::select! { end = run(&loaded) => end, () = server => unreachable!() };
     assert!(matches!(end, RunEnd::Stopped(StopReason::Fenced, _)), "{end:?}");
     assert_eq!(provider.state().history.len(), 1, "only the first query");
