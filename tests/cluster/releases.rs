@@ -19,6 +19,9 @@ use crate::wait::found;
 #[tokio::test]
 async fn releases_run_side_by_side() {
     const NAMES: [&str; 3] = ["n1", "n2", "n3"];
+    const HOOK: &str = "PICORED_OF_TOMORROW";
+    let has_hook = Command::new("grep").args(["-qF", HOOK]).arg(program()).status().unwrap().success();
+    assert!(has_hook, "this test needs a debug build of picored, because only that reads {HOOK}");
     let site = Site::new().on_lan();
     let seed = free_address("127.0.0.1");
     let other = |name| site.setup(name, free_address("127.0.0.1")).seed(seed);
@@ -32,18 +35,12 @@ async fn releases_run_side_by_side() {
             assert_eq!(nodes.remove(index).end().await.status.code(), Some(0));
             let mut command = Command::new(program());
             if !is_way_back {
-                command.env("PICORED_OF_TOMORROW", "1");
+                command.env(HOOK, "1");
             }
             nodes.insert(index, site.start_by(command, setup));
-            let members = nodes[index].sees(&NAMES).await;
+            nodes[index].sees(&NAMES).await;
             let other = &nodes[(index + 1) % 3];
             let (name, protocol) = (NAMES[index], today + u8::from(!is_way_back));
-            let own = members[index].protocol;
-            assert_eq!(
-                own,
-                Some(protocol),
-                "this test needs a debug build of picored: others ignore PICORED_OF_TOMORROW"
-            );
             let is_shown = |status: &Status| {
                 let member = status.members.iter().find(|member| member.name == name)?;
                 alive(status, name).filter(|_| member.protocol == Some(protocol))

@@ -1,5 +1,5 @@
 //! Gives every test program, and so its children, the same environment on every machine: umask 022, UTC, a neutral locale,
-//! no proxy, a short `TMPDIR`, and a home directory below `target/`.
+//! no proxy, a short `TMPDIR`, enough file descriptors, and a home directory below `target/`.
 //!
 //! This happens before `main`, because the settings belong to the whole process and cannot change safely once the harness
 //! has started threads. A test of another setting passes it to a child process.
@@ -12,7 +12,7 @@ use std::sync::OnceLock;
 use std::{env, fs};
 
 use rustix::fs::{Access, Mode, StatVfsMountFlags, access, statvfs};
-use rustix::process::umask;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
 
 use crate::paths;
 
@@ -36,6 +36,8 @@ const REMOVED: &[&str] = &[
     "XDG_",
 ];
 
+const MAX_OPEN_FILES: u64 = 16_384;
+
 static ORIGINAL: OnceLock<Vec<(OsString, OsString)>> = OnceLock::new();
 
 // SAFETY: the C runtime calls each pointer in this section once, as a C function without a result.
@@ -47,6 +49,12 @@ static BEFORE_MAIN: extern "C" fn() = normalize;
 #[allow(unsafe_code)]
 extern "C" fn normalize() {
     umask(Mode::from_raw_mode(0o022));
+    // The usual soft limit of 1024 is too low for the tests that flood a node with connections.
+    let files = getrlimit(Resource::Nofile);
+    let _ = setrlimit(
+        Resource::Nofile,
+        Rlimit { current: Some(files.maximum.unwrap_or(u64::MAX).min(MAX_OPEN_FILES)), ..files },
+    );
     for (name, _) in ORIGINAL.get_or_init(|| env::vars_os().collect()) {
         let upper = name.to_string_lossy().to_ascii_uppercase();
         if upper.ends_with("_PROXY") || REMOVED.iter().any(|prefix| upper.starts_with(prefix)) {

@@ -123,6 +123,10 @@ impl Server {
             while !request.ends_with(b"\r\n\r\n") && matches!(stream.read(&mut byte), Ok(1)) {
                 request.push(byte[0]);
             }
+            // A client that does not trust the certificate sends nothing.
+            if request.is_empty() {
+                return;
+            }
             let mut request = String::from_utf8(request).unwrap();
             let length = request.lines().find_map(|line| line.strip_prefix("content-length: "));
             let mut body = vec![0; length.map_or(0, |length| length.parse().unwrap())];
