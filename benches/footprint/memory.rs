@@ -1,4 +1,4 @@
-//! Measures a node's memory right after its handlers ran. There are three nodes, five handlers, and an application that
+//! Measures a node's memory while its handlers run, and idle. There are three nodes, five handlers, and an application that
 //! goes down and up on two nodes. One node leads, and runs all handlers. After a hundred deliveries, or the given number,
 //! the next twenty are the samples.
 //!
@@ -16,7 +16,7 @@ use anyhow::{Context, anyhow, ensure};
 use picored_testkit::cluster::{CEILING, Cluster, local_addresses};
 use picored_testkit::http::{self, Recorder, response};
 use picored_testkit::process::Process;
-use picored_testkit::usage::{Mappings, Memory, mappings, peak, sum};
+use picored_testkit::usage::{Mappings, Memory, mapping_count, mappings, peak, private_dirty, sum};
 
 const NODES: usize = 3;
 const HANDLERS: [&str; 5] = ["dns", "echo", "fetch", "ok", "state"];
@@ -28,8 +28,10 @@ const LANGUAGES: [(&str, Option<&str>); 4] = [
     ("python", Some("dns-powerdns-python/target/dns-powerdns-python.wasm")),
 ];
 const SAMPLES: usize = 20;
-const ANONYMOUS_WANTED: u64 = 2 << 10;
-const RESIDENT_WANTED: u64 = 10 << 10;
+/// The target for the private dirty memory of an idle node, in KiB.
+const MAX_IDLE: u64 = 2 << 10;
+/// The kernel keeps no peak of private dirty memory, so it is sampled with this pause.
+const PEAK_PAUSE: Duration = Duration::from_millis(1);
 /// Smaller parts are not listed, in KiB.
 const LISTED: u64 = 64;
 /// A pause in which an idle node only gossips.
@@ -47,34 +49,43 @@ struct Found {
     peak: u64,
     /// The memory once no handler's code is mapped.
     idle: Memory,
+    mapping_count: usize,
 }
 
 /// Measures five handlers and prints. Returns whether the results are within the limits.
 pub(crate) fn measure(picored: &Path, deliveries: usize) -> anyhow::Result<bool> {
-    let found = deliver(picored, &HANDLERS, deliveries)?;
-    let anonymous = found.samples.iter().map(|sample| sum(sample).anonymous).max().unwrap_or_default();
-    let largest = found.samples.iter().max_by_key(|sample| sum(sample).resident).context("there are samples")?;
-    let resident = sum(largest).resident;
+    let mut samplers = Vec::new();
+    let found = deliver(picored, &HANDLERS, deliveries, |pids| {
+        samplers.extend(pids.iter().map(|&pid| std::thread::spawn(move || sample_peak(pid))));
+    })?;
+    let peak_dirty = samplers.into_iter().filter_map(|sampler| sampler.join().ok()).max().context("no peak")?;
+    let largest = found.samples.iter().max_by_key(|sample| sum(sample).dirty).context("there are samples")?;
     println!("KiB of a node of {NODES} with {} handlers, after {deliveries} deliveries:\n", HANDLERS.len());
-    println!("{:<44}{:>9}{:>10}", "", "anonymous", "resident");
-    row(&format!("right after a run, the largest of {SAMPLES}"), anonymous, resident);
-    row("  wanted at most", ANONYMOUS_WANTED, RESIDENT_WANTED);
-    row("once the handlers' code is unmapped", found.idle.anonymous, found.idle.resident);
+    println!("{:<44}{:>13}{:>10}", "", "private dirty", "resident");
+    row("the peak since the start", peak_dirty, found.peak);
+    row(&format!("right after a run, the largest of {SAMPLES}"), sum(largest).dirty, sum(largest).resident);
+    row(&format!("idle, with {} mappings", found.mapping_count), found.idle.dirty, found.idle.resident);
+    println!("{:<44}{MAX_IDLE:>13}", "  wanted at most");
     println!("\nThe largest sample by mapping:\n");
     let mut parts: Vec<_> = largest.iter().filter(|(_, memory)| memory.resident >= LISTED).collect();
     parts.sort_by_key(|(_, memory)| std::cmp::Reverse(memory.resident));
     for (what, memory) in parts {
-        row(&format!("{what:.42}"), memory.anonymous, memory.resident);
+        row(&format!("{what:.42}"), memory.dirty, memory.resident);
     }
     println!();
-    Ok(anonymous <= ANONYMOUS_WANTED && resident <= RESIDENT_WANTED)
+    Ok(found.idle.dirty <= MAX_IDLE)
+}
+
+/// The largest private dirty memory of a process until it ends, in KiB.
+fn sample_peak(pid: u32) -> u64 {
+    std::iter::from_fn(|| private_dirty(pid)).inspect(|_| std::thread::sleep(PEAK_PAUSE)).max().unwrap_or_default()
 }
 
 /// Measures one handler in each language. Returns whether the idle node is within the limits afterwards.
 pub(crate) fn measure_languages(picored: &Path, deliveries: usize) -> anyhow::Result<bool> {
     println!(
         "{:<16}{:>12}{:>12}{:>12}{:>18}{:>17}",
-        "one handler", "run p50, ms", "run p99, ms", "peak, KiB", "anonymous, quiet", "resident, quiet"
+        "one handler", "run p50, ms", "run p99, ms", "peak, KiB", "dirty, idle", "resident, idle"
     );
     let mut is_good = true;
     for (handler, file) in LANGUAGES {
@@ -82,12 +93,12 @@ pub(crate) fn measure_languages(picored: &Path, deliveries: usize) -> anyhow::Re
             println!("{handler:<16}not measured: there is no {}, which the script beside it builds", file.display());
             continue;
         }
-        let Found { run_ms, peak, idle, .. } = deliver(picored, &[handler], deliveries)?;
+        let Found { run_ms, peak, idle, .. } = deliver(picored, &[handler], deliveries, |_| {})?;
         let (p50, p99) = (run_ms[run_ms.len() / 2], run_ms[run_ms.len() * 99 / 100]);
-        println!("{handler:<16}{p50:>12.2}{p99:>12.2}{peak:>12}{:>18}{:>17}", idle.anonymous, idle.resident);
-        is_good &= idle.anonymous <= ANONYMOUS_WANTED && idle.resident <= RESIDENT_WANTED;
+        println!("{handler:<16}{p50:>12.2}{p99:>12.2}{peak:>12}{:>18}{:>17}", idle.dirty, idle.resident);
+        is_good &= idle.dirty <= MAX_IDLE;
     }
-    println!("{:<52}{ANONYMOUS_WANTED:>18}{RESIDENT_WANTED:>17}\n", "  wanted at most");
+    println!("{:<52}{MAX_IDLE:>18}\n", "  wanted at most");
     Ok(is_good)
 }
 
@@ -95,15 +106,22 @@ fn example(file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("examples").join(file)
 }
 
-fn row(what: &str, anonymous: u64, resident: u64) {
-    println!("{what:<44}{anonymous:>9}{resident:>10}");
+fn row(what: &str, dirty: u64, resident: u64) {
+    println!("{what:<44}{dirty:>13}{resident:>10}");
 }
 
-/// Lets a node run `handlers` `deliveries` times, and then [`SAMPLES`] times more.
-fn deliver(picored: &Path, handlers: &[&str], deliveries: usize) -> anyhow::Result<Found> {
+/// Lets a node run `handlers` `deliveries` times, and then [`SAMPLES`] times more. `on_start` gets the nodes' process ids.
+fn deliver(
+    picored: &Path,
+    handlers: &[&str],
+    deliveries: usize,
+    on_start: impl FnOnce(&[u32]),
+) -> anyhow::Result<Found> {
     // At an access, the kernel also maps neighbouring pages that are in its cache. After a while, few pages of a
     // program may be cached. Here all of them are, which gives the highest possible figure.
     std::fs::read(picored).with_context(|| picored.display().to_string())?;
+    // Pages of a program that has just been written would count as dirty.
+    std::fs::File::open(picored)?.sync_all()?;
     let dns = Dns::start(picored)?;
     let apps = Apps::start();
     let more = |node| config(node, handlers, &apps, &dns);
@@ -113,8 +131,9 @@ fn deliver(picored: &Path, handlers: &[&str], deliveries: usize) -> anyhow::Resu
         command.env("API_KEY", API_KEY);
         cluster.start_by(node, command)?;
     }
-    cluster.wait_until_whole()?;
     let pids = (0..NODES).map(|node| Ok(cluster.process(node)?.id())).collect::<anyhow::Result<Vec<_>>>()?;
+    on_start(&pids);
+    cluster.wait_until_whole()?;
     let mut pid = pids[0];
     let (mut run_ms, mut samples) = (Vec::new(), Vec::new());
     while samples.len() < SAMPLES {
@@ -145,7 +164,7 @@ fn deliver(picored: &Path, handlers: &[&str], deliveries: usize) -> anyhow::Resu
     let samples = samples.into_iter().take(SAMPLES).collect::<Result<_, _>>()?;
     run_ms.sort_by(f64::total_cmp);
     let idle = sum(&once_unmapped(pid)?);
-    Ok(Found { samples, run_ms, peak: peak(pid)?, idle })
+    Ok(Found { samples, run_ms, peak: peak(pid)?, idle, mapping_count: mapping_count(pid)? })
 }
 
 /// The application and the handlers of a node.

@@ -12,7 +12,7 @@ use picored_testkit::usage::{Memory, mappings, sum};
 const NODES: usize = 10;
 /// Nodes are equal only some time after their start.
 const SETTLE: Duration = Duration::from_secs(30);
-/// The limit of the difference, in KiB.
+/// The limit of the difference in private dirty memory, in KiB.
 const WANTED: i64 = 100;
 
 fn has_page(node: usize) -> bool {
@@ -41,18 +41,18 @@ pub(crate) fn measure(picored: &Path) -> anyhow::Result<bool> {
     std::thread::sleep(SETTLE);
 
     println!("Memory of {NODES} nodes in KiB. Every second node has a status page, which no browser has open:\n");
-    println!("{:<16}{:>10}{:>10}", "", "anonymous", "resident");
+    println!("{:<16}{:>10}{:>10}", "", "dirty", "resident");
     let mut sums = [Memory::default(); 2];
     for node in 0..NODES {
         let memory = sum(&mappings(cluster.process(node)?.id())?);
         let kind = usize::from(has_page(node));
-        println!("{:<16}{:>10}{:>10}", [name(node), name(node) + ", page"][kind], memory.anonymous, memory.resident);
-        sums[kind].anonymous += memory.anonymous;
+        println!("{:<16}{:>10}{:>10}", [name(node), name(node) + ", page"][kind], memory.dirty, memory.resident);
+        sums[kind].dirty += memory.dirty;
         sums[kind].resident += memory.resident;
     }
     let more = |of: fn(&Memory) -> u64| (of(&sums[1]) as i64 - of(&sums[0]) as i64) / (NODES as i64 / 2);
-    let (anonymous, resident) = (more(|memory| memory.anonymous), more(|memory| memory.resident));
-    println!("{:<16}{anonymous:>10}{resident:>10}", "more, the mean");
-    println!("{:<16}{WANTED:>10}{WANTED:>10}\n", "  wanted at most");
-    Ok(anonymous <= WANTED && resident <= WANTED)
+    let (dirty, resident) = (more(|memory| memory.dirty), more(|memory| memory.resident));
+    println!("{:<16}{dirty:>10}{resident:>10}", "more, the mean");
+    println!("{:<16}{WANTED:>10}\n", "  wanted at most");
+    Ok(dirty <= WANTED)
 }

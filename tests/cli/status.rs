@@ -97,7 +97,7 @@ Needs attention:
     assert_eq!(line("process"), Some(process.as_str()));
     assert_eq!((line("servers"), line("quorum")), (Some("1 alive, 1 down"), Some("seen, of 3 known")));
     assert_eq!(line("datagrams"), Some("10 accepted, 12 sent"));
-    assert!(cfg!(not(target_os = "linux")) || line("memory").unwrap().contains(" MiB resident, "), "{text}");
+    assert!(line("memory").unwrap().contains(" MiB resident, "), "{text}");
     for part in [
         " ago): the seed 192.0.2.1:7946 does not answer over UDP\n  Check it.\n",
         "- web2 does not run dns: its config differs from that of most servers\n",
@@ -157,10 +157,8 @@ fn status_json_has_everything() {
     assert_eq!(keys, expected);
     assert_eq!(serde_json::from_value::<Status>(value.clone()).unwrap(), status());
     assert_eq!(value["pid"], std::process::id());
-    if cfg!(target_os = "linux") {
-        assert!(value["resident_bytes"].as_u64() >= value["anonymous_bytes"].as_u64());
-        assert!(value["anonymous_bytes"].as_u64().unwrap() > 0);
-    }
+    assert!(value["resident_bytes"].as_u64() >= value["anonymous_bytes"].as_u64());
+    assert!(value["anonymous_bytes"].as_u64().unwrap() > 0);
 }
 
 #[test]

@@ -113,3 +113,12 @@ async fn handlers_run_concurrently_in_2_gib_of_address_space() {
     let ends = node.logs("the end of its growth", 1, |line| has_ended(line, "grows")).await;
     assert!(format!("{ends:?}").contains("bytes of memory; the limit is 67108864"), "{ends:?}");
 }
+
+#[tokio::test]
+async fn a_node_with_mapped_code_has_few_mappings() {
+    let site = Site::new();
+    let node = site.start(&site.setup("n1", "127.0.0.1:0").handler("told", &fixture("ok"), ""));
+    node.shows_handler("told", "ready", |handler| handler.state == "ready").await;
+    let count = picored_testkit::usage::mapping_count(node.pid()).unwrap();
+    assert!(count < 200, "{count} mappings");
+}

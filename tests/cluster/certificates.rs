@@ -29,7 +29,7 @@ fn file(name: &str) -> PathBuf {
 }
 
 fn acceptor(certificate: &Path) -> TlsAcceptor {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = picored::net::tls::crypto_provider();
     let config = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
     let certificate = vec![CertificateDer::from_pem_file(certificate).unwrap()];
     let key = PrivateKeyDer::from_pem_file(file("key.pem")).unwrap();

@@ -3,7 +3,6 @@
 //!
 //! Each test has its own cluster, and waits for log lines of the nodes and answers of their admin sockets. Tests of one
 //! function or one node are beside their code, in `src`.
-#![cfg(target_os = "linux")]
 
 mod authors;
 mod cache;

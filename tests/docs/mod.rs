@@ -2,7 +2,6 @@
 //! one that does not exist, every command can be typed as it stands, and every link leads somewhere.
 
 mod conformance;
-#[cfg(target_os = "linux")]
 mod examples;
 mod pages;
 

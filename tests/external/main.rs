@@ -3,7 +3,6 @@
 //! tests.
 //!
 //! Clusters here use the tolerant gossip profile `lan`, because they share the machine with browsers and servers.
-#![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a test fails at an unexpected value")]
 
 mod addresses;

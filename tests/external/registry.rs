@@ -122,7 +122,7 @@ impl Registry {
     async fn send(&self, method: Method, path: &str, kind: &str, body: Bytes) -> Response<Bytes> {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(file("ca2.pem")).unwrap()).unwrap();
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = picored::net::tls::crypto_provider();
         let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
         let config = Arc::new(config.with_root_certificates(roots).with_no_client_auth());
         let stream = TcpStream::connect(("127.0.0.1", self.port)).await.unwrap();

@@ -1,6 +1,5 @@
 //! What was released stays: `released.txt` lists what configs, scripts and dashboards rely on, and today's program takes
 //! and answers all of it. More may come, nothing may go.
-#![cfg(target_os = "linux")]
 
 use std::collections::BTreeSet;
 use std::fs;

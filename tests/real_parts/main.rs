@@ -6,7 +6,6 @@
 //!
 //! Run it by name, as root: `cargo test --test real_parts`. `PICORED_ROUNDS` sets the number of rounds (20),
 //! `PICORED_SEED` changes the faults, and `PICORED` names another binary.
-#![cfg(target_os = "linux")]
 
 mod metrics;
 mod powerdns;

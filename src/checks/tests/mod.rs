@@ -292,7 +292,6 @@ async fn refused_and_unreachable_are_told_apart() {
     assert_eq!(probe(&check(closed), PATIENT).await, Err("connection refused".into()));
 }
 
-#[cfg(target_os = "linux")]
 #[tokio::test]
 async fn connecting_counts_against_the_timeout() {
     // Fill a backlog of one, which holds two connections on Linux, and never accept.

@@ -109,7 +109,7 @@ pub struct Server {
 impl Server {
     /// Starts a server that passes each whole request to `answer`.
     pub fn start(answer: impl Fn(&str) -> Reply + Send + Sync + 'static) -> Self {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = picored::net::tls::crypto_provider();
         let config = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
         let certificate = CertificateDer::from_pem_file(file("tls/address.pem")).unwrap();
         let key = PrivateKeyDer::from_pem_file(file("tls/key.pem")).unwrap();

@@ -13,6 +13,8 @@ pub struct Memory {
     pub resident: u64,
     /// The part that no file backs.
     pub anonymous: u64,
+    /// The private dirty part: the pages that only this process has, and that the kernel cannot drop.
+    pub dirty: u64,
 }
 
 /// The memory of a process by mapping: the name of a file, `[heap]`, `[stack]`, or nothing.
@@ -34,10 +36,14 @@ pub fn mappings(pid: u32) -> anyhow::Result<Mappings> {
                 current = first.split('-').next().unwrap_or(first);
                 regions.insert(current, (path.rsplit('/').next().unwrap_or(path), Memory::default()));
             }
-            Some(field @ ("Rss" | "Anonymous")) => {
+            Some(field @ ("Rss" | "Anonymous" | "Private_Dirty")) => {
                 let size: u64 = words.next().and_then(|size| size.parse().ok()).context("a size in smaps")?;
                 let (_, memory) = regions.get_mut(current).context("a mapping in smaps")?;
-                *(if field == "Rss" { &mut memory.resident } else { &mut memory.anonymous }) = size;
+                match field {
+                    "Rss" => memory.resident = size,
+                    "Anonymous" => memory.anonymous = size,
+                    _ => memory.dirty = size,
+                }
             }
             Some(_) => {}
         }
@@ -50,13 +56,28 @@ pub fn mappings(pid: u32) -> anyhow::Result<Mappings> {
     Ok(mappings)
 }
 
+/// How many mappings the process has. Each takes memory of the kernel, which no figure of the process shows.
+pub fn mapping_count(pid: u32) -> anyhow::Result<usize> {
+    Ok(fs::read_to_string(format!("/proc/{pid}/maps"))?.lines().count())
+}
+
+/// The private dirty memory in KiB, quickly enough to sample it.
+pub fn private_dirty(pid: u32) -> Option<u64> {
+    let text = fs::read_to_string(format!("/proc/{pid}/smaps_rollup")).ok()?;
+    text.lines().find_map(|line| line.strip_prefix("Private_Dirty:")?.split_whitespace().next()?.parse().ok())
+}
+
 /// The sum of all mappings.
 pub fn sum(mappings: &Mappings) -> Memory {
     mappings.values().fold(Memory::default(), add)
 }
 
 fn add(sum: Memory, part: &Memory) -> Memory {
-    Memory { resident: sum.resident + part.resident, anonymous: sum.anonymous + part.anonymous }
+    Memory {
+        resident: sum.resident + part.resident,
+        anonymous: sum.anonymous + part.anonymous,
+        dirty: sum.dirty + part.dirty,
+    }
 }
 
 /// The largest resident size since the process started, in KiB.
