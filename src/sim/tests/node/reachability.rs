@@ -246,7 +246,7 @@ fn a_silent_seed_names_the_family_only_if_it_can_be_the_cause() {
 
 #[test]
 fn mixed_families_that_reach_each_other_are_no_problem_even_if_the_seed_dies() {
-    for (seed, lifetime) in seeds(2).flat_map(|seed| [(seed, 300), (seed, 30_000)]) {
+    for (seed, lifetime) in seeds(2).into_iter().flat_map(|seed| [(seed, 300), (seed, 30_000)]) {
         let mut net = Net::settled(seed, 3);
         start_with(&mut net, 3, ipv6(3), ipv6(3), address(0));
         net.run(lifetime);
