@@ -8,7 +8,7 @@ must see the condition fail. With --ipv6 the servers gossip, and reach their bac
 """
 
 import argparse
-import re
+import json
 import uuid
 from collections.abc import Callable
 from typing import NamedTuple
@@ -17,7 +17,7 @@ from machines import USER, Machine, Network, network, on_each, report, wait_for
 from pages import ROOT, sections
 
 STEPS = sections("docs/recipes/backups.md")["Set it up"]
-LIST, SITE, FIREWALL = "/etc/nginx/backups/www.conf", "/etc/nginx/conf.d/www.conf", "/etc/nftables.conf"
+LIST, SITE, FIREWALL = "/etc/nginx/backups/www.conf", "/etc/nginx/conf.d/www.conf", "/etc/nftables.d/backups.nft"
 APPLICATION = "[Service]\nExecStart=/usr/bin/python3 /srv/application.py\n"
 EVERYWHERE = "web1,web2,web3"
 
@@ -28,6 +28,17 @@ class Visit(NamedTuple):
     # The servers whose application, and whose nginx, got the request.
     applications: list[str]
     proxies: list[str]
+
+
+def elements(server: Machine, name: str) -> set[str]:
+    """The addresses of both families in one of the firewall's sets."""
+    sets = [it["set"] for it in json.loads(server.run("nft --json list table inet backups"))["nftables"] if "set" in it]
+    return {address for it in sets if it["name"].startswith(name) for address in it.get("elem", [])}
+
+
+def workers(server: Machine) -> set[str]:
+    """The process ids of nginx's workers, which each reload replaces."""
+    return set(server.run("pid=$(cat /run/nginx.pid); cat /proc/$pid/task/$pid/children").split())
 
 
 class Site:
@@ -58,16 +69,14 @@ class Site:
         server.run("systemctl start picored")
         wait_for(f"picored answers on {server.name}", lambda: server.succeeds("picored members"))
 
-    def wait_for_lists(self, *published: Machine) -> None:
-        """Waits until each nginx has loaded the list that the page's table describes."""
+    def wait_until_skipped(self, *skipped: Machine) -> None:
+        """Waits until each firewall admits all servers, and skips exactly these."""
 
         def wait(server: Machine) -> None:
-            local, remote = ("", " backup") if server in published else (" backup", "")
-            lines = [f"server 127.0.0.1:8080 max_fails=0{local};"]
-            lines += [f"server {self.host(it)}:8080 max_fails=0{remote};" for it in published if it is not server]
-            wait_for(f"{server.name} has {lines}", lambda: server.run(f"cat {LIST}").splitlines() == lines)
-            # The file is written before the reload. This run begins after both.
-            server.run("picored handler run backups")
+            admitted = {self.host(it).strip("[]") for it in self.servers}
+            refused = {"127.0.0.2" if it is server else self.host(it).strip("[]") for it in skipped}
+            wait_for(f"{server.name} admits {admitted}", lambda: elements(server, "servers") == admitted)
+            wait_for(f"{server.name} skips {refused}", lambda: elements(server, "skipped") == refused)
 
         on_each(self.servers, wait)
 
@@ -82,43 +91,35 @@ class Site:
 
         return Visit(int(answer.stdout[-3:]), answer.stdout[:-3], logged("application.log"), logged("nginx/access.log"))
 
-    def verify(self, what: str, holds: Callable[[], bool], path: str, right: str, wrong: str) -> None:
-        """The condition must hold, and must fail once the file on web1 has `wrong` in place of `right`."""
+    def verify(self, what: str, holds: Callable[[], bool], right: str, wrong: str) -> None:
+        """The condition must hold, and must fail once the files on web1 have `wrong` in place of `right`."""
         assert holds(), f"violated: {what}"
-        original = self.web1.run(f"cat {path}")
-        assert right in original, f"{path} lacks {right}"
+        originals = {path: self.web1.run(f"cat {path}") for path in (LIST, SITE, FIREWALL)}
 
-        def load(text: str) -> None:
-            self.web1.write(path, text)
-            if path == FIREWALL:
-                self.web1.run(f"nft -f {FIREWALL}")
-            else:
-                workers = self.web1.run("pid=$(cat /run/nginx.pid); cat /proc/$pid/task/$pid/children").split()
-                self.web1.run("systemctl reload nginx")
-                wait_for("the old workers end", lambda: not any(self.web1.succeeds(f"test -e /proc/{it}") for it in workers))
+        def load(replacement: str) -> None:
+            for path, text in originals.items():
+                self.web1.write(path, text.replace(right, replacement))
+            old = workers(self.web1)
+            # The firewall is loaded as after a reboot.
+            self.web1.run("nft -f /etc/nftables.conf; systemctl reload nginx")
+            wait_for("the old workers end", lambda: old.isdisjoint(workers(self.web1)))
 
-        load(original.replace(right, wrong))
+        load(wrong)
         assert not holds(), f"the control went unnoticed: {what}"
-        load(original)
+        load(right)
         report(f"{what} (and the control fails)")
 
 
-def install_firewall(server: Machine) -> None:
-    [table], [rules] = sections("docs/recipes/nftables.md")[""].blocks("nft"), STEPS.blocks("nft")
-    server.write(FIREWALL, "flush ruleset\n" + re.sub(r"( *tcp dport 5432 .*\n)+", rules, table))
-    config = (ROOT / "examples/recipes/nftables.toml").read_text()
-    config = config[config.index("[file.") :].replace("10.0.0.0", "203.0.113.0").replace("fd00::", "2001:db8::")
-    server.write("/etc/picored.d/nftables.toml", config)
-    server.run(f"mkdir -p /etc/nftables.d; nft -f {FIREWALL}; picored reload")
-    wait_for("the allow-list", lambda: len(re.findall("203.0.113|2001:db8", server.run("nft list ruleset"))) == 3)
-
-
-def install_backups(server: Machine) -> None:
-    [printed], [check], [install_site, install_drop_in] = map(STEPS.blocks, ["nginx", "toml", "sh"])
+def follow_recipe(server: Machine) -> None:
+    [printed], [check], [firewall, nginx, drop_in] = map(STEPS.blocks, ["nginx", "toml", "sh"])
     assert printed == (ROOT / "examples/recipes/backups.conf").read_text(), "the page does not print backups.conf"
-    server.run(f"cp /mnt/recipes/backups.* .\n{install_site}", USER)
+    server.run(f"cp /mnt/recipes/backups.* .\n{firewall}{nginx}", USER)
     server.write("/etc/picored.d/check.toml", check)
-    server.run(install_drop_in, USER)
+    server.run(drop_in, USER)
+    wait_for(f"{server.name} has two backups", lambda: server.attempt(f"cat {LIST}").stdout.count("backup;") == 2)
+    wait_for("all servers are published", lambda: "3 of 3" in server.attempt("picored status").stdout.splitlines()[0])
+    # A file is written before its reload. These runs begin after both.
+    server.run("picored handler run backups; picored handler run backups-firewall")
 
 
 def check_retries(site: Site) -> None:
@@ -157,15 +158,16 @@ def check_conditions(site: Site) -> None:
         urls = f"http://{web1.ipv4}/?crash={EVERYWHERE} http://{web1.ipv4}/"
         return site.visitor.run(f"curl -sS -H 'Host: www.example.org' {urls}").endswith("web1")
 
-    site.verify("only servers reach the application's port", port_is_private, FIREWALL, "reject with tcp reset", "accept")
-    site.verify("the check reaches only the local application", check_is_local, SITE, "127.0.0.1:8080", "www")
-    site.verify("a request does not circle", has_one_hop, LIST, ":8080 max_fails=0 backup", ":80 max_fails=0 backup")
-    site.verify("a POST runs once", post_runs_once, SITE, "error timeout", "error timeout non_idempotent")
-    site.verify("one bad page does not stop the site", survives_bad_page, LIST, " max_fails=0", "")
+    site.verify("only servers reach the application's port", port_is_private, "reject with tcp reset", "accept")
+    site.verify("the check reaches only the local application", check_is_local, "127.0.0.1:8080", "www")
+    site.verify("a request does not circle", has_one_hop, ":8080 max_fails=0 backup", ":80 max_fails=0 backup")
+    site.verify("a POST runs once", post_runs_once, "error timeout", "error timeout non_idempotent")
+    site.verify("one bad page does not stop the site", survives_bad_page, " max_fails=0", "")
 
 
 def check_failover(site: Site) -> None:
-    web1, *others = site.servers
+    web1, web2, _ = site.servers
+    workers_before = list(map(workers, site.servers))
 
     def assert_served_by_another() -> None:
         for method in "GET", "POST":
@@ -174,21 +176,27 @@ def check_failover(site: Site) -> None:
 
     web1.run("systemctl stop application")
     assert_served_by_another()
-    site.wait_for_lists(*others)
+    site.wait_until_skipped(web1)
     assert_served_by_another()
     web1.run("systemctl start application")
-    site.wait_for_lists(*site.servers)
+    site.wait_until_skipped()
     report("a server without its application is unpublished, and still serves GET and POST")
 
-    web1.run(f"picored maintenance run -- cp {LIST} /root/during-turn")
-    assert "127.0.0.1:8080 max_fails=0 backup" in web1.run("cat /root/during-turn")
-    site.wait_for_lists(*site.servers)
-    report("a turn begins after nginx prefers the other servers")
+    fetch = "curl -sS -H 'Host: www.example.org' -o /root/page"
+    web1.run(f"picored maintenance run -- {fetch} http://{web1.ipv4}/")
+    assert web1.run("cat /root/page") in ("web2", "web3")
+    site.wait_until_skipped()
+    web2.run(f"picored maintenance run -- {fetch}#1 'http://{web1.ipv4}/[1-4]?crash=web1'")
+    assert web2.run("cat /root/page?") == "web3" * 4
+    site.wait_until_skipped()
+    report("an application gets no requests during its turn, from its own nginx or as a backup")
+
+    assert list(map(workers, site.servers)) == workers_before
+    report("no nginx was reloaded, so visitors kept their connections")
 
     web1.run("systemctl stop nginx")
-    site.wait_for_lists(*others)
-    assert not web1.succeeds("systemctl is-active nginx")
-    report("a server without nginx is unpublished, and its nginx stays stopped")
+    site.wait_until_skipped(web1)
+    report("the check still notices that nginx is down")
 
 
 def main() -> None:
@@ -198,9 +206,8 @@ def main() -> None:
     with network() as lan:
         site = Site(lan, arguments.ipv6)
         on_each(site.servers, site.start)
-        on_each(site.servers, install_firewall)
-        on_each(site.servers, install_backups)
-        site.wait_for_lists(*site.servers)
+        on_each(site.servers, follow_recipe)
+        site.wait_until_skipped()
         report("each nginx has the other servers as backups")
         check_retries(site)
         check_conditions(site)
