@@ -1,0 +1,252 @@
+"""The sites of visitors.py: clusters of three servers with nginx in front of an application, and their DNS.
+
+One more host, the hub, has BIND, the resolver unbound, and this process with its clients.
+"""
+
+import base64
+import contextlib
+import functools
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from network import LIBC, Namespace, address, network
+
+RECIPES = Path(__file__).resolve().parents[2] / "examples/recipes"
+CLONE_NEWNS = 0x20000
+# Its address shares an equally long prefix with those of all servers, so no client prefers one of them (RFC 6724).
+HUB = 32
+# Each site has this many names with the same addresses. They stand for resolvers whose caches expire at different times.
+RESOLVERS = 6
+
+NAMED = """key picored {{ algorithm hmac-sha256; secret "{secret}"; }};
+controls {{ }};
+options {{ directory "{directory}"; pid-file none; session-keyfile none; listen-on {{ {hub}; }}; listen-on-v6 {{ none; }};
+           recursion no; notify no; dnssec-validation no; }};
+zone example.org {{ type primary; file "zone"; allow-update {{ key picored; }}; }};
+"""
+UNBOUND = """server:
+    interface: 127.0.0.1
+    username: ""
+    chroot: ""
+    pidfile: ""
+    use-syslog: no
+    module-config: "iterator"
+    local-zone: "." refuse
+    local-zone: "example.org." transparent
+stub-zone:
+    name: "example.org"
+    stub-addr: {hub}
+"""
+NGINX = """user root; daemon off; pid {prefix}.pid; error_log stderr crit;
+events {{ worker_connections 1000; }}
+http {{
+    access_log off;
+    add_header X-Server $server_addr always;
+    add_header Cache-Control no-store always;
+    {text}
+}}
+"""
+# Chromium's page has another origin than the sites.
+CORS = "add_header Access-Control-Allow-Origin * always; add_header Access-Control-Expose-Headers X-Server always;"
+PLAIN = "server { listen 80; location / { proxy_pass http://127.0.0.1:8080; } }"
+# New visitors never return, so their connections must not fill the clients' pools.
+ONCE = "location = /once { keepalive_timeout 0; rewrite ^ / last; }"
+# The check has the settings that `picored init` writes.
+PICORED = """[node]
+name = "web{node}"
+bind = "{address}:7946"
+state_dir = "{directory}/{node}.state"
+admin_socket = "{directory}/{node}.sock"
+[cluster]
+name = "bench"
+key_file = "{directory}/key"
+seeds = {seeds}
+[[app]]
+name = "www"
+publish = ["{address}"]
+check = {{ http = "http://127.0.0.1/health", overlap = true }}
+interval = "1s"
+retry_interval = "500ms"
+[[handler]]
+name = "dns"
+provider = "rfc2136"
+apps = ["www"]
+server = "{hub}"
+zone = "example.org"
+record = {names}
+ttl = {ttl}
+token_file = "{directory}/tsig"
+"""
+
+
+def wait_for(what: str, condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + 300
+    while not condition():
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"waited 300 s for {what}")
+        time.sleep(0.25)
+
+
+def kill(process: subprocess.Popen[bytes]) -> None:
+    if process.poll() is None:
+        os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+
+class Lab:
+    def __init__(self, picored: str, ttl: int, directory: Path, hosts: dict[int, Namespace]) -> None:
+        self.picored, self.ttl, self.directory, self.hosts = picored, ttl, directory, hosts
+        self.processes: list[subprocess.Popen[bytes]] = []
+        # The state directory of a node that has compiled the handlers.
+        self.warm: Path | None = None
+        subprocess.run([picored, "keygen", "--out", directory / "key"], check=True, capture_output=True)
+
+    def write(self, name: str, text: str) -> str:
+        path = self.directory / name
+        path.write_text(text)
+        path.chmod(0o600)
+        return str(path)
+
+    def spawn(self, node: int, *command: str, pipes: bool = False) -> subprocess.Popen[bytes]:
+        with open(self.directory / f"{node}.log", "a") as log:
+            process = subprocess.Popen(
+                self.hosts[node].wrap(*command),
+                stdin=subprocess.PIPE if pipes else subprocess.DEVNULL,
+                stdout=subprocess.PIPE if pipes else log,
+                stderr=log,
+                bufsize=0,
+                start_new_session=True,
+            )
+        self.processes.append(process)
+        return process
+
+    def nginx(self, node: int, name: str, text: str) -> subprocess.Popen[bytes]:
+        prefix = self.directory / f"{node}.{name}"
+        text += "".join(f"{it}_temp_path {prefix}.temp;" for it in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+        path = self.write(f"{node}.{name}.conf", NGINX.format(prefix=prefix, text=text))
+        return self.spawn(node, "nginx", "-e", "stderr", "-c", path)
+
+    def start_dns(self, sites: list["Site"]) -> None:
+        """Every host name below `to-NAME` is an alias of NAME, so that each visitor can have its own."""
+        secret, hub = base64.b64encode(os.urandom(32)).decode(), address(HUB)
+        zone = [f"$TTL {self.ttl}", "@ SOA ns hostmaster 1 60 60 600 60", "@ NS ns", f"ns A {hub}"]
+        for site in sites:
+            zone += [f"{site.fixed_name} A {address(node)}" for node in site.nodes]
+            zone += [f"*.to-{name} CNAME {name}" for name in [site.fixed_name, *site.names]]
+        self.write("zone", "\n".join(zone) + "\n")
+        self.write("tsig", f"hmac-sha256:picored:{secret}\n")
+        named = self.write("named.conf", NAMED.format(secret=secret, directory=self.directory, hub=hub))
+        self.spawn(HUB, "named", "-g", "-n", "1", "-c", named)
+        self.spawn(HUB, "unbound", "-d", "-c", self.write("unbound.conf", UNBOUND.format(hub=hub)))
+
+
+@contextlib.contextmanager
+def laboratory(picored: str, ttl: int) -> Iterator[Lab]:
+    """Moves this process to the hub. Call it before starting a thread. After an error, the logs are kept."""
+    for name in [it for it in os.environ if it.lower().endswith("_proxy")]:
+        del os.environ[name]
+    with network(HUB) as hosts, hosts[HUB].entered():
+        lab = Lab(picored, ttl, Path(tempfile.mkdtemp(prefix="visitors-")), hosts)
+        if LIBC.unshare(CLONE_NEWNS):
+            raise SystemExit("cannot create a mount namespace: run this as root")
+        resolver = lab.write("resolv.conf", "nameserver 127.0.0.1\n")
+        subprocess.run(["mount", "--make-rprivate", "/"], check=True)
+        subprocess.run(["mount", "--bind", resolver, "/etc/resolv.conf"], check=True)
+        try:
+            yield lab
+        except BaseException as error:
+            error.add_note(f"the logs are in {lab.directory}")
+            raise
+        finally:
+            for process in lab.processes:
+                kill(process)
+        shutil.rmtree(lab.directory)
+
+
+class Site:
+    """Three servers, of which the last will fail."""
+
+    def __init__(self, lab: Lab, index: int, fault: str, has_recipe: bool) -> None:
+        self.lab, self.fault, self.has_recipe = lab, fault, has_recipe
+        self.nodes = [3 * index + it for it in (1, 2, 3)]
+        self.victim = self.nodes[-1]
+        self.fixed_name = f"site{index}-fixed"
+        self.names = [f"site{index}-{it}" for it in range(RESOLVERS)]
+        self.fronts: dict[int, subprocess.Popen[bytes]] = {}
+        self.applications: dict[int, subprocess.Popen[bytes]] = {}
+
+    def recipe(self, node: int) -> tuple[str, str]:
+        """Loads the example's firewall. Returns its configs for nginx and picored, with this node's paths and no systemd."""
+        subprocess.run(self.lab.hosts[node].wrap("nft", "-f", str(RECIPES / "backups.nft")), check=True)
+        directory = self.lab.directory / f"{node}.backups"
+        directory.mkdir(mode=0o700)
+        front, drop_in = (
+            re.sub("/etc/(nginx/backups|nftables.d)", str(directory), (RECIPES / name).read_text())
+            for name in ("backups.conf", "backups.toml")
+        )
+        nginx = f'"/usr/sbin/nginx", "-e", "stderr", "-c", "{self.lab.directory}/{node}.front.conf"'
+        drop_in = drop_in.replace('"/usr/sbin/nginx"', nginx)
+        return front, re.sub('"/usr/bin/systemctl".*"', f'{nginx}, "-s", "reload"', drop_in)
+
+    def start(self) -> None:
+        lab = self.lab
+        for node in self.nodes:
+            front, drop_in = self.recipe(node) if self.has_recipe else (PLAIN, "")
+            front = front.replace("listen 80;", f"listen 80; {ONCE}")
+            self.applications[node] = lab.nginx(node, "application", 'server { listen 8080; return 200 "ok"; }')
+            self.fronts[node] = lab.nginx(node, "front", f"{CORS} proxy_hide_header X-Server;\n{front}")
+            config = PICORED.format(
+                node=node,
+                address=address(node),
+                directory=lab.directory,
+                seeds=json.dumps([f"{address(it)}:7946" for it in self.nodes if it != node]),
+                hub=address(HUB),
+                names=json.dumps(self.names),
+                ttl=lab.ttl,
+            )
+            state = lab.directory / f"{node}.state"
+            state.mkdir(mode=0o700)
+            if lab.warm:
+                shutil.copy(lab.warm / "node.key", state)
+                shutil.copytree(lab.warm / "cache", state / "cache")
+            lab.spawn(node, lab.picored, "run", "--config", lab.write(f"{node}.toml", config + drop_in))
+            wait_for(f"the handlers of web{node}", functools.partial(self.has_handlers, node))
+            lab.warm = lab.warm or state
+
+    def has_handlers(self, node: int) -> bool:
+        command = [self.lab.picored, "handler", "list", "--json", "--socket", f"{self.lab.directory}/{node}.sock"]
+        output = subprocess.run(command, capture_output=True).stdout
+        return output.startswith(b"[") and all(it["state"] == "ready" for it in json.loads(output))
+
+    def record(self) -> set[str]:
+        """The addresses at the name server."""
+        command = ["dig", "+short", f"@{address(HUB)}", f"{self.names[0]}.example.org"]
+        return set(subprocess.run(command, text=True, capture_output=True).stdout.split())
+
+    def is_ready(self) -> bool:
+        def has_backups(node: int) -> bool:
+            text = "".join(it.read_text() for it in self.lab.directory.glob(f"{node}.backups/[!.]*"))
+            return text.count("backup;") == 2 and text.count("add element") == 3
+
+        return self.record() == set(map(address, self.nodes)) and (not self.has_recipe or all(map(has_backups, self.nodes)))
+
+    def disconnect(self) -> None:
+        """Silences the server in both directions. Killing its processes would close their connections."""
+        chains = "".join(f"chain {it} {{ type filter hook {it} priority 0; policy drop; }}; " for it in ("input", "output"))
+        subprocess.run(self.lab.hosts[self.victim].wrap("nft", f"table inet off {{ {chains}}}"), check=True)
+
+
+FAULTS: dict[str, Callable[[Site], None]] = {
+    "nginx is down": lambda site: site.fronts[site.victim].terminate(),
+    "application is down (502)": lambda site: kill(site.applications[site.victim]),
+    "application hangs": lambda site: os.killpg(site.applications[site.victim].pid, signal.SIGSTOP),
+    "server is off": Site.disconnect,
+}

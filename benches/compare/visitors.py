@@ -1,0 +1,200 @@
+#!/usr/bin/env python3
+"""Measures the visits that real clients lose when one of three servers fails, and prints the table of docs/visitors.md.
+
+It compares a fixed record, picored, and picored with docs/recipes/backups.md. docs/visitors.md describes the method.
+"""
+
+import argparse
+import itertools
+import math
+import os
+import random
+import signal
+import socket
+import sys
+import threading
+import time
+from concurrent.futures import Future, ThreadPoolExecutor, as_completed
+from dataclasses import dataclass, field
+from typing import Any
+
+from http_clients import CLIENTS, LOST, PATIENCE, Client
+from network import address
+from nginx_sites import FAULTS, RESOLVERS, Site, laboratory, wait_for
+
+SETUPS = FIXED, PICORED, RECIPE = "fixed record", "picored", "picored with the recipe"
+# Seconds between two visits. Node closes a connection that is idle for 4 s.
+INTERVAL = 3
+# The resolvers of a cell's connected visitors, half a TTL apart.
+CONNECTED = (0, RESOLVERS // 2)
+VISITOR_IDS = itertools.count()
+
+
+@dataclass
+class Visit:
+    # Seconds from the fault until the visit began.
+    began: float
+    took: float
+    is_lost: bool
+
+
+@dataclass
+class Cell:
+    """The visits of one client under one fault and setup."""
+
+    site: Site
+    setup: str
+    client: str
+    new: list[Visit] = field(default_factory=list)
+    connected: list[Visit] = field(default_factory=list)
+
+    def fresh_url(self, resolver: int) -> str:
+        """A host name that the client has not seen, so that it shares no connection and no cached address."""
+        name = self.site.fixed_name if self.setup == FIXED else self.site.names[resolver]
+        return f"http://v{next(VISITOR_IDS)}.to-{name}.example.org/"
+
+
+class Run:
+    """One schedule for all sites: a warm-up, then the faults."""
+
+    def __init__(self, clients: dict[str, Client], ttl: int, seconds: int) -> None:
+        self.clients, self.ttl = clients, ttl
+        self.fault_at = time.monotonic() + max(ttl, 45) + random.uniform(0, ttl / RESOLVERS)
+        self.seconds = seconds
+        self.stopped = threading.Event()
+        # Threads are made on demand. No visit may have to wait for one.
+        self.pool = ThreadPoolExecutor(max_workers=2000)
+
+    def now(self) -> float:
+        return time.monotonic() - self.fault_at
+
+    def sleep_until(self, moment: float) -> bool:
+        """Returns whether the run still goes on then."""
+        return moment < self.seconds and not self.stopped.wait(max(0, moment - self.now()))
+
+    def keep_cached(self, sites: list[Site], resolver: int) -> None:
+        """Other visitors of a busy resolver renew its cache as soon as it expires."""
+        moment = self.now() + resolver * self.ttl / RESOLVERS
+        while self.sleep_until(moment):
+            for site in sites:
+                socket.gethostbyname(f"{site.names[resolver]}.example.org")
+            moment += 1
+
+    def visit(self, cell: Cell, url: str) -> Visit:
+        began = self.now()
+        server = self.clients[cell.client].visit(url)
+        took = self.now() - began
+        return Visit(began, took, server == LOST or took >= PATIENCE)
+
+    def new_visitors(self, cell: Cell) -> None:
+        if self.visit(cell, cell.fresh_url(0) + "once").is_lost:
+            raise RuntimeError(f"{cell.client} lost a visit before the fault")
+        first = random.uniform(0, INTERVAL)
+        visits: list[Future[Visit]] = []
+        while self.sleep_until(first + len(visits) * INTERVAL):
+            visits.append(self.pool.submit(self.visit, cell, cell.fresh_url(random.randrange(RESOLVERS)) + "once"))
+        cell.new = [it.result() for it in visits]
+
+    def connected_visitor(self, cell: Cell, resolver: int) -> None:
+        """Has a connection to the failing server when the fault begins, and sends one request at a time."""
+        # An earlier lookup would shift the moment at which this resolver's cache expires.
+        moment = self.now() + resolver * self.ttl / RESOLVERS + random.uniform(0, INTERVAL)
+        url, is_connected = cell.fresh_url(resolver), False
+        while self.sleep_until(moment) and moment < -0.5:
+            is_connected = self.clients[cell.client].visit(url) == address(cell.site.victim)
+            url = url if is_connected else cell.fresh_url(resolver)
+            moment = self.now() + (INTERVAL if is_connected else 0.3)
+        if not is_connected:
+            raise RuntimeError(f"{cell.client} had no connection to the failing server")
+        moment = max(moment, 0.1)
+        while self.sleep_until(moment):
+            visit = self.visit(cell, url)
+            # The requests that fell due meanwhile share its result. Otherwise a hang would count less than a quick error.
+            due = 1 + int(min(visit.took, self.seconds - moment) / INTERVAL)
+            cell.connected += [visit] * due
+            moment += due * INTERVAL
+
+    def fail(self, site: Site) -> float:
+        """Returns the seconds until the name server no longer had the address."""
+        if self.sleep_until(0):
+            FAULTS[site.fault](site)
+            survivors = {address(it) for it in site.nodes if it != site.victim}
+            wait_for("the removal", lambda: self.stopped.is_set() or site.record() == survivors)
+        return self.now()
+
+    def measure(self, sites: list[Site], cells: list[Cell]) -> dict[Site, float]:
+        removals = {site: self.pool.submit(self.fail, site) for site in sites}
+        tasks: list[Future[Any]] = list(removals.values())
+        tasks += [self.pool.submit(self.keep_cached, sites, it) for it in range(RESOLVERS)]
+        for cell in cells:
+            tasks.append(self.pool.submit(self.new_visitors, cell))
+            if self.clients[cell.client].keeps_connections:
+                tasks += [self.pool.submit(self.connected_visitor, cell, it) for it in CONNECTED]
+        try:
+            for task in as_completed(tasks):
+                task.result()
+            return {site: it.result() for site, it in removals.items()}
+        finally:
+            self.stopped.set()
+            self.pool.shutdown()
+
+
+def share(visits: list[Visit]) -> str:
+    """Rounded up, so that 0% means none."""
+    return f"{math.ceil(100 * sum(it.is_lost for it in visits) / len(visits))}%" if visits else "-"
+
+
+def totals(cells: list[Cell]) -> str:
+    def total(visits: list[Visit]) -> str:
+        lost = [it.began for it in visits if it.is_lost]
+        last = f", the last at {max(lost):.0f} s" if lost else ""
+        slowest = max((it.took for it in visits if not it.is_lost), default=0)
+        return f"{len(lost)} of {len(visits)} lost{last}, slowest page {slowest:.1f} s"
+
+    new, connected = [it for cell in cells for it in cell.new], [it for cell in cells for it in cell.connected]
+    return f"new: {total(new)}; connected: {total(connected)}"
+
+
+def report(cells: list[Cell], clients: list[str], removals: dict[Site, float]) -> None:
+    print(f"Lost visits, new / connected\n\n| fault | client | {' | '.join(SETUPS)} |\n|---|---|---|---|---|")
+    for fault, client in itertools.product(FAULTS, clients):
+        row = {it.setup: it for it in cells if (it.site.fault, it.client) == (fault, client)}
+        shares = " | ".join(f"{share(row[it].new)} / {share(row[it].connected)}" for it in SETUPS)
+        print(f"|{f' {fault}' if client == clients[0] else ''} | {client} | {shares} |")
+    for setup in SETUPS:
+        print(f"\n{setup}: {totals([it for it in cells if it.setup == setup])}")
+        for fault in FAULTS:
+            these = [it for it in cells if (it.setup, it.site.fault) == (setup, fault)]
+            removal = "" if setup == FIXED else f", out of DNS after {removals[these[0].site]:.1f} s"
+            print(f"  {fault}{removal}: {totals(these)}")
+    print(f"\nload average: {os.getloadavg()[1]:.1f}")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("picored", type=os.path.abspath)
+    parser.add_argument("--clients", nargs="+", choices=CLIENTS, default=list(CLIENTS))
+    parser.add_argument("--ttl", type=int, default=60, help="the record's TTL (default: 60)")
+    parser.add_argument("--seconds", type=int, default=300, help="how long the fault lasts (default: 300)")
+    arguments = parser.parse_args()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    with laboratory(arguments.picored, arguments.ttl) as lab:
+        # The first site has the recipe, so its first node compiles both handlers for all others.
+        sites = [Site(lab, index, *it) for index, it in enumerate(itertools.product(FAULTS, [True, False]))]
+        lab.start_dns(sites)
+        clients = {name: CLIENTS[name](lab) for name in arguments.clients}
+        for site in sites:
+            site.start()
+        for site in sites:
+            wait_for("all servers in DNS", site.is_ready)
+        print("the sites are up", file=sys.stderr)
+        cells = [
+            Cell(site, setup, client)
+            for site, client in itertools.product(sites, clients)
+            for setup in ([RECIPE] if site.has_recipe else [FIXED, PICORED])
+        ]
+        report(cells, list(clients), Run(clients, arguments.ttl, arguments.seconds).measure(sites, cells))
+
+
+if __name__ == "__main__":
+    main()
