@@ -1,8 +1,9 @@
 //! A visitor of the site: asks the DNS server for its address and fetches a page, again and again, and keeps count.
 //!
 //! It asks DNS again for each request and takes a random address, so that it sees what many different visitors see. It
-//! never retries: each failure is counted.
+//! never retries: each failure is counted. For comparison, each visit is also made with a fixed record of all servers.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -34,6 +35,8 @@ pub struct Tally {
     pub requests: u64,
     /// How many of them failed.
     pub failures: u64,
+    /// How many of the same visits failed with a fixed record.
+    pub fixed_record_failures: u64,
     /// The longest time without a page, among those in which a request failed: from the success before the failures to
     /// the one after.
     pub longest_outage: Duration,
@@ -86,15 +89,27 @@ pub struct Visit {
     pub timeout: Duration,
 }
 
-/// Visits until dropped, and updates `tally` after each request.
-pub async fn visit_repeatedly(visit: Visit, tally: watch::Sender<Tally>) {
+/// Visits until dropped, through DNS and through `fixed_record` at the same time, and updates `tally` after each pair.
+///
+/// # Errors
+/// If the system has no random numbers.
+pub async fn visit_repeatedly(
+    visit: Visit,
+    fixed_record: BTreeSet<IpAddr>,
+    tally: watch::Sender<Tally>,
+) -> anyhow::Result<()> {
     let start = Instant::now();
     let mut ticks = interval(EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let success = visit_once(&visit).await.is_ok();
-        tally.send_modify(|tally| tally.count(start.elapsed(), success));
+        // With one draw for both, they choose different servers only while the records differ.
+        let draw = random_u16()?;
+        let (managed, fixed) = tokio::join!(visit_by_name(&visit, draw), visit_one_of(&visit, &fixed_record, draw));
+        tally.send_modify(|tally| {
+            tally.count(start.elapsed(), managed.is_ok());
+            tally.fixed_record_failures += u64::from(fixed.is_err());
+        });
     }
 }
 
@@ -103,10 +118,17 @@ pub async fn visit_repeatedly(visit: Visit, tally: watch::Sender<Tally>) {
 /// # Errors
 /// If DNS or the site does not answer in time, or answers with an error.
 pub async fn visit_once(visit: &Visit) -> anyhow::Result<String> {
+    visit_by_name(visit, random_u16()?).await
+}
+
+async fn visit_by_name(visit: &Visit, draw: u16) -> anyhow::Result<String> {
     let addresses = timeout(visit.timeout, resolve(visit.dns, &visit.name)).await.context("DNS did not answer")??;
-    ensure!(!addresses.is_empty(), "{} has no address", visit.name);
-    let choice = usize::from(random_u16()?) % addresses.len();
-    let address = SocketAddr::new(addresses[choice], visit.port);
+    visit_one_of(visit, &addresses.into_iter().collect(), draw).await
+}
+
+async fn visit_one_of(visit: &Visit, addresses: &BTreeSet<IpAddr>, draw: u16) -> anyhow::Result<String> {
+    let choice = usize::from(draw).checked_rem(addresses.len()).and_then(|index| addresses.iter().nth(index));
+    let address = SocketAddr::new(*choice.with_context(|| format!("{} has no address", visit.name))?, visit.port);
     timeout(visit.timeout, fetch(address, &visit.name)).await.with_context(|| format!("{address} did not answer"))?
 }
 

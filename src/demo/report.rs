@@ -92,6 +92,8 @@ pub struct Visits {
     pub requests: u64,
     /// How many of them failed.
     pub failures: u64,
+    /// See [`Tally::fixed_record_failures`].
+    pub fixed_record_failures: u64,
     /// See [`Tally::longest_outage`].
     #[serde(serialize_with = "seconds")]
     pub longest_outage_seconds: Duration,
@@ -99,8 +101,8 @@ pub struct Visits {
 
 impl From<Tally> for Visits {
     fn from(tally: Tally) -> Self {
-        let Tally { requests, failures, longest_outage, .. } = tally;
-        Self { requests, failures, longest_outage_seconds: longest_outage }
+        let Tally { requests, failures, fixed_record_failures, longest_outage, .. } = tally;
+        Self { requests, failures, fixed_record_failures, longest_outage_seconds: longest_outage }
     }
 }
 
@@ -160,12 +162,14 @@ impl Step {
             detail(format!("{} ran the handler, for {handler:.3} s", split.handler_node));
         }
         if let Some(visits) = &self.visits {
-            let (requests, failures) = (visits.requests, visits.failures);
-            detail(format!("{requests} requests, {failures} failed"));
-            if failures > 0 {
+            detail(format!("with picored:        {}", served(visits.requests, visits.failures)));
+            detail(format!("with a fixed record: {}", served(visits.requests, visits.fixed_record_failures)));
+            if visits.failures > 0 {
                 let outage = visits.longest_outage_seconds.as_secs_f64();
-                detail("They went to a stopped server before its address had left DNS.".into());
-                detail(format!("Longest time without a page: {outage:.3} s. Browsers would try the next address."));
+                detail("With picored, requests fail until the address has left DNS, not until the repair.".into());
+                detail(format!(
+                    "Longest time without a page: {outage:.3} s. This visitor has no DNS cache and never retries."
+                ));
             }
         }
         if let Some(Replacement { pids_before, pids_after, message_before, message_after }) = &self.replacement {
@@ -184,6 +188,12 @@ impl Step {
         }
         text
     }
+}
+
+/// The share is rounded down, so that 100% means no failure.
+fn served(requests: u64, failures: u64) -> String {
+    let percent = 100 * (requests - failures) / requests.max(1);
+    format!("{percent}% served ({requests} requests, {failures} failed)")
 }
 
 const GREEN: &str = "32";
@@ -236,6 +246,14 @@ impl Timeline {
         if self.json { Ok(()) } else { line(text) }
     }
 
+    /// Adds a line to the last step, except with `--json`.
+    ///
+    /// # Errors
+    /// If the output is closed.
+    pub fn detail(&self, text: &str) -> io::Result<()> {
+        self.print(&format!("{INDENT}{}", self.colours.paint(DIM, text)))
+    }
+
     /// Prints a line that is not part of the timeline; with `--json` it goes to standard error.
     ///
     /// # Errors
@@ -266,7 +284,9 @@ impl Timeline {
         if self.live {
             return Ok(());
         }
-        self.print("The daemons are still compiling a handler. On a busy machine this takes a while.")
+        self.print(
+            "The daemons are still compiling a handler. This takes a while in a debug build or on a busy machine.",
+        )
     }
 
     /// Writes a step that ended.
@@ -328,11 +348,19 @@ mod tests {
                 r#""handler_seconds":0.0082,"handler_node":"web2","addresses":["127.0.0.2","127.0.0.13"]}"#
             )
         );
-        let visits = Visits { requests: 20, failures: 3, longest_outage_seconds: Duration::from_millis(250) };
+        let visits = Visits {
+            requests: 20,
+            failures: 3,
+            fixed_record_failures: 7,
+            longest_outage_seconds: Duration::from_millis(250),
+        };
         let client = Step { step: "client", ok: true, visits: Some(visits), ..Step::default() };
         assert_eq!(
             client.json(),
-            r#"{"step":"client","ok":true,"seconds":0.0,"requests":20,"failures":3,"longest_outage_seconds":0.25}"#
+            concat!(
+                r#"{"step":"client","ok":true,"seconds":0.0,"requests":20,"failures":3,"#,
+                r#""fixed_record_failures":7,"longest_outage_seconds":0.25}"#
+            )
         );
         let failed = Step { step: "web-back", error: Some("a \"b\"\nc".into()), ..Step::default() };
         assert_eq!(failed.json(), r#"{"step":"web-back","ok":false,"seconds":0.0,"error":"a \"b\"\nc"}"#);
@@ -348,17 +376,24 @@ mod tests {
              \x20                 web2 ran the handler, for 0.008 s"
         );
         assert!(killed().text("web1 killed", Colours::On).starts_with("\x1b[32m ok \x1b[0m "));
-        let visits = Visits { requests: 168, failures: 38, longest_outage_seconds: Duration::from_millis(258) };
+        let visits = Visits {
+            requests: 168,
+            failures: 38,
+            fixed_record_failures: 56,
+            longest_outage_seconds: Duration::from_millis(258),
+        };
         let visitor = |visits| Step { ok: true, visits: Some(visits), ..Step::default() }.text("x", Colours::Off);
         assert_eq!(
             visitor(visits.clone()),
             " ok      0.000 s  x\n\
-             \x20                 168 requests, 38 failed\n\
-             \x20                 They went to a stopped server before its address had left DNS.\n\
-             \x20                 Longest time without a page: 0.258 s. Browsers would try the next address."
+             \x20                 with picored:        77% served (168 requests, 38 failed)\n\
+             \x20                 with a fixed record: 66% served (168 requests, 56 failed)\n\
+             \x20                 With picored, requests fail until the address has left DNS, not until the repair.\n\
+             \x20                 Longest time without a page: 0.258 s. This visitor has no DNS cache and never retries."
         );
         let none_failed = visitor(Visits { failures: 0, longest_outage_seconds: Duration::ZERO, ..visits });
-        assert!(none_failed.ends_with("\n                  168 requests, 0 failed"), "{none_failed}");
+        assert!(none_failed.contains("100% served (168 requests, 0 failed)"), "{none_failed}");
+        assert!(none_failed.ends_with("56 failed)"), "{none_failed}");
         let failed = Step { error: Some("timed out".into()), ..Step::default() }.text("x", Colours::Off);
         assert_eq!(failed, "FAIL     0.000 s  x\n                  timed out");
     }

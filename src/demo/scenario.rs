@@ -11,7 +11,7 @@ use anyhow::{Context, anyhow};
 use hickory_proto::rr::Name;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until, timeout};
 
 use super::client::{Tally, Visit, visit_repeatedly};
 use super::compilers::Compilers;
@@ -26,8 +26,10 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the compilers are polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How long the nodes may compile before the demo mentions it. An idle machine needs a second or two.
+/// How long the nodes may compile before the demo mentions it. A release build on an idle machine needs a second or two.
 const USUAL_COMPILATION: Duration = Duration::from_secs(10);
+/// How long a fault lasts after its address has left DNS. Only in this time does picored differ from a fixed record.
+const VISITS_BEFORE_REPAIR: u64 = 100;
 
 /// Runs all steps and returns whether they passed.
 ///
@@ -54,7 +56,7 @@ enum Abort {
 async fn run_steps(
     testbed: &mut Testbed,
     timeline: &Timeline,
-    visitor: &mut JoinSet<()>,
+    visitor: &mut JoinSet<anyhow::Result<()>>,
     tally: &watch::Sender<Tally>,
 ) -> Result<(), Abort> {
     let begin = SystemTime::now();
@@ -95,7 +97,7 @@ async fn run_steps(
     let name = RECORD.parse::<Name>().expect("the record's name is a name");
     let visit = Visit { dns: testbed.dns, name, port: testbed.web_port, timeout: super::client::TIMEOUT };
     let visits_begin = Instant::now();
-    visitor.spawn(visit_repeatedly(visit, tally.clone()));
+    visitor.spawn(visit_repeatedly(visit, all.clone(), tally.clone()));
 
     let title = format!("{stopped_name}: website stopped, its address left DNS");
     step(timeline, "web-stopped", &title, async {
@@ -106,6 +108,7 @@ async fn run_steps(
         record_after(testbed, begin, stopped_name, without(stopped_address)).await
     })
     .await?;
+    delay_repair(timeline, tally).await?;
 
     let title = format!("{stopped_name}: website started, its address is back");
     step(timeline, "web-back", &title, async {
@@ -125,6 +128,7 @@ async fn run_steps(
         record_after(testbed, begin, lost_name, without(lost_address)).await
     })
     .await?;
+    delay_repair(timeline, tally).await?;
 
     let title = format!("{lost_name}: server started, its address is back");
     step(timeline, "node-back", &title, async {
@@ -172,6 +176,15 @@ async fn run_steps(
         Ok(Step { seconds, visits, ..Step::default() })
     })
     .await
+}
+
+/// Leaves a fault in place while the visitor goes on.
+async fn delay_repair(timeline: &Timeline, tally: &watch::Sender<Tally>) -> Result<(), Abort> {
+    timeline.detail(&format!("it stays down for {VISITS_BEFORE_REPAIR} more visits")).map_err(Abort::Output)?;
+    let end = tally.borrow().requests + VISITS_BEFORE_REPAIR;
+    // The last step reports a visitor that has stopped.
+    let _ = timeout(STEP_TIMEOUT, tally.subscribe().wait_for(|now| now.requests >= end)).await;
+    Ok(())
 }
 
 /// Waits until the record holds `wanted`, and returns the timings of the action on `node` at `begin`.

@@ -193,8 +193,9 @@ fn two_demos_at_once_complete_and_clean_up() {
         assert_request_was_denied(&steps[7]);
         assert_bad_release_stopped(&steps[8], &steps[9]);
         let client = &steps[10];
-        let [requests, failures] = ["requests", "failures"].map(|key| client[key].as_u64().unwrap());
-        assert!(requests > failures, "{client}");
+        let [requests, failures, fixed] =
+            ["requests", "failures", "fixed_record_failures"].map(|key| client[key].as_u64().unwrap());
+        assert!(requests > fixed && fixed > failures, "{client}");
         assert_eq!(seconds(client, "longest_outage_seconds") > 0.0, failures > 0, "{client}");
         demo.assert_nothing_is_left();
     }
@@ -209,6 +210,7 @@ fn without_json_the_output_is_for_people() {
     assert_eq!(text.matches(" ok ").count(), STEPS.len(), "{text}");
     assert_eq!(text.matches("noticed after ").count(), 4, "{text}");
     assert!(text.contains("the new component sent: www is up") && text.contains("saw 0 connections"), "{text}");
+    assert!(text.contains("with picored: ") && text.contains("with a fixed record: "), "{text}");
     assert!(text.contains(" requests, ") && !text.contains('\x1b') && !text.contains('\r'), "{text}");
     demo.assert_nothing_is_left();
 }
