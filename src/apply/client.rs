@@ -60,11 +60,16 @@ impl Client {
 
     /// Gives the file this text, then checks and reloads. Returns false if the text is unchanged and no reload was owed.
     pub async fn put(&self, file: &FileName, text: &str) -> Result<bool, Error> {
+        self.put_in_run(file, text, false).await
+    }
+
+    /// Like [`Self::put`]. The text of a `recovery` run is tried even if it has failed its reload before.
+    pub(crate) async fn put_in_run(&self, file: &FileName, text: &str, recovery: bool) -> Result<bool, Error> {
         if text.len() > MAX_FILE_LEN {
             let reason = format!("the text has {} bytes, and the limit is {} KiB", text.len(), MAX_FILE_LEN >> 10);
             return Err(Error::new(ErrorKind::Shape, reason));
         }
-        self.send(Request::Put { file: file.clone(), text: text.to_owned() }).await
+        self.send(Request::Put { file: file.clone(), text: text.to_owned(), recovery }).await
     }
 
     /// Returns the file's text, or only its block in block mode. The text is empty if there is none.

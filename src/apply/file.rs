@@ -2,19 +2,19 @@
 //!
 //! The backup is also the only record that recovery needs. It is durable before the file changes, and is removed once
 //! the service has loaded the file that is on disk. So a backup that exists means that a reload is owed, and a file that
-//! differs from its backup may be unchecked. A text that failed its reload is recorded as a `rejection`, and is not
-//! tried again. Called by `server`, which has matched the text against the shapes.
+//! differs from its backup may be unchecked. A text that failed its reload is recorded as a [`Rejection`], and only a
+//! recovery run may try it again. Called by `server`, which has matched the text against the shapes.
 
 use picored_core::config::{Config, ManagedFile};
 use picored_core::permissions::shape::MAX_FILE_LEN;
 use picored_core::types::name::FileName;
+use picored_core::types::rejection::Rejection;
 
 use super::account::{self, find_gid, find_uid, find_user};
 use super::block::{Damaged, Markers};
 use super::command::Runnable;
 use super::directory::{Directory, Version};
 use super::lock::Lock;
-use super::rejection::Rejection;
 use super::trust::{self, Trust, WRITABLE_BY_OTHERS};
 use super::{Error, ErrorKind};
 use crate::sys::accounts::User;
@@ -130,7 +130,7 @@ impl<'c> Target<'c> {
     }
 
     /// Gives the file this text. Returns false if the text is unchanged and no reload was owed.
-    pub(super) fn put(&self, text: String, lock: &Lock) -> Result<bool, Error> {
+    pub(super) fn put(&self, text: String, is_recovery: bool, lock: &Lock) -> Result<bool, Error> {
         self.directory.discard(&self.names.temporary);
         let current = self.current()?;
         let new = self.render(current.as_ref(), text)?;
@@ -139,7 +139,8 @@ impl<'c> Target<'c> {
         let has_commands = self.check.is_some() || self.reload.is_some();
         let backup = self.backup()?;
         let accepted = backup.as_ref().map_or(&current, |Backup(old)| old);
-        if let Some(rejection) = self.repeated_rejection(accepted.as_ref(), Some(&new))? {
+        let standing = if is_recovery { self.rejection()? } else { None };
+        if !is_recovery && let Some(rejection) = self.repeated_rejection(accepted.as_ref(), Some(&new))? {
             // A crash may have left the rejected text on disk. A failure to undo that is reported by the next change.
             let _ = self.recover(lock);
             return Err(self.not_retried(&rejection));
@@ -151,7 +152,7 @@ impl<'c> Target<'c> {
             None => return write().map(|()| is_changed),
         };
         let outcome = write().map_err(|error| (Step::Write, error)).and_then(|()| self.activate(lock));
-        self.conclude(outcome, &backup, was_owed, lock).map(|()| true)
+        self.conclude(outcome, &backup, was_owed, standing, lock).map(|()| true)
     }
 
     fn recover(&self, lock: &Lock) -> Result<(), Error> {
@@ -163,7 +164,14 @@ impl<'c> Target<'c> {
             Some(rejection) => Err((Step::Reload, Error::failed(rejection.reason))),
             None => self.activate(lock),
         };
-        self.conclude(outcome, &backup, true, lock)
+        // The interrupted write may have come from a recovery run.
+        let standing = if outcome.is_ok() { self.rejection()? } else { None };
+        self.conclude(outcome, &backup, true, standing, lock)
+    }
+
+    fn rejection(&self) -> Result<Option<Rejection>, Error> {
+        let record = self.directory.read(&self.names.rejected)?.filter(|_| self.reload.is_some());
+        Ok(record.and_then(|record| Rejection::decode(&record.bytes)))
     }
 
     /// The recorded rejection, if going from `accepted` to `new` would repeat it.
@@ -172,11 +180,11 @@ impl<'c> Target<'c> {
         accepted: Option<&Version>,
         new: Option<&Version>,
     ) -> Result<Option<Rejection>, Error> {
-        let Some(record) = self.directory.read(&self.names.rejected)?.filter(|_| self.reload.is_some()) else {
+        let Some(rejection) = self.rejection()? else {
             return Ok(None);
         };
         let (accepted, new) = (self.lossy_text(accepted)?, self.lossy_text(new)?);
-        Ok(Rejection::decode(&record.bytes).filter(|rejection| rejection.is_repeated(&accepted, &new)))
+        Ok(rejection.is_repeated(&accepted, &new).then_some(rejection))
     }
 
     fn not_retried(&self, Rejection { reason, .. }: &Rejection) -> Error {
@@ -214,22 +222,28 @@ impl<'c> Target<'c> {
     }
 
     /// Commits a change that succeeded, or rolls it back. The backup stays if the service may not have the file on disk.
+    /// A `standing` rejection outlasts the change, except for the lines that the service has now loaded.
     fn conclude(
         &self,
         outcome: Result<(), (Step, Error)>,
         backup: &Backup,
         was_owed: bool,
+        standing: Option<Rejection>,
         lock: &Lock,
     ) -> Result<(), Error> {
         let changed_text = self.changed_text(backup);
         let Err((step, error)) = outcome else {
-            if changed_text.is_some() {
-                self.directory.remove(&self.names.rejected)?;
+            if let Some(text) = changed_text {
+                let accepted = self.lossy_text(backup.0.as_ref())?;
+                match standing.and_then(|rejection| rejection.after_recovery(&accepted, &text)) {
+                    Some(rest) => self.write(&self.names.rejected, &Version::private(rest.encode()))?,
+                    None => self.directory.remove(&self.names.rejected)?,
+                }
             }
             return self.remove_backup();
         };
         let rejection =
-            changed_text.filter(|_| step == Step::Reload).map(|text| Rejection { reason: error.reason.clone(), text });
+            changed_text.filter(|_| step == Step::Reload && standing.is_none()).map(|text| Rejection { reason: error.reason.clone(), text });
         if let Some(rejection) = &rejection {
             // The old file must be restored even if the disk is full.
             let _ = self.write(&self.names.rejected, &Version::private(rejection.encode()));

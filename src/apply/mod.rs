@@ -8,7 +8,6 @@
 //! |---|---|
 //! | `protocol`, `client`, `server` | the request, and its two ends |
 //! | `file`, `block`, `directory` | write, check, reload and roll back; the marked block; atomic replacement |
-//! | `rejection` | which texts repeat a change that failed its reload |
 //! | `command`, `lock` | run a command, and only one at a time |
 //! | `trust`, `account` | refuse paths that other users control; act as another user |
 //! | `inspect` | find what would be refused, for `picored check` and a reload |
@@ -24,7 +23,6 @@ mod file;
 mod inspect;
 mod lock;
 mod protocol;
-mod rejection;
 mod server;
 mod trust;
 

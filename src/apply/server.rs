@@ -52,13 +52,13 @@ fn handle(settings: &Settings) -> Result<Value, Error> {
     let request = read_request(input.as_fd())?;
     let config = read_config(settings)?;
     match request {
-        Request::Put { file: name, text } => {
+        Request::Put { file: name, text, recovery } => {
             let file = managed_file(&config, &name)?;
             file.admit(&text, None).map_err(|error| Error::new(ErrorKind::Shape, error))?;
             let target = Target::open(&name, file, caller)?;
             let lock = acquire(settings, FILES_LOCK)?;
             file::settle_others(&config, &name, caller, &lock);
-            target.put(text, &lock).map(Value::from)
+            target.put(text, recovery, &lock).map(Value::from)
         }
         Request::Read { file: name } => {
             Target::open(&name, managed_file(&config, &name)?, caller)?.read().map(Value::from)

@@ -169,6 +169,7 @@ async fn start(config: Config, config_path: PathBuf) -> anyhow::Result<Started> 
         claimed: state.claimed(),
         receipts: state.receipts(),
         notified: state.notified(),
+        proven: state.proven(),
         profile: cluster.profile,
         expect: cluster.expect,
         two_node: cluster.two_node,

@@ -15,6 +15,8 @@ use picored_core::protocol::values;
 use picored_core::types::digest::Digest;
 use picored_core::types::event::DeliveryId;
 use picored_core::types::name::HandlerName;
+use picored_core::types::proven::ProvenByHandler;
+use picored_core::types::rejection::Rejection;
 use picored_core::types::rollout;
 use picored_core::types::snapshot::Snapshot;
 
@@ -68,6 +70,10 @@ pub struct Disk {
     pub(crate) partial_blobs: BTreeMap<Digest, Vec<u8>>,
     /// The snapshot of the last successful run of each handler with files or actions.
     pub applied: BTreeMap<HandlerName, Arc<Snapshot>>,
+    /// The inputs of managed files that have worked.
+    pub proven: ProvenByHandler,
+    /// The text whose reload has failed, for each handler with a file.
+    pub rejected: BTreeMap<HandlerName, Rejection>,
     /// The note that the last program has left for the next one.
     pub(crate) restart_note: Option<RestartNote>,
 }

@@ -95,6 +95,8 @@ pub struct Handlers {
     pub fails_only_on: Option<EventKind>,
     /// The machines on which actions fail.
     pub failing_actions: BTreeSet<usize>,
+    /// The machines on which the next reload of a managed file fails. Later ones succeed, as they may if the service is dead.
+    pub failing_reloads: BTreeSet<usize>,
     /// The machines whose runs take nine seconds.
     pub slow: BTreeSet<usize>,
     /// How the runs of notifiers end, unless they succeed.

@@ -134,6 +134,7 @@ impl Dispatcher {
             !handler.values.is_empty() && matches!(cause, Cause::Start | Cause::Majority | Cause::Values);
         if known.mode(handler).reconciles || may_be_values {
             self.offer_cause(known, facts, now, key, cause);
+            self.hurry_recovery(now.at, handler);
         } else if cause == Cause::Majority {
             // What this node saw of the others in the meantime may never have happened.
             self.undelivered.retain(|it| it.key != key);

@@ -60,13 +60,13 @@ impl Dispatcher {
             self.ledger.update_event(&delivery);
             self.draft_receipt(known, facts, now, &delivery);
             let Some(handler) = known.handler(&delivery.key) else { continue };
-            let snapshot = match known.mode(handler).has_single_scope() {
+            let (snapshot, is_recovery) = match known.mode(handler).has_single_scope() {
                 true => self.start_single(known, facts, handler),
-                false => Arc::new(Self::snapshot(known, facts, handler, delivery.key.app.as_ref())),
+                false => (Arc::new(Self::snapshot(known, facts, handler, delivery.key.app.as_ref())), false),
             };
             let has_turn = self.start_rolling(known, facts, handler);
             let queued = now.at.since(delivery.since);
-            self.out.output(Output::Invoke(Box::new(Invocation { delivery, snapshot, queued, has_turn })));
+            self.out.output(Output::Invoke(Box::new(Invocation { delivery, snapshot, queued, has_turn, is_recovery })));
         }
     }
 
@@ -80,13 +80,19 @@ impl Dispatcher {
         is_crash: bool,
     ) {
         let has_turn = self.books.get(&id.handler).is_some_and(|book| book.runs.has_turn);
-        let is_deploy =
-            known.scope_mode(&ScopeKey { handler: id.handler.clone(), app: None }).is_some_and(|it| it.is_deploy);
+        let key = ScopeKey { handler: id.handler.clone(), app: None };
+        let is_deploy = known.scope_mode(&key).is_some_and(|it| it.is_deploy);
+        let recovering = known.handler(&key).filter(|it| known.mode(it).has_recovery && self.ledger.is_running(&key));
+        let end = match recovering {
+            Some(handler) => self.end_recovery(known, handler, end),
+            None => end,
+        };
         // A rolling deploy stops at its first failure.
         let is_final = has_turn && is_deploy && !end.is_inconclusive();
         let backoff = if is_final { Backoff::None } else { backoff_of(known, &id.handler) };
         if let Some((delivery, outcome)) = self.ledger.finish(now.at, id, (&end, backoff), &mut self.rng) {
             self.end_single(known, now.at, &delivery, &end);
+            recovering.into_iter().for_each(|handler| self.hurry_recovery(now.at, handler));
             self.end_rolling(now.at, &id.handler, &end);
             self.keep(now, &delivery, outcome, &end);
             let draft = self.drafts.remove(&delivery.id);

@@ -37,6 +37,7 @@ mod receipt;
 mod recheck;
 mod reconcile;
 mod records;
+mod recovery;
 pub mod rendezvous;
 mod replace;
 mod reports;
@@ -72,6 +73,7 @@ use crate::protocol::values::Store;
 use crate::publisher::governor::Governor;
 use crate::types::event::DeliveryId;
 use crate::types::name::{HandlerName, NodeName};
+use crate::types::proven::ProvenByHandler;
 use crate::types::status::{HeldStatus, LastRun, LastUpgrade, LockStatus, MissingAsk, PinStatus, ProblemStatus};
 use crate::types::time::{Instant, Wall};
 
@@ -146,6 +148,7 @@ pub(crate) struct Dispatcher {
     undelivered: VecDeque<one_shot::Undelivered>,
     /// The members in maintenance about which this node asks the proxies.
     inquiries: BTreeMap<NodeName, proxies::Inquiry>,
+    proven: ProvenByHandler,
     next_local_event: u64,
     /// How many versions the shell was asked to prepare.
     jobs: u64,
@@ -160,7 +163,7 @@ pub(crate) struct Dispatcher {
 }
 
 impl Dispatcher {
-    pub(crate) fn new(notified: Vec<Notified>, rng: StdRng) -> Self {
+    pub(crate) fn new(notified: Vec<Notified>, proven: ProvenByHandler, rng: StdRng) -> Self {
         Self {
             ledger: Ledger::default(),
             drafts: BTreeMap::new(),
@@ -169,6 +172,7 @@ impl Dispatcher {
             runners: RefCell::default(),
             undelivered: VecDeque::new(),
             inquiries: BTreeMap::new(),
+            proven,
             next_local_event: 0,
             jobs: 0,
             reports: reports::Reports::new(),

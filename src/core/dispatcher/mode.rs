@@ -40,6 +40,8 @@ pub(crate) struct Mode {
     pub(crate) changes_machine: bool,
     /// Whether each node keeps files of its own up to date with it.
     pub(crate) maintains_files: bool,
+    /// Whether it does nothing else, so that a run with earlier inputs undoes no deploy and no remote change.
+    pub(crate) has_recovery: bool,
     /// Whether it runs actions for values. Once given up, it waits for a new value or for the operator: another try
     /// would only restart the application again.
     pub(crate) is_deploy: bool,
@@ -50,6 +52,7 @@ impl Mode {
         let changes_machine = handler.has_access(Access::Machine);
         let is_single = changes_machine || handler.has_access(Access::ClusterState);
         let reconciles = handler.on.contains(&EventKind::Reconcile);
+        let maintains_files = reconciles && handler.run_on != RunOn::One && !handler.files.is_empty();
         Self {
             runners: match handler.run_on {
                 RunOn::One => Runners::One,
@@ -61,7 +64,8 @@ impl Mode {
             reconciles,
             is_notifier,
             changes_machine,
-            maintains_files: reconciles && handler.run_on != RunOn::One && !handler.files.is_empty(),
+maintains_files,
+has_recovery: maintains_files && handler.actions.is_empty() && !handler.has_access(Access::Network),
             is_deploy: !handler.actions.is_empty() && !handler.values.is_empty(),
         }
     }

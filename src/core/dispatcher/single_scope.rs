@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use super::faults::Fault;
 use super::proxies::{Listed, listed_in};
+use super::recovery::Recovery;
 use super::snapshot::with_revision;
 use super::{Dispatcher, Facts};
 use crate::cluster::known::Known;
@@ -53,6 +54,7 @@ pub(super) struct Runs {
     /// The endpoints that its files may have: those of the last run that brought them up to date, and of all later runs.
     /// `None` until there has been such a run.
     pub(super) listed: Option<Listed>,
+    pub(super) recovery: Recovery,
     pause: Duration,
     paused_until: Instant,
 }
@@ -89,15 +91,18 @@ impl Dispatcher {
         }
     }
 
-    /// Returns the snapshot for a run of a handler with a single scope that starts now.
-    pub(super) fn start_single(&mut self, known: &Known, facts: &Facts<'_>, handler: &Handler) -> Arc<Snapshot> {
+    /// Returns the snapshot for a run of a handler with a single scope that starts now, and whether it is a recovery.
+    pub(super) fn start_single(&mut self, known: &Known, facts: &Facts<'_>, handler: &Handler) -> (Arc<Snapshot>, bool) {
         let snapshot = Arc::new(self.current_snapshot(known, facts, handler));
         if let Some(book) = self.books.get_mut(&handler.name) {
+            book.watch.seen = Some(snapshot.clone());
+}
+let restricted = self.start_recovery(known, handler);
+if let Some(book) = self.books.get_mut(&handler.name) {
             book.runs.started = Some(snapshot.clone());
             book.runs.listed.iter_mut().for_each(|listed| listed.extend(listed_in(&snapshot)));
-            book.watch.seen = Some(snapshot.clone());
         }
-        snapshot
+        restricted.map_or((snapshot, false), |restricted| (restricted, true))
     }
 
     /// Whether a deploy was given up, so that events no longer run it.

@@ -96,6 +96,7 @@ impl Node {
         let (stored_deliveries, notified) =
             (std::mem::take(&mut settings.stored_deliveries), std::mem::take(&mut settings.notified));
         let (values, turns) = (std::mem::take(&mut settings.values), std::mem::take(&mut settings.stored_turns));
+        let proven = std::mem::take(&mut settings.proven);
         settings.restart_note.take_if(|note| !note.is_for(&settings.name, now.wall));
         let mut seeds = StdRng::from_seed(settings.random);
         let mut rng = || StdRng::from_rng(&mut seeds);
@@ -105,7 +106,7 @@ impl Node {
             local: Local::new(now, &known.settings, rng()),
             election: Election::new(now.at, &known.settings, rng()),
             publisher: Publisher::default(),
-            dispatcher: Dispatcher::new(notified, rng()),
+            dispatcher: Dispatcher::new(notified, proven, rng()),
             values: Values::new(&values, rng()),
             rollouts: Rollouts::new(rng()),
             turns: Turns::new(&known, turns, rng()),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::types::name::{AppName, NodeName, ValueKey};
 use crate::types::tag::{Tags, Text};
@@ -90,7 +90,7 @@ pub struct MemberInfo {
 }
 
 /// One address of an application on a member.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Endpoint {
     /// The member.
     pub member: NodeName,
@@ -147,7 +147,7 @@ impl EndpointSet {
 }
 
 /// A cluster-wide value, as handlers see it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Value {
     /// Its text.
     pub text: Text,

@@ -410,6 +410,7 @@ impl Driver {
                 Output::KeepClaimed(claimed) => self.state.keep_claimed(&claimed),
                 Output::KeepReceipts(receipts) => self.state.keep_receipts(&receipts),
                 Output::KeepNotified(notified) => self.state.keep_notified(&notified),
+                Output::PersistProven(inputs) => self.state.persist_proven(&inputs),
                 Output::Maintain(apps) => self.state.keep_maintenance(&apps),
                 Output::MaintenanceDone { id, result } => self.on_maintenance_done(id, *result),
                 Output::JobVerdict { id, verdict } => self.on_job_verdict(id, &verdict),

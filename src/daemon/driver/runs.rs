@@ -28,7 +28,7 @@ impl Runs {
     /// Starts a run that was due at `since`, and returns the log event of its start.
     pub(super) fn start(&self, loaded: &Arc<Loaded>, run: Invocation, since: Instant) -> LogEvent {
         let (loaded, version, metrics) = (Arc::clone(loaded), loaded.digest(), self.metrics.clone());
-        let Invocation { delivery, snapshot, queued, has_turn } = run;
+        let Invocation { delivery, snapshot, queued, has_turn, is_recovery } = run;
         let waited = queued + since.elapsed();
         let event = LogEvent::Started(Box::new(delivery.clone()), waited, version);
         metrics.run_began(delivery.key.handler.as_str(), waited);
@@ -36,7 +36,7 @@ impl Runs {
         report(&self.reports, async move {
             let begun = Instant::now();
             let (end, log, failure) =
-                loaded.run_and_record_failure(delivery.event, delivery.attempt, snapshot, has_turn).await;
+                loaded.run_and_record_failure(delivery.event, delivery.attempt, snapshot, has_turn, is_recovery).await;
             let took = begun.elapsed();
             metrics.run_ended(delivery.key.handler.as_str(), took);
             let is_crash = failure.as_ref().is_some_and(Recording::is_crash);

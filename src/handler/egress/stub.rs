@@ -16,6 +16,8 @@ pub(crate) enum Mode {
     Live {
         /// Whether the run may use rolling actions.
         has_turn: bool,
+        /// Whether the run may write a text whose reload has failed before.
+        is_recovery: bool,
     },
     /// A test message: requests are sent without the fence, and nothing is stored.
     TestNotice,

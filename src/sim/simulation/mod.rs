@@ -6,6 +6,7 @@
 mod checks;
 mod effects;
 mod fault;
+mod files;
 mod jobs;
 mod operator;
 mod rollouts;

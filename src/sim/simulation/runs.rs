@@ -8,7 +8,7 @@ use picored_core::types::digest::Digest;
 use picored_core::types::event::{RunEnd, StopReason};
 use picored_core::types::time::Instant;
 
-use super::Simulation;
+use super::{Simulation, files};
 use super::turns::WORK_TAKES;
 use crate::disk::{DiskState, NO_SPACE};
 use crate::handlers::{ChatMessage, Role, SLOW_RUN, attribute};
@@ -173,6 +173,11 @@ impl Simulation {
                 if disk.applied.get(&handler.name).is_some_and(|before| before.revision == snapshot.revision) {
                     done(false, Vec::new())
                 } else if role == Role::Action || disk.state == DiskState::Working {
+                    if role == Role::File
+                        && let Err(reason) = files::reload(disk, invocation, || self.handlers.failing_reloads.remove(&machine))
+                    {
+                        return RunEnd::Retry(reason);
+                    }
                     disk.applied.insert(handler.name.clone(), snapshot.clone());
                     done(run.needs_turn || !self.template.turns.is_rolling(handler), Vec::new())
                 } else {

@@ -8,6 +8,7 @@ use picored_core::protocol::identity::Place;
 use picored_core::protocol::receipt::Receipt;
 use picored_core::protocol::reports::Notified;
 use picored_core::types::name::{AppName, NodeName};
+use picored_core::types::proven::ProvenByHandler;
 
 use super::{StateDir, whole_lines};
 
@@ -72,6 +73,17 @@ impl StateDir {
     /// Persists the receipts of the latest publications.
     pub fn keep_receipts(&self, receipts: &[Receipt]) {
         self.writer.write("receipts", serde_json::to_string(receipts).expect("plain data has a JSON form"));
+    }
+
+    /// Reads the inputs persisted by [`Self::persist_proven`]. The file exists only on a node with managed files.
+    pub fn proven(&self) -> ProvenByHandler {
+        let parse = |text: &str| serde_json::from_str(text).ok();
+        self.read_kept("file-inputs", RECEIPTS_LIMIT, parse).map(|(inputs, _)| inputs).unwrap_or_default()
+    }
+
+    /// Persists the servers, tags and values from which the managed files were written.
+    pub fn persist_proven(&self, inputs: &ProvenByHandler) {
+        self.writer.write("file-inputs", serde_json::to_string(inputs).expect("plain data has a JSON form"));
     }
 
     /// Reads the incidents persisted by [`Self::keep_notified`]. The file exists only once a notice was sent.

@@ -71,3 +71,30 @@ fn text_is_not_blamed_if_the_old_one_fails_too() {
     fs::remove_file(host.path("etc/main")).unwrap();
     assert_eq!(host.ok(&put("a", "new")), true);
 }
+
+fn recovery(text: &str) -> serde_json::Value {
+    serde_json::json!({"put": {"file": "a", "text": text, "recovery": true}})
+}
+
+#[test]
+fn rejection_outlasts_a_recovery_that_lacks_its_lines() {
+    let host = fragile_service();
+    assert_eq!(host.ok(&recovery("other")), true);
+    host.fails(&put("a", "other\nfatal"), Failed, &["not tried again"]);
+    assert_eq!([host.read("etc/a.conf"), host.take_log()], ["other\n", "reload\n"]);
+}
+
+#[test]
+fn failed_recovery_does_not_replace_the_rejection() {
+    let host = fragile_service();
+    host.write("running", "");
+    host.fails(&recovery("alsofatal"), Failed, &["the old file was restored"]);
+    host.fails(&put("a", "good\nfatal"), Failed, &["not tried again"]);
+}
+
+#[test]
+fn recovery_that_loads_the_rejected_lines_ends_the_rejection() {
+    let host = fragile_service();
+    assert_eq!(host.ok(&recovery("good\nfatal")), true);
+    assert_eq!(host.listing(), ["a.conf"]);
+}

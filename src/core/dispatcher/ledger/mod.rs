@@ -248,6 +248,12 @@ impl Ledger {
         self.hurry(now, handler);
     }
 
+    /// Ends the current backoff of a scope, but keeps its count of failures.
+    pub fn skip_backoff(&mut self, now: Instant, key: &ScopeKey) {
+        self.lines.get_mut(key).into_iter().for_each(|line| line.retry_at = now);
+        self.hurry(now, &key.handler);
+    }
+
     /// Lets the deliveries of `handler` start as soon as their scopes allow.
     pub fn hurry(&mut self, now: Instant, handler: &HandlerName) {
         for (_, line) in self.lines.iter_mut().filter(|(key, _)| key.handler == *handler) {

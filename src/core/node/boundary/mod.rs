@@ -32,6 +32,7 @@ use crate::types::certificate::Certificate;
 use crate::types::digest::Digest;
 use crate::types::event::{DeliveryId, Event, Outcome, RunEnd};
 use crate::types::name::{AppName, HandlerName, NodeName, ValueKey};
+use crate::types::proven::ProvenByHandler;
 use crate::types::rollout::{Task, TaskEnd};
 use crate::types::snapshot::Snapshot;
 use crate::types::status::{
@@ -251,6 +252,8 @@ pub enum Output {
     KeepReceipts(Vec<Receipt>),
     /// Keep exactly these lists of reported incidents for the next start.
     KeepNotified(Vec<Notified>),
+    /// Persist exactly these inputs of managed files for the next start.
+    PersistProven(ProvenByHandler),
     /// Keep exactly these applications as in maintenance for the next start.
     Maintain(Vec<Maintained>),
     /// An order of [`super::Node::order_maintenance`] is over.
@@ -320,6 +323,9 @@ pub struct Invocation {
     /// Whether the run may use rolling actions. If it calls one without this, it must end as
     /// [`StopReason::Busy`](crate::types::event::StopReason::Busy).
     pub has_turn: bool,
+    /// Whether the snapshot has only inputs that have worked before. The run may then write a text that was
+    /// [rejected](crate::types::rejection::Rejection).
+    pub is_recovery: bool,
 }
 
 /// Something that a person may want to know.

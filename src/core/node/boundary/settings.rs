@@ -16,6 +16,7 @@ use crate::protocol::turn::StoredTurns;
 use crate::protocol::values::Store;
 use crate::types::maintenance::Term;
 use crate::types::name::{AppName, ClusterName, HoldName, NodeName};
+use crate::types::proven::ProvenByHandler;
 use crate::types::tag::Tags;
 use crate::types::time::Wall;
 
@@ -45,6 +46,8 @@ pub struct Settings {
     pub receipts: Vec<Receipt>,
     /// The incidents that notifiers have reported, as [`Output::KeepNotified`](super::Output::KeepNotified) gave them.
     pub notified: Vec<Notified>,
+    /// The inputs of managed files, as [`Output::PersistProven`](super::Output::PersistProven) gave them.
+    pub proven: ProvenByHandler,
     /// How fast the gossip is.
     pub profile: Profile,
     /// How many members the cluster has at least.

@@ -203,7 +203,7 @@ impl Local {
         let managed = self.admit(&granted, &snapshot).await?;
         self.count_write(&granted)?;
         match (egress.mode(), granted) {
-            (Mode::Live { has_turn: false }, Granted::Run(action, _)) if managed.actions[&action].is_rolling => {
+            (Mode::Live { has_turn: false, .. }, Granted::Run(action, _)) if managed.actions[&action].is_rolling => {
                 let reason = format!("action `{action}` waits for this server's turn");
                 egress.record_busy(&reason);
                 Err(Error { kind: "busy".to_owned(), reason })
@@ -274,11 +274,12 @@ impl Local {
     async fn make(&mut self, client: &Client, granted: Granted<'_>, call: &Call) -> Result<bool, Error> {
         self.egress.fence().check_runner().map_err(|reason| error(ErrorKind::Denied, &format!("fenced: {reason}")))?;
         let client = client.clone();
+        let is_recovery = matches!(self.egress.mode(), Mode::Live { is_recovery: true, .. });
         let work = async move {
             match granted {
                 Granted::Put(file, text) => {
                     let text = text.to_owned();
-                    in_task(async move { Ok((client.put(&file, &text).await?, String::new())) }).await
+                    in_task(async move { Ok((client.put_in_run(&file, &text, is_recovery).await?, String::new())) }).await
                 }
                 Granted::Run(action, arguments) => {
                     let arguments = arguments.to_vec();

@@ -1,7 +1,8 @@
 //! A text that made the reload of its service fail, and which later texts repeat that change.
 //!
 //! A second try would prove nothing, because many reload commands succeed once the service is dead. It could also stop
-//! a service that somebody has just started again. So `file` stores the text beside the managed file, and refuses it.
+//! a service that somebody has just started again. So `picored apply` stores the text beside the managed file, and refuses
+//! it. Only a recovery run (`dispatcher::recovery`) is exempt.
 
 use std::collections::BTreeSet;
 
@@ -9,26 +10,29 @@ use std::collections::BTreeSet;
 const MIN_SERIAL_LEN: usize = 10;
 
 /// A failed reload.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Rejection {
-    pub(super) reason: String,
-    pub(super) text: String,
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rejection {
+    /// The error of the reload.
+    pub reason: String,
+    /// The text that was not loaded.
+    pub text: String,
 }
 
 impl Rejection {
     /// The reason on one line, then the text.
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub fn encode(&self) -> Vec<u8> {
         format!("{}\n{}", self.reason.replace('\n', " "), self.text).into_bytes()
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
+    /// Reads what [`Self::encode`] has written.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
         let content = String::from_utf8_lossy(bytes);
         content.split_once('\n').map(|(reason, text)| Self { reason: reason.to_owned(), text: text.to_owned() })
     }
 
     /// Whether going from the `accepted` text to `new` repeats the change that failed: `new` has all lines that the
-    /// rejected text added. A change that only removes lines is tried again, so that no dead server stays in the file.
-    pub(super) fn is_repeated(&self, accepted: &str, new: &str) -> bool {
+    /// rejected text added. A change that only removes lines is tried again.
+    pub fn is_repeated(&self, accepted: &str, new: &str) -> bool {
         let masked = [self.text.as_str(), accepted, new].map(without_serials);
         let [rejected_lines, accepted_lines, new_lines] =
             masked.each_ref().map(|text| text.lines().collect::<BTreeSet<_>>());
@@ -39,6 +43,15 @@ impl Rejection {
         } else {
             !added.is_empty() && added.is_subset(&new_lines)
         }
+    }
+
+    /// The rejection after a recovery run has replaced the `accepted` text by `new`. It still holds back the lines that
+    /// neither of them has.
+    pub fn after_recovery(self, accepted: &str, new: &str) -> Option<Self> {
+        let loaded: BTreeSet<_> = accepted.lines().chain(new.lines()).map(without_serials).collect();
+        let held: Vec<_> = self.text.lines().filter(|line| !loaded.contains(&without_serials(line))).collect();
+        let text = new.lines().chain(held.iter().copied()).flat_map(|line| [line, "\n"]).collect();
+        (!held.is_empty()).then_some(Self { reason: self.reason, text })
     }
 }
 
