@@ -17,7 +17,7 @@ use crate::config::Handler;
 use crate::dispatcher::ledger::ScopeKey;
 use crate::dispatcher::mode::Mode;
 use crate::node::effect::Effect;
-use crate::protocol::node_state::{MAX_FAILING, ShortDigest};
+use crate::protocol::node_state::ShortDigest;
 use crate::protocol::receipt::Scope;
 use crate::types::event::{RunEnd, StopReason};
 use crate::types::name::HandlerName;
@@ -92,7 +92,7 @@ impl Dispatcher {
             [key] => ShortDigest::of_scope(handler, key.scope()),
             _ => ShortDigest::of_name(handler),
         });
-        tags.chain(self.rejected_tags()).take(MAX_FAILING).collect()
+        tags.chain(self.rejected_tags()).collect()
     }
 
     /// Another node's run has succeeded, so the provider works again.

@@ -4,18 +4,21 @@
 //! published server and stays with it. Each "yes" is a lease of [`LEASE`], and no other server gets one before it has
 //! ended. A new leader knows nothing of earlier leases, so it grants none for that long after its election. A "yes" counts
 //! only within [`ANSWER_TIMEOUT`] of the question. So two servers never hear it within [`MIN_JOB_GAP`] of each other.
+//!
+//! A question without an answer also goes through other members, so one broken link skips no job.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::RngExt;
 use rand::rngs::StdRng;
+use rand::seq::IteratorRandom;
 
 use crate::cluster::known::Known;
 use crate::membership::ablation::Safeguard;
 use crate::node::boundary::{JobVerdict, Output};
 use crate::node::effect::{Effect, Outbox};
-use crate::protocol::job::JobChoice;
+use crate::protocol::job::{JobChoice, JobRelay};
 use crate::protocol::message::Message;
 use crate::protocol::node_state::AppState;
 use crate::protocol::route::Route;
@@ -51,6 +54,7 @@ struct Question {
     app: AppName,
     deadline: Instant,
     send_at: Instant,
+    is_sent: bool,
 }
 
 /// The server that this leader has chosen for an application.
@@ -89,7 +93,7 @@ impl Jobs {
             return Err(UnknownApp(app.clone(), if names.is_empty() { "none".into() } else { names.join(", ") }));
         }
         let id = self.rng.random();
-        self.questions.insert(id, Question { app: app.clone(), deadline: now + ANSWER_TIMEOUT, send_at: now });
+        self.questions.insert(id, Question { app: app.clone(), deadline: now + ANSWER_TIMEOUT, send_at: now, is_sent: false });
         Ok(id)
     }
 
@@ -113,8 +117,49 @@ impl Jobs {
                         let request = Message::JobRequest { id, app: question.app.clone() };
                         self.out.push(Effect::Tell(leader.clone(), request));
                     }
+                    if std::mem::replace(&mut question.is_sent, true) {
+                        self.ask_through_member(known, facts, id, &question.app);
+                    }
                 }
                 self.questions.insert(id, question);
+            }
+        }
+    }
+
+    fn ask_through_member(&mut self, known: &Known, facts: &Facts<'_>, id: u64, app: &AppName) {
+        let others = known.view.members().iter().filter(|(name, member)| {
+            member.state.is_active() && **name != known.settings.name && Some(*name) != facts.leader
+        });
+        if let Some((member, _)) = others.choose(&mut self.rng) {
+            let relay = JobRelay { id, app: app.clone(), asker: known.settings.name.clone(), choice: None };
+            self.out.push(Effect::Tell(member.clone(), Message::JobRelay(relay)));
+        }
+    }
+
+    /// Handles a relayed message as its asker, as the leader, or as the one member between them.
+    pub(crate) fn on_relay(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        now: Instant,
+        (from, sender): (Route, &NodeName),
+        relay: JobRelay,
+    ) {
+        let own = &known.settings.name;
+        match relay.choice {
+            Some(choice) if relay.asker == *own => self.on_response(known, now, from, relay.id, choice),
+            Some(_) => {
+                self.out.push(Effect::Close(from));
+                self.out.push(Effect::Tell(relay.asker.clone(), Message::JobRelay(relay)));
+            }
+            None if facts.leads => {
+                let choice = Some(self.choose(known, facts, now, &relay.app, &relay.asker));
+                self.out.send(from, Message::JobRelay(JobRelay { choice, ..relay }));
+            }
+            None => {
+                if let Some(leader) = facts.leader.filter(|leader| *leader != own && relay.asker == *sender) {
+                    self.out.push(Effect::Tell(leader.clone(), Message::JobRelay(relay)));
+                }
             }
         }
     }

@@ -24,7 +24,8 @@ use crate::dispatcher::rendezvous;
 use crate::local::health::Health;
 use crate::node::boundary::{Notice, Output};
 use crate::node::effect::Effect;
-use crate::protocol::node_state::{MAX_SEES_DOWN, ShortDigest, Version};
+use crate::protocol::node_state::{AppState, RESERVED_SEES_DOWN, ShortDigest, Version};
+use crate::protocol::overflow;
 use crate::protocol::restart::Checked;
 use crate::protocol::verdicts::Verdicts;
 use crate::protocol::vote::Out;
@@ -148,13 +149,14 @@ impl Local {
     /// Changes this node's state if what it observes has changed.
     fn publish_observations(&mut self, known: &Known) {
         let said = known.node_states.get(&known.settings.name).map(|node_state| &node_state.sees_down);
-        if said.is_some_and(|said| *said != self.sees_down_tags(known)) {
+        if said.is_some_and(|said| !overflow::stands_for(said, &self.sees_down_tags(known))) {
             self.out.push(Effect::Announce);
         }
     }
 
     /// What this node reports in its node state: the verdicts that it ends, then the applications that are down, then
-    /// single families. If there is no room for a report, the owner's word counts.
+    /// single families. A long list may be cut, so it ends with the reports that change nothing. Each verdict that the leader
+    /// upholds thereby makes room for the next report.
     pub(super) fn sees_down_tags(&self, known: &Known) -> Vec<ShortDigest> {
         let (mut recovered, mut down) = (Vec::new(), BTreeSet::new());
         for (key, sight) in &self.observe.sights {
@@ -166,8 +168,16 @@ impl Local {
             down.extend(sight.failed_family().map(|family| (Some(family), key)));
         }
         down.extend(self.observe.recalled.iter().filter_map(|(key, it)| Some((recalled_verdict(it)?, key))));
+        let mut down = Vec::from_iter(down);
+        if recovered.len() + down.len() > RESERVED_SEES_DOWN {
+            down.sort_by_cached_key(|(family, (app, member))| {
+                let own = known.node_states.get(member).and_then(|state| state.app(app));
+                own.is_none_or(|own| own.state != AppState::Up)
+                    || known.verdicts.since(ShortDigest::of_observation(app, member, *family)).is_some()
+            });
+        }
         let down = down.into_iter().map(|(family, (app, member))| ShortDigest::of_observation(app, member, family));
-        recovered.into_iter().chain(down).take(MAX_SEES_DOWN).collect()
+        recovered.into_iter().chain(down).collect()
     }
 
     /// The failing checks behind this node's reports.
@@ -186,6 +196,7 @@ impl Local {
 
     /// Takes over the verdicts of the leader's last decision. Returns whether they have changed.
     pub(crate) fn adopt_verdicts(known: &mut Known, decision: &[Out]) -> bool {
+        known.has_cut_decision = decision.last() == Some(&overflow::OVERFLOW_ENTRY);
         let verdicts = Verdicts::find(decision);
         let has_changed = verdicts != known.verdicts;
         if has_changed {

@@ -283,6 +283,9 @@ impl Node {
             Message::JobResponse { id, choice } => {
                 self.jobs(now, |it, known, _| it.on_response(known, now.at, from, id, choice));
             }
+            Message::JobRelay(relay) => {
+self.jobs(now, |it, known, facts| it.on_relay(known, facts, now.at, (from, &sender), relay));
+}
             Message::ChunkRequest { item, offset } => {
                 self.rollouts(now, |it, known, _| it.on_request(known, from, item, offset));
             }
@@ -333,7 +336,7 @@ impl Node {
             values: Some(self.values.summary()),
             rollouts: self.rollouts.digest(),
             ..self.local.own_state(&self.known, sequence, &faults, |app| self.turns.app_state(app))
-        }
+        }.fitted()
     }
 
     /// Gossips the reasons of failures that persist, but with another text. Called at long intervals, because a reason

@@ -184,6 +184,7 @@ impl Peers {
             | Message::AbsentTurns(_)
             | Message::JobRequest { .. }
             | Message::JobResponse { .. }
+            | Message::JobRelay(_)
             | Message::ValuesRequest { .. }
             | Message::ValuesPage(_)
             | Message::ResultRequest(_)

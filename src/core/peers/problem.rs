@@ -18,6 +18,7 @@ use crate::protocol::node_state::ShortDigest;
 use crate::types::name::{HandlerName, NodeName};
 use crate::types::snapshot::MemberState;
 use crate::types::status::ProblemStatus;
+use crate::types::text::list;
 use crate::types::time::{Instant, Now};
 
 /// A problem that ends sooner is not reported.
@@ -36,6 +37,7 @@ enum Subject {
     Strangers,
     Handler(Option<HandlerName>),
     NoHandler,
+    Overflow,
 }
 
 impl Subject {
@@ -48,6 +50,7 @@ impl Subject {
             Self::Strangers => "strangers",
             Self::Handler(_) => "one-handler",
             Self::NoHandler => "no-handler",
+Self::Overflow => "overflow",
         }
     }
 
@@ -68,6 +71,20 @@ const fn differs(refusal: Refusal) -> (&'static str, &'static str) {
 
 /// What is wrong, and what to check.
 type Words = (String, String);
+
+/// The problem that a node state or the leader's decision was cut.
+fn overflow(known: &Known) -> Option<Words> {
+    let is_active = |name: &&NodeName| known.view.members().get(*name).is_some_and(|it| it.state.is_active());
+    let cut = known.node_states.iter().filter(|state| state.has_overflow()).map(|state| &state.node).filter(is_active);
+    let senders: Vec<_> = known.has_cut_decision.then_some("the leader").into_iter().chain(cut.map(NodeName::as_str)).collect();
+    (!senders.is_empty()).then(|| {
+        let text = format!(
+            "the messages of {} have no room for all applications, so some changes may be late or missing",
+            list(&senders, 5)
+        );
+        (text, "Repair or forget the servers that fail, or use one application for several sites.".into())
+    })
+}
 
 #[derive(Debug)]
 struct Problem {
@@ -130,6 +147,7 @@ impl Peers {
         found.extend(known.addresses.problem().map(|words| (Subject::Address, words)));
         found.extend(self.strangers(known, now).map(|words| (Subject::Strangers, words)));
         found.extend(Self::lone_handlers(known));
+        found.extend(overflow(known).map(|words| (Subject::Overflow, words)));
         found
     }
 

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use crate::protocol::identity::{Identity, Place};
-use crate::protocol::job::JobChoice;
+use crate::protocol::job::{JobChoice, JobRelay};
 use crate::protocol::node_state::{ShortDigest, Version};
 use crate::protocol::receipt::Receipt;
 use crate::protocol::reports::{HandlerInfo, Notified, RunReport};
@@ -244,6 +244,8 @@ pub enum Message {
     },
     /// The list of a notifier's runner, which asks for the receiver's.
     ExchangeNotified(Notified),
+    /// A [`Self::JobRequest`] or its answer, for a node whose link to the leader is broken.
+    JobRelay(JobRelay),
 }
 
 /// A request for a check that starts after the request has arrived.

@@ -13,6 +13,7 @@ pub mod keys;
 pub mod message;
 pub mod name_state;
 pub mod node_state;
+pub(crate) mod overflow;
 pub mod reasons;
 pub mod receipt;
 pub mod replay;

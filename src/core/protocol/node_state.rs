@@ -33,12 +33,12 @@ pub const MAX_BROADCAST: usize = 820;
 /// The maximum length of a whole node state in bytes, so that it fits into one frame with everything around it.
 pub const MAX_NODE_STATE: usize =
     (15 << 10) + VALUES_BYTES + KEYS_BYTES + ROLLOUTS_BYTES + LOCAL_BYTES + 1 + Reasons::MAX_SIZE;
-/// The maximum number of failing scopes and handlers that a node state names.
-pub const MAX_FAILING: usize = 8;
+/// This many failing scopes and handlers fit into any node state. More share the room that is left (`overflow`).
+pub const RESERVED_FAILING: usize = 8;
 /// The maximum number of applications and members that an operator can hold on one node.
 pub const MAX_HOLDING: usize = 4;
-/// The maximum number of other members' applications that a node reports as unreachable.
-pub const MAX_SEES_DOWN: usize = 4;
+/// This many reports of an observer fit into any node state. More share the room that is left (`overflow`).
+pub const RESERVED_SEES_DOWN: usize = 4;
 /// The maximum size of a handler in a node state, in bytes.
 const HANDLER_BYTES: usize = 13;
 /// The maximum size of the summary of values in a node state, with the empty list of tags before it.
@@ -166,9 +166,9 @@ const CONDITION: usize = crate::types::name::MAX_LEN
     + 4
     + 8
     + 1
-    + (4 * MAX_FAILING + 1)
+    + (4 * RESERVED_FAILING + 1)
     + (4 * MAX_HOLDING + 1)
-    + (4 * MAX_SEES_DOWN + 1)
+    + (4 * RESERVED_SEES_DOWN + 1)
     + (1 + Reasons::MAX_SIZE)
     + VALUES_BYTES
     + KEYS_BYTES
@@ -269,6 +269,11 @@ impl ShortDigest {
     /// The digest under which the leader's choice of members for `app` travels.
     pub(crate) fn of_choice(app: &AppName) -> Self {
         Self::of_bytes(&[b"\0chosen\0", app.as_str().as_bytes()].concat())
+    }
+
+    /// The digest of a list of applications, in this order.
+    pub(crate) fn of_apps<'a>(apps: impl Iterator<Item = &'a AppName>) -> Self {
+        Self::of_bytes(apps.flat_map(|app| ["\0app\0", app.as_str()]).collect::<String>().as_bytes())
     }
 
     /// The digest of the incident that `app` has no primary, or several.
@@ -398,13 +403,13 @@ pub struct NodeState {
     /// The owner's handlers.
     pub handlers: Vec<HandlerTag>,
     /// The scopes whose runs failed lately on the owner, or the handler if several of its scopes fail. Other nodes run
-    /// them. At most [`MAX_FAILING`].
+    /// them.
     pub failing: Vec<ShortDigest>,
     /// The applications and members that an operator holds on the owner: they stay published even if they fail. At most
     /// [`MAX_HOLDING`].
     pub holding: Vec<ShortDigest>,
     /// The applications of other members that the owner observes and cannot reach any more, at all or over one
-    /// address family. Other digests name the verdicts that it ends by reaching one again. At most [`MAX_SEES_DOWN`].
+    /// address family. Other digests name the verdicts that it ends by reaching one again.
     pub sees_down: Vec<ShortDigest>,
     /// The release that the owner runs.
     pub release: Release,

@@ -17,8 +17,8 @@ use crate::protocol::wire;
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::{Instant, Now, Wall};
 
-/// The maximum number of scopes that a node remembers; each node has a few.
-pub const MAX_SCOPES: usize = 1024;
+/// The maximum number of scopes that a node remembers: for each application, every handler and the leader's choice.
+pub const MAX_SCOPES: usize = crate::config::MAX_APPS * (crate::config::MAX_HANDLERS + 1);
 /// Up to this many published members are listed by name. Such a list also shows that a new member was not there yet.
 const FEW: usize = 32;
 /// A receipt has at most this many failures, the newest.

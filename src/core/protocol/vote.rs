@@ -35,7 +35,7 @@ pub enum Voters {
 /// More voters than these would cause more traffic than they are worth.
 pub const MAX_VOTERS: usize = 31;
 
-/// A state names at most this many, to fit into a message. The next leader decides again about the others.
+/// A state has at most this many entries, to fit into a message. More removals are packed (`overflow`).
 pub const MAX_OUT: usize = 700;
 
 /// A state says for at most this many members who agreed that they are dead.

@@ -19,6 +19,7 @@ use crate::config::{Mode, Selection};
 use crate::node::effect::Effect;
 use crate::protocol::chosen::Chosen;
 use crate::protocol::node_state::ShortDigest;
+use crate::protocol::overflow::{OVERFLOW_ENTRY, pack};
 use crate::protocol::receipt::{Members, Receipt};
 use crate::protocol::vote::{MAX_OUT, Out};
 use crate::types::name::{AppName, NodeName};
@@ -141,17 +142,28 @@ impl Publisher {
             let epoch = epochs.get(app).copied().unwrap_or_default();
             Chosen::entries(app, self.governor.published(app), self.governor.fallback(app).is_some(), epoch)
         };
-        let (mut lists, mut entries) = (apps.map(list).collect::<Vec<_>>(), Vec::new());
+        let mut lists: Vec<_> = apps.map(list).collect();
         lists.sort_by_key(Vec::len);
-        for chosen in lists {
-            // A part of a list would take the other members out. Without a list, the receipts stand in.
-            if entries.len() + chosen.len() <= MAX_OUT / 2 {
-                entries.extend(chosen);
+        let (outs, mut verdicts) = (self.outs(known, facts, time), self.verdicts(known, time));
+        if outs.len() + lists.iter().chain(&verdicts).map(Vec::len).sum::<usize>() <= MAX_OUT {
+            return lists.into_iter().chain([outs]).chain(verdicts).flatten().collect();
+        }
+        // A new verdict must not displace one that stands.
+        verdicts.sort_by_key(|entries| entries.first().is_none_or(|it| known.verdicts.since(it.member).is_none()));
+        let packed = pack(&outs, known.node_states.iter()).into_iter().map(|entry| vec![entry]);
+        let (mut entries, mut is_cut) = (Vec::new(), false);
+        // A part of a list would take the other members out. Without a list, the receipts stand in. Without a verdict, the
+        // current reports of the observers count.
+        for group in packed.chain(lists).chain(verdicts) {
+            if entries.len() + group.len() < MAX_OUT {
+                entries.extend(group);
+            } else {
+                is_cut = true;
             }
         }
-        entries.extend(self.outs(known, facts, time));
-        entries.extend(self.verdicts(known, time));
-        entries.truncate(MAX_OUT);
+        // Ordinary entries add the history of failures, and earlier releases read no others.
+        entries.extend(outs.into_iter().take(MAX_OUT - 1 - entries.len()));
+        entries.extend(is_cut.then_some(OVERFLOW_ENTRY));
         entries
     }
 

@@ -16,8 +16,9 @@ use super::{Facts, Publisher};
 use crate::cluster::app_health::{AppCondition, AppHealth};
 use crate::cluster::known::Known;
 use crate::protocol::node_state::ShortDigest;
+use crate::protocol::overflow::is_packed_out;
 use crate::protocol::receipt::{Members, Receipt};
-use crate::protocol::vote::{MAX_OUT, Out, State};
+use crate::protocol::vote::{Out, State};
 use crate::publisher::governor::{Past, Role};
 use crate::types::name::{AppName, NodeName};
 use crate::types::time::{Now, Wall};
@@ -169,10 +170,14 @@ impl Publisher {
             Some((receipt, false)) if receipt.node == *own || facts.was_away => InReceipt::Omitted,
             _ => InReceipt::Unclear,
         };
+        let is_packed = |member: &NodeName| known.node_states.get(member).is_some_and(|state| is_packed_out(&facts.decisions.out, state, app));
         self.governor.adopt(time.at, app, claims, |member| {
             take_over(Evidence {
                 position,
-                decision: decided(facts.decisions, newest, time.wall, (app_digest, member)),
+                decision: match decided(facts.decisions, newest, time.wall, (app_digest, member)) {
+Past::Published if is_packed(member) => Past::Out,
+past => past,
+},
                 receipt: in_receipt(member),
                 health: claims[member].standing,
                 is_new: new.contains(member),
@@ -205,7 +210,6 @@ impl Publisher {
             }
         }
         outs.sort_unstable();
-        outs.truncate(MAX_OUT);
         outs
     }
 }

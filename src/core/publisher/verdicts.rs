@@ -12,8 +12,8 @@ use crate::types::name::NodeName;
 use crate::types::time::Now;
 
 impl Publisher {
-    /// The entries of a decision for the verdicts that stand.
-    pub(super) fn verdicts(&self, known: &Known, time: Now) -> Vec<Out> {
+    /// The entries of a decision for each verdict that stands.
+    pub(super) fn verdicts(&self, known: &Known, time: Now) -> Vec<Vec<Out>> {
         let mut entries = Vec::new();
         for tally in known.tallies() {
             let has_majority = tally.majority().is_some();
@@ -30,7 +30,7 @@ impl Publisher {
                 Some(_) if has_majority => true,
                 _ => known.verdicts.has_dissenter(tally.tag, name),
             };
-            entries.extend(Verdicts::entries(tally.tag, since, known.view.members().keys().filter(dissents)));
+            entries.push(Verdicts::entries(tally.tag, since, known.view.members().keys().filter(dissents)).collect());
         }
         entries
     }

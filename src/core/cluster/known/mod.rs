@@ -53,6 +53,8 @@ pub(crate) struct Known {
     pub(crate) receipts: Receipts,
     /// The observers' verdicts in the leader's last decision.
     pub(crate) verdicts: Verdicts,
+    /// Whether that decision had no room for all its entries.
+    pub(crate) has_cut_decision: bool,
     pub(crate) handlers: handlers::Handlers,
     /// The addresses that members have published, also before this node's start.
     pub(crate) claims: OwnedAddresses,
@@ -101,6 +103,7 @@ impl Known {
             dirty: Dirty::All,
             receipts: Receipts::default(),
             verdicts: Verdicts::default(),
+has_cut_decision: false,
             handlers: handlers::Handlers::default(),
             claims: std::mem::take(&mut settings.claimed),
             seen: now,

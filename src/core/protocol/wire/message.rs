@@ -2,7 +2,7 @@
 
 use super::{Later, Wire, alone, bytes, fields, kinds, read_sized, write_optional, write_sized};
 use crate::protocol::identity::Identity;
-use crate::protocol::job::JobChoice;
+use crate::protocol::job::{JobChoice, JobRelay};
 use crate::protocol::message::{
     CheckRequest, Digest, DigestLine, Entry, MaintenanceOrder, Message, Part, Rest, Standing,
 };
@@ -25,6 +25,7 @@ fields!(growing HandlerInfo { name, is_notifier });
 fields!(growing MaintenanceOrder { app, on, limit, note });
 fields!(growing CheckRequest { id, app, is_delayed });
 fields!(fixed Notified { handler, epoch, open });
+fields!(fixed JobRelay { id, app, asker, choice });
 kinds!(JobChoice { 0 Node(name), 1 Changing, 2 NoCandidate });
 
 /// It ends its message, so it can grow without a length.
@@ -110,6 +111,7 @@ kinds!(Message {
     43 JobRequest { id, app },
     44 JobResponse { id, choice },
     45 ExchangeNotified(notified),
+    46 JobRelay(relay),
 });
 
-alone!(Message, 46 kinds);
+alone!(Message, 47 kinds);

@@ -3,13 +3,13 @@
 use super::*;
 use crate::config::{MAX_APPS, MAX_HANDLERS, Mode, Selection};
 use crate::protocol::identity::Identity;
-use crate::protocol::job::JobChoice;
+use crate::protocol::job::{JobChoice, JobRelay};
 use crate::protocol::keys::{ClusterKey, Fingerprints, Keyring};
 use crate::protocol::message::{Digest, DigestLine, Entry, Message, Part, Rest, Standing};
 use crate::protocol::name_state::NameState;
 use crate::protocol::node_state::tests::node_state;
 use crate::protocol::node_state::{
-    AppState, HandlerTag, LocalHealth, MAX_BROADCAST, MAX_FAILING, MAX_HOLDING, MAX_NODE_STATE, MAX_SEES_DOWN,
+    AppState, HandlerTag, LocalHealth, MAX_BROADCAST, RESERVED_FAILING, MAX_HOLDING, MAX_NODE_STATE, RESERVED_SEES_DOWN,
     NodeState, ROOM_FOR_APPS, Release,
 };
 use crate::protocol::reasons::Reasons;
@@ -216,7 +216,7 @@ fn a_message_that_is_cut_off_is_refused_and_bytes_of_a_later_release_are_skipped
     }
     bytes.extend(b"a later field");
     assert_eq!(Message::decode(&bytes), Some(message));
-    assert!(!Message::is_later(&bytes) && Message::is_later(&[46]) && !Message::is_later(&[]));
+    assert!(!Message::is_later(&bytes) && Message::is_later(&[47]) && !Message::is_later(&[]));
 }
 
 #[test]
@@ -281,7 +281,7 @@ fn the_largest_config_fits() {
     let tag = ShortDigest::new(&[1; 32]);
     largest.handlers = vec![largest.handlers[0]; MAX_HANDLERS];
     (largest.failing, largest.holding, largest.sees_down) =
-        (vec![tag; MAX_FAILING], vec![tag; MAX_HOLDING], vec![tag; MAX_SEES_DOWN]);
+        (vec![tag; RESERVED_FAILING], vec![tag; MAX_HOLDING], vec![tag; RESERVED_SEES_DOWN]);
     let mut taken = 0;
     for app in &mut largest.apps {
         app.name = AppName::new(&longest).unwrap();
@@ -293,6 +293,14 @@ fn the_largest_config_fits() {
     let report = Report::from(&largest);
     let (whole, short) = (size(&report), size(&report.within(MAX_BROADCAST)));
     assert!(whole <= MAX_NODE_STATE && short < MAX_BROADCAST, "{whole}, {short}");
+
+    // Each handler fails and has a rejected version, and ten servers are unreachable.
+    (largest.failing, largest.sees_down) = (vec![tag; 2 * MAX_HANDLERS], vec![tag; 10 * MAX_APPS]);
+    let fitted = largest.fitted();
+    assert_eq!(fitted.failing.len(), 2 * MAX_HANDLERS);
+    assert!(fitted.has_overflow() && fitted.sees_down.len() > RESERVED_SEES_DOWN, "{:?}", fitted.sees_down);
+    let report = Report::from(&fitted);
+    assert!(size(&report) <= MAX_NODE_STATE && size(&report.within(MAX_BROADCAST - 1)) < MAX_BROADCAST);
 }
 
 #[test]
@@ -384,11 +392,14 @@ fn the_largest_messages_about_turns_fit_into_a_datagram() {
 #[test]
 fn messages_about_jobs_keep_their_bytes() {
     let response = |choice| Message::JobResponse { id: 7, choice };
+ let relay = |choice| Message::JobRelay(JobRelay { id: 7, app: "www".parse().unwrap(), asker: "web1".parse().unwrap(), choice });
     for (message, expected) in [
         (Message::JobRequest { id: 7, app: "www".parse().unwrap() }, &b"\x2b\x07\x03www"[..]),
         (response(JobChoice::Node("web1".parse().unwrap())), b"\x2c\x07\x00\x04web1"),
         (response(JobChoice::Changing), b"\x2c\x07\x01"),
         (response(JobChoice::NoCandidate), b"\x2c\x07\x02"),
+        (relay(None), b"\x2e\x07\x03www\x04web1\x00"),
+        (relay(Some(JobChoice::Changing)), b"\x2e\x07\x03www\x04web1\x01\x01"),
     ] {
         assert_eq!((message.encode(), Message::decode(expected)), (expected.to_vec(), Some(message)));
     }

@@ -75,6 +75,26 @@ fn a_successor_follows_each_kind_of_failure_and_the_choice_does_not_move_back() 
 }
 
 #[test]
+fn no_cut_of_one_link_skips_a_job() {
+    for (seed, count) in seeds(2).into_iter().flat_map(|seed| [(seed, 3), (seed, 5)]) {
+        let mut simulation = nodes(seed, count);
+        let (leader, all) = (simulation.leader().unwrap(), Vec::from_iter(0..count));
+        simulation.maintain(leader, &MaintenanceOrder { on: true, ..Default::default() }).unwrap();
+        simulation.schedule_jobs(PERIOD);
+        let chosen = until_chosen(&mut simulation, &all, 15);
+        simulation.maintain(leader, &MaintenanceOrder::default()).unwrap();
+        for link in [&[(leader, chosen)][..], &[(chosen, leader)], &[(leader, chosen), (chosen, leader)]] {
+            let cuts: Vec<_> = link.iter().map(|(from, to)| simulation.cut_one_way(*from, *to)).collect();
+            for _ in 0..30 {
+                simulation.run(secs(2));
+                assert_eq!(until_chosen(&mut simulation, &all, 2), chosen);
+            }
+            simulation.mend(&cuts);
+        }
+    }
+}
+
+#[test]
 fn a_standby_is_not_chosen() {
     let mut template = Template { priorities: vec![2, 1, 2], ..Template::website() };
     template.apps[0].selection.mode = Mode::Single;

@@ -9,12 +9,14 @@
 
 mod accuracy;
 mod controls;
+mod files;
 mod governor;
 mod growth;
 mod healing;
 mod invariants;
 mod jobs;
 mod known;
+mod largest;
 mod leader;
 mod mixed;
 mod oracle;

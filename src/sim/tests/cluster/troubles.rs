@@ -25,6 +25,11 @@ pub(crate) struct Troubles {
 }
 
 impl Troubles {
+    /// Faults in which every machine keeps its disk.
+    pub(crate) fn without_disk_loss() -> Self {
+        Self { has_lost_disk: true, ..Self::default() }
+    }
+
     /// Causes a random fault, or ends one.
     pub(crate) fn stir(&mut self, simulation: &mut Simulation) {
         let count = simulation.len();

@@ -1,0 +1,93 @@
+//! Lists that outgrow their message. A node state must fit into a datagram, and a decision into a frame.
+//!
+//! A list is first given the room of less important parts, or a denser form. If it must still be cut, it ends with
+//! [`OVERFLOW`], and every node reports a problem. Earlier releases take that digest for one that matches nothing.
+
+use std::collections::BTreeSet;
+
+use crate::protocol::node_state::{
+    AppReport, MAX_BROADCAST, MAX_NODE_STATE, NodeState, RESERVED_FAILING, RESERVED_SEES_DOWN, ShortDigest,
+};
+use crate::protocol::reasons::Reasons;
+use crate::protocol::vote::Out;
+use crate::protocol::wire::{self, Report};
+use crate::types::name::AppName;
+
+/// The last digest of a list that was cut.
+pub(crate) const OVERFLOW: ShortDigest = ShortDigest::new(b"this list has more than it shows");
+/// The last entry of a decision that was cut.
+pub(crate) const OVERFLOW_ENTRY: Out = Out { app: OVERFLOW, member: OVERFLOW, since: 0, weight: 0 };
+
+/// The bytes that stay free for the kind of broadcast, and for a node that marks this state's owner as forgotten.
+const MARGIN: usize = 16;
+/// The applications in one packed entry. With more bits, it would be longer than an ordinary entry.
+const APPS_PER_ENTRY: usize = 32;
+
+impl NodeState {
+    /// The same state within its limits. The reasons give way first, because only people read them.
+    pub(crate) fn fitted(mut self) -> Self {
+        let is_short = self.failing.len() <= RESERVED_FAILING && self.sees_down.len() <= RESERVED_SEES_DOWN;
+        if is_short || self.excess() == 0 {
+            return self;
+        }
+        self.reasons = Reasons::default();
+        cut(self.excess(), &mut self.sees_down, RESERVED_SEES_DOWN);
+        cut(self.excess(), &mut self.failing, RESERVED_FAILING);
+        self
+    }
+
+    /// Whether one of its lists was cut.
+    pub(crate) fn has_overflow(&self) -> bool {
+        [&self.sees_down, &self.failing].iter().any(|list| list.last() == Some(&OVERFLOW))
+    }
+
+    /// By how many bytes it is too long, as a whole or as a broadcast.
+    fn excess(&self) -> usize {
+        let report = Report::from(self);
+        let whole = (wire::size(&report) + MARGIN).saturating_sub(MAX_NODE_STATE);
+        whole.max((wire::size(&report.within(0)) + MARGIN).saturating_sub(MAX_BROADCAST))
+    }
+}
+
+fn cut(excess: usize, list: &mut Vec<ShortDigest>, reserved: usize) {
+    if excess > 0 && list.len() > reserved {
+        list.truncate(list.len().saturating_sub(excess.div_ceil(size_of::<ShortDigest>()) + 1).max(reserved));
+        list.push(OVERFLOW);
+    }
+}
+
+/// Whether the list that was `sent` is the `whole` one, or its start if it was cut.
+pub(crate) fn stands_for(sent: &[ShortDigest], whole: &[ShortDigest]) -> bool {
+    sent.strip_suffix(&[OVERFLOW]).map_or(sent == whole, |start| whole.len() > start.len() && whole.starts_with(start))
+}
+
+fn digest_of(apps: &[AppReport]) -> ShortDigest {
+    ShortDigest::of_apps(apps.iter().map(|app| &app.name))
+}
+
+/// The same removals as `outs`, without their times and weights. The time of a packed entry has one bit for each of the
+/// member's applications. Its digest names their list, so a node that knows another list does not misread the bits.
+pub(crate) fn pack<'a>(outs: &[Out], members: impl Iterator<Item = &'a NodeState>) -> Vec<Out> {
+    let outs: BTreeSet<_> = outs.iter().map(|out| (out.app, out.member)).collect();
+    let mut packed = Vec::new();
+    for state in members {
+        let member = ShortDigest::of_node(&state.node);
+        let is_out = |app: &AppReport| outs.contains(&(ShortDigest::of_held(app.name.as_str()), member));
+        for apps in state.apps.chunks(APPS_PER_ENTRY) {
+            let since = apps.iter().enumerate().map(|(bit, app)| u64::from(is_out(app)) << bit).sum();
+            packed.extend((since != 0).then(|| Out { app: digest_of(apps), member, since, weight: 0 }));
+        }
+    }
+    packed
+}
+
+/// Whether a packed entry has `app` as out on the owner of `state`.
+pub(crate) fn is_packed_out(entries: &[Out], state: &NodeState, app: &AppName) -> bool {
+    let mut packed = entries.iter().filter(|entry| entry.weight == 0 && entry.since != 0).peekable();
+    packed.peek().is_some()
+        && state.apps.chunks(APPS_PER_ENTRY).any(|apps| {
+            let Some(bit) = apps.iter().position(|it| it.name == *app) else { return false };
+            let member = ShortDigest::of_node(&state.node);
+            packed.any(|entry| entry.member == member && (entry.since >> bit) & 1 == 1 && entry.app == digest_of(apps))
+        })
+}
