@@ -242,8 +242,9 @@ impl<'c> Target<'c> {
             }
             return self.remove_backup();
         };
-        let rejection =
-            changed_text.filter(|_| step == Step::Reload && standing.is_none()).map(|text| Rejection { reason: error.reason.clone(), text });
+        let rejection = changed_text
+            .filter(|_| step == Step::Reload && standing.is_none())
+            .map(|text| Rejection { reason: error.reason.clone(), text });
         if let Some(rejection) = &rejection {
             // The old file must be restored even if the disk is full.
             let _ = self.write(&self.names.rejected, &Version::private(rejection.encode()));

@@ -15,12 +15,20 @@ pub(super) const MAX_MESSAGE_LEN: usize = 6 * MAX_FILE_LEN + 4096;
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase", deny_unknown_fields)]
 pub(super) enum Request {
-    Put { file: FileName, text: String,
- /// Whether the text comes from a recovery run, to which an earlier failed reload does not apply.
- #[serde(default, skip_serializing_if = "std::ops::Not::not")]
- recovery: bool },
-    Read { file: FileName },
-    Run { action: ActionName, arguments: Vec<String> },
+    Put {
+        file: FileName,
+        text: String,
+        /// Whether the text comes from a recovery run, to which an earlier failed reload does not apply.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        recovery: bool,
+    },
+    Read {
+        file: FileName,
+    },
+    Run {
+        action: ActionName,
+        arguments: Vec<String>,
+    },
     Recover {},
     Inspect {},
 }

@@ -64,8 +64,8 @@ impl Mode {
             reconciles,
             is_notifier,
             changes_machine,
-maintains_files,
-has_recovery: maintains_files && handler.actions.is_empty() && !handler.has_access(Access::Network),
+            maintains_files,
+            has_recovery: maintains_files && handler.actions.is_empty() && !handler.has_access(Access::Network),
             is_deploy: !handler.actions.is_empty() && !handler.values.is_empty(),
         }
     }

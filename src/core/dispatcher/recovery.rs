@@ -94,7 +94,8 @@ impl Dispatcher {
         }
         let (written, is_stale) = (restricted.unwrap_or_else(|| whole.clone()), end.attribute("stale") == Some("true"));
         let held_back = runs.failed.as_ref().filter(|_| written != whole).map(|failed| failed.text.clone());
-        (runs.recovery.is_allowed, runs.recovery.has_failed) = (held_back.is_some() && !is_stale, held_back.is_some() && is_stale);
+        (runs.recovery.is_allowed, runs.recovery.has_failed) =
+            (held_back.is_some() && !is_stale, held_back.is_some() && is_stale);
         if !is_stale {
             runs.listed = Some(listed_in(&written).collect());
             let proven = Proven::after(before, runs.recovery.version.clone(), &written);

@@ -92,13 +92,18 @@ impl Dispatcher {
     }
 
     /// Returns the snapshot for a run of a handler with a single scope that starts now, and whether it is a recovery.
-    pub(super) fn start_single(&mut self, known: &Known, facts: &Facts<'_>, handler: &Handler) -> (Arc<Snapshot>, bool) {
+    pub(super) fn start_single(
+        &mut self,
+        known: &Known,
+        facts: &Facts<'_>,
+        handler: &Handler,
+    ) -> (Arc<Snapshot>, bool) {
         let snapshot = Arc::new(self.current_snapshot(known, facts, handler));
         if let Some(book) = self.books.get_mut(&handler.name) {
             book.watch.seen = Some(snapshot.clone());
-}
-let restricted = self.start_recovery(known, handler);
-if let Some(book) = self.books.get_mut(&handler.name) {
+        }
+        let restricted = self.start_recovery(known, handler);
+        if let Some(book) = self.books.get_mut(&handler.name) {
             book.runs.started = Some(snapshot.clone());
             book.runs.listed.iter_mut().for_each(|listed| listed.extend(listed_in(&snapshot)));
         }

@@ -52,6 +52,8 @@ use crate::types::time::{Instant, Now};
 pub(crate) struct Facts<'a> {
     /// When this node last heard each member itself.
     pub(crate) heard: &'a BTreeMap<NodeName, Instant>,
+    /// Until when each silent member may answer this node's own question.
+    pub(crate) answer_deadlines: &'a BTreeMap<NodeName, Instant>,
     /// What this node did not hear before then says nothing about the others.
     pub(crate) awake_since: Instant,
     /// Whether this node was away and does not know yet what the others hold.

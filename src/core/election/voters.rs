@@ -123,7 +123,8 @@ impl Election {
         away.filter(|name| **name != known.settings.name && self.lead.counts(name)).collect()
     }
 
-    /// The members that have been suspected or down for most of a suspicion, and have not refuted it.
+    /// The members that have been suspected or down for most of a suspicion, have not refuted it, and have not answered
+    /// this node itself.
     pub(super) fn silent(&self, known: &Known, facts: &Facts<'_>, now: Instant) -> Vec<ShortDigest> {
         let shortest = known.membership.shortest_suspicion();
         let members = known.membership.members().filter(|(_, standing)| standing.down || standing.suspect);
@@ -132,9 +133,10 @@ impl Election {
             let Some(since) = since.map(|since| since.max(facts.awake_since)) else { return false };
             // A member that still sends datagrams may only be slow.
             let is_heard = facts.heard.get(&identity.name).copied().is_some_and(|heard| heard >= since);
-            let timeout = if is_heard { shortest * 3 } else { shortest * 2 / 3 };
+            let timeout = if is_heard { shortest * 3 } else { shortest * 6 / 7 };
             let needs = known.membership.refutes_within(&identity.name, since);
-            now.since(since) >= timeout.max(needs) && !known.node_states.has_left(identity)
+            let is_overdue = facts.answer_deadlines.get(&identity.name).is_some_and(|deadline| *deadline <= now);
+            is_overdue && now.since(since) >= timeout.max(needs) && !known.node_states.has_left(identity)
         });
         let mut silent: Vec<_> = silent.map(|(identity, _)| ShortDigest::of_node(&identity.name)).collect();
         if silent.len() > MAX_SILENT {

@@ -93,7 +93,8 @@ impl Jobs {
             return Err(UnknownApp(app.clone(), if names.is_empty() { "none".into() } else { names.join(", ") }));
         }
         let id = self.rng.random();
-        self.questions.insert(id, Question { app: app.clone(), deadline: now + ANSWER_TIMEOUT, send_at: now, is_sent: false });
+        self.questions
+            .insert(id, Question { app: app.clone(), deadline: now + ANSWER_TIMEOUT, send_at: now, is_sent: false });
         Ok(id)
     }
 

@@ -184,6 +184,11 @@ impl Membership {
         self.timing.probe_period
     }
 
+    /// How long a probe waits for a direct answer.
+    pub fn probe_timeout(&self) -> Duration {
+        self.timing.probe_rtt
+    }
+
     /// This node's identity; its generation grows when it has to refute its own death.
     pub fn identity(&self) -> &Identity {
         self.foca.identity()

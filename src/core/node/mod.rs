@@ -198,7 +198,10 @@ impl Node {
                 self.peers(now, |it, known| it.on_frame(known, now, connection, from, &data));
             }
             Input::FrameRefused { from, refusal } => self.peers(now, |it, _| it.refuse(now.at, from, refusal)),
-            Input::Connected { connection } => self.peers(now, |it, known| it.on_connected(known, now.at, connection)),
+            Input::Connected { connection } => self.peers(now, |it, known| {
+                it.on_connected(known, now.at, connection);
+                it.await_silent(known, now.at, connection);
+            }),
             Input::Closed { connection } => self.peers(now, |it, known| it.on_closed(known, now.at, connection)),
             Input::Resolved { name, port, addresses } => {
                 self.peers(now, |it, known| it.on_resolved(known, now.at, name, port, addresses));
@@ -287,6 +290,7 @@ impl Node {
 
     fn housekeeping(&mut self, now: Now) {
         self.peers(now, |it, known| it.housekeeping(known, now));
+        self.peers(now, |it, known| it.ask_silent(known, now.at));
         self.dispatcher(now, |it, known, _| it.retry_after_all_failed(known, now.at));
         self.dispatcher(now, |it, known, facts| it.tick_incidents(known, facts));
         self.local(now, Local::update_remote_handlers);

@@ -143,10 +143,11 @@ impl Node {
         });
         self.local.need_witness(now.at, self.election.is_one_of_two(&self.known));
         let (decisions, heard) = (self.election.decisions(), self.peers.heard_at());
+        let outdated = self.peers.unconfirmed_states();
         let awake = self.peers.awake_since();
         let was_away = awake > self.known.started && now.at.since(awake) < PERIOD;
         let unusable = &self.dispatcher.passed_over(&self.known);
-        let facts = &publisher::Facts { role, was_away, decisions, given_up: &given_up, heard, unusable };
+        let facts = &publisher::Facts { role, was_away, decisions, given_up: &given_up, heard, outdated, unusable };
         let changed = self.publisher.govern(&self.known, facts, now);
         self.publisher.out.take().into_iter().for_each(|effect| self.carry_out(now, effect));
         changed

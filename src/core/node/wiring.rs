@@ -30,6 +30,7 @@ pub(super) fn election_facts<'a>(
 ) -> election::Facts<'a> {
     election::Facts {
         heard: peers.heard_at(),
+        answer_deadlines: peers.answer_deadlines(),
         awake_since: peers.awake_since(),
         is_reuniting: peers.is_reuniting(),
         is_trusted: known.settings.two_node == TwoNode::TrustSurvivor || local.is_attested(now),
@@ -152,9 +153,7 @@ impl Node {
                 self.peers(now, |it, known| it.tell(known, now.at, &member, &message));
             }
             Effect::Fetch(from, question) => self.peers(now, |it, known| it.fetch(known, now.at, from, &question)),
-            Effect::Challenge(member) => self.peers(now, |it, known| {
-                it.way_to(known, now.at, &member).into_iter().for_each(|route| it.challenge(route));
-            }),
+            Effect::Challenge(member) => self.peers(now, |it, known| it.ask_member(known, now.at, &member)),
             Effect::Close(route) => self.peers(now, |it, _| it.close(route)),
             Effect::Receipt(receipt) => Peers::spread_receipt(&mut self.known, now.at, &receipt),
             Effect::Announce => self.announce(now.at, 0),
@@ -284,8 +283,8 @@ impl Node {
                 self.jobs(now, |it, known, _| it.on_response(known, now.at, from, id, choice));
             }
             Message::JobRelay(relay) => {
-self.jobs(now, |it, known, facts| it.on_relay(known, facts, now.at, (from, &sender), relay));
-}
+                self.jobs(now, |it, known, facts| it.on_relay(known, facts, now.at, (from, &sender), relay));
+            }
             Message::ChunkRequest { item, offset } => {
                 self.rollouts(now, |it, known, _| it.on_request(known, from, item, offset));
             }
@@ -336,7 +335,8 @@ self.jobs(now, |it, known, facts| it.on_relay(known, facts, now.at, (from, &send
             values: Some(self.values.summary()),
             rollouts: self.rollouts.digest(),
             ..self.local.own_state(&self.known, sequence, &faults, |app| self.turns.app_state(app))
-        }.fitted()
+        }
+        .fitted()
     }
 
     /// Gossips the reasons of failures that persist, but with another text. Called at long intervals, because a reason

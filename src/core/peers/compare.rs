@@ -89,6 +89,7 @@ impl Peers {
         sender: &NodeName,
         digest: &Digest,
     ) {
+        self.confirm_state(known, sender, digest);
         let ours = Self::digest_lines(known, digest.from.as_ref(), digest.to.as_ref());
         let theirs: BTreeMap<&NodeName, &DigestLine> = digest.lines.iter().map(|line| (&line.node, line)).collect();
         let own = &known.settings.name;

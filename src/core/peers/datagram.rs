@@ -86,6 +86,7 @@ impl Peers {
     /// count.
     pub(super) fn on_stranger(&mut self, known: &mut Known, now: Now, from: Route, id: &Boot, payload: Vec<u8>) {
         let sender = &id.0;
+        self.record_sign_of_life(known, now.at, from, sender, Some(id.1));
         let (lives, answer) = match Message::decode(&payload) {
             None => return self.skip(now.at, from, &payload),
             Some(Message::Challenge { nonce }) => return self.send(from, &Message::Response { nonce }),
@@ -135,6 +136,7 @@ impl Peers {
         };
         self.count("accepted");
         self.record_heard(known, now.at, sender);
+        self.record_sign_of_life(known, now.at, from, sender, None);
         self.record_arrival(known, now.at, from, sender, &message);
         // A member that answers this node's own question on a connection is about to clear all doubts.
         if !matches!(from.connection(), Some(Connection::Dialed(_))) {

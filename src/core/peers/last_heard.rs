@@ -1,5 +1,7 @@
 //! When this node last heard the others, and what arrives after it stood still.
 
+mod first_hand;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -27,6 +29,7 @@ pub(super) struct State {
     /// When this node last went on after a standstill, and until when datagrams may arrive that waited meanwhile.
     pub(super) awake_since: Instant,
     old_until: Option<Instant>,
+    first_hand: first_hand::State,
 }
 
 impl Peers {

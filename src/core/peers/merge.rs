@@ -100,6 +100,7 @@ impl Peers {
         changes.refuted.iter().for_each(|held| self.out.notice(known.refuted(now, held)));
         for identity in changes.returned {
             self.exchange.has_met = true;
+            self.doubt_state(known, &identity);
             self.meet(known, now.at, &identity);
             self.out.push(Effect::Met(identity.clone()));
             self.dial_newcomer(known, now.at, &identity);

@@ -50,7 +50,7 @@ impl Subject {
             Self::Strangers => "strangers",
             Self::Handler(_) => "one-handler",
             Self::NoHandler => "no-handler",
-Self::Overflow => "overflow",
+            Self::Overflow => "overflow",
         }
     }
 
@@ -76,7 +76,8 @@ type Words = (String, String);
 fn overflow(known: &Known) -> Option<Words> {
     let is_active = |name: &&NodeName| known.view.members().get(*name).is_some_and(|it| it.state.is_active());
     let cut = known.node_states.iter().filter(|state| state.has_overflow()).map(|state| &state.node).filter(is_active);
-    let senders: Vec<_> = known.has_cut_decision.then_some("the leader").into_iter().chain(cut.map(NodeName::as_str)).collect();
+    let senders: Vec<_> =
+        known.has_cut_decision.then_some("the leader").into_iter().chain(cut.map(NodeName::as_str)).collect();
     (!senders.is_empty()).then(|| {
         let text = format!(
             "the messages of {} have no room for all applications, so some changes may be late or missing",

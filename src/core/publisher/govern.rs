@@ -98,7 +98,8 @@ impl Publisher {
                     let since = failure.map(|(ago, _)| now.before(ago)).unwrap_or_default();
                     let is_suspect =
                         known.view.members().get(member).is_some_and(|it| it.state == MemberState::Suspect);
-                    if is_suspect || facts.heard.get(member).copied().is_none_or(|heard| heard < since) {
+                    let heard = facts.heard.get(member).filter(|_| !facts.outdated.contains(member));
+                    if is_suspect || heard.is_none_or(|heard| *heard < since) {
                         let new = Unheard { since: now, asked: None, looked: now };
                         let unheard = self.unheard.entry(member.clone()).or_insert(new);
                         unheard.looked = now;

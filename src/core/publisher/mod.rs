@@ -29,6 +29,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) was_away: bool,
     /// When this node last heard each member itself.
     pub(crate) heard: &'a BTreeMap<NodeName, Instant>,
+    /// The members whose node state may be from before they were taken for dead.
+    pub(crate) outdated: &'a BTreeSet<NodeName>,
     /// The members of each application that a handler cannot publish.
     pub(crate) unusable: &'a BTreeMap<AppName, BTreeSet<NodeName>>,
 }
@@ -49,6 +51,8 @@ pub(crate) struct Publisher {
     governor: Governor,
     /// The members of each application that this node has met since it joined.
     met: BTreeMap<AppName, BTreeSet<NodeName>>,
+    /// The members of each application that were stopped or stopping at the last look.
+    stopped: BTreeMap<AppName, BTreeSet<NodeName>>,
     /// What each DNS record had when this node started, while members may still return.
     receipts_at_start: BTreeMap<AppName, Receipt>,
     /// When the published sets were last looked at.

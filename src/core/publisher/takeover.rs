@@ -61,7 +61,7 @@ struct Evidence {
     receipt: InReceipt,
     /// The member's health, as this node sees it.
     health: AppCondition,
-    /// Whether this node meets the member for the first time since it joined.
+    /// Whether this node meets the member for the first time since it joined, or since the member was stopped.
     is_new: bool,
     /// Whether this node has heard from the member directly since it started.
     is_heard: bool,
@@ -157,7 +157,13 @@ impl Publisher {
         let position = self.position(facts.role);
         let met = self.met.entry(app.clone()).or_default();
         let new: BTreeSet<_> = claims.keys().filter(|it| !met.contains(*it) && met.insert((*it).clone())).collect();
-        if position == Position::Leader && new.is_empty() {
+        // A stop concerns one boot. If it has not reached the record yet, the next boot is still published.
+        let stopped = claims.iter().filter(|(member, claim)| {
+            claim.standing == AppCondition::TakenOut && (!claim.is_running || known.is_stopping(member))
+        });
+        let stopped: BTreeSet<_> = stopped.map(|(member, _)| member.clone()).collect();
+        let restarted = &self.stopped.insert(app.clone(), stopped.clone()).unwrap_or_default() - &stopped;
+        if position == Position::Leader && new.is_empty() && restarted.is_empty() {
             // The table would leave every member as it is.
             return;
         }
@@ -170,19 +176,23 @@ impl Publisher {
             Some((receipt, false)) if receipt.node == *own || facts.was_away => InReceipt::Omitted,
             _ => InReceipt::Unclear,
         };
-        let is_packed = |member: &NodeName| known.node_states.get(member).is_some_and(|state| is_packed_out(&facts.decisions.out, state, app));
+        let is_packed = |member: &NodeName| {
+            known.node_states.get(member).is_some_and(|state| is_packed_out(&facts.decisions.out, state, app))
+        };
         self.governor.adopt(time.at, app, claims, |member| {
             take_over(Evidence {
                 position,
                 decision: match decided(facts.decisions, newest, time.wall, (app_digest, member)) {
-Past::Published if is_packed(member) => Past::Out,
-past => past,
-},
+                    Past::Published if is_packed(member) => Past::Out,
+                    past => past,
+                },
                 receipt: in_receipt(member),
                 health: claims[member].standing,
-                is_new: new.contains(member),
+                is_new: new.contains(member) || restarted.contains(member),
                 is_heard: member == own || facts.heard.contains_key(member),
-                is_awaited: known.awaits_returns && at_start.is_none_or(|it| it.has_published(member)),
+                is_awaited: new.contains(member)
+                    && known.awaits_returns
+                    && at_start.is_none_or(|it| it.has_published(member)),
                 has_known_address: claims[member].endpoints.iter().any(|it| claimed.contains(&it.address)),
             })
         });

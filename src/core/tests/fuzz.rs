@@ -121,7 +121,7 @@ fn settings(text: &str, port: u16) -> Settings {
         claimed: Default::default(),
         receipts: Vec::new(),
         notified: Vec::new(),
-proven: Default::default(),
+        proven: Default::default(),
         profile: Profile::Lan,
         expect: 1,
         two_node: TwoNode::Hold,

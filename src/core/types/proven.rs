@@ -66,8 +66,8 @@ impl Proven {
                 let member = &endpoint.member;
                 let tags = snapshot.app_tags.get(&(app.clone(), member.clone())).cloned().unwrap_or_default();
                 // An endpoint inherits the tags of its member.
-                let before =
-                    before.filter(|it| it.members.get(member).map(|it| &it.tags) == members.get(member).map(|it| &it.tags));
+                let before = before
+                    .filter(|it| it.members.get(member).map(|it| &it.tags) == members.get(member).map(|it| &it.tags));
                 let before = before.and_then(|before| find(before.apps.get(app)?, endpoint));
                 Entry::after(before, endpoint.clone(), tags, !set.unpublished.contains_key(endpoint))
             });
@@ -105,7 +105,10 @@ impl Proven {
     pub(crate) fn has_other_servers(&self, snapshot: &Snapshot) -> bool {
         let active = snapshot.members.iter().filter(|it| it.state.is_active()).map(|it| &it.name);
         active.ne(self.members.iter().filter(|(_, it)| it.used == Used::Now).map(|(name, _)| name))
-            || snapshot.apps.iter().any(|(app, set)| self.apps.get(app).is_none_or(|it| used_now(it).ne(&set.endpoints)))
+            || snapshot
+                .apps
+                .iter()
+                .any(|(app, set)| self.apps.get(app).is_none_or(|it| used_now(it).ne(&set.endpoints)))
     }
 
     /// Treats the servers that return in `failed` as new ones. Returns whether there were any.

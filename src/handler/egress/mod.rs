@@ -196,7 +196,12 @@ mod tests {
     #[tokio::test]
     async fn names_wait_for_a_permit_and_addresses_need_none() {
         let fence = Fence::new(Duration::from_secs(3600), Arc::new(Right::forever()));
-        let egress = Egress::new(Mode::Live { has_turn: false, is_recovery: false }, fence, Secrets::none(), Arc::new(Semaphore::new(0)));
+        let egress = Egress::new(
+            Mode::Live { has_turn: false, is_recovery: false },
+            fence,
+            Secrets::none(),
+            Arc::new(Semaphore::new(0)),
+        );
         let resolve = async |url: &str| {
             let target = Target::canonical(url).unwrap();
             egress.resolve(target.host(), target.port(), Duration::from_millis(20)).await

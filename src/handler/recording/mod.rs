@@ -122,9 +122,10 @@ impl Loaded {
         attempt: u32,
         snapshot: Arc<Snapshot>,
         has_turn: bool,
- is_recovery: bool,
+        is_recovery: bool,
     ) -> (RunEnd, Vec<String>, Option<Recording>) {
-        let (end, recorded, recording) = self.record(Mode::Live { has_turn, is_recovery }, event, attempt, snapshot).await;
+        let (end, recorded, recording) =
+            self.record(Mode::Live { has_turn, is_recovery }, event, attempt, snapshot).await;
         let is_failure =
             !matches!(end, RunEnd::Done { .. } | RunEnd::Stopped(picored_core::types::event::StopReason::Busy, _));
         (end, recorded.log, recording.filter(|_| is_failure))

@@ -141,7 +141,9 @@ impl Loaded {
     /// Runs the handler once, and returns an outcome whatever the guest does. `attempt` counts from 1. Dropping the
     /// future cancels the run and discards its writes.
     pub async fn run(self: &Arc<Self>, event: Event, attempt: u32, snapshot: Arc<Snapshot>) -> RunEnd {
-        self.run_in(Mode::Live { has_turn: false, is_recovery: false }, self.handler.clone(), event, attempt, snapshot).await.0
+        self.run_in(Mode::Live { has_turn: false, is_recovery: false }, self.handler.clone(), event, attempt, snapshot)
+            .await
+            .0
     }
 
     /// Shows what a run would write: reads are sent, writes and actions are recorded, and nothing is stored. A dry run may overlap

@@ -54,7 +54,7 @@ impl Simulation {
             claimed: disk.claimed.clone(),
             receipts: disk.receipts.clone(),
             notified: disk.notified.clone(),
-proven: disk.proven.clone(),
+            proven: disk.proven.clone(),
             profile: template.profile,
             expect: template.expect,
             two_node: template.two_node,

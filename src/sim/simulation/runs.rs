@@ -8,8 +8,8 @@ use picored_core::types::digest::Digest;
 use picored_core::types::event::{RunEnd, StopReason};
 use picored_core::types::time::Instant;
 
-use super::{Simulation, files};
 use super::turns::WORK_TAKES;
+use super::{Simulation, files};
 use crate::disk::{DiskState, NO_SPACE};
 use crate::handlers::{ChatMessage, Role, SLOW_RUN, attribute};
 use crate::machine::Arrival;
@@ -174,7 +174,8 @@ impl Simulation {
                     done(false, Vec::new())
                 } else if role == Role::Action || disk.state == DiskState::Working {
                     if role == Role::File
-                        && let Err(reason) = files::reload(disk, invocation, || self.handlers.failing_reloads.remove(&machine))
+                        && let Err(reason) =
+                            files::reload(disk, invocation, || self.handlers.failing_reloads.remove(&machine))
                     {
                         return RunEnd::Retry(reason);
                     }

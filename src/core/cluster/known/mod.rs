@@ -103,7 +103,7 @@ impl Known {
             dirty: Dirty::All,
             receipts: Receipts::default(),
             verdicts: Verdicts::default(),
-has_cut_decision: false,
+            has_cut_decision: false,
             handlers: handlers::Handlers::default(),
             claims: std::mem::take(&mut settings.claimed),
             seen: now,

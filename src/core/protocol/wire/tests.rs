@@ -9,8 +9,8 @@ use crate::protocol::message::{Digest, DigestLine, Entry, Message, Part, Rest, S
 use crate::protocol::name_state::NameState;
 use crate::protocol::node_state::tests::node_state;
 use crate::protocol::node_state::{
-    AppState, HandlerTag, LocalHealth, MAX_BROADCAST, RESERVED_FAILING, MAX_HOLDING, MAX_NODE_STATE, RESERVED_SEES_DOWN,
-    NodeState, ROOM_FOR_APPS, Release,
+    AppState, HandlerTag, LocalHealth, MAX_BROADCAST, MAX_HOLDING, MAX_NODE_STATE, NodeState, RESERVED_FAILING,
+    RESERVED_SEES_DOWN, ROOM_FOR_APPS, Release,
 };
 use crate::protocol::reasons::Reasons;
 use crate::protocol::receipt::Members;
@@ -392,7 +392,9 @@ fn the_largest_messages_about_turns_fit_into_a_datagram() {
 #[test]
 fn messages_about_jobs_keep_their_bytes() {
     let response = |choice| Message::JobResponse { id: 7, choice };
- let relay = |choice| Message::JobRelay(JobRelay { id: 7, app: "www".parse().unwrap(), asker: "web1".parse().unwrap(), choice });
+    let relay = |choice| {
+        Message::JobRelay(JobRelay { id: 7, app: "www".parse().unwrap(), asker: "web1".parse().unwrap(), choice })
+    };
     for (message, expected) in [
         (Message::JobRequest { id: 7, app: "www".parse().unwrap() }, &b"\x2b\x07\x03www"[..]),
         (response(JobChoice::Node("web1".parse().unwrap())), b"\x2c\x07\x00\x04web1"),

@@ -279,7 +279,8 @@ impl Local {
             match granted {
                 Granted::Put(file, text) => {
                     let text = text.to_owned();
-                    in_task(async move { Ok((client.put_in_run(&file, &text, is_recovery).await?, String::new())) }).await
+                    in_task(async move { Ok((client.put_in_run(&file, &text, is_recovery).await?, String::new())) })
+                        .await
                 }
                 Granted::Run(action, arguments) => {
                     let arguments = arguments.to_vec();

@@ -27,7 +27,8 @@ fn site(seed: u64, count: usize) -> Simulation {
 /// The servers in the file of the first machine, and whether it has the value.
 fn file(simulation: &Simulation) -> (Vec<usize>, bool) {
     let file = simulation.disk(0).applied.values().next().unwrap();
-    let has = |machine: &usize| file.apps.values().flat_map(|set| &set.endpoints).any(|it| it.member == node_name(*machine));
+    let has =
+        |machine: &usize| file.apps.values().flat_map(|set| &set.endpoints).any(|it| it.member == node_name(*machine));
     ((0..simulation.len()).filter(has).collect(), !file.values.is_empty())
 }
 

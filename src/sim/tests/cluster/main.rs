@@ -13,6 +13,7 @@ mod files;
 mod governor;
 mod growth;
 mod healing;
+mod hearsay;
 mod invariants;
 mod jobs;
 mod known;
