@@ -12,6 +12,9 @@ use crate::types::name::{AppName, HandlerName, NodeName, ValueKey};
 use crate::types::snapshot::{Endpoint, EndpointSet, MemberState, Snapshot, Unpublished, Value};
 use crate::types::tag::Tags;
 
+/// Each list remembers this many servers that are no longer known. Others count as new when they return.
+const MAX_ABSENT: usize = 64;
+
 /// The proven inputs of each handler that maintains files.
 pub type ProvenByHandler = BTreeMap<HandlerName, Proven>;
 
@@ -42,7 +45,11 @@ enum Used {
     Never,
 }
 
-impl<A: PartialEq> Entry<A> {
+impl<A: Clone + PartialEq> Entry<A> {
+    fn unused(&self) -> Self {
+        Self::after(Some(self), self.address.clone(), self.tags.clone(), false)
+    }
+
     fn after(before: Option<&Self>, address: A, tags: Tags, is_used: bool) -> Self {
         let used = match before {
             _ if is_used => Used::Now,
@@ -73,7 +80,22 @@ impl Proven {
             });
             (app.clone(), entries.collect())
         });
-        Self { version, values: snapshot.values.clone(), apps: apps.collect(), members }
+        let mut proven = Self { version, values: snapshot.values.clone(), apps: apps.collect(), members };
+        before.into_iter().for_each(|before| proven.inherit_absent(before));
+        proven
+    }
+
+    /// Keeps the servers that a snapshot lacks. After a restart, a node does not know those that are still down.
+    fn inherit_absent(&mut self, before: &Self) {
+        let absent = before.members.iter().filter(|(name, _)| !self.members.contains_key(*name));
+        let absent: Vec<_> = absent.take(MAX_ABSENT).map(|(name, entry)| (name.clone(), entry.unused())).collect();
+        self.members.extend(absent);
+        for (app, entries) in &mut self.apps {
+            let is_absent = |old: &&Entry<Endpoint>| entries.iter().all(|it| it.address.member != old.address.member);
+            let absent = before.apps.get(app).into_iter().flatten().filter(is_absent);
+            let absent: Vec<_> = absent.take(MAX_ABSENT).map(Entry::unused).collect();
+            entries.extend(absent);
+        }
     }
 
     /// `snapshot` without new servers, and with the proven tags and values. The caller renews its revisions.

@@ -8,7 +8,6 @@
 //! Both only delay, and for a bounded time: a member that answers but never rejoins is still removed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use crate::cluster::known::Known;
 use crate::membership::ablation::Safeguard;

@@ -104,7 +104,8 @@ fn a_refused_value_blocks_no_removal_after_a_restart_unless_the_inputs_are_lost(
     for is_lost in [false, true] {
         let mut simulation = Simulation::new(1, System::Picored, with_file(without_holds()), 3);
         if is_lost {
-            simulation.bug = Some(|output| (!matches!(output, Output::PersistProven(_))).then_some(output));
+            simulation.bug =
+                Some(|output| if matches!(output, Output::PersistProven(_)) { Vec::new() } else { vec![output] });
         }
         let mut simulation = crate::setting::settle(simulation, 3);
         set_fatal_value(&mut simulation);

@@ -33,7 +33,8 @@ fn a_paused_server_does_not_return_with_its_old_check() {
         for _ in 0..8 {
             simulation.pause(6);
             simulation.set_apps(6, false);
-            simulation.run(secs(15));
+            publishes(&mut simulation, &Vec::from_iter(0..6), 20);
+            simulation.run(secs(10));
             simulation.resume(6);
             simulation.network.conditions.reorder = 0.5;
             stays(&mut simulation, 6, false, 5);
