@@ -96,6 +96,7 @@ impl Node {
         let (stored_deliveries, notified) =
             (std::mem::take(&mut settings.stored_deliveries), std::mem::take(&mut settings.notified));
         let (values, turns) = (std::mem::take(&mut settings.values), std::mem::take(&mut settings.stored_turns));
+        let proven = std::mem::take(&mut settings.proven);
         settings.restart_note.take_if(|note| !note.is_for(&settings.name, now.wall));
         let mut seeds = StdRng::from_seed(settings.random);
         let mut rng = || StdRng::from_rng(&mut seeds);
@@ -105,7 +106,7 @@ impl Node {
             local: Local::new(now, &known.settings, rng()),
             election: Election::new(now.at, &known.settings, rng()),
             publisher: Publisher::default(),
-            dispatcher: Dispatcher::new(notified, rng()),
+            dispatcher: Dispatcher::new(notified, proven, rng()),
             values: Values::new(&values, rng()),
             rollouts: Rollouts::new(rng()),
             turns: Turns::new(&known, turns, rng()),
@@ -197,7 +198,10 @@ impl Node {
                 self.peers(now, |it, known| it.on_frame(known, now, connection, from, &data));
             }
             Input::FrameRefused { from, refusal } => self.peers(now, |it, _| it.refuse(now.at, from, refusal)),
-            Input::Connected { connection } => self.peers(now, |it, known| it.on_connected(known, now.at, connection)),
+            Input::Connected { connection } => self.peers(now, |it, known| {
+                it.on_connected(known, now.at, connection);
+                it.await_silent(known, now.at, connection);
+            }),
             Input::Closed { connection } => self.peers(now, |it, known| it.on_closed(known, now.at, connection)),
             Input::Resolved { name, port, addresses } => {
                 self.peers(now, |it, known| it.on_resolved(known, now.at, name, port, addresses));
@@ -286,6 +290,7 @@ impl Node {
 
     fn housekeeping(&mut self, now: Now) {
         self.peers(now, |it, known| it.housekeeping(known, now));
+        self.peers(now, |it, known| it.ask_silent(known, now.at));
         self.dispatcher(now, |it, known, _| it.retry_after_all_failed(known, now.at));
         self.dispatcher(now, |it, known, facts| it.tick_incidents(known, facts));
         self.local(now, Local::update_remote_handlers);

@@ -11,12 +11,15 @@
 
 mod accuracy;
 mod controls;
+mod files;
 mod governor;
 mod growth;
 mod healing;
+mod hearsay;
 mod invariants;
 mod jobs;
 mod known;
+mod largest;
 mod leader;
 mod mixed;
 mod oracle;
