@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::Peers;
+use super::families::with_hint;
 use super::reachability::Seed;
 use super::stream::Unanswered;
 use crate::cluster::known::Known;
@@ -143,6 +144,7 @@ impl Peers {
 
     fn find_problems(&mut self, known: &Known, now: Instant) -> Vec<(Subject, Words)> {
         let mut found = self.silent_seeds(known);
+        found.extend(self.seeds_of_other_family(known).into_iter().map(|(seed, words)| (Subject::Seed(seed), words)));
         found.extend(self.udp_problem(known, now).map(|words| (Subject::Udp, words)));
         found.extend(self.tcp_problem(known, now).map(|words| (Subject::Tcp, words)));
         found.extend(known.addresses.problem().map(|words| (Subject::Address, words)));
@@ -154,7 +156,7 @@ impl Peers {
 
     fn silent_seeds(&self, known: &Known) -> Vec<(Subject, Words)> {
         let silent = self.unmet_seeds(known);
-        let mut found: Vec<_> = silent.map(|seed| (Subject::Seed(seed), self.silent_seed(seed))).collect();
+        let mut found: Vec<_> = silent.map(|seed| (Subject::Seed(seed), self.silent_seed(known, seed))).collect();
         found.extend(self.exchange.unresolved().map(|(name, port)| {
             let text = format!("no address was found for the seed {name}:{port}");
             let remedy = "Check the name in cluster.seeds, and the DNS resolver of this server.".to_owned();
@@ -163,7 +165,7 @@ impl Peers {
         found
     }
 
-    fn silent_seed(&self, seed: SocketAddr) -> Words {
+    fn silent_seed(&self, known: &Known, seed: SocketAddr) -> Words {
         let Seed { refused, by_stream, .. } = self.reach.seed(&seed);
         if let Some(refusal) = refused {
             let (what, remedy) = differs(refusal);
@@ -192,7 +194,7 @@ impl Peers {
                  for UDP and TCP. Remove a seed that no longer exists: it counts for the majority."
             ),
         };
-        (format!("the seed {seed} {text}"), remedy)
+        (format!("the seed {seed} {text}"), with_hint(known, seed, remedy))
     }
 
     /// Whether this node is alone, and refuses the messages of another node.

@@ -1,7 +1,7 @@
-//! What every way out of the sandbox shares: the fence, the address filter, secrets and stubbing.
+//! What every way out of the sandbox shares: the fence, name lookups, secrets and stubbing.
 //!
 //! A run has one [`Egress`]. A capability that reaches outside the daemon checks its own grant, and then asks here
-//! whether the call is stubbed, which addresses it may use, and whether the run may still act.
+//! whether the call is stubbed, which addresses a name has, and whether the run may still act.
 
 mod clock;
 mod error;
@@ -14,7 +14,7 @@ use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use picored_core::permissions::policy::{self, Grant, Host};
+use picored_core::permissions::policy::Host;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -112,17 +112,6 @@ impl Egress {
     /// Which call has to wait for a turn.
     pub(crate) fn busy(&self) -> Option<&str> {
         self.busy.get().map(String::as_str)
-    }
-
-    /// Resolves `host` once and applies the address filter: private addresses pass only if `grant` opens them.
-    pub(crate) async fn resolve_allowed(
-        &self,
-        host: &Host,
-        port: u16,
-        grant: &Grant,
-        limit: Duration,
-    ) -> Result<Vec<IpAddr>, EgressError> {
-        Ok(policy::allowed_addresses(grant, &self.resolve(host, port, limit).await?)?)
     }
 
     /// All addresses of `host`, from one lookup.
